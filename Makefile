@@ -19,7 +19,6 @@ TEST_PACKAGES := bind9 nsd knot knot-dnsutils knot-dnssecutils ldnsutils pdns-se
 # `.cargo/config.toml` has RocksDB from the distribution. BUNDLED=1 compiles the crate's own instead, for half an hour.
 ifdef BUNDLED
 export ROCKSDB_COMPILE := 1
-export ROCKSDB_INCLUDE_DIR := rocksdb/include
 endif
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # Verifies certificates as Python programs do, which the package of Debian 12 cannot yet, and lints them.

@@ -43,7 +43,7 @@ impl RocksReader {
         let folder = database_path(path);
         check_room(&folder)?;
         let aside = prepare(&folder, path)?;
-        let cache = block_cache(path)?;
+        let cache = Cache::new_lru_cache(limits::STORE_BLOCK_CACHE);
         let families = [META, ROWS, BLOCKS].map(|name| ColumnFamilyDescriptor::new(name, family_options(name, &cache)));
         let database =
             DB::open_cf_descriptors(options, folder, families).map_err(|error| database_error(path, &error))?;
@@ -58,7 +58,7 @@ impl RocksReader {
     }
 
     fn open_read_only(path: &Path) -> Result<Self, StoreError> {
-        let cache = block_cache(path)?;
+        let cache = Cache::new_lru_cache(limits::STORE_BLOCK_CACHE);
         let families = [META, ROWS].map(|name| ColumnFamilyDescriptor::new(name, family_options(name, &cache)));
         let database = DB::open_cf_descriptors_read_only(&database_options(), path, families, false)
             .map_err(|error| database_error(path, &error))?;
@@ -337,10 +337,6 @@ pub(super) fn database_options() -> Options {
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options
-}
-
-fn block_cache(path: &Path) -> Result<Cache, StoreError> {
-    Cache::new_lru_cache(limits::STORE_BLOCK_CACHE).map_err(|error| database_error(path, &error))
 }
 
 fn family_options(name: &str, cache: &Cache) -> Options {
