@@ -322,6 +322,19 @@ fn refuse_damage(folder: &Path, path: &Path, logs_too: bool) -> Result<(), Store
     })
 }
 
+// RocksDB 7.8 (Debian 12) lacks this function, which the destructor of the crate's `Options` refers to. Torrens never
+// creates a write buffer manager, so the call is unreachable. The symbol is weak so that it does not collide with the
+// bundled library's, and stands in this module so that the linker always loads it together with `database_options`.
+#[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+std::arch::global_asm!(
+    ".pushsection .text",
+    ".balign 4",
+    ".weak rocksdb_write_buffer_manager_destroy",
+    "rocksdb_write_buffer_manager_destroy:",
+    "ret",
+    ".popsection",
+);
+
 pub(super) fn database_options() -> Options {
     let mut options = Options::default();
     options.set_paranoid_checks(true);
