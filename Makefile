@@ -12,12 +12,15 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
+# Without apt or an installed RocksDB, compile the bundled one.
+BUNDLED ?= $(shell command -v apt-get >/dev/null || pkg-config --atleast-version=7.8 rocksdb 2>/dev/null || echo 1)
+
 PACKAGES := build-essential $(if $(BUNDLED),,librocksdb-dev) clang libclang-dev pkg-config bind9-dnsutils bind9-utils unbound openssl curl procps
 # What the tests set beside ours, and nothing else needs.
-TEST_PACKAGES := bind9 nsd knot knot-dnsutils knot-dnssecutils ldnsutils pdns-server pdns-backend-bind iproute2 zsh fish groff-base chromium systemd prometheus certbot python3-certbot-dns-rfc2136 lego caddy acme-tiny uacme dehydrated gnutls-bin libnss3-tools nginx-light openssh-client pebble python3-venv softhsm2
+TEST_PACKAGES := bind9 nsd knot knot-dnsutils knot-dnssecutils ldnsutils pdns-server pdns-backend-bind iproute2 zsh fish groff-base chromium systemd prometheus certbot python3-certbot-dns-rfc2136 lego caddy acme-tiny uacme dehydrated gnutls-bin libnss3-tools nginx-light openssh-client pebble python3-venv softhsm2 faketime
 
 # `.cargo/config.toml` has RocksDB from the distribution. BUNDLED=1 compiles the crate's own instead, for half an hour.
-ifdef BUNDLED
+ifneq ($(BUNDLED),)
 export ROCKSDB_COMPILE := 1
 endif
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -36,14 +39,21 @@ SCENARIOS ?= 2000
 help:
 	@sed -n '/^SHELL/q; s/^# //p' Makefile
 
-# Asks for what is missing, once; does nothing when all is there.
+# Installs missing packages with apt. Without apt, lists them.
+WANTED = $(PACKAGES) $(if $(filter test compat,$(MAKECMDGOALS)),$(TEST_PACKAGES))
 setup:
-	@missing=$$(for package in $(PACKAGES) $(if $(filter test,$(MAKECMDGOALS)),$(TEST_PACKAGES)); do dpkg-query -W -f='$${Status}' $$package 2>/dev/null | grep -q 'ok installed' || echo $$package; done); \
+	@if ! command -v apt-get >/dev/null; then \
+	  echo "apt-get was not found. The build needs a C++20 compiler, libclang, pkg-config, and RocksDB 7.8 or later"; \
+	  echo "(or BUNDLED=1 to compile RocksDB). Install your system's equivalents of these Debian packages:"; \
+	  echo "  $(strip $(WANTED))"; \
+	  exit 0; \
+	fi; \
+	missing=$$(for package in $(WANTED); do dpkg-query -W -f='$${Status}' $$package 2>/dev/null | grep -q 'ok installed' || echo $$package; done); \
 	if [ -n "$$missing" ]; then \
-	  echo "installing: $$missing"; \
+	  echo "installing:" $$missing; \
 	  if [ $$(id -u) = 0 ]; then as_root=; else as_root=sudo; fi; \
 	  $$as_root apt-get update -q && \
-	  DEBIAN_FRONTEND=noninteractive $$as_root apt-get install -y -q --no-install-recommends $$missing; \
+	  $$as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends $$missing; \
 	fi
 	@command -v cargo >/dev/null || { echo "Rust is missing: install cargo 1.95 or later"; exit 1; }
 

@@ -41,12 +41,11 @@ cat >"$root/DEBIAN/control" <<END
 Package: torrens
 Version: $("$binary" --version | cut -d' ' -f2)
 Architecture: $(dpkg --print-architecture)
-Maintainer: The Torrens authors <https://github.com/torrens-dns/torrens>
+Maintainer: The Torrens authors
 Section: net
 Priority: optional
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f1)
 Depends: $libraries, passwd
-Homepage: https://github.com/torrens-dns/torrens
 Description: DNS registry and certificate authority that no single party controls
  Several operators, who need not trust each other, each run a replica. Together
  they register names, serve them as signed DNS and issue certificates for them.
