@@ -14,6 +14,7 @@ mod ceremony;
 mod certificates;
 mod challenges;
 mod check;
+mod clocks;
 mod command_line;
 mod defence;
 mod delays;

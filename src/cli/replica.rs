@@ -7,6 +7,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::log;
 use crate::config::ReplicaConfig;
+use crate::node::clock::{self, ConfirmedDate};
 use crate::node::run::{self, Conduct};
 
 /// Run one replica in the foreground, until SIGTERM or Ctrl-C.
@@ -42,6 +43,9 @@ pub struct ReplicaArgs {
     /// More disks were lost or set back at a time than the network tolerates: do not wait for the others (see below)
     #[arg(long)]
     speak_at_once: bool,
+    /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days
+    #[arg(long, value_name = "YYYY-MM-DD")]
+    confirm_date: Option<ConfirmedDate>,
     /// Stop when standard input ends: for a parent that must not leave orphans
     #[arg(long)]
     until_stdin_ends: bool,
@@ -73,6 +77,12 @@ impl ReplicaArgs {
         };
         let config = ReplicaConfig::read(&self.dir.join("replica.toml"))?;
         log::start(config.log);
+        if let Some(date) = self.confirm_date {
+            match date.matching_time() {
+                Some(time) => clock::confirm(time),
+                None => tracing::warn!("ignoring --confirm-date {date}: the system clock reads {}", clock::system()),
+            }
+        }
         run::run(&self.dir, &config, conduct, self.passphrase_file.as_deref(), stop(self.until_stdin_ends))?;
         Ok(())
     }

@@ -21,8 +21,10 @@ use crate::config::zone::Source;
 use crate::http::report::jobs::Job;
 use crate::limits::{JOB_LOG_INTERVAL, TESTBED_POLL};
 use crate::node::ceremony::{Deal, Primes, cluster_file, ports, zone_file_stem};
+use crate::node::clock::{self, ConfirmedDate};
 use crate::node::together::join_all;
-use crate::store::rocks::is_in_use;
+use crate::replica::recovery::stored_progress;
+use crate::store::rocks::{is_in_use, open_rows};
 use crate::zone::master::{Checked, ZoneFile, parse_zone};
 use crate::zone::name::Name;
 
@@ -62,6 +64,9 @@ pub struct TestbedArgs {
     /// Port of replica 0's DNS [default: 5300]
     #[arg(long, value_name = "P")]
     port_base: Option<u16>,
+    /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days
+    #[arg(long, value_name = "YYYY-MM-DD")]
+    confirm_date: Option<ConfirmedDate>,
     /// Take RSA primes that everybody knows: nothing signed is worth anything
     #[cfg(debug_assertions)]
     #[arg(long)]
@@ -90,6 +95,7 @@ impl TestbedArgs {
         let cluster = Cluster::load(&cluster_file(&self.dir))?;
         if is_there {
             self.compare(&cluster, &progress)?;
+            self.check_clock(&cluster)?;
             progress.tell(&format!("resuming from {}", self.dir.display()));
         }
         write_unbound(&self.dir, &cluster)?;
@@ -99,6 +105,15 @@ impl TestbedArgs {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(self.supervise(replicas, &cluster, &progress))?;
         Ok(())
+    }
+
+    /// Fails at once if every replica would wait for the date to be confirmed. Replicas report their own damage.
+    fn check_clock(&self, cluster: &Cluster) -> Result<(), clock::Unconfirmed> {
+        let stored = cluster.replicas.iter().filter_map(|replica| {
+            let rows = open_rows(&self.dir.join(format!("replica-{}/data", replica.id.0))).ok()?;
+            stored_progress(&rows).ok().filter(|progress| progress.height > 0).map(|progress| progress.agreed_time)
+        });
+        stored.chain(self.confirm_date.and_then(ConfirmedDate::matching_time)).max().map_or(Ok(()), clock::check_start)
     }
 
     fn deal(&self, progress: &Progress) -> anyhow::Result<()> {
@@ -338,6 +353,7 @@ fn start_replica(args: &TestbedArgs, id: ReplicaId, home: &Path) -> anyhow::Resu
     let mut command = Command::new(std::env::current_exe()?);
     command.env(ALLOCATOR.0, ALLOCATOR.1);
     command.arg("replica").arg("--dir").arg(home).arg("--until-stdin-ends");
+    command.args(args.confirm_date.map(|date| format!("--confirm-date={date}")));
     if args.is_liar(id) {
         command.arg("--misbehave");
     }

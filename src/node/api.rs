@@ -377,6 +377,7 @@ impl Backend for Api {
         if let Some(why) = self.withheld() {
             return Err(why);
         }
+        clock::confirmed().map_err(|unconfirmed| unconfirmed.to_string())?;
         if let Some(absence) = *self.absence.borrow() {
             return Err(absence.to_string());
         }

@@ -1,16 +1,119 @@
-//! The only reader of the system clock on behalf of the order, and what others' clocks say of it.
+//! The replica's clock: system time, checked by a process-wide [`guard`] against implausible jumps.
+
+mod guard;
 
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::mem::discriminant;
+use std::str::FromStr;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rustix::time::{ClockId, clock_gettime};
+use x509_cert::der::DateTime;
+
+use self::guard::{Guard, MAX_START_GAP, Verdict};
 use crate::committee::{Committee, ReplicaId};
 use crate::limits::CEREMONY_CLOCK_SKEW;
 use crate::time::Timestamp;
 
-/// Milliseconds since the epoch by the local clock; 0 if it is set before 1970.
-pub fn now() -> Timestamp {
+/// The guard and its last verdict. `None` until the first [`confirm`], as during the key ceremony.
+static GUARD: Mutex<Option<(Guard, Verdict)>> = Mutex::new(None);
+
+/// The system clock is too far past the stored state to be trusted.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the system clock ({system}) is more than {} days past the last consensus time ({known}), so the replica proposes \
+     no blocks. Correct the clock or, if it is right, restart with --confirm-date and today's date",
+    MAX_START_GAP.as_secs() / 86_400
+)]
+pub struct Unconfirmed {
+    system: Timestamp,
+    known: Timestamp,
+}
+
+/// The unchecked system clock; 0 if it is set before 1970.
+pub fn system() -> Timestamp {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+}
+
+/// Records that the real time is at least `time`, and enables the guard.
+pub fn confirm(time: Timestamp) {
+    let mut state = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
+    state.get_or_insert((Guard::new(time), Verdict::Accepted)).0.confirm(time);
+}
+
+/// The time to put into a block.
+pub fn confirmed() -> Result<Timestamp, Unconfirmed> {
+    match read() {
+        (time, Verdict::Accepted) | (_, Verdict::Replaced(time)) => Ok(time),
+        (system, Verdict::Unconfirmed(known)) => Err(Unconfirmed { system, known }),
+    }
+}
+
+/// The best estimate of the current time.
+pub fn now() -> Timestamp {
+    confirmed().unwrap_or_else(|unconfirmed| unconfirmed.known)
+}
+
+/// How far the system clock is ahead of [`now`], while the guard rejects it.
+pub fn rejected_jump() -> Option<Duration> {
+    let (system, Verdict::Replaced(used) | Verdict::Unconfirmed(used)) = read() else { return None };
+    Some(Duration::from_millis(system.0.saturating_sub(used.0)))
+}
+
+/// Checks the system clock as a replica would that starts with this consensus time.
+pub fn check_start(known: Timestamp) -> Result<(), Unconfirmed> {
+    let system = system();
+    match Guard::new(known).check(system, Duration::ZERO) {
+        Verdict::Unconfirmed(known) => Err(Unconfirmed { system, known }),
+        Verdict::Accepted | Verdict::Replaced(_) => Ok(()),
+    }
+}
+
+fn read() -> (Timestamp, Verdict) {
+    let mut state = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
+    let system = system();
+    let Some((guard, last)) = &mut *state else { return (system, Verdict::Accepted) };
+    // Unlike `Instant`, CLOCK_BOOTTIME keeps counting while the machine is suspended.
+    let verdict = guard.check(system, clock_gettime(ClockId::Boottime).try_into().unwrap_or_default());
+    let changed = discriminant(&std::mem::replace(last, verdict)) != discriminant(&verdict);
+    drop(state);
+    match verdict {
+        _ if !changed => {}
+        Verdict::Accepted => tracing::info!("the system clock is plausible again"),
+        Verdict::Replaced(used) => tracing::warn!(
+            "the system clock jumped from {used} to {system}; the replica ignores the jump. Correct the clock or, if \
+             it is right, restart the replica"
+        ),
+        Verdict::Unconfirmed(known) => tracing::warn!("{}", Unconfirmed { system, known }),
+    }
+    (system, verdict)
+}
+
+/// Today's date according to the operator. Unlike a plain switch, it is harmless when left in a service's options.
+#[derive(Clone, Copy, Debug)]
+pub struct ConfirmedDate(DateTime);
+
+impl ConfirmedDate {
+    /// The system time, if it falls on this date in some time zone.
+    pub fn matching_time(self) -> Option<Timestamp> {
+        Some(system()).filter(|now| now.seconds().abs_diff(self.0.unix_duration().as_secs()) <= 26 * 3600)
+    }
+}
+
+impl FromStr for ConfirmedDate {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        format!("{text}T12:00:00Z").parse().map(Self).map_err(|_| "expected a date as YYYY-MM-DD")
+    }
+}
+
+impl std::fmt::Display for ConfirmedDate {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}-{:02}-{:02}", self.0.year(), self.0.month(), self.0.day())
+    }
 }
 
 /// A clock that differs from others'.

@@ -216,8 +216,11 @@ impl Core {
     /// Makes the blocks that are due: one completes the quorum for the next, if the others were faster. Ends, since
     /// each round needs blocks of others.
     fn advance(&mut self) -> Result<(), CoreError> {
-        while self.must_wait().is_none() {
-            let effects = self.replica.advance(clock::now(), &fresh_randomness());
+        clock::confirm(self.replica.machine().progress().agreed_time);
+        while self.must_wait().is_none()
+            && let Ok(now) = clock::confirmed()
+        {
+            let effects = self.replica.advance(now, &fresh_randomness());
             if effects.is_empty() {
                 break;
             }

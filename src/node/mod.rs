@@ -19,7 +19,7 @@ mod api;
 pub mod backup;
 mod block_service;
 pub mod ceremony;
-mod clock;
+pub(crate) mod clock;
 mod cookie_secrets;
 mod core;
 mod descriptors;

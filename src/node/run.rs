@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 use super::api::Api;
 use super::block_service::BlockService;
 use super::ceremony::{GENESIS_FILE, cluster_file};
+use super::clock;
 use super::cookie_secrets;
 use super::core::{Core, DAMAGED, Input, Published};
 use super::descriptors;
@@ -217,6 +218,7 @@ async fn serve(
         () = &mut stop => return Ok(()),
     };
 
+    clock::confirm(replica.machine().progress().agreed_time.max(genesis.created));
     let (inputs, core_inputs) = mpsc::sync_channel(CORE_INPUTS);
     let rules = replica.machine().rules().in_force();
     let mesh = start_mesh(config, conduct, &genesis, rules, link_key, inputs.clone()).await?;
@@ -461,7 +463,7 @@ fn liar(home: &Path, id: ReplicaId, secrets: &SecretBundle, genesis: &Genesis) -
     Ok(super::liar::Liar::new(home, id, Arc::new(order_public(genesis)?), genesis, secrets))
 }
 
-fn order_public(genesis: &Genesis) -> anyhow::Result<OrderPublic> {
+pub(super) fn order_public(genesis: &Genesis) -> anyhow::Result<OrderPublic> {
     let (committee, identities) = (genesis.committee.clone(), genesis.identities.clone());
     Ok(OrderPublic::new(committee, genesis.network(), 0, identities, genesis.coin.clone())?)
 }
@@ -507,7 +509,7 @@ fn signer(id: ReplicaId, boot: u64, secrets: &SecretBundle, genesis: &Genesis) -
 }
 
 /// The files in one directory must be of one network and one replica.
-fn check_keys(config: &ReplicaConfig, secrets: &SecretBundle, genesis: &Genesis) -> anyhow::Result<()> {
+pub(super) fn check_keys(config: &ReplicaConfig, secrets: &SecretBundle, genesis: &Genesis) -> anyhow::Result<()> {
     let id = config.id;
     // Costs milliseconds with few replicas and half a second with many: once, and not each time that the state is read.
     genesis.authority.key.check().context("the genesis: key of the certificate authority")?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::genesis::Genesis;
 use super::heads::{SCHEDULE_KEY, Schedule, SignedHead, Stored};
 use super::machine::Machine;
-use super::progress::{DamagedState, PROGRESS_ROW};
+use super::progress::{DamagedState, PROGRESS_ROW, Progress};
 use super::published::{self, Outdated, RecoverError};
 use super::sync::Staged;
 use crate::codec;
@@ -106,6 +106,12 @@ pub fn recover<S: Store>(
         staged => staged.transpose()?.flatten(),
     };
     Ok(Recovery { machine, order, own_last, forgot, boot, heads, staged })
+}
+
+/// Returns how far the state in `store` was executed, without loading it.
+pub(crate) fn stored_progress(store: &impl crate::store::Read) -> Result<Progress, RecoverError> {
+    let Some(row) = store.get(Table::Meta, PROGRESS_ROW)? else { return Ok(Progress::default()) };
+    Ok(codec::decode(&row, MAX_META_ROW).map_err(|error| DamagedState(format!("progress: {error}")))?)
 }
 
 /// Writes a new state in pieces: in one batch it would take more memory than anything later. The singletons come last:

@@ -1,0 +1,171 @@
+//! Keeps implausible system clock readings out of a replica's blocks.
+//!
+//! Consensus time never decreases. If a shared time source moved several clocks a year ahead for a moment, every
+//! signature would be "not yet valid" for that year. The guard therefore limits forward jumps:
+//!
+//! - At start, the clock may be at most [`MAX_START_GAP`] past the latest known time. Otherwise the replica proposes
+//!   no blocks.
+//! - While running, the clock may gain at most [`MAX_STEP`] a day on the monotonic clock. Otherwise the replica
+//!   continues from its last accepted reading at the monotonic clock's pace.
+//! - Consensus time confirms a jump of any size, because it never exceeds the timestamps of all correct replicas.
+//!
+//! The guard follows backward steps: they only pause consensus time, and may be the correction of an error.
+
+use std::time::Duration;
+
+use crate::time::Timestamp;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// Longest downtime after which a cluster starts without its operators' confirmation.
+pub(crate) const MAX_START_GAP: Duration = DAY.saturating_mul(30);
+
+/// Sum of the forward steps accepted per day. It is well under the default backdating of signatures, one hour.
+const MAX_STEP: Duration = Duration::from_secs(600);
+
+/// The guard's decision on one reading of the system clock.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Verdict {
+    Accepted,
+    /// The clock jumped ahead; use this time instead.
+    Replaced(Timestamp),
+    /// The clock has been too far past this time since the start.
+    Unconfirmed(Timestamp),
+}
+
+pub(super) struct Guard {
+    /// The latest time that consensus or the operator has confirmed.
+    known: Timestamp,
+    anchor: Option<Anchor>,
+}
+
+/// Ties the system clock to the monotonic clock. Offsets are system time minus uptime, in milliseconds.
+struct Anchor {
+    offset: i128,
+    max_offset: i128,
+    /// Uptime at which the step budget was last renewed.
+    renewed: Duration,
+}
+
+fn millis(duration: Duration) -> i128 {
+    duration.as_millis().cast_signed()
+}
+
+impl Guard {
+    pub fn new(known: Timestamp) -> Self {
+        Self { known, anchor: None }
+    }
+
+    /// Records that the real time is at least `time`.
+    pub fn confirm(&mut self, time: Timestamp) {
+        self.known = self.known.max(time);
+    }
+
+    pub fn check(&mut self, system: Timestamp, uptime: Duration) -> Verdict {
+        let offset = i128::from(system.0) - millis(uptime);
+        let fresh = Anchor { offset, max_offset: offset + millis(MAX_STEP), renewed: uptime };
+        let Some(anchor) = &mut self.anchor else {
+            if system > self.known.later_by(MAX_START_GAP.as_secs()) {
+                return Verdict::Unconfirmed(self.known);
+            }
+            // A clock that is behind the stored state has not been set yet.
+            if system.later_by(MAX_STEP.as_secs()) >= self.known {
+                self.anchor = Some(fresh);
+            }
+            return Verdict::Accepted;
+        };
+        if uptime >= anchor.renewed + DAY {
+            anchor.max_offset = anchor.max_offset.max(anchor.offset + millis(MAX_STEP));
+            anchor.renewed = uptime;
+        }
+        if offset <= anchor.max_offset {
+            anchor.offset = offset;
+            return Verdict::Accepted;
+        }
+        let expected = Timestamp(u64::try_from(anchor.offset + millis(uptime)).unwrap_or_default());
+        let peers_jumped = self.known > expected.later_by(MAX_STEP.as_secs() / 2);
+        if peers_jumped && system <= self.known.later_by(MAX_STEP.as_secs()) {
+            *anchor = fresh;
+            return Verdict::Accepted;
+        }
+        Verdict::Replaced(expected)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::*;
+    use super::*;
+
+    const DAYS: i64 = 86_400;
+
+    fn at(seconds: i64) -> Timestamp {
+        Timestamp((1_800_000_000 + seconds).cast_unsigned() * 1000)
+    }
+
+    /// Checks a clock that is `error` seconds ahead after `uptime` seconds.
+    fn check(guard: &mut Guard, uptime: i64, error: i64) -> Verdict {
+        guard.check(at(uptime + error), Duration::from_secs(uptime.cast_unsigned()))
+    }
+
+    fn running() -> Guard {
+        let mut guard = Guard::new(at(0));
+        assert_eq!(check(&mut guard, 0, 0), Accepted);
+        guard
+    }
+
+    #[test]
+    fn a_forward_jump_is_ignored_for_as_long_as_it_lasts() {
+        for error in [601, 3 * DAYS, 365 * DAYS] {
+            let mut guard = running();
+            for uptime in [1, 60, 2 * DAYS, 400 * DAYS] {
+                guard.confirm(at(uptime));
+                assert_eq!(check(&mut guard, uptime, error), Replaced(at(uptime)));
+            }
+            assert_eq!(check(&mut guard, 401 * DAYS, 0), Accepted);
+        }
+    }
+
+    #[test]
+    fn small_steps_share_a_daily_budget() {
+        let mut guard = running();
+        assert_eq!(check(&mut guard, 1, 400), Accepted);
+        guard.confirm(at(401));
+        assert_eq!(check(&mut guard, 2, 800), Replaced(at(402)));
+        assert_eq!(check(&mut guard, DAYS, 800), Accepted);
+    }
+
+    #[test]
+    fn a_clock_may_return_from_a_backward_jump() {
+        let mut guard = running();
+        assert_eq!(check(&mut guard, 1, -365 * DAYS), Accepted);
+        assert_eq!(check(&mut guard, 2 * DAYS, -365 * DAYS), Accepted);
+        assert_eq!(check(&mut guard, 3 * DAYS, 0), Accepted);
+    }
+
+    #[test]
+    fn consensus_time_confirms_the_jump_of_a_paused_machine() {
+        let mut guard = running();
+        assert_eq!(check(&mut guard, 1, DAYS), Replaced(at(1)));
+        guard.confirm(at(DAYS));
+        assert_eq!(check(&mut guard, 2, 2 * DAYS), Replaced(at(2)));
+        assert_eq!(check(&mut guard, 3, DAYS), Accepted);
+    }
+
+    #[test]
+    fn a_long_gap_at_start_needs_confirmation() {
+        assert_eq!(check(&mut Guard::new(at(0)), 0, 30 * DAYS), Accepted);
+        let mut guard = Guard::new(at(0));
+        assert_eq!(check(&mut guard, 0, 31 * DAYS), Unconfirmed(at(0)));
+        guard.confirm(at(31 * DAYS));
+        assert_eq!(check(&mut guard, 1, 31 * DAYS), Accepted);
+    }
+
+    #[test]
+    fn a_clock_that_is_set_after_start_gets_the_start_rule() {
+        let mut guard = Guard::new(at(0));
+        assert_eq!(guard.check(Timestamp(0), Duration::ZERO), Accepted);
+        assert_eq!(check(&mut guard, 1, 365 * DAYS), Unconfirmed(at(0)));
+        assert_eq!(check(&mut guard, 2, 10 * DAYS), Accepted);
+    }
+}
