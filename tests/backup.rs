@@ -17,7 +17,7 @@ fn a_replica_comes_back_from_a_backup_that_was_made_while_it_ran() {
         let run = Run::of(torrens().args(["backup", "--dir"]).arg(&home).arg("--out").arg(&out));
         if run.code == 0 { Ok(run.out) } else { Err(run.err) }
     };
-    let said = eventually("there is a checkpoint", backup);
+    let said = backup().unwrap();
     assert!(said.contains("at height"), "{said}");
     assert!(backup().unwrap_err().contains("exists already"));
 
@@ -33,6 +33,54 @@ fn a_replica_comes_back_from_a_backup_that_was_made_while_it_ran() {
         let is_up = word["answered"] == true && status["troubles"].as_array().is_some_and(Vec::is_empty);
         if is_up { Ok(()) } else { Err(status.to_string()) }
     });
+}
+
+#[test]
+fn backups_of_running_and_killed_replicas_contain_the_last_change() {
+    let mut bed = Testbed::start(&[]);
+    bed.key("alice");
+    bed.run("title register alice.names.example. --key alice.key").ok();
+    bed.run_with("title set alice.names.example. --key alice.key", &["www 300 A 192.0.2.7"]).ok();
+    let folder = bed.folder.path().to_path_buf();
+    let run = |line: &str| Run::of(torrens().current_dir(&folder).args(line.split(' ')));
+    for replica in 0..4 {
+        eventually("the replica serves the change", || {
+            let found = dig(bed.dns(replica), "www.alice.names.example. A").data("A");
+            if found == ["192.0.2.7"] { Ok(()) } else { Err(format!("{found:?}")) }
+        });
+    }
+    bed.kill_replica(3);
+    for replica in 0..4 {
+        run(&format!("backup --dir bed/replica-{replica} --out backup-{replica}")).ok();
+        let report = run(&format!("backup --verify backup-{replica} --json")).ok();
+        let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+        assert!(report["position"] == 2 && report["keys"] == "valid" && report["checksums"] == true, "{report}");
+    }
+    for (source, out) in [("bed/replica-0", "live"), ("backup-0", "saved")] {
+        run(&format!("zone export {source} --out {out}")).ok();
+        assert!(fs::read_to_string(folder.join(out).join("names.example.zone")).unwrap().contains("www.alice"));
+    }
+    bed.stop();
+
+    // Neither verification nor export changed the backup.
+    let backup = folder.join("backup-0");
+    Run::of(std::process::Command::new("sha256sum").args(["-c", "SHA256SUMS"]).current_dir(&backup)).ok();
+    let sums = fs::read_to_string(backup.join("SHA256SUMS")).unwrap();
+    for name in sums.lines().map(|line| &line[66..]) {
+        let original = fs::read(backup.join(name)).unwrap();
+        fs::write(backup.join(name), [&original[..], b"x"].concat()).unwrap();
+        run("backup --verify backup-0").refused(name);
+        fs::write(backup.join(name), original).unwrap();
+    }
+
+    // Without checksums, recovery finds foreign keys and damaged tables.
+    fs::remove_file(backup.join("SHA256SUMS")).unwrap();
+    run("backup --verify backup-0").ok();
+    fs::copy(folder.join("backup-1/secrets.key"), backup.join("secrets.key")).unwrap();
+    run("backup --verify backup-0").refused("secrets.key");
+    let table = sums.lines().map(|line| &line[66..]).find(|name| name.ends_with(".sst")).unwrap();
+    fs::write(backup.join(table), "damaged").unwrap();
+    run("backup --verify backup-0").refused("backup-0/data");
 }
 
 /// Three of four replicas are lost, more than the network tolerates: it ends, and what the owners have does not.

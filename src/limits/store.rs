@@ -68,7 +68,7 @@ pub const CHECKPOINT_OPERATIONS: u64 = 5_000;
 /// Milliseconds of agreed time between two checkpoints all the same: each writes the memory's rows to the disk, some 20
 /// ms.
 pub const CHECKPOINT_PAUSE_MS: u64 = 2_000;
-/// Checkpoints that a backup begins to copy, if one after the other is gone before it is done.
+#[deprecated(note = "backups no longer copy checkpoints")]
 pub const BACKUP_TRIES: u32 = 5;
 /// Rounds that a replica may be behind a signed checkpoint and still pull all blocks between.
 pub const SYNC_BEHIND_ROUNDS: u64 = 2 * ORDER_DEPTH;

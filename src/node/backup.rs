@@ -1,95 +1,115 @@
-//! `torrens backup`: a replica's directory as it can be started again, copied while the replica runs.
+//! Backups: copies of a replica's directory, made while the replica runs or is stopped.
 //!
-//! The database is that of the newest checkpoint ([`crate::store::rocks`]), whose files nobody changes. A replica that
-//! is started from the copy finds out that it was set back, and asks the others what it said since
-//! ([`crate::order::startup`]): so a copy is no second replica, but only as long as not both run.
+//! A replica writes each commit to its database before it reports the result, and [`PinnedDatabase`] copies every
+//! earlier write. A replica restored from a backup detects the rollback and asks its peers for the blocks that it
+//! signed since ([`crate::order::startup`]). That is safe as long as the original does not run too.
 
-use std::fs;
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+mod checksums;
+mod verify;
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use indicatif::{HumanBytes, ProgressBar};
 
+pub(crate) use self::verify::{Keys, Verified, verify};
 use super::ceremony::GENESIS_FILE;
 use crate::config::ReplicaConfig;
-use crate::limits::BACKUP_TRIES;
-use crate::store::rocks::{RocksStore, newest_copy};
+use crate::replica::recovery::stored_progress;
+use crate::store::rocks::{PinnedDatabase, RocksStore};
 
-/// What lies beside the database, and the configuration does not name. A share of the root's key is for a drawer, and
-/// not for backups.
-const FILES: [&str; 4] = ["secrets.key", GENESIS_FILE, "cluster.toml", "trust"];
+const SECRETS_FILE: &str = "secrets.key";
 
-/// What a backup has.
+/// Files that the configuration does not name. The root key share belongs offline and is left out.
+const FILES: [&str; 4] = [SECRETS_FILE, GENESIS_FILE, "cluster.toml", "trust"];
+
+/// Summary of a new backup.
 pub struct Backup {
-    /// Commits in it.
+    /// Number of commits that it contains.
     pub height: u64,
     pub bytes: u64,
-    /// The keys lie elsewhere, where a service manager passes them on.
+    /// `secrets.key` was not in the replica's directory, as when a service manager supplies it.
     pub without_secrets: bool,
 }
 
-/// Copies the replica in `home` to `out`, which is made.
+/// Backs up the replica in `home` to the new directory `out`.
 pub fn run(home: &Path, out: &Path) -> anyhow::Result<Backup> {
-    let config = ReplicaConfig::read(&home.join("replica.toml"))?;
-    if out.exists() {
-        bail!("{} exists already: a backup is a directory of its own", out.display());
-    }
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(out)
-        .with_context(|| format!("cannot make {}", out.display()))?;
-    let copied = copy_all(home, config, out);
-    if copied.is_err() {
-        // Half a backup would be taken for one.
-        let _ = fs::remove_dir_all(out);
-    }
-    copied
+    create(home, out, &ProgressBar::hidden())
 }
 
-fn copy_all(home: &Path, config: ReplicaConfig, out: &Path) -> anyhow::Result<Backup> {
-    let mut bytes = 0;
+/// As [`run`], reporting to `bar`. `out` appears only when the backup is complete.
+pub(crate) fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Result<Backup> {
+    let config = ReplicaConfig::read(&home.join("replica.toml"))?;
+    if out.exists() {
+        bail!("{} exists already: each backup needs a new directory", out.display());
+    }
+    let database = PinnedDatabase::open(&config.data)?;
+    let cannot_create = || format!("cannot create {}", out.display());
+    let absolute = std::path::absolute(out).with_context(cannot_create)?;
+    let parent = absolute.parent().with_context(cannot_create)?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(parent).with_context(cannot_create)?;
+    let mut partial = tempfile::Builder::new()
+        .prefix("incomplete-backup-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(parent)
+        .with_context(cannot_create)?;
+    let backup = copy_all(home, config, database, partial.path(), bar)?;
+    fs::rename(partial.path(), out).with_context(cannot_create)?;
+    partial.disable_cleanup(true);
+    fs::File::open(parent)?.sync_all()?;
+    Ok(backup)
+}
+
+fn copy_all(
+    home: &Path,
+    config: ReplicaConfig,
+    database: PinnedDatabase,
+    out: &Path,
+    bar: &ProgressBar,
+) -> anyhow::Result<Backup> {
+    let total = database.bytes();
+    let mut bytes = total + copy_config(home, config, out)?;
     for name in FILES.iter().filter(|name| home.join(name).exists()) {
         bytes += copy(&home.join(name), &out.join(name)).with_context(|| format!("cannot copy {name}"))?;
     }
-    let (height, database) = copy_database(&config.data, &out.join("data"))?;
-    RocksStore::adopt(&out.join("data"))?;
-    bytes += copy_config(config, out)?;
+    database.copy_to(&out.join("data"), |copied| {
+        bar.inc(copied);
+        bar.set_message(format!("copied {} of {}", HumanBytes(bar.position()), HumanBytes(total)));
+    })?;
+    // Opening the copy replays its logs and checks that no durable write is missing.
+    let height = stored_progress(&RocksStore::open_any(&out.join("data"))?)?.height;
+    bar.set_message("computing checksums");
+    checksums::write(out).context("cannot write the checksums")?;
     fs::File::open(out)?.sync_all()?;
-    Ok(Backup { height, bytes: bytes + database, without_secrets: !out.join("secrets.key").exists() })
+    Ok(Backup { height, bytes, without_secrets: !out.join(SECRETS_FILE).exists() })
 }
 
-/// The configuration, and the files that it names, wherever they lie: beside it in the copy.
-fn copy_config(mut config: ReplicaConfig, out: &Path) -> anyhow::Result<u64> {
+/// The files that `config` refers to, each with its name in a backup.
+fn referenced_files(config: &mut ReplicaConfig) -> impl Iterator<Item = (&'static str, &mut PathBuf)> {
+    let tls = config.dns_encrypted.as_mut().map(|dns| [("dns.pem", &mut dns.certificate), ("dns.key", &mut dns.key)]);
+    tls.into_iter()
+        .flatten()
+        .chain(config.dns_cookie_secrets.as_mut().map(|path| ("cookies.key", path)))
+        .chain(config.dns_secondaries.tsig_keys.as_mut().map(|path| ("tsig.keys", path)))
+}
+
+/// Copies the configuration and the files that it refers to, and points it at the copies. A file inside the
+/// replica's directory keeps its name, so that certificate renewal still finds it after a restore.
+fn copy_config(home: &Path, mut config: ReplicaConfig, out: &Path) -> anyhow::Result<u64> {
     let mut bytes = 0;
-    let encrypted =
-        config.dns_encrypted.as_mut().map(|dns| [("dns.pem", &mut dns.certificate), ("dns.key", &mut dns.key)]);
-    let named = encrypted.into_iter().flatten();
-    let named = named.chain(config.dns_cookie_secrets.as_mut().map(|path| ("cookies.key", path)));
-    let named = named.chain(config.dns_secondaries.tsig_keys.as_mut().map(|path| ("tsig.keys", path)));
-    for (name, path) in named {
-        bytes += copy(path, &out.join(name)).with_context(|| format!("cannot copy {}", path.display()))?;
-        *path = name.into();
+    for (fallback, path) in referenced_files(&mut config) {
+        let inside = path.strip_prefix(home).ok().filter(|name| name.iter().all(|part| part != ".."));
+        let name = inside.unwrap_or(Path::new(fallback)).to_path_buf();
+        fs::create_dir_all(out.join(&name).parent().unwrap_or(out))?;
+        bytes += copy(path, &out.join(&name)).with_context(|| format!("cannot copy {}", path.display()))?;
+        *path = name;
     }
     config.data = "data".into();
     config.write(&out.join("replica.toml"))?;
     Ok(bytes)
-}
-
-/// The replica lets a checkpoint go when there is a newer one: then that is copied.
-fn copy_database(data: &Path, out: &Path) -> anyhow::Result<(u64, u64)> {
-    for _ in 0..BACKUP_TRIES {
-        let Some((height, files)) = newest_copy(data)? else {
-            bail!("{}: no checkpoint yet. There is one some seconds after the first change of a zone", data.display());
-        };
-        match copy(&files, &out.join("rocks")) {
-            Ok(bytes) => return Ok((height, bytes)),
-            Err(error) if error.kind() == ErrorKind::NotFound => fs::remove_dir_all(out)?,
-            Err(error) => return Err(error).with_context(|| format!("cannot copy {}", files.display())),
-        }
-    }
-    bail!("checkpoints went faster than they could be copied: is the disk for the backup slow?")
 }
 
 /// Copies a file or a directory with all in it, durably, and counts its bytes. Modes stay as they are.

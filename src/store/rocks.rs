@@ -22,6 +22,7 @@
 
 mod ahead;
 mod generations;
+mod live;
 mod log;
 mod paths;
 mod reader;
@@ -52,6 +53,7 @@ use crate::crypto::digest::Digest;
 use crate::rows::{Table, TableRows};
 
 pub use self::generations::Successor;
+pub use self::live::PinnedDatabase;
 pub use self::reader::{RocksReader, is_in_use, open_copy, open_rows};
 pub use self::walk::Walk;
 

@@ -97,7 +97,7 @@ fn beside(log: &Path) -> PathBuf {
 }
 
 /// Files NUMBER.log.
-fn logs(database: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn logs(database: &Path) -> io::Result<Vec<PathBuf>> {
     let mut logs = Vec::new();
     for entry in fs::read_dir(database)? {
         let path = entry?.path();

@@ -13,8 +13,8 @@ use rocksdb::{
 };
 
 use super::generations::current_generation;
+use super::live::open_consistently;
 use super::log::{self, SetAside};
-use super::newest_copy;
 use super::paths::{copy_path, database_path, generation_path};
 use crate::committee::ReplicaId;
 use crate::crypto::digest::Digest;
@@ -54,13 +54,13 @@ impl RocksReader {
     /// The rows of a copy, to be read only.
     fn open_copy(path: &Path) -> Result<Self, StoreError> {
         refuse_damage(path, path, true)?;
-        Self::open_read_only(path)
+        Self::open_read_only(path, &database_options())
     }
 
-    fn open_read_only(path: &Path) -> Result<Self, StoreError> {
+    fn open_read_only(path: &Path, options: &Options) -> Result<Self, StoreError> {
         let cache = Cache::new_lru_cache(limits::STORE_BLOCK_CACHE);
         let families = [META, ROWS].map(|name| ColumnFamilyDescriptor::new(name, family_options(name, &cache)));
-        let database = DB::open_cf_descriptors_read_only(&database_options(), path, families, false)
+        let database = DB::open_cf_descriptors_read_only(options, path, families, false)
             .map_err(|error| database_error(path, &error))?;
         Ok(Self { database: Arc::new(database), cache, path: path.into(), _lock: None })
     }
@@ -268,22 +268,12 @@ pub fn open_copy(home: &Path, height: u64) -> Result<Option<RocksReader>, StoreE
     if path.exists() { RocksReader::open_copy(&path).map(Some) } else { Ok(None) }
 }
 
-/// The rows in the data directory `home`, whatever their layout: those of the database if no replica runs on it, else
-/// of its newest copy. Nothing is written.
+/// Opens the current rows in the data directory `home` read-only, whatever their layout. A replica may be running there.
 pub fn open_rows(home: &Path) -> Result<RocksReader, StoreError> {
-    let current = generation_path(home, current_generation(home)?);
-    let folder = database_path(&current);
-    if !folder.join("CURRENT").exists() {
-        return Err(StoreError::Missing { path: home.into() });
-    }
-    match lock(&current) {
-        Ok(lock) => Ok(RocksReader { _lock: Some(Arc::new(lock)), ..RocksReader::open_read_only(&folder)? }),
-        Err(locked @ StoreError::Locked { .. }) => {
-            let newest = newest_copy(home)?.ok_or(locked)?;
-            RocksReader::open_copy(&newest.1)
-        }
-        Err(error) => Err(error),
-    }
+    let mut options = database_options();
+    // Keep every table file open: a running replica may delete it.
+    options.set_max_open_files(-1);
+    open_consistently(home, |generation| RocksReader::open_read_only(&database_path(generation), &options))
 }
 
 /// Whether a process runs on the data directory `home`.

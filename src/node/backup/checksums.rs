@@ -1,0 +1,60 @@
+//! The `SHA256SUMS` file of a backup, in the format of sha256sum(1).
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Component, Path};
+
+use anyhow::{Context, bail, ensure};
+use data_encoding::HEXLOWER;
+use sha2::{Digest, Sha256};
+
+const FILE: &str = "SHA256SUMS";
+
+/// Records the checksum of every file under `backup`.
+pub(super) fn write(backup: &Path) -> io::Result<()> {
+    let mut lines = Vec::new();
+    list(backup, Path::new(""), &mut lines)?;
+    lines.sort();
+    fs::write(backup.join(FILE), lines.concat())?;
+    File::open(backup.join(FILE))?.sync_all()
+}
+
+fn list(backup: &Path, folder: &Path, lines: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(backup.join(folder))? {
+        let entry = entry?;
+        let name = folder.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            list(backup, &name, lines)?;
+        } else {
+            lines.push(format!("{}  {}\n", checksum(&entry.path())?, name.display()));
+        }
+    }
+    Ok(())
+}
+
+/// Checks every listed file. Returns false if the backup has no list, like those of release 5139d82.
+pub(super) fn verify(backup: &Path) -> anyhow::Result<bool> {
+    let list = backup.join(FILE);
+    let text = match fs::read_to_string(&list) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+        text => text.with_context(|| format!("cannot read {}", list.display()))?,
+    };
+    ensure!(!text.is_empty(), "{} is empty", list.display());
+    for (line, number) in text.lines().zip(1..) {
+        let is_inside = |name: &str| Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
+        let Some((expected, name)) = line.split_once("  ").filter(|(sum, name)| sum.len() == 64 && is_inside(name))
+        else {
+            bail!("{}:{number}: expected a checksum and a relative file name", list.display());
+        };
+        let path = backup.join(name);
+        let found = checksum(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        ensure!(found == expected, "{} has changed since the backup was made", path.display());
+    }
+    Ok(true)
+}
+
+fn checksum(path: &Path) -> io::Result<String> {
+    let mut hash = Sha256::new();
+    io::copy(&mut File::open(path)?, &mut hash)?;
+    Ok(HEXLOWER.encode(&hash.finalize()))
+}

@@ -1,0 +1,88 @@
+//! Backup verification: a replica's start-up recovery, run on a scratch copy.
+
+use std::cell::Cell;
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use indicatif::ProgressBar;
+use serde::Serialize;
+
+use super::{SECRETS_FILE, checksums, referenced_files};
+use crate::client::Cluster;
+use crate::config::{ReplicaConfig, SecretBundle};
+use crate::directory::rules;
+use crate::node::ceremony::{GENESIS_FILE, cluster_file};
+use crate::node::run::{check_keys, order_public};
+use crate::replica::genesis::Genesis;
+use crate::replica::progress::Progress;
+use crate::replica::recovery::{self, Reading};
+use crate::store::Read;
+use crate::store::rocks::{PinnedDatabase, RocksStore};
+
+/// The contents of a valid backup.
+pub(crate) struct Verified {
+    pub progress: Progress,
+    pub titles: usize,
+    pub has_checksums: bool,
+    pub keys: Keys,
+}
+
+/// The state of `secrets.key` in a backup.
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Keys {
+    Valid,
+    /// Encrypted with a passphrase, so only the checksum was verified.
+    Locked,
+    Absent,
+}
+
+/// Checks that a replica can start from `backup`, which is only read.
+pub(crate) fn verify(backup: &Path, bar: &ProgressBar) -> anyhow::Result<Verified> {
+    bar.set_message("verifying checksums");
+    let has_checksums = checksums::verify(backup)?;
+    let mut config = ReplicaConfig::read(&backup.join("replica.toml"))?;
+    for (_, path) in referenced_files(&mut config) {
+        ensure!(path.is_file(), "{} is missing", path.display());
+    }
+    if cluster_file(backup).exists() {
+        Cluster::load(&cluster_file(backup))?;
+    }
+
+    bar.set_message("loading the database");
+    let scratch = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let unusable = || format!("cannot recover a scratch copy of {}", config.data.display());
+    PinnedDatabase::open(&config.data)?.link_to(scratch.path())?;
+    let mut store = RocksStore::open_any(scratch.path()).with_context(unusable)?;
+    let (stored, file) = (store.genesis()?, backup.join(GENESIS_FILE));
+    ensure!(!file.exists() || fs::read(&file)? == stored, "{} does not match the database", file.display());
+    let genesis = Genesis::from_bytes(&stored)?;
+    store.reader().check_network(genesis.network())?;
+    let keys = keys(backup, &config, &genesis)?;
+    let mut report = |reading| {
+        if let Reading::Rows { read, .. } = reading {
+            bar.set_message(format!("loading the database: {read} rows"));
+        }
+    };
+    let recovered =
+        recovery::recover(config.id, &genesis, &order_public(&genesis)?, &mut store, rules::NEWEST, &mut report);
+    let machine = recovered.with_context(unusable)?.machine;
+    Ok(Verified { progress: machine.progress(), titles: machine.directory().title_count(), has_checksums, keys })
+}
+
+fn keys(backup: &Path, config: &ReplicaConfig, genesis: &Genesis) -> anyhow::Result<Keys> {
+    if !backup.join(SECRETS_FILE).exists() {
+        return Ok(Keys::Absent);
+    }
+    let is_locked = Cell::new(false);
+    let secrets = SecretBundle::of_replica(backup, None, &|| {
+        is_locked.set(true);
+        Err("no passphrase".into())
+    });
+    if is_locked.get() {
+        return Ok(Keys::Locked);
+    }
+    check_keys(config, &secrets?, genesis)?;
+    Ok(Keys::Valid)
+}
