@@ -91,5 +91,6 @@ pub mod rows;
 pub mod signing;
 pub mod sim;
 pub mod store;
+mod throttle;
 pub mod time;
 pub mod zone;

@@ -10,6 +10,7 @@ const REPLICA: &[&str] =
 const LAYERS: &[(&str, &[&str])] = &[
     ("limits", &[]),
     ("time", &[]),
+    ("throttle", &[]),
     ("rows", &[]),
     ("codec", &["limits"]),
     ("committee", &["limits"]),
@@ -49,14 +50,14 @@ const LAYERS: &[(&str, &[&str])] = &[
         &["access", "ceremony", "signing", "crypto", "committee", "codec", "limits", "directory", "zone", "time"],
     ),
     ("peer", &["replica", "store", "crypto", "committee", "codec", "limits", "config"]),
-    ("dns", &["access", "store::view", "zone", "limits"]),
+    ("dns", &["access", "store::view", "zone", "limits", "throttle"]),
     (
         "http",
         &[
             "ca",
             "access",
             "dns::connections",
-            "dns::rrl",
+            "throttle",
             "peer::tls",
             "replica",
             "store",

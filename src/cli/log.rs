@@ -21,6 +21,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::config::replica::LogLevel;
 use crate::limits::{LOG_BURST, LOG_LINE_SECONDS};
+use crate::throttle::{TokenBucket, nanos};
 
 /// Logs from now on; `TORRENS_LOG` overrules the level.
 pub fn start(level: LogLevel) {
@@ -82,27 +83,25 @@ impl Visit for LineOfLog {
 
 /// Lines that may still be written of one kind: a bucket that fills with time.
 struct Allowance {
-    lines: u32,
-    /// When the last line was added.
-    filled: Instant,
+    /// Ticks in nanoseconds since `start`.
+    bucket: TokenBucket,
+    start: Instant,
     left_out: u64,
 }
 
 impl Allowance {
     fn new(now: Instant) -> Self {
-        Self { lines: LOG_BURST, filled: now, left_out: 0 }
+        Self { bucket: TokenBucket::default(), start: now, left_out: 0 }
     }
 
     /// Whether a message may be written, and how many were not since the last one.
     fn take(&mut self, now: Instant) -> Option<u64> {
-        let gained = now.saturating_duration_since(self.filled).as_secs() / LOG_LINE_SECONDS;
-        self.lines = LOG_BURST.min(self.lines.saturating_add(u32::try_from(gained).unwrap_or(LOG_BURST)));
-        self.filled += Duration::from_secs(gained * LOG_LINE_SECONDS);
-        if self.lines == 0 {
+        let (line, now) =
+            (nanos(Duration::from_secs(LOG_LINE_SECONDS)), nanos(now.saturating_duration_since(self.start)));
+        if self.bucket.take(line, line * u64::from(LOG_BURST), now).is_err() {
             self.left_out += 1;
             return None;
         }
-        self.lines -= 1;
         Some(std::mem::take(&mut self.left_out))
     }
 }
@@ -172,6 +171,7 @@ mod tests {
         assert_eq!(allowance.take(at(LOG_LINE_SECONDS)), Some(7));
         assert_eq!(allowance.take(at(2 * LOG_LINE_SECONDS - 1)), None);
         assert_eq!(allowance.take(at(1_000_000 * LOG_LINE_SECONDS)), Some(1));
-        assert_eq!(allowance.lines, LOG_BURST - 1);
+        let left = std::iter::from_fn(|| allowance.take(at(1_000_000 * LOG_LINE_SECONDS))).count();
+        assert_eq!(left, LOG_BURST as usize - 1);
     }
 }

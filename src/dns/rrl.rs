@@ -17,11 +17,13 @@
 //! secret.
 
 use std::hash::Hasher;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use siphasher::sip::SipHasher13;
 
 use crate::limits::{MAX_NAME, RATE_ACCOUNTS};
+use crate::throttle::TokenBucket;
+pub use crate::throttle::network_of;
 use crate::zone::wire::HEADER;
 
 /// How much more all responses together may be than those of one account.
@@ -59,8 +61,7 @@ pub enum Verdict {
 #[derive(Clone, Copy, Default)]
 struct Account {
     tag: u32,
-    second: u32,
-    spent: u32,
+    bucket: TokenBucket,
 }
 
 /// The accounts of one worker: several have each their own, and the system spreads clients over them.
@@ -107,11 +108,13 @@ impl Limiter {
         let hash = hasher.finish();
         let tag = (hash >> 32) as u32;
         let account = &mut self.accounts[hash as usize % RATE_ACCOUNTS];
-        if account.tag != tag || account.second != now {
-            *account = Account { tag, second: now, spent: 0 };
+        // One tick per response. Time advances in whole seconds, so each second starts with a full bucket.
+        let (capacity, now) = (u64::from(rate), u64::from(now) * u64::from(rate));
+        let clock_stepped_back = account.bucket.used(now) > capacity;
+        if account.tag != tag || clock_stepped_back {
+            *account = Account { tag, bucket: TokenBucket::default() };
         }
-        account.spent = account.spent.saturating_add(1);
-        account.spent <= rate
+        account.bucket.take(1, capacity, now).is_ok()
     }
 }
 
@@ -143,24 +146,6 @@ fn question(message: &[u8]) -> &[u8] {
         end += 1 + usize::from(length);
     }
     rest.get(..end + 5).unwrap_or_default()
-}
-
-/// The first bits of the network that a client is counted with: what one owner commonly has.
-pub fn network_of(client: IpAddr) -> [u8; 8] {
-    let mut network = [0; 8];
-    match client.to_canonical() {
-        IpAddr::V4(address) => {
-            let kept = Ipv4Addr::from_bits(address.to_bits() & !0 << 8);
-            network[..4].copy_from_slice(&kept.octets());
-        }
-        IpAddr::V6(address) => {
-            let kept = Ipv6Addr::from_bits(address.to_bits() & !0 << 72).octets();
-            // A /56 never ends in 0xff: no IPv6 network passes for an IPv4 one.
-            network[..7].copy_from_slice(&kept[..7]);
-            network[7] = 0xff;
-        }
-    }
-    network
 }
 
 #[cfg(test)]
@@ -214,6 +199,14 @@ mod tests {
         flood.ask("192.0.2.1", "mail.example.", 5);
         flood.ask("192.0.2.1", "www.example.", 6);
         assert_eq!(flood.counts(), (23, 40, 40), "other networks, questions and seconds have their own");
+    }
+
+    #[test]
+    fn every_second_has_the_full_rate_even_if_the_clock_steps_back() {
+        let mut limiter = Limiter::new(7, [3; 16]);
+        for second in [1000, 1001, 1000, 5, u32::MAX, 0] {
+            assert_eq!((0..20).filter(|_| limiter.take([1; 8], 0, &[], 7, second)).count(), 7, "{second}");
+        }
     }
 
     /// Names that a flood makes up, a hundred of them: of each a different one is asked.

@@ -7,19 +7,18 @@
 //!
 //! Where it shows later that something came of what was asked, its cost is given back: what is limited then is the rest,
 //! and it can be limited more.
-//!
-//! A bucket is one number, the moment at which it is full again (the generic cell rate algorithm, ITU-T I.371 §A): a
-//! full one need not be remembered.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::access::Subnet;
-use crate::dns::rrl::network_of;
 use crate::limits::{MAX_RATED_NETWORKS, SUBMISSION_BURST_S};
+use crate::throttle::{TokenBucket, nanos, network_of};
+
+type Buckets = BTreeMap<[u8; 8], TokenBucket>;
 
 pub struct Rates {
     /// What one submission takes; none if there is no limit.
@@ -28,8 +27,8 @@ pub struct Rates {
     burst: Duration,
     exempt: Vec<Subnet>,
     start: Instant,
-    /// By network, when its bucket is full again, since the start.
-    full_at: Mutex<BTreeMap<[u8; 8], Duration>>,
+    /// By client prefix, ticking in nanoseconds since `start`. A missing bucket is full.
+    buckets: Mutex<Buckets>,
 }
 
 /// The bucket is empty: whole seconds until there is enough in it.
@@ -41,7 +40,7 @@ impl Rates {
     pub fn new(rate: Option<NonZeroU32>, exempt: Vec<Subnet>) -> Self {
         let interval = rate.map(|rate| Duration::from_secs(1) / rate.get());
         let burst = Duration::from_secs(SUBMISSION_BURST_S);
-        Self { interval, burst, exempt, start: Instant::now(), full_at: Mutex::default() }
+        Self { interval, burst, exempt, start: Instant::now(), buckets: Mutex::default() }
     }
 
     /// With so many seconds' worth in a full bucket.
@@ -63,8 +62,7 @@ impl Rates {
     fn check_at(&self, client: IpAddr, now: Duration) -> Result<(), ComeLater> {
         match self.interval {
             Some(interval) if !self.is_exempt(client) => {
-                let full_at = self.full_at.lock().expect("never poisoned: nothing panics while it is held");
-                self.after(full_at.get(&network_of(client)), interval, now).map(drop)
+                self.debited(&self.buckets(), network_of(client), interval, now).map(drop)
             }
             _ => Ok(()),
         }
@@ -73,9 +71,8 @@ impl Rates {
     /// Gives back what was taken, as far as there is room for it.
     pub fn give_back(&self, client: IpAddr, cost: u32) {
         let Some(interval) = self.interval else { return };
-        let mut full_at = self.full_at.lock().expect("never poisoned: nothing panics while it is held");
-        if let Some(full) = full_at.get_mut(&network_of(client)) {
-            *full = full.saturating_sub(interval * cost);
+        if let Some(bucket) = self.buckets().get_mut(&network_of(client)) {
+            bucket.refund(nanos(interval * cost));
         }
     }
 
@@ -101,40 +98,49 @@ impl Rates {
         self.exempt.iter().any(|network| network.contains(client))
     }
 
-    /// When a bucket that is full again at `full` will be if this is taken from it.
-    fn after(&self, full: Option<&Duration>, taken: Duration, now: Duration) -> Result<Duration, ComeLater> {
-        let then = full.copied().unwrap_or_default().max(now) + taken;
-        let over = then.saturating_sub(now + self.burst);
-        if over.is_zero() { Ok(then) } else { Err(ComeLater(over.as_secs() + 1)) }
+    fn buckets(&self) -> MutexGuard<'_, Buckets> {
+        self.buckets.lock().expect("never poisoned: nothing panics while it is held")
     }
 
-    fn take_of_at(&self, network: [u8; 8], cost: u32, now: Duration) -> Result<(), ComeLater> {
+    /// A copy of the prefix's bucket with `cost` removed.
+    fn debited(
+        &self,
+        buckets: &Buckets,
+        prefix: [u8; 8],
+        cost: Duration,
+        now: Duration,
+    ) -> Result<TokenBucket, ComeLater> {
+        let mut bucket = buckets.get(&prefix).copied().unwrap_or_default();
+        if let Err(wait) = bucket.take(nanos(cost), nanos(self.burst), nanos(now)) {
+            return Err(ComeLater(Duration::from_nanos(wait).as_secs() + 1));
+        }
+        Ok(bucket)
+    }
+
+    fn take_of_at(&self, prefix: [u8; 8], cost: u32, now: Duration) -> Result<(), ComeLater> {
         let Some(interval) = self.interval else { return Ok(()) };
-        let mut full_at = self.full_at.lock().expect("never poisoned: nothing panics while it is held");
-        let then = self.after(full_at.get(&network), interval * cost, now)?;
-        remember(&mut full_at, network, then, now);
+        let mut buckets = self.buckets();
+        let debited = self.debited(&buckets, prefix, interval * cost, now)?;
+        *entry(&mut buckets, prefix, now) = debited;
         Ok(())
     }
 
     fn charge_at(&self, client: IpAddr, cost: u32, now: Duration) {
         let Some(interval) = self.interval.filter(|_| !self.is_exempt(client)) else { return };
-        let network = network_of(client);
-        let mut full_at = self.full_at.lock().expect("never poisoned: nothing panics while it is held");
-        let then = full_at.get(&network).copied().unwrap_or_default().max(now) + interval * cost;
-        remember(&mut full_at, network, then, now);
+        entry(&mut self.buckets(), network_of(client), now).charge(nanos(interval * cost), nanos(now));
     }
 }
 
-/// Notes when the bucket of a network is full again.
-fn remember(full_at: &mut BTreeMap<[u8; 8], Duration>, network: [u8; 8], then: Duration, now: Duration) {
-    if full_at.len() >= MAX_RATED_NETWORKS && !full_at.contains_key(&network) {
-        full_at.retain(|_, full| *full > now);
-        // So many networks at a time are one attacker's: what each had spent is the least of it.
-        if full_at.len() >= MAX_RATED_NETWORKS {
-            full_at.clear();
+/// The prefix's bucket. Evicts other buckets if the table is full.
+fn entry(buckets: &mut Buckets, prefix: [u8; 8], now: Duration) -> &mut TokenBucket {
+    if buckets.len() >= MAX_RATED_NETWORKS && !buckets.contains_key(&prefix) {
+        buckets.retain(|_, bucket| bucket.used(nanos(now)) > 0);
+        // Per-prefix limits do not restrain an attacker with this many prefixes, so bounding memory comes first.
+        if buckets.len() >= MAX_RATED_NETWORKS {
+            buckets.clear();
         }
     }
-    full_at.insert(network, then);
+    buckets.entry(prefix).or_default()
 }
 
 #[cfg(test)]
@@ -203,6 +209,6 @@ mod tests {
             assert_eq!(rates.take_at(client, 1, Duration::ZERO), Ok(()));
             rates.charge_at(client, 1, Duration::ZERO);
         }
-        assert!(rates.full_at.lock().unwrap().len() <= MAX_RATED_NETWORKS);
+        assert!(rates.buckets.lock().unwrap().len() <= MAX_RATED_NETWORKS);
     }
 }

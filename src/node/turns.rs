@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
-use crate::dns::rrl::network_of;
+use crate::throttle::network_of;
 
 pub struct Turns(Arc<Mutex<Lines>>);
 

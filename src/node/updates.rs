@@ -44,7 +44,6 @@ use crate::directory::operation::SignedOperation;
 use crate::directory::rules::WITH_SIG0;
 use crate::directory::update::{SignedUpdate, rcode};
 use crate::dns::Rcode;
-use crate::dns::rrl::network_of;
 use crate::dns::update::{self, Request};
 use crate::http::{Backend, Rates, Until};
 use crate::limits::{
@@ -53,6 +52,7 @@ use crate::limits::{
 use crate::replica::admission::{self, Submission};
 use crate::replica::outcome::Outcome;
 use crate::replica::refusal::AdmissionError;
+use crate::throttle::network_of;
 use crate::zone::name::Name;
 
 /// A network of clients, and whether it is the one that they are of.
