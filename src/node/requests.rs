@@ -3,13 +3,12 @@
 //! Each has a short queue of its own, and the queues are served in turn: whoever asks without end waits for itself. And
 //! the thread rests after each answer as long as that took ([`unhurried`]): half a core is not for those who ask.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::committee::ReplicaId;
 use crate::limits::MAX_REST;
+use crate::throttle::FairQueue;
 
 /// Requests that wait for the thread that answers.
 pub struct Requests<W, C = ReplicaId> {
@@ -27,7 +26,7 @@ pub enum Next<W, C = ReplicaId> {
 impl<W, C: Copy + Ord> Requests<W, C> {
     /// With room for so many requests of each.
     pub fn new(of_each: usize) -> Self {
-        let waiting = Waiting { of_each, of_peer: BTreeMap::new(), last: None, closed: false };
+        let waiting = Waiting { queue: FairQueue::new(of_each), closed: false };
         Self { waiting: Mutex::new(waiting), changed: Condvar::new() }
     }
 
@@ -35,8 +34,8 @@ impl<W, C: Copy + Ord> Requests<W, C> {
     pub fn push(&self, from: C, wanted: W) {
         let was_empty = {
             let mut waiting = self.lock();
-            let was_empty = waiting.of_peer.is_empty();
-            waiting.push(from, wanted);
+            let was_empty = waiting.queue.is_empty();
+            waiting.queue.push(from, wanted);
             was_empty
         };
         // The one thread that answers waits for nothing else; to wake it is a system call.
@@ -47,11 +46,7 @@ impl<W, C: Copy + Ord> Requests<W, C> {
 
     /// Whether one more of this client would be kept, if no more than so many others have requests that wait.
     pub fn has_room(&self, from: &C, clients: usize) -> bool {
-        let waiting = self.lock();
-        match waiting.of_peer.get(from) {
-            Some(queue) => queue.len() < waiting.of_each,
-            None => waiting.of_peer.len() < clients,
-        }
+        self.lock().queue.has_capacity(from, clients)
     }
 
     pub fn close(&self) {
@@ -65,14 +60,14 @@ impl<W, C: Copy + Ord> Requests<W, C> {
 
     /// Waits for the next request, for `idle` at most.
     pub fn next(&self, idle: Duration) -> Next<W, C> {
-        let nothing = |waiting: &mut Waiting<W, C>| !waiting.closed && waiting.of_peer.is_empty();
+        let nothing = |waiting: &mut Waiting<W, C>| !waiting.closed && waiting.queue.is_empty();
         let waiting = self.lock();
         let waited = self.changed.wait_timeout_while(waiting, idle, nothing);
         let (mut waiting, _) = waited.unwrap_or_else(PoisonError::into_inner);
         if waiting.closed {
             return Next::Closed;
         }
-        waiting.pop().map_or(Next::Idle, |(to, wanted)| Next::Answer(to, wanted))
+        waiting.queue.pop().map_or(Next::Idle, |(to, wanted)| Next::Answer(to, wanted))
     }
 }
 
@@ -88,36 +83,9 @@ pub fn rested(times: u32, answer: impl FnOnce()) {
     std::thread::sleep((begin.elapsed() * times).min(MAX_REST));
 }
 
-/// Requests by who asked, none of them empty.
 struct Waiting<W, C> {
-    of_each: usize,
-    of_peer: BTreeMap<C, VecDeque<W>>,
-    /// Who was answered last.
-    last: Option<C>,
+    queue: FairQueue<C, W>,
     closed: bool,
-}
-
-impl<W, C: Copy + Ord> Waiting<W, C> {
-    fn push(&mut self, from: C, wanted: W) {
-        let queue = self.of_peer.entry(from).or_default();
-        if queue.len() < self.of_each {
-            queue.push_back(wanted);
-        }
-    }
-
-    /// The oldest request of the peer whose turn it is.
-    fn pop(&mut self) -> Option<(C, W)> {
-        let after = self.last.map_or(Bound::Unbounded, Bound::Excluded);
-        let next = self.of_peer.range((after, Bound::Unbounded)).next().or_else(|| self.of_peer.first_key_value());
-        let peer = *next?.0;
-        self.last = Some(peer);
-        let queue = self.of_peer.get_mut(&peer)?;
-        let wanted = queue.pop_front()?;
-        if queue.is_empty() {
-            self.of_peer.remove(&peer);
-        }
-        Some((peer, wanted))
-    }
 }
 
 #[cfg(test)]
@@ -135,8 +103,8 @@ mod tests {
         assert_eq!([1, 2].map(|clients| requests.has_room(&modest, clients)), [false, true]);
         requests.push(modest, 7);
         let mut waiting = requests.waiting.into_inner().unwrap();
-        let served: Vec<(ReplicaId, u64)> = std::iter::from_fn(|| waiting.pop()).collect();
+        let served: Vec<(ReplicaId, u64)> = std::iter::from_fn(|| waiting.queue.pop()).collect();
         assert_eq!(served, [(greedy, 0), (modest, 7), (greedy, 1)]);
-        assert!(waiting.of_peer.is_empty());
+        assert!(waiting.queue.is_empty());
     }
 }

@@ -7,13 +7,12 @@
 //! A client that goes away leaves its line, so no more wait than there are connections. But a turn lasts until what was
 //! begun is done ([`Turn::work`]): otherwise whoever asks and hangs up would have as many at a time as it likes.
 
-use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
-use crate::throttle::network_of;
+use crate::throttle::{FairQueue, network_of};
 
 pub struct Turns(Arc<Mutex<Lines>>);
 
@@ -23,16 +22,14 @@ pub struct Turn(Arc<Mutex<Lines>>);
 struct Lines {
     /// Turns that nobody has.
     free: usize,
-    /// How many of one network may wait.
-    of_each: usize,
-    /// Networks and who waits there, none of them empty; the first is served next.
-    lines: VecDeque<([u8; 8], VecDeque<Sender<Turn>>)>,
+    /// Waiting clients, by prefix.
+    queue: FairQueue<[u8; 8], Sender<Turn>>,
 }
 
 impl Turns {
     /// So many at a time; so many more of each network may wait.
     pub fn new(at_once: usize, of_each: usize) -> Self {
-        Self(Arc::new(Mutex::new(Lines { free: at_once, of_each, lines: VecDeque::new() })))
+        Self(Arc::new(Mutex::new(Lines { free: at_once, queue: FairQueue::new(of_each) })))
     }
 
     /// Waits for the client's turn. None, at once, if too many of its network wait already.
@@ -82,26 +79,15 @@ fn serve_next(lines: &Arc<Mutex<Lines>>) {
 impl Lines {
     /// Lets go of one too many.
     fn push(&mut self, network: [u8; 8], waiting: Sender<Turn>) {
-        self.lines.retain_mut(|(_, line)| {
-            line.retain(|waiting| !waiting.is_closed());
-            !line.is_empty()
-        });
-        match self.lines.iter_mut().find(|(of, _)| *of == network) {
-            Some((_, line)) if line.len() >= self.of_each => {}
-            Some((_, line)) => line.push_back(waiting),
-            None => self.lines.push_back((network, VecDeque::from([waiting]))),
-        }
+        self.queue.retain(|waiting| !waiting.is_closed());
+        self.queue.push(network, waiting);
     }
 
     /// Whoever is next, if there is a turn to be had. Its network is last then.
     fn pop(&mut self) -> Option<Sender<Turn>> {
         self.free = self.free.checked_sub(1)?;
-        while let Some((network, mut line)) = self.lines.pop_front() {
-            let next = line.pop_front();
-            if !line.is_empty() {
-                self.lines.push_back((network, line));
-            }
-            if let Some(next) = next.filter(|next| !next.is_closed()) {
+        while let Some((_, next)) = self.queue.pop() {
+            if !next.is_closed() {
                 return Some(next);
             }
         }
@@ -192,6 +178,6 @@ mod tests {
         drop(held);
         assert!(last.try_recv().is_ok());
         let lines = lock(&turns.0);
-        assert_eq!((lines.free, lines.lines.len()), (2, 0));
+        assert_eq!((lines.free, lines.queue.is_empty()), (2, true));
     }
 }

@@ -1,10 +1,12 @@
 //! Building blocks of the local rate limiters. Nothing here is replicated state, and nothing imports another module.
 
 mod bucket;
+mod queue;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 pub(crate) use bucket::{TokenBucket, nanos};
+pub(crate) use queue::FairQueue;
 
 /// The client prefix that limits are accounted to: the address's IPv4 /24 or IPv6 /56.
 pub fn network_of(client: IpAddr) -> [u8; 8] {
