@@ -21,7 +21,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::config::replica::LogLevel;
 use crate::limits::{LOG_BURST, LOG_LINE_SECONDS};
-use crate::throttle::{TokenBucket, nanos};
+use crate::throttle::{Limit, TokenBucket, nanos};
 
 /// Logs from now on; `TORRENS_LOG` overrules the level.
 pub fn start(level: LogLevel) {
@@ -99,6 +99,7 @@ impl Allowance {
         let (line, now) =
             (nanos(Duration::from_secs(LOG_LINE_SECONDS)), nanos(now.saturating_duration_since(self.start)));
         if self.bucket.take(line, line * u64::from(LOG_BURST), now).is_err() {
+            Limit::LogRate.count_rejection();
             self.left_out += 1;
             return None;
         }

@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::limits::{
     DNS_STREAM_IDLE_SECONDS, DNS_STREAM_TOTAL_SECONDS, MAX_DNS_CONNECTIONS, MAX_DNS_CONNECTIONS_PER_CLIENT,
 };
+use crate::throttle::Limit;
 
 /// How many connections a listener serves at a time.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +51,19 @@ pub async fn serve_places<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    let mut connections = Connections::new(places);
+    serve_counted(Limit::DnsConnections, places, listener, serve).await;
+}
+
+/// Like [`serve_places`], counting refused and evicted connections under `limit`.
+pub(crate) async fn serve_counted<F>(
+    limit: Limit,
+    places: Places,
+    listener: TcpListener,
+    serve: impl Fn(TcpStream, IpAddr, Arc<Activity>) -> F,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let mut connections = Connections { limit, ..Connections::new(places) };
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
@@ -113,6 +126,7 @@ impl Activity {
 
 /// The connections being served.
 pub struct Connections {
+    limit: Limit,
     places: Places,
     start: Instant,
     tasks: JoinSet<()>,
@@ -143,6 +157,7 @@ impl Default for Connections {
 impl Connections {
     pub fn new(places: Places) -> Self {
         Self {
+            limit: Limit::DnsConnections,
             places,
             start: Instant::now(),
             tasks: JoinSet::new(),
@@ -162,6 +177,9 @@ impl Connections {
         let Places { all, of_one_client, newest_first } = self.places;
         let is_full = self.open.len() >= all;
         let share = if is_full { (all / self.clients.len()).clamp(1, of_one_client) } else { of_one_client };
+        if held >= share || is_full {
+            self.limit.count_rejection();
+        }
         if held >= share {
             if !newest_first {
                 return;

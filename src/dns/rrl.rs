@@ -22,8 +22,8 @@ use std::net::IpAddr;
 use siphasher::sip::SipHasher13;
 
 use crate::limits::{MAX_NAME, RATE_ACCOUNTS};
-use crate::throttle::TokenBucket;
 pub use crate::throttle::network_of;
+use crate::throttle::{Limit, TokenBucket};
 use crate::zone::wire::HEADER;
 
 /// How much more all responses together may be than those of one account.
@@ -90,6 +90,7 @@ impl Limiter {
         if self.take(network, ALL_SUBJECTS, &[], ALL.saturating_mul(self.rate), now) && mine {
             return Verdict::Send;
         }
+        Limit::DnsResponseRate.count_rejection();
         self.limited += 1;
         if self.limited.is_multiple_of(2) { Verdict::Truncate } else { Verdict::Drop }
     }

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use crate::access::Subnet;
 use crate::limits::{MAX_RATED_NETWORKS, SUBMISSION_BURST_S};
-use crate::throttle::{TokenBucket, nanos, network_of};
+use crate::throttle::{Limit, TokenBucket, nanos, network_of};
 
 type Buckets = BTreeMap<[u8; 8], TokenBucket>;
 
@@ -26,6 +26,8 @@ pub struct Rates {
     /// How long a full bucket takes to fill.
     burst: Duration,
     exempt: Vec<Subnet>,
+    /// The counter that rejections are added to.
+    limit: Option<Limit>,
     start: Instant,
     /// By client prefix, ticking in nanoseconds since `start`. A missing bucket is full.
     buckets: Mutex<Buckets>,
@@ -40,7 +42,12 @@ impl Rates {
     pub fn new(rate: Option<NonZeroU32>, exempt: Vec<Subnet>) -> Self {
         let interval = rate.map(|rate| Duration::from_secs(1) / rate.get());
         let burst = Duration::from_secs(SUBMISSION_BURST_S);
-        Self { interval, burst, exempt, start: Instant::now(), buckets: Mutex::default() }
+        Self { interval, burst, exempt, limit: None, start: Instant::now(), buckets: Mutex::default() }
+    }
+
+    /// Counts rejections under `limit`.
+    pub(crate) fn counted_as(self, limit: Limit) -> Self {
+        Self { limit: Some(limit), ..self }
     }
 
     /// With so many seconds' worth in a full bucket.
@@ -112,6 +119,9 @@ impl Rates {
     ) -> Result<TokenBucket, ComeLater> {
         let mut bucket = buckets.get(&prefix).copied().unwrap_or_default();
         if let Err(wait) = bucket.take(nanos(cost), nanos(self.burst), nanos(now)) {
+            if let Some(limit) = self.limit {
+                limit.count_rejection();
+            }
             return Err(ComeLater(Duration::from_nanos(wait).as_secs() + 1));
         }
         Ok(bucket)

@@ -38,8 +38,9 @@ use tokio_rustls::server::TlsStream;
 
 use super::{Rates, acme};
 use crate::access::Subnet;
-use crate::dns::connections::{Activity, Places, serve_places};
+use crate::dns::connections::{Activity, Places, serve_counted};
 use crate::limits;
+use crate::throttle::Limit;
 
 const PLACES: Places = Places {
     all: limits::MAX_HTTP_CONNECTIONS,
@@ -116,7 +117,7 @@ impl Default for Entry {
 /// Serves `router` until dropped; requests that still wait end with it, and clients ask another replica.
 pub async fn serve(listener: TcpListener, router: Router, tls: Tls, entry: Entry) {
     let entry = Arc::new(entry);
-    serve_places(PLACES, listener, |stream, client, activity| {
+    serve_counted(Limit::HttpConnections, PLACES, listener, |stream, client, activity| {
         let (router, tls, entry) = (router.clone(), tls.clone(), Arc::clone(&entry));
         async move {
             let within = Duration::from_secs(limits::HTTP_HEAD_TIMEOUT_S);

@@ -44,6 +44,7 @@ use crate::rows::{Table, TableRows};
 use crate::store::rocks::RocksReader;
 use crate::store::view::View;
 use crate::store::{Local, Read, StoreError};
+use crate::throttle::Limit;
 use crate::zone::name::Name;
 use crate::{codec, limits};
 
@@ -115,12 +116,19 @@ impl Api {
     ) -> impl Future<Output = Result<Digest, AdmissionError>> + use<> {
         let digest = submission.digest();
         let (reply, answer) = oneshot::channel();
-        let handed = self.inputs.try_send(Input::Submit(submission, reply)).map_err(|error| match error {
-            TrySendError::Full(_) | TrySendError::Disconnected(_) => AdmissionError::Busy,
+        let handed = self.inputs.try_send(Input::Submit(submission, reply)).map_err(|error| {
+            if matches!(error, TrySendError::Full(_)) {
+                Limit::CoreQueue.count_rejection();
+            }
+            AdmissionError::Busy
         });
         async move {
             handed?;
-            answer.await.map_err(|_| AdmissionError::Busy)??;
+            answer.await.map_err(|_| AdmissionError::Busy)?.inspect_err(|error| match error {
+                AdmissionError::Busy => Limit::OperationPool.count_rejection(),
+                AdmissionError::GrowsTooFast => Limit::ZoneGrowth.count_rejection(),
+                _ => {}
+            })?;
             Ok(digest)
         }
     }

@@ -11,6 +11,7 @@ use crate::limits::BLOCK_REQUESTS_PER_PEER;
 use crate::peer::MeshHandle;
 use crate::replica::BlocksAnswer;
 use crate::store::rocks::RocksReader;
+use crate::throttle::Limit;
 
 /// The core's end.
 pub struct BlockService {
@@ -20,7 +21,7 @@ pub struct BlockService {
 impl BlockService {
     /// Answers from what `reader` shows, until this is dropped.
     pub fn start(reader: Arc<ArcSwap<RocksReader>>, mesh: MeshHandle) -> std::io::Result<Self> {
-        let requests = Arc::new(Requests::new(BLOCK_REQUESTS_PER_PEER));
+        let requests = Arc::new(Requests::new(Limit::PeerBlockQueue, BLOCK_REQUESTS_PER_PEER));
         let received = Arc::clone(&requests);
         std::thread::Builder::new().name("blocks".into()).spawn(move || run(&received, &reader, &mesh))?;
         Ok(Self { requests })

@@ -41,6 +41,7 @@ use crate::signing::{CertificateShare, ShareEntry};
 use crate::store::rocks::{RocksReader, RocksStore};
 use crate::store::view::View;
 use crate::store::{Store, StoreError};
+use crate::throttle::Limit;
 use crate::zone::master::ZoneFile;
 
 /// What the log says of damage.
@@ -241,6 +242,7 @@ impl Core {
                 if self.replica.is_tired_of(from) {
                     // Without its slots it is not read from.
                     self.tiresome.push(slot);
+                    Limit::PeerBudget.count_rejection();
                 }
                 effects
             }

@@ -25,6 +25,7 @@ use crate::limits::{
 use crate::peer::Told;
 use crate::replica::machine::Snapshot;
 use crate::replica::outcome::Accepted;
+use crate::throttle::Limit;
 use crate::time::Timestamp;
 use crate::zone::name::Name;
 
@@ -54,7 +55,7 @@ impl Live {
             fingerprint,
             telling: watch::Sender::default(),
             answer_times: Arc::default(),
-            holder_lookups: Turns::new(MAX_HOLDER_LOOKUPS, MAX_READS_WAITING),
+            holder_lookups: Turns::new(Limit::OwnerLookupQueue, MAX_HOLDER_LOOKUPS, MAX_READS_WAITING),
         }
     }
 }

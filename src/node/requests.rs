@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 
 use crate::committee::ReplicaId;
 use crate::limits::MAX_REST;
-use crate::throttle::FairQueue;
+use crate::throttle::{FairQueue, Limit};
 
 /// Requests that wait for the thread that answers.
 pub struct Requests<W, C = ReplicaId> {
     waiting: Mutex<Waiting<W, C>>,
     changed: Condvar,
+    limit: Limit,
 }
 
 pub enum Next<W, C = ReplicaId> {
@@ -25,9 +26,9 @@ pub enum Next<W, C = ReplicaId> {
 
 impl<W, C: Copy + Ord> Requests<W, C> {
     /// With room for so many requests of each.
-    pub fn new(of_each: usize) -> Self {
+    pub fn new(limit: Limit, of_each: usize) -> Self {
         let waiting = Waiting { queue: FairQueue::new(of_each), closed: false };
-        Self { waiting: Mutex::new(waiting), changed: Condvar::new() }
+        Self { waiting: Mutex::new(waiting), changed: Condvar::new(), limit }
     }
 
     /// Adds a request; one too many is let go, and whoever asked asks again.
@@ -35,7 +36,9 @@ impl<W, C: Copy + Ord> Requests<W, C> {
         let was_empty = {
             let mut waiting = self.lock();
             let was_empty = waiting.queue.is_empty();
-            waiting.queue.push(from, wanted);
+            if !waiting.queue.push(from, wanted) {
+                self.limit.count_rejection();
+            }
             was_empty
         };
         // The one thread that answers waits for nothing else; to wake it is a system call.
@@ -95,7 +98,7 @@ mod tests {
     #[test]
     fn a_peer_that_asks_without_end_delays_nobody_but_itself() {
         let (greedy, modest) = (ReplicaId(1), ReplicaId(3));
-        let requests = Requests::new(2);
+        let requests = Requests::new(Limit::PeerBlockQueue, 2);
         for number in 0..1000 {
             assert_eq!(requests.has_room(&greedy, 1), number < 2);
             requests.push(greedy, number);

@@ -73,6 +73,7 @@ use crate::signing::Signer;
 use crate::store::rocks::RocksStore;
 use crate::store::view::View;
 use crate::store::{Read, Store};
+use crate::throttle::Limit;
 
 /// How the replica runs; what a test build may do wrong on purpose.
 #[derive(Clone, Copy, Default)]
@@ -193,8 +194,8 @@ async fn serve(
     let udp = dns::udp::UdpServer::serve(listeners.udp, &dns)?;
     let transports = Transports::start(config, listeners.streams, &dns)?;
     let others = transports.https()?;
-    let rates = |rate| http::Rates::new(rate, config.http.exempt.clone());
-    let acme_requests = Arc::new(rates(NonZeroU32::new(ACME_RATE)).with_burst(ACME_BURST_S));
+    let rates = |limit, rate| http::Rates::new(rate, config.http.exempt.clone()).counted_as(limit);
+    let acme_requests = Arc::new(rates(Limit::AcmeRequestRate, NonZeroU32::new(ACME_RATE)).with_burst(ACME_BURST_S));
     // The API says how far the replica is until it opens.
     let opened = Arc::new(OnceLock::new());
     let mut served = JoinSet::new();
@@ -203,7 +204,7 @@ async fn serve(
         let readers = http::Readers { metrics: config.http.metrics.clone(), status: config.http.status.clone() };
         let router = readers.restrict(http::while_starting(Arc::clone(&opened), move || jobs.list()));
         let entry = http::Entry {
-            handshakes: rates(NonZeroU32::new(HANDSHAKE_RATE)),
+            handshakes: rates(Limit::TlsHandshakeRate, NonZeroU32::new(HANDSHAKE_RATE)),
             acme: Arc::clone(&acme_requests),
             proxies: config.http.proxies.clone(),
         };
@@ -294,8 +295,8 @@ async fn serve(
         envelope_checks: Semaphore::new(MAX_ENVELOPE_CHECKS),
         envelopes: Mutex::default(),
         taken_in: TakenIn::default(),
-        time_stamps: Turns::new(MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING),
-        history_reads: Turns::new(MAX_HISTORY_READS, MAX_READS_WAITING),
+        time_stamps: Turns::new(Limit::TimestampQueue, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING),
+        history_reads: Turns::new(Limit::HistoryQueue, MAX_HISTORY_READS, MAX_READS_WAITING),
         live: Live::new(genesis.committee.clone(), genesis.created, config.listen.dns.to_string(), fingerprint),
     };
     let api = Arc::new(api);
@@ -309,15 +310,18 @@ async fn serve(
         let api = Arc::clone(&api);
         thread::Builder::new().name("page".into()).spawn(move || live::run(&api, &stop_watching))?
     };
-    let submissions = Arc::new(rates(config.http.submission_rate()));
+    let submissions = Arc::new(rates(Limit::SubmissionRate, config.http.submission_rate()));
     let updating = updates.serve(&api, Arc::clone(&submissions), config.http.submission_rate())?;
-    let shares = http::acme::Shares { reads: rates(NonZeroU32::new(ACME_READ_RATE)), requests: acme_requests };
-    let reads = Arc::new(rates(NonZeroU32::new(READ_RATE)));
+    let shares = http::acme::Shares {
+        reads: rates(Limit::AcmeReadRate, NonZeroU32::new(ACME_READ_RATE)),
+        requests: acme_requests,
+    };
+    let reads = Arc::new(rates(Limit::ReadRate, NonZeroU32::new(READ_RATE)));
     let router = http::router(Arc::clone(&api), submissions, Arc::clone(&reads))
         .merge(http::page::router(Arc::clone(&api), reads))
-        .merge(http::rdap::router(Arc::clone(&api), rates(NonZeroU32::new(RDAP_RATE))))
+        .merge(http::rdap::router(Arc::clone(&api), rates(Limit::RdapRate, NonZeroU32::new(RDAP_RATE))))
         .merge(http::acme::router(Arc::clone(&api), shares, nonces))
-        .merge(http::time_stamps::router(Arc::clone(&api), rates(config.http.submission_rate())))
+        .merge(http::time_stamps::router(Arc::clone(&api), rates(Limit::TimestampRate, config.http.submission_rate())))
         .merge(http::clients_file(std::fs::read_to_string(cluster_file(home)).ok()));
     opened.set(router).expect("set once");
     tracing::info!(replica = %config.id, %network, dns = %config.listen.dns, "running");

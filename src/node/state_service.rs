@@ -21,6 +21,7 @@ use crate::replica::sync;
 use crate::store::StoreError;
 use crate::store::rocks::{RocksReader, open_copy};
 use crate::store::serve::StateServer;
+use crate::throttle::Limit;
 
 /// What a peer wants of the state at a height.
 type Wanted = (u64, StatePart);
@@ -35,7 +36,7 @@ pub struct StateService {
 impl StateService {
     /// Serves the copies in the data directory `home`, until this is dropped.
     pub fn start(home: PathBuf, mesh: MeshHandle) -> std::io::Result<Self> {
-        let requests = Arc::new(Requests::new(STATE_REQUESTS_PER_PEER));
+        let requests = Arc::new(Requests::new(Limit::PeerStateQueue, STATE_REQUESTS_PER_PEER));
         let in_use = Arc::new(AtomicU64::new(u64::MAX));
         let server = Server { home, mesh, in_use: Arc::clone(&in_use), copies: Copies::default() };
         let received = Arc::clone(&requests);

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
-use crate::throttle::{FairQueue, network_of};
+use crate::throttle::{FairQueue, Limit, network_of};
 
 pub struct Turns(Arc<Mutex<Lines>>);
 
@@ -20,6 +20,7 @@ pub struct Turns(Arc<Mutex<Lines>>);
 pub struct Turn(Arc<Mutex<Lines>>);
 
 struct Lines {
+    limit: Limit,
     /// Turns that nobody has.
     free: usize,
     /// Waiting clients, by prefix.
@@ -28,8 +29,8 @@ struct Lines {
 
 impl Turns {
     /// So many at a time; so many more of each network may wait.
-    pub fn new(at_once: usize, of_each: usize) -> Self {
-        Self(Arc::new(Mutex::new(Lines { free: at_once, queue: FairQueue::new(of_each) })))
+    pub fn new(limit: Limit, at_once: usize, of_each: usize) -> Self {
+        Self(Arc::new(Mutex::new(Lines { limit, free: at_once, queue: FairQueue::new(of_each) })))
     }
 
     /// Waits for the client's turn. None, at once, if too many of its network wait already.
@@ -80,7 +81,9 @@ impl Lines {
     /// Lets go of one too many.
     fn push(&mut self, network: [u8; 8], waiting: Sender<Turn>) {
         self.queue.retain(|waiting| !waiting.is_closed());
-        self.queue.push(network, waiting);
+        if !self.queue.push(network, waiting) {
+            self.limit.count_rejection();
+        }
     }
 
     /// Whoever is next, if there is a turn to be had. Its network is last then.
@@ -110,7 +113,7 @@ mod tests {
     /// A stranger asked for 180 histories at once, and somebody else's receipt came after all of them.
     #[test]
     fn whoever_asks_once_is_served_next_however_many_another_network_waits_for() {
-        let turns = Turns::new(1, 3);
+        let turns = Turns::new(Limit::HistoryQueue, 1, 3);
         let first = enter(&turns, GREEDY).try_recv().unwrap();
         let mut greedy: Vec<_> = (0..180).map(|host| enter(&turns, &format!("192.0.2.{host}"))).collect();
         let mut modest = enter(&turns, MODEST);
@@ -127,7 +130,7 @@ mod tests {
     /// Six networks had time-stamps made all the time, and all others waited until their clients gave up.
     #[test]
     fn networks_that_ask_without_end_go_before_another_once_each() {
-        let turns = Turns::new(2, 16);
+        let turns = Turns::new(Limit::HistoryQueue, 2, 16);
         let mut greedy: Vec<_> = (0..90).map(|number| enter(&turns, &format!("192.0.{}.1", number % 6))).collect();
         let mut modest = enter(&turns, MODEST);
         let mut before = 0;
@@ -141,7 +144,7 @@ mod tests {
 
     #[tokio::test]
     async fn one_too_many_of_a_network_hears_so_at_once_and_others_still_wait() {
-        let turns = Turns::new(1, 3);
+        let turns = Turns::new(Limit::HistoryQueue, 1, 3);
         let turn = turns.take(GREEDY.parse().unwrap()).await;
         let waiting = [0; 3].map(|_| enter(&turns, GREEDY));
         assert!(turns.take(GREEDY.parse().unwrap()).await.is_none());
@@ -152,7 +155,7 @@ mod tests {
 
     #[tokio::test]
     async fn whoever_hangs_up_has_its_turn_until_the_work_is_done() {
-        let turns = Turns::new(1, 3);
+        let turns = Turns::new(Limit::HistoryQueue, 1, 3);
         let (done, is_done) = std::sync::mpsc::channel::<()>();
         let turn = turns.take(GREEDY.parse().unwrap()).await.unwrap();
         tokio::select! {
@@ -168,7 +171,7 @@ mod tests {
 
     #[test]
     fn who_goes_away_takes_no_turn_and_no_place() {
-        let turns = Turns::new(2, 1);
+        let turns = Turns::new(Limit::HistoryQueue, 2, 1);
         let held = [0; 2].map(|_| enter(&turns, GREEDY).try_recv().unwrap());
         for _ in 0..1000 {
             drop(enter(&turns, GREEDY));

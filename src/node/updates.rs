@@ -52,7 +52,7 @@ use crate::limits::{
 use crate::replica::admission::{self, Submission};
 use crate::replica::outcome::Outcome;
 use crate::replica::refusal::AdmissionError;
-use crate::throttle::network_of;
+use crate::throttle::{Limit, network_of};
 use crate::zone::name::Name;
 
 /// A network of clients, and whether it is the one that they are of.
@@ -65,14 +65,18 @@ struct Waiting(Requests<Request, Client>);
 
 impl Default for Updates {
     fn default() -> Self {
-        Self(Arc::new(Waiting(Requests::new(MAX_UPDATES_PER_NETWORK))))
+        Self(Arc::new(Waiting(Requests::new(Limit::UpdateQueue, MAX_UPDATES_PER_NETWORK))))
     }
 }
 
 impl update::Updates for Waiting {
     fn has_room(&self, client: IpAddr, is_proven: bool) -> bool {
         let clients = if is_proven { usize::MAX } else { MAX_UPDATING_NETWORKS };
-        self.0.has_room(&(is_proven, network_of(client)), clients)
+        let has_room = self.0.has_room(&(is_proven, network_of(client)), clients);
+        if !has_room {
+            Limit::UpdateQueue.count_rejection();
+        }
+        has_room
     }
 
     fn take(&self, request: Request) {
@@ -92,7 +96,7 @@ impl Updates {
         let service = Service {
             api: Arc::clone(api),
             submissions,
-            unproven: Rates::new(rate, Vec::new()),
+            unproven: Rates::new(rate, Vec::new()).counted_as(Limit::UpdateRate),
             places: Arc::new(Semaphore::new(MAX_UPDATES_UNDER_WAY)),
             runtime: Handle::current(),
         };
@@ -193,7 +197,10 @@ impl Service {
 
     /// Has it ordered, and answers when that is done.
     fn submit(&self, checked: Checked, request: Request) {
-        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else { return request.answer(Rcode::SERVFAIL) };
+        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
+            Limit::UpdatesInFlight.count_rejection();
+            return request.answer(Rcode::SERVFAIL);
+        };
         let api = Arc::clone(&self.api);
         self.runtime.spawn(async move {
             let taken = match checked {
