@@ -45,6 +45,7 @@
 //! | [`zone`] | DNS data: names, RRsets, RDATA, master files, signed zones |
 //! | [`order`] | the DAG, its commit rule, coin-drawn leaders, start-up and recovery |
 //! | [`directory`] | the law of titles: operations and DNS updates, who may register and for how long, who may change what, what a zone publishes; the version of the rules |
+//! | `throttle`, `metrics` | token bucket, fair queue and rejection counters of local limits; OpenMetrics encoding |
 //! | [`ca`] | certificates from state: authorize, build, lint; what ACME clients order; lists of revoked ones; time-stamps |
 //! | [`signing`] | which signature is due, who signs it, shares → signature; zone versions, renewals |
 //! | [`store`] | RocksDB and memory behind one trait; the root over all rows; the [`View`](store::view::View) that readers see |
@@ -82,6 +83,7 @@ pub mod directory;
 pub mod dns;
 pub mod http;
 pub mod limits;
+mod metrics;
 pub mod mutants;
 pub mod node;
 pub mod order;

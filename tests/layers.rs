@@ -10,6 +10,7 @@ const REPLICA: &[&str] =
 const LAYERS: &[(&str, &[&str])] = &[
     ("limits", &[]),
     ("time", &[]),
+    ("metrics", &[]),
     ("throttle", &[]),
     ("rows", &[]),
     ("codec", &["limits"]),
@@ -58,6 +59,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "access",
             "dns::connections",
             "throttle",
+            "metrics",
             "peer::tls",
             "replica",
             "store",

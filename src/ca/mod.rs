@@ -36,6 +36,7 @@ pub mod certificate;
 pub mod crl;
 pub mod csr;
 pub mod issuing;
+pub(crate) mod lifetime;
 pub mod lint;
 pub mod profile;
 pub mod public_key;

@@ -116,6 +116,11 @@ impl Certificates {
         certificates
     }
 
+    /// The chain and key in use, if any are loaded.
+    pub(crate) fn current(&self) -> Option<Arc<CertifiedKey>> {
+        self.current.load_full()
+    }
+
     /// Looks at the files from time to time, until dropped.
     pub async fn watch(self: Arc<Self>) {
         loop {

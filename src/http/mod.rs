@@ -15,6 +15,7 @@
 //! GET  /v1/acme-accounts/{key}               Answer<String>: thumbprint of the account whose key has this thumbprint
 //! GET  /v1/head                              HeadReport: the newest signed head
 //! GET  /v1/status                            Answer<StatusReport>
+//! GET  /v1/health                            stalls, hidden primaries and the TLS certificate, as this replica sees them
 //! GET  /v1/evidence/{culprit}/{round}        [Proof]: signed blocks that show misbehaviour
 //! GET  /cluster.toml                         what clients need to know of the network, signed by its members
 //! GET  /metrics                              OpenMetrics 1.0 text

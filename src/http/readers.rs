@@ -36,7 +36,7 @@ async fn admit(
     let path = request.uri().path();
     let allowed = match path {
         "/metrics" => &readers.metrics,
-        "/v1/status" | "/v1/network" | "/v1/network/live" => &readers.status,
+        "/v1/status" | "/v1/health" | "/v1/network" | "/v1/network/live" => &readers.status,
         _ if path.starts_with("/v1/evidence/") => &readers.status,
         _ => &None,
     };
@@ -60,12 +60,12 @@ mod tests {
     async fn only_the_networks_named_read_metrics_and_status() {
         let networks = |text: &str| Some(vec![text.parse().unwrap()]);
         let readers = || Readers { metrics: networks("192.0.2.0/24"), status: Some(Vec::new()) };
-        let paths = ["/metrics", "/v1/status", "/v1/evidence/1/2", "/livez"];
+        let paths = ["/metrics", "/v1/status", "/v1/health", "/v1/evidence/1/2", "/livez"];
         for (readers, client, expected) in [
-            (readers(), "192.0.2.9", [200, 403, 403, 200]),
-            (readers(), "::ffff:192.0.2.9", [200, 403, 403, 200]),
-            (readers(), "198.51.100.9", [403, 403, 403, 200]),
-            (Readers::default(), "198.51.100.9", [200; 4]),
+            (readers(), "192.0.2.9", [200, 403, 403, 403, 200]),
+            (readers(), "::ffff:192.0.2.9", [200, 403, 403, 403, 200]),
+            (readers(), "198.51.100.9", [403, 403, 403, 403, 200]),
+            (Readers::default(), "198.51.100.9", [200; 5]),
         ] {
             let router = Router::new().fallback(get(|| async { "shown" }));
             let router = TowerToHyperService::new(readers.restrict(router));

@@ -6,6 +6,7 @@
 //! its `cluster`. Digests are hexadecimal, names and keys in the forms that people use.
 
 pub mod expiry;
+pub(crate) mod health;
 pub mod jobs;
 pub mod protection;
 pub mod receipt;

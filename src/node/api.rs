@@ -13,9 +13,10 @@ use tokio::time::Instant;
 
 use super::clock;
 use super::core::Input;
+use super::health::Credentials;
 use super::jobs::{Executed, Jobs};
 use super::live::Live;
-use super::metrics;
+use super::metrics::{self, Latencies};
 use super::taken_in::TakenIn;
 use super::turns::Turns;
 use crate::committee::ReplicaId;
@@ -84,6 +85,8 @@ pub struct Api {
     /// At reading histories and receipts from the disk.
     pub history_reads: Turns,
     pub live: Live,
+    pub credentials: Credentials,
+    pub latencies: Latencies,
 }
 
 impl Api {
@@ -105,7 +108,7 @@ impl Api {
         if let Some(title) = title {
             self.taken_in.note(digest, title, clock::now());
         }
-        self.live.answer_times.measure(digest, submitted, self.published.clone());
+        self.live.answer_times.measure(digest, submitted, self.published.clone(), self.latencies.operations.clone());
         Ok(digest)
     }
 
@@ -155,12 +158,12 @@ impl Api {
         let _ = tokio::time::timeout(wait, look).await;
     }
 
-    fn disk_free(&self) -> Option<u64> {
+    pub(super) fn disk_free(&self) -> Option<u64> {
         let disk = rustix::fs::statvfs(&self.data).ok()?;
         Some(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    fn misbehaviour(&self) -> Vec<Misbehaviour> {
+    pub(super) fn misbehaviour(&self) -> Vec<Misbehaviour> {
         let rows = self.kept(&ACCUSATIONS, limits::MAX_MISBEHAVIOUR_REPORTED);
         rows.iter().filter_map(|(_, value)| Some(Misbehaviour::from(&Accusation::decode(value)?))).collect()
     }
@@ -364,15 +367,7 @@ impl Backend for Api {
     }
 
     fn metrics(&self) -> String {
-        let machine = metrics::Machine {
-            ready: self.ready().is_ok(),
-            clock: clock::now(),
-            disk_free: self.disk_free(),
-            others: self.live.committee.len() - 1,
-            misbehaviour: self.misbehaviour(),
-        };
-        let (snapshot, view) = (self.snapshot(), self.view.load());
-        metrics::render(&snapshot, &self.jobs, &view, &self.mesh, &self.settings.transferred, &machine)
+        metrics::render(self)
     }
 
     fn withheld(&self) -> Option<String> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
+use super::monitor::Monitor;
 use crate::http::report::jobs::{Job, Kind};
 use crate::limits::JOB_LOG_INTERVAL;
 use crate::replica::Replica;
@@ -11,7 +12,10 @@ use crate::replica::progress::Progress;
 use crate::zone::name::Name;
 
 #[derive(Default)]
-pub struct Jobs(Mutex<State>);
+pub struct Jobs {
+    state: Mutex<State>,
+    monitor: Mutex<Monitor>,
+}
 
 #[derive(Default)]
 struct State {
@@ -50,6 +54,7 @@ impl Jobs {
 
     /// The core looks after its replica.
     pub fn look_at(&self, replica: &Replica) {
+        self.monitor().observe(replica, Instant::now());
         let machine = replica.machine();
         let copying = replica.sync_progress();
         // What the others signed long ago is copied, not signed.
@@ -84,8 +89,12 @@ impl Jobs {
             .collect()
     }
 
+    pub fn monitor(&self) -> MutexGuard<'_, Monitor> {
+        self.monitor.lock().expect("never poisoned: nothing panics while it is held")
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("never poisoned: nothing panics while it is held")
+        self.state.lock().expect("never poisoned: nothing panics while it is held")
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
@@ -82,6 +83,7 @@ impl AnswerTimes {
         digest: Digest,
         submitted: Instant,
         mut published: watch::Receiver<Arc<Snapshot>>,
+        histogram: Histogram,
     ) {
         let Ok(permit) = Arc::clone(&self.followed).try_acquire_owned() else { return };
         let times = Arc::clone(self);
@@ -91,8 +93,13 @@ impl AnswerTimes {
                 snapshot.outcomes.get(&digest).is_some_and(|outcome| is_visible(snapshot, outcome))
             };
             let within = Duration::from_millis(MAX_HTTP_WAIT_MS);
-            let Ok(Ok(shown)) = timeout(within, published.wait_for(is_shown)).await else { return };
+            let Ok(Ok(shown)) = timeout(within, published.wait_for(is_shown)).await else {
+                // Leaving timeouts out would hide the slowest operations.
+                histogram.observe(submitted.elapsed().as_secs_f64());
+                return;
+            };
             if shown.outcomes.get(&digest).is_some_and(|outcome| outcome.result.is_ok()) {
+                histogram.observe(submitted.elapsed().as_secs_f64());
                 times.total_ms.fetch_add(submitted.elapsed().as_millis() as u64, Ordering::Relaxed);
                 times.count.fetch_add(1, Ordering::Relaxed);
             }

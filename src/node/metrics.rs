@@ -1,83 +1,296 @@
-//! Metric families of the replica, in OpenMetrics text.
+//! The replica's Prometheus metrics. `docs/metrics.md` lists them, and a test keeps that list complete.
+//!
+//! Gauges are read from the published state at scrape time, so they cost nothing between scrapes.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
-use super::jobs::{Executed, Jobs};
-use crate::dns::requestor::Counts;
-use crate::http::report::{self, Misbehaviour};
-use crate::peer::MeshHandle;
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::middleware::{self, Next};
+use axum::response::Response;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+
+use super::api::Api;
+use super::clock;
+use super::jobs::Executed;
+use crate::ca::lifetime::Lifetime;
+use crate::http::report;
+use crate::http::report::health::{HealthReport, PrimaryHealth};
+use crate::metrics::{Gauges, encode};
 use crate::replica::machine::Snapshot;
-use crate::store::view::View;
+use crate::signing::heartbeat::{self, Heartbeat};
+use crate::signing::policy::unfold;
+use crate::signing::rrsig::validity_of;
+use crate::throttle::rejections;
 use crate::time::Timestamp;
+use crate::zone::rrset::Rtype;
+use crate::zone::signed::SignedZone;
 
-/// What is to be told of the machine, and of others.
-pub struct Machine {
-    pub ready: bool,
-    pub clock: Timestamp,
-    /// Bytes.
-    pub disk_free: Option<u64>,
-    /// Replicas beside this one.
-    pub others: usize,
-    pub misbehaviour: Vec<Misbehaviour>,
+/// Upper bounds of the latency buckets, in seconds.
+const BUCKETS: [f64; 13] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
+
+/// Path prefixes and their `service` labels. The set is fixed so that clients cannot create time series.
+const SERVICES: [(&str, &str); 7] = [
+    ("/v1/operations", "operations"),
+    ("/v1/sealed", "operations"),
+    ("/v1/", "api"),
+    ("/acme/", "acme"),
+    ("/ca.crl", "crl"),
+    ("/rdap/", "rdap"),
+    ("/tsa", "tsa"),
+];
+const OTHER_SERVICE: &str = "other";
+
+type Label = [(&'static str, &'static str); 1];
+
+pub struct Latencies {
+    pub operations: Histogram,
+    pub updates: Histogram,
+    http: Family<Label, Histogram>,
 }
 
-pub fn render(
-    snapshot: &Snapshot,
-    jobs: &Jobs,
-    view: &View,
-    mesh: &MeshHandle,
-    transferred: &Counts,
-    machine: &Machine,
-) -> String {
-    let mut text = String::new();
-    let mut gauge = |name: &str, help: &str, samples: &[(String, u64)]| {
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "# TYPE {name} gauge\n# HELP {name} {help}");
-        for (labels, value) in samples {
-            let _ = writeln!(text, "{name}{labels} {value}");
+impl Default for Latencies {
+    fn default() -> Self {
+        let histogram: fn() -> Histogram = || Histogram::new(BUCKETS);
+        let http: Family<Label, Histogram> = Family::new_with_constructor(histogram);
+        // Series start at zero, or `rate()` would miss their first requests.
+        for service in SERVICES.iter().map(|(_, service)| *service).chain([OTHER_SERVICE]) {
+            drop(http.get_or_create(&[("service", service)]));
         }
-    };
-    let Executed { progress, pending } = jobs.executed();
-    let plain = |value: u64| vec![(String::new(), value)];
-    gauge("torrens_abcast_height", "Commits executed", &plain(progress.height));
-    gauge("torrens_abcast_round", "Round of the last committed leader", &plain(progress.round));
-    gauge("torrens_operations_executed", "Operations executed", &plain(progress.position));
-    gauge("torrens_rules", "Version of the rules in force", &plain(snapshot.rules.in_force().into()));
-    gauge("torrens_agreed_time_seconds", "Agreed time", &plain(progress.agreed_time.seconds()));
-    gauge("torrens_signatures_due", "Signatures that are due", &plain(pending as u64));
-    gauge(
-        "torrens_sealed_unopened",
-        "Sealed operations that are ordered and not opened",
-        &plain(snapshot.unopened as u64),
-    );
-    gauge("torrens_commits_held", "Commits that wait for an opening", &plain(snapshot.held as u64));
-    gauge("torrens_certificates_issued", "Certificates issued", &plain(snapshot.certificates.count() as u64));
-    gauge("torrens_titles", "Titles", &plain(snapshot.directory.title_count() as u64));
-    gauge("torrens_peers_up", "Peers that can be sent to", &plain(mesh.connected().len() as u64));
-    let zone = |value: fn(&crate::zone::signed::SignedZone) -> u64| -> Vec<(String, u64)> {
-        view.zones.iter().map(|(apex, zone)| (format!("{{zone=\"{apex}\"}}"), value(zone))).collect()
-    };
-    gauge("torrens_zone_serial", "Serial of the published version", &zone(|zone| zone.serial().unwrap_or(0).into()));
-    gauge("torrens_zone_names", "Names with records", &zone(|zone| zone.len() as u64));
-    let transfers = [("whole", &transferred.whole), ("incremental", &transferred.incremental)];
-    let transfers = transfers.map(|(kind, count)| (format!("{{kind=\"{kind}\"}}"), count.load(Ordering::Relaxed)));
-    gauge("torrens_zone_transfers", "Zone transfers begun since the start", &transfers);
-    let holds = snapshot.signed_until.iter();
-    let holds = holds.map(|(apex, until)| (format!("{{zone=\"{apex}\"}}"), until.seconds())).collect::<Vec<_>>();
-    gauge("torrens_zone_signed_until_seconds", "Time until which all signatures of the zone hold", &holds);
-    gauge("torrens_ready", "Whether the replica takes part and serves signed zones", &plain(machine.ready.into()));
-    gauge("torrens_peers", "Other replicas of the network", &plain(machine.others as u64));
-    gauge("torrens_clock_seconds", "Time by the machine's clock", &plain(machine.clock.seconds()));
-    let free = machine.disk_free.map(|free| (String::new(), free));
-    gauge("torrens_disk_free_bytes", "Bytes free where the database lies", &free.into_iter().collect::<Vec<_>>());
-    let mut caught = BTreeMap::new();
-    for Misbehaviour { culprit, .. } in &machine.misbehaviour {
-        *caught.entry(format!("{{replica=\"{culprit}\"}}")).or_insert(0) += 1;
+        Self { operations: histogram(), updates: histogram(), http }
     }
-    gauge("torrens_misbehaviour", "Misbehaviour seen of a replica", &caught.into_iter().collect::<Vec<_>>());
-    text += &report::jobs::metrics(&jobs.list());
-    text.push_str("# EOF\n");
-    text
+}
+
+impl Latencies {
+    /// Measures every request that `router` answers.
+    pub fn instrument(&self, router: Router) -> Router {
+        router.layer(middleware::from_fn_with_state(self.http.clone(), measure))
+    }
+}
+
+async fn measure(State(histograms): State<Family<Label, Histogram>>, request: Request, next: Next) -> Response {
+    let matched = SERVICES.into_iter().find(|(prefix, _)| request.uri().path().starts_with(prefix));
+    let (service, started) = (matched.map_or(OTHER_SERVICE, |(_, service)| service), Instant::now());
+    let response = next.run(request).await;
+    histograms.get_or_create(&[("service", service)]).observe(started.elapsed().as_secs_f64());
+    response
+}
+
+/// All metrics as OpenMetrics text.
+pub fn render(api: &Api) -> String {
+    let (snapshot, health) = (api.snapshot(), api.health());
+    let mut registry = Registry::with_prefix("torrens");
+    consensus(&mut registry, api, &snapshot, &health);
+    replica(&mut registry, api, &health);
+    zones(&mut registry, api, &snapshot);
+    certificates(&mut registry, api, &snapshot, &health);
+    primaries(&mut registry, &health.primaries);
+    requests(&mut registry, api);
+    encode(&registry) + &report::jobs::metrics(&api.jobs.list())
+}
+
+fn consensus(registry: &mut Registry, api: &Api, snapshot: &Snapshot, health: &HealthReport) {
+    let Executed { progress, pending } = api.jobs.executed();
+    registry.register("abcast_height", "Commits executed", Gauges::plain(progress.height));
+    registry.register("abcast_round", "Round of the last committed leader", Gauges::plain(progress.round));
+    registry.register("operations_executed", "Operations executed", Gauges::plain(progress.position));
+    registry.register("rules", "Active protocol version", Gauges::plain(u64::from(snapshot.rules.in_force())));
+    registry.register(
+        "agreed_time_seconds",
+        "Consensus time of the last commit",
+        Gauges::plain(progress.agreed_time.seconds()),
+    );
+    registry.register("signatures_due", "Pending threshold signatures", Gauges::plain(pending as u64));
+    registry.register(
+        "sealed_unopened",
+        "Sealed operations ordered but not yet decrypted",
+        Gauges::plain(snapshot.unopened as u64),
+    );
+    registry.register("commits_held", "Commits waiting for decryption shares", Gauges::plain(snapshot.held as u64));
+    registry.register(
+        "ordering_stalled_seconds",
+        "How long work has waited without a commit",
+        Gauges::plain(health.ordering_stalled_seconds),
+    );
+    registry.register(
+        "signing_stalled_seconds",
+        "How long the signing backlog has not shrunk",
+        Gauges::plain(health.signing_stalled_seconds),
+    );
+}
+
+fn replica(registry: &mut Registry, api: &Api, health: &HealthReport) {
+    let mut violations = BTreeMap::new();
+    for misbehaviour in api.misbehaviour() {
+        *violations.entry(misbehaviour.culprit).or_insert(0) += 1;
+    }
+    registry.register(
+        "ready",
+        "1 if the replica participates in consensus and serves signed zones",
+        Gauges::plain(u64::from(health.not_ready.is_none())),
+    );
+    registry.register("peers", "Other replicas in the cluster", Gauges::plain(api.live.committee.len() as u64 - 1));
+    registry.register("peers_up", "Connected peers", Gauges::plain(api.mesh.connected().len() as u64));
+    registry.register("clock_seconds", "Time on the replica's clock", Gauges::plain(clock::now().seconds()));
+    registry.register("disk_free_bytes", "Free space on the database file system", Gauges::plain(api.disk_free()));
+    registry.register("misbehaviour", "Recorded protocol violations by a replica", Gauges::by("replica", violations));
+}
+
+fn zones(registry: &mut Registry, api: &Api, snapshot: &Snapshot) {
+    let (view, policies) = (api.view.load(), snapshot.directory.policies());
+    let zones = |value: &dyn Fn(&SignedZone) -> Option<u64>| {
+        Gauges::by("zone", view.zones.iter().filter_map(|(apex, zone)| Some((apex, value(zone)?))))
+    };
+    let transferred = &api.settings.transferred;
+    let transfers = [("whole", &transferred.whole), ("incremental", &transferred.incremental)];
+    registry.register("titles", "Registered titles", Gauges::plain(snapshot.directory.title_count() as u64));
+    registry.register("zone_serial", "Published SOA serial", zones(&|zone| Some(zone.serial().unwrap_or(0).into())));
+    registry.register("zone_names", "Names with records", zones(&|zone| Some(zone.len() as u64)));
+    registry.register(
+        "zone_signed_from_seconds",
+        "Inception of the SOA record's RRSIG",
+        zones(&|zone| inception(zone, view.agreed_time)),
+    );
+    registry.register(
+        "zone_signed_until_seconds",
+        "Earliest RRSIG expiration",
+        Gauges::by("zone", snapshot.signed_until.iter().map(|(apex, until)| (apex, until.seconds()))),
+    );
+    registry.register(
+        "zone_signature_margin_seconds",
+        "Validity that every RRSIG has left while re-signing is on schedule",
+        zones(&|zone| Some(policies.zone(zone.apex())?.now().certainly_left().into())),
+    );
+    registry.register("zone_heartbeat_due_seconds", "When the next heartbeat is due", zones(&heartbeat_due));
+    registry.register(
+        "zone_transfers",
+        "Outgoing zone transfers since the replica started",
+        Gauges::by("kind", transfers.map(|(kind, count)| (kind, count.load(Ordering::Relaxed)))),
+    );
+}
+
+/// Every version re-signs the SOA record, so its RRSIG is the zone's most recent one.
+fn inception(zone: &SignedZone, now: Timestamp) -> Option<u64> {
+    Some(unfold(validity_of(zone.top()?.get(Rtype::SOA)?.rrsig()?)?.inception, now))
+}
+
+fn heartbeat_due(zone: &SignedZone) -> Option<u64> {
+    let name = heartbeat::name(zone.apex())?;
+    let heartbeat = Heartbeat::read(zone.rrset(&name, Rtype::TXT)?.rdatas().next()?)?;
+    Some(heartbeat.time.later_by(heartbeat.interval.into()).seconds())
+}
+
+fn certificates(registry: &mut Registry, api: &Api, snapshot: &Snapshot, health: &HealthReport) {
+    type Labelled = (&'static str, Option<Lifetime>);
+    let start = |&(label, lifetime): &Labelled| Some((label, lifetime?.not_before.seconds()));
+    let end = |&(label, lifetime): &Labelled| Some((label, lifetime?.not_after.seconds()));
+    let ca = &api.credentials;
+    let tsa = snapshot.time_stamps.certificate().and_then(|tsa| Lifetime::of_certificate(tsa.der()));
+    let certificates = [("root", ca.root), ("issuing", ca.issuing), ("tsa", tsa), ("tls", health.tls_certificate)];
+    let crl = snapshot.revocations.list().filter(|_| health.crl_required).and_then(|crl| Lifetime::of_crl(crl));
+    let crls = [("root", ca.root_crl), ("issuing", crl)];
+    registry.register(
+        "certificates_issued",
+        "Issued certificates in the current state",
+        Gauges::plain(snapshot.certificates.count() as u64),
+    );
+    registry.register(
+        "certificate_not_before_seconds",
+        "Start of a certificate's validity",
+        Gauges::by("certificate", certificates.iter().filter_map(start)),
+    );
+    registry.register(
+        "certificate_not_after_seconds",
+        "End of a certificate's validity",
+        Gauges::by("certificate", certificates.iter().filter_map(end)),
+    );
+    registry.register(
+        "tls_certificate_loaded",
+        "1 if the configured TLS certificate is loaded",
+        Gauges::plain(health.tls_configured.then_some(u64::from(health.tls_certificate.is_some()))),
+    );
+    registry.register(
+        "crl_required",
+        "1 if the issuing CA has certificates and must publish a CRL",
+        Gauges::plain(u64::from(health.crl_required)),
+    );
+    registry.register(
+        "crl_this_update_seconds",
+        "Start of a CRL's validity",
+        Gauges::by("issuer", crls.iter().filter_map(start)),
+    );
+    registry.register(
+        "crl_next_update_seconds",
+        "End of a CRL's validity",
+        Gauges::by("issuer", crls.iter().filter_map(end)),
+    );
+}
+
+fn primaries(registry: &mut Registry, primaries: &[PrimaryHealth]) {
+    let zones = |value: fn(&PrimaryHealth) -> Option<u64>| {
+        Gauges::by("zone", primaries.iter().filter_map(|primary| Some((&primary.zone, value(primary)?))))
+    };
+    registry.register(
+        "primary_configured",
+        "1 if this replica polls a hidden primary for the zone",
+        zones(|it| Some(it.configured.into())),
+    );
+    registry.register(
+        "primary_up",
+        "1 if the latest poll of the primary succeeded",
+        zones(|it| it.configured.then_some(u64::from(it.error.is_none() && it.last_success.is_some()))),
+    );
+    registry.register(
+        "primary_last_success_seconds",
+        "Time of the latest successful poll",
+        zones(|it| it.last_success.map(Timestamp::seconds)),
+    );
+    registry.register(
+        "primary_serial",
+        "Serial last transferred from the primary",
+        zones(|it| it.serial.map(u64::from)),
+    );
+    registry.register(
+        "primary_adopted_serial",
+        "The primary's serial of the version that the cluster adopted",
+        zones(|it| Some(it.adopted_serial.into())),
+    );
+    registry.register(
+        "primary_serial_regressed",
+        "1 if the primary's serial went backwards",
+        zones(|it| Some(it.serial_regressed.into())),
+    );
+    registry.register(
+        "primary_version_rejected",
+        "1 if the replica rejected the content of the latest transfer",
+        zones(|it| Some(it.rejected.is_some().into())),
+    );
+    registry.register(
+        "primary_unadopted_seconds",
+        "How long a newer version has waited without any being adopted",
+        zones(|it| Some(it.unadopted_seconds)),
+    );
+}
+
+fn requests(registry: &mut Registry, api: &Api) {
+    let links = api.mesh.counters();
+    let dropped: u64 = links.peers.values().map(|link| link.dropped).sum();
+    let rejected = Family::<Label, Counter>::default();
+    for (limit, count) in rejections().chain([("peer_outbox", dropped), ("peer_handshakes", links.refused)]) {
+        rejected.get_or_create(&[("limit", limit)]).inc_by(count);
+    }
+    registry.register("rejections", "Requests rejected by a local limit", rejected);
+    let Latencies { operations, updates, http } = &api.latencies;
+    registry.register(
+        "operation_duration_seconds",
+        "Time from submission until a change is served",
+        operations.clone(),
+    );
+    registry.register("dns_update_duration_seconds", "Time to answer an authenticated DNS UPDATE", updates.clone());
+    registry.register("http_request_duration_seconds", "Time to produce an HTTP response", http.clone());
 }

@@ -24,6 +24,7 @@ mod cookie_secrets;
 mod core;
 mod descriptors;
 mod explorer;
+mod health;
 mod jobs;
 pub mod join;
 #[cfg(debug_assertions)]
@@ -31,6 +32,7 @@ pub mod liar;
 mod listeners;
 mod live;
 mod metrics;
+mod monitor;
 pub mod pace;
 pub mod passphrase;
 mod primaries;

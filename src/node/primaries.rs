@@ -41,8 +41,10 @@ pub fn follow(
 ) -> anyhow::Result<JoinSet<()>> {
     let mut tasks = JoinSet::new();
     for zone in genesis.zones.iter().filter(|zone| zone.policy.source == ZoneSource::Primary) {
-        if primaries.iter().all(|primary| primary.zone != zone.apex) {
-            tracing::warn!(zone = %zone.apex, "replica.toml names no primary of it: this replica has no vote on its versions");
+        let configured = primaries.iter().any(|primary| primary.zone == zone.apex);
+        jobs.monitor().add_primary(&zone.apex, configured);
+        if !configured {
+            tracing::warn!(zone = %zone.apex, "no [[primary]] in replica.toml: this replica will not vote on new versions");
         }
     }
     for primary in primaries {
@@ -56,7 +58,7 @@ pub fn follow(
             settings.primaries.iter().find(|heard| heard.zone == primary.zone).map(|heard| Arc::clone(&heard.heard));
         let heard = heard.with_context(|| format!("nobody listens for a NOTIFY of {}", primary.zone))?;
         let (inputs, jobs) = (inputs.clone(), Arc::clone(jobs));
-        let follower = Follower { primary: primary.clone(), key, heard, inputs, jobs, seen: None };
+        let follower = Follower { primary: primary.clone(), key, heard, inputs, jobs, seen: None, rejected: false };
         tasks.spawn(follower.follow());
     }
     Ok(tasks)
@@ -81,12 +83,18 @@ struct Follower {
     jobs: Arc<Jobs>,
     /// Serial of the last version that was handed to the core.
     seen: Option<u32>,
+    /// Whether the core rejected that version.
+    rejected: bool,
 }
 
 impl Follower {
     async fn follow(mut self) {
         loop {
-            let wait = match self.look().await {
+            let polled = self.look().await;
+            self.jobs.monitor().polled(&self.primary.zone, polled.as_ref().err().map(|error| format!("{error:#}")));
+            let wait = match polled {
+                // Notice a corrected version soon, even without a NOTIFY.
+                Ok(refresh) if self.rejected => refresh.min(PRIMARY_RETRY),
                 Ok(refresh) => refresh.clamp(*PRIMARY_REFRESH.start(), *PRIMARY_REFRESH.end()),
                 Err(error) => {
                     let Primary { zone, address, .. } = &self.primary;
@@ -105,9 +113,10 @@ impl Follower {
     /// Looks for a new version; seconds until the next look.
     async fn look(&mut self) -> anyhow::Result<u32> {
         let Primary { zone, address, .. } = &self.primary;
-        let mut stream = timeout(PRIMARY_TIMEOUT, TcpStream::connect(address)).await.context("no connection")??;
+        let mut stream =
+            timeout(PRIMARY_TIMEOUT, TcpStream::connect(address)).await.context("connection timed out")??;
         let soa = self.ask(&mut stream, Rtype::SOA).await?;
-        let soa = soa.first().and_then(|(.., rdata)| serial_and_refresh(rdata)).context("its SOA record is damaged")?;
+        let soa = soa.first().and_then(|(.., rdata)| serial_and_refresh(rdata)).context("malformed SOA record")?;
         let (serial, refresh) = soa;
         if self.seen == Some(serial) {
             return Ok(refresh);
@@ -126,7 +135,8 @@ impl Follower {
     }
 
     /// Gives a version to the core. What the core does not vote for is said once: the next serial may be better.
-    async fn hand_over(&self, file: ZoneFile) -> anyhow::Result<()> {
+    async fn hand_over(&mut self, file: ZoneFile) -> anyhow::Result<()> {
+        let serial = file.serial();
         let (reply, answer) = oneshot::channel();
         let mut input = Input::Transferred(Box::new(file), reply);
         loop {
@@ -137,7 +147,10 @@ impl Follower {
             };
             sleep(RETRY_INTERVAL).await;
         }
-        if let Err(error) = answer.await.map_err(|_| anyhow!("the core has ended"))? {
+        let rejection = answer.await.map_err(|_| anyhow!("the core has ended"))?.err();
+        self.jobs.monitor().transferred(&self.primary.zone, serial, rejection.as_ref());
+        self.rejected = rejection.is_some();
+        if let Some(error) = rejection {
             tracing::warn!("not voted for: {error}");
         }
         Ok(())
@@ -148,10 +161,10 @@ impl Follower {
         let (id, now) = (OsRng.next_u32() as u16, seconds_now());
         let (mut exchange, message) = Exchange::new(&self.primary.zone, rtype, id, &self.key, now);
         let framed = [&(message.len() as u16).to_be_bytes()[..], &message].concat();
-        timeout(PRIMARY_TIMEOUT, stream.write_all(&framed)).await.context("the question is not taken")??;
+        timeout(PRIMARY_TIMEOUT, stream.write_all(&framed)).await.context("sending the query timed out")??;
         let mut message = Vec::new();
         loop {
-            timeout(PRIMARY_TIMEOUT, receive(stream, &mut message)).await.context("no answer")??;
+            timeout(PRIMARY_TIMEOUT, receive(stream, &mut message)).await.context("response timed out")??;
             if let Some(records) = exchange.take(&message, seconds_now())? {
                 return Ok(records);
             }

@@ -26,9 +26,11 @@ use super::clock;
 use super::cookie_secrets;
 use super::core::{Core, DAMAGED, Input, Published};
 use super::descriptors;
+use super::health::{self, Credentials};
 use super::jobs::Jobs;
 use super::listeners::Listeners;
 use super::live::{self, Live};
+use super::metrics::Latencies;
 use super::pace::Pace;
 use super::passphrase;
 use super::primaries;
@@ -295,6 +297,8 @@ async fn serve(
         envelope_checks: Semaphore::new(MAX_ENVELOPE_CHECKS),
         envelopes: Mutex::default(),
         taken_in: TakenIn::default(),
+        credentials: Credentials::new(&genesis, transports.certificates.clone()),
+        latencies: Latencies::default(),
         time_stamps: Turns::new(Limit::TimestampQueue, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING),
         history_reads: Turns::new(Limit::HistoryQueue, MAX_HISTORY_READS, MAX_READS_WAITING),
         live: Live::new(genesis.committee.clone(), genesis.created, config.listen.dns.to_string(), fingerprint),
@@ -318,12 +322,13 @@ async fn serve(
     };
     let reads = Arc::new(rates(Limit::ReadRate, NonZeroU32::new(READ_RATE)));
     let router = http::router(Arc::clone(&api), submissions, Arc::clone(&reads))
+        .merge(health::router(Arc::clone(&api)))
         .merge(http::page::router(Arc::clone(&api), reads))
         .merge(http::rdap::router(Arc::clone(&api), rates(Limit::RdapRate, NonZeroU32::new(RDAP_RATE))))
         .merge(http::acme::router(Arc::clone(&api), shares, nonces))
         .merge(http::time_stamps::router(Arc::clone(&api), rates(Limit::TimestampRate, config.http.submission_rate())))
         .merge(http::clients_file(std::fs::read_to_string(cluster_file(home)).ok()));
-    opened.set(router).expect("set once");
+    opened.set(api.latencies.instrument(router)).expect("set once");
     tracing::info!(replica = %config.id, %network, dns = %config.listen.dns, "running");
     drop(telling);
     let telling = manager.clone().map(|manager| manager.while_running(api, steps));

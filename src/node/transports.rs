@@ -21,7 +21,7 @@ pub struct Transports {
     /// There until this is dropped.
     runtime: Option<Runtime>,
     /// For the replica's host name, if the operator has some.
-    certificates: Option<Arc<Certificates>>,
+    pub certificates: Option<Arc<Certificates>>,
 }
 
 impl Transports {

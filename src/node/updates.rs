@@ -203,6 +203,7 @@ impl Service {
         };
         let api = Arc::clone(&self.api);
         self.runtime.spawn(async move {
+            let started = Instant::now();
             let taken = match checked {
                 Checked::Known(digest) => Ok(digest),
                 Checked::New(submission) => api.take_in(submission).await,
@@ -211,6 +212,7 @@ impl Service {
                 Ok(digest) => outcome(&api, digest).await,
                 Err(error) => code_of(&error),
             });
+            api.latencies.updates.observe(started.elapsed().as_secs_f64());
             drop(place);
         });
     }

@@ -76,7 +76,7 @@ impl Replica {
     }
 
     /// Whether the next round is due.
-    fn is_due(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
         self.machine.has_work(self.likely(now)) || self.has_something_to_say(now)
     }
 

@@ -110,7 +110,7 @@ fn bounded(mut soa: Vec<u8>, most: u32) -> Vec<u8> {
 }
 
 /// The time within 68 years of `now` that is `seconds` modulo 2³² (RFC 1982, as RFC 4034 §3.1.5 asks).
-fn unfold(seconds: u32, now: Timestamp) -> u64 {
+pub(crate) fn unfold(seconds: u32, now: Timestamp) -> u64 {
     let distance = seconds.wrapping_sub(now.seconds() as u32) as i32;
     now.seconds().saturating_add_signed(i64::from(distance))
 }

@@ -2,12 +2,13 @@
 //! that is read, a zone that comes from a registry's primary server.
 
 use std::fmt;
-use std::fmt::Write;
 
 use indicatif::{HumanBytes, HumanCount};
+use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 
 use super::as_optional_text;
+use crate::metrics::{Gauges, Labels, encode};
 use crate::zone::name::Name;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -82,20 +83,19 @@ impl fmt::Display for Job {
 
 /// Their families, in OpenMetrics text.
 pub fn metrics(jobs: &[Job]) -> String {
-    let mut text = String::new();
-    let mut family = |name: &str, help: &str, value: fn(&Job) -> u64| {
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "# TYPE {name} gauge\n# HELP {name} {help}");
-        for job in jobs {
-            let zone = job.zone.as_ref().map_or_else(String::new, |zone| format!(",zone=\"{zone}\""));
-            let _ = writeln!(text, "{name}{{job=\"{}\"{zone}}} {}", job.kind.as_str(), value(job));
-        }
+    let labels = |job: &Job| -> Labels {
+        let zone = job.zone.as_ref().map(|zone| ("zone", zone.to_string()));
+        [("job", job.kind.as_str().to_owned())].into_iter().chain(zone).collect()
     };
-    family("torrens_job_done", "What is done of work that takes long: signatures, bytes, rows or records", |job| {
-        job.done
-    });
-    family("torrens_job_total", "What there is to do of it; 0 while that is not known", |job| job.total);
-    text
+    let gauges = |value: fn(&Job) -> u64| Gauges::new(jobs.iter().map(|job| (labels(job), value(job))));
+    let mut registry = Registry::default();
+    registry.register(
+        "torrens_job_done",
+        "Progress of a long-running job in signatures, bytes, rows or records",
+        gauges(|job| job.done),
+    );
+    registry.register("torrens_job_total", "Size of a long-running job, or 0 if unknown", gauges(|job| job.total));
+    encode(&registry)
 }
 
 #[cfg(test)]

@@ -1,0 +1,66 @@
+//! The body of `GET /v1/health`: conditions that only the replica itself can observe. Clients cannot verify them.
+
+use serde::{Deserialize, Serialize};
+
+use super::as_text;
+use crate::ca::lifetime::Lifetime;
+use crate::time::Timestamp;
+use crate::zone::name::Name;
+
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct HealthReport {
+    /// Why `/readyz` fails, if it does.
+    pub not_ready: Option<String>,
+    /// How long work has been waiting without any commit being executed.
+    pub ordering_stalled_seconds: u64,
+    /// How long signatures have been pending without the backlog shrinking.
+    pub signing_stalled_seconds: u64,
+    /// The cluster renews its CRL only while it has unexpired certificates.
+    pub crl_required: bool,
+    pub tls_configured: bool,
+    /// The certificate in use for DoT, DoH, DoQ and HTTPS, if one is loaded.
+    pub tls_certificate: Option<Lifetime>,
+    /// One entry for each zone that comes from a hidden primary.
+    pub primaries: Vec<PrimaryHealth>,
+}
+
+/// A zone's hidden primary as one replica sees it. The primary's address is not disclosed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PrimaryHealth {
+    #[serde(with = "as_text")]
+    pub zone: Name,
+    /// Whether this replica polls a primary for the zone.
+    pub configured: bool,
+    /// Why the latest SOA query or transfer failed, if it did.
+    pub error: Option<String>,
+    /// The latest successful poll since the replica started.
+    pub last_success: Option<Timestamp>,
+    /// Serial of the version transferred last.
+    pub serial: Option<u32>,
+    /// The primary's serial of the version that the cluster has adopted.
+    pub adopted_serial: u32,
+    /// Whether the version transferred last was older than the adopted one (RFC 1982).
+    pub serial_regressed: bool,
+    /// Why this replica rejected that version, if for another reason.
+    pub rejected: Option<String>,
+    /// How long a newer version has been waiting without the cluster adopting any.
+    pub unadopted_seconds: u64,
+}
+
+impl PrimaryHealth {
+    /// The state before the first poll.
+    pub fn new(zone: Name, configured: bool) -> Self {
+        Self {
+            zone,
+            configured,
+            error: None,
+            last_success: None,
+            serial: None,
+            adopted_serial: 0,
+            serial_regressed: false,
+            rejected: None,
+            unadopted_seconds: 0,
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Serves `GET /v1/health` and tracks the certificates that the replica depends on.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::extract::State;
+use axum::routing::get;
+use axum::{Json, Router};
+
+use super::api::Api;
+use crate::ca::lifetime::Lifetime;
+use crate::directory::rules::WITH_REVOCATION;
+use crate::dns::certificates::Certificates;
+use crate::http::Backend;
+use crate::http::report::health::HealthReport;
+use crate::replica::genesis::Genesis;
+
+/// The expiring objects that are not part of the replicated state.
+pub struct Credentials {
+    /// Equal to `issuing` in a cluster without an intermediate CA.
+    pub root: Option<Lifetime>,
+    pub issuing: Option<Lifetime>,
+    pub root_crl: Option<Lifetime>,
+    tls: Option<Arc<Certificates>>,
+}
+
+impl Credentials {
+    pub fn new(genesis: &Genesis, tls: Option<Arc<Certificates>>) -> Self {
+        let (root, issuing) = (genesis.root.as_ref(), Lifetime::of_certificate(&genesis.authority.certificate));
+        Self {
+            root: root.map_or(issuing, |root| Lifetime::of_certificate(&root.certificate)),
+            issuing,
+            root_crl: root.and_then(|root| Lifetime::of_crl(&root.list)),
+            tls,
+        }
+    }
+}
+
+impl Api {
+    pub(super) fn health(&self) -> HealthReport {
+        let snapshot = self.snapshot();
+        let stalls = self.jobs.monitor().report(Instant::now());
+        let tls = self.credentials.tls.as_ref();
+        HealthReport {
+            not_ready: self.ready().err(),
+            crl_required: snapshot.certificates.count() > 0 && snapshot.rules.in_force() >= WITH_REVOCATION,
+            tls_configured: tls.is_some(),
+            tls_certificate: tls.and_then(|tls| Lifetime::of_certificate(tls.current()?.cert.first()?)),
+            ..stalls
+        }
+    }
+}
+
+pub fn router(api: Arc<Api>) -> Router {
+    let report = |State(api): State<Arc<Api>>| async move { Json(api.health()) };
+    Router::new().route("/v1/health", get(report)).with_state(api)
+}

@@ -1,0 +1,125 @@
+//! Detects stalls in ordering, signing and the adoption of zones from hidden primaries.
+//!
+//! An idle cluster makes no progress either, so a stall is time without progress *while work is waiting*. Stalls are
+//! measured on the monotonic clock from the last healthy observation: they also grow if the core thread hangs.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use super::clock;
+use crate::http::report::health::{HealthReport, PrimaryHealth};
+use crate::replica::primary::is_newer;
+use crate::replica::{NotVotedFor, Replica};
+use crate::zone::name::Name;
+
+#[derive(Default)]
+pub struct Monitor {
+    height: u64,
+    ordering: Stall,
+    pending_signatures: usize,
+    signing: Stall,
+    primaries: BTreeMap<Name, (PrimaryHealth, Stall)>,
+}
+
+/// When an activity was last seen idle or making progress.
+#[derive(Default)]
+struct Stall(Option<Instant>);
+
+impl Stall {
+    fn observe(&mut self, is_stuck: bool, now: Instant) {
+        self.0 = self.0.filter(|_| is_stuck).or(Some(now));
+    }
+
+    fn seconds(&self, now: Instant) -> u64 {
+        self.0.map_or(0, |since| now.saturating_duration_since(since).as_secs())
+    }
+}
+
+impl Monitor {
+    /// Called by the core thread on every tick.
+    pub fn observe(&mut self, replica: &Replica, now: Instant) {
+        let machine = replica.machine();
+        let (height, pending) = (machine.progress().height, machine.scheduler().pending());
+        // A replica executes nothing during state sync; it reports that as not being ready.
+        let executes = replica.sync_progress().is_none();
+        self.ordering.observe(executes && height == self.height && replica.is_due(clock::now()), now);
+        self.signing.observe(executes && pending > 0 && pending >= self.pending_signatures, now);
+        (self.height, self.pending_signatures) = (height, pending);
+        self.observe_adoption(|zone| Some(machine.ballot(zone)?.serial()), now);
+    }
+
+    fn observe_adoption(&mut self, adopted: impl Fn(&Name) -> Option<u32>, now: Instant) {
+        for (zone, (primary, stall)) in &mut self.primaries {
+            let Some(adopted) = adopted(zone) else { continue };
+            let is_waiting = primary.serial.is_some_and(|serial| is_newer(serial, adopted));
+            stall.observe(is_waiting && adopted == primary.adopted_serial, now);
+            primary.adopted_serial = adopted;
+        }
+    }
+
+    pub fn add_primary(&mut self, zone: &Name, configured: bool) {
+        self.primaries.insert(zone.clone(), (PrimaryHealth::new(zone.clone(), configured), Stall::default()));
+    }
+
+    /// Records the result of a poll: the SOA query and, if the serial changed, the transfer.
+    pub fn polled(&mut self, zone: &Name, error: Option<String>) {
+        let Some((primary, _)) = self.primaries.get_mut(zone) else { return };
+        if error.is_none() {
+            primary.last_success = Some(clock::now());
+        }
+        primary.error = error;
+    }
+
+    /// Records the core's decision on a transferred version.
+    pub fn transferred(&mut self, zone: &Name, serial: u32, rejection: Option<&NotVotedFor>) {
+        let Some((primary, _)) = self.primaries.get_mut(zone) else { return };
+        let regressed = matches!(rejection, Some(NotVotedFor::NotNewer { current, .. }) if *current != serial);
+        primary.serial = Some(serial);
+        primary.serial_regressed = regressed;
+        primary.rejected = rejection.filter(|_| !regressed).map(ToString::to_string);
+    }
+
+    /// A report with the stalls and primaries filled in.
+    pub fn report(&self, now: Instant) -> HealthReport {
+        let primaries = self
+            .primaries
+            .values()
+            .map(|(primary, stall)| PrimaryHealth { unadopted_seconds: stall.seconds(now), ..primary.clone() });
+        HealthReport {
+            ordering_stalled_seconds: self.ordering.seconds(now),
+            signing_stalled_seconds: self.signing.seconds(now),
+            primaries: primaries.collect(),
+            ..HealthReport::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn adoption_stalls_only_while_a_newer_version_waits_and_none_is_adopted() {
+        let (mut monitor, zone, start) = (Monitor::default(), Name::root(), Instant::now());
+        monitor.add_primary(&zone, true);
+        let steps = [
+            (0, 1, 1, 0),
+            (100, 1, 1, 0),
+            (110, 2, 1, 10),
+            (500, 3, 1, 400),
+            (510, 4, 3, 0),
+            (520, 4, 9, 0),
+            (900, 4, 9, 0),
+        ];
+        for (second, transferred, adopted, stalled) in steps {
+            let now = start + Duration::from_secs(second);
+            monitor.transferred(&zone, transferred, None);
+            monitor.observe_adoption(|_| Some(adopted), now);
+            let primary = monitor.report(now).primaries.remove(0);
+            assert_eq!(primary.unadopted_seconds, stalled, "at {second} s");
+            assert!(!primary.serial_regressed, "other replicas may poll the primary earlier");
+        }
+    }
+}
