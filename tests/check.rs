@@ -107,7 +107,10 @@ fn a_liar_is_found() {
         assert_eq!((code, verdict.as_str(), each[2].as_str()), (7, "forging", "forging"), "{each:?}");
     }
     let status = bed.run("status").ok();
-    assert!(status.contains("- replica 2 forges answers (names.example.: "), "{status}");
+    assert!(
+        status.contains("- replica 2 needs attention: the DNSSEC signature of names.example. is bogus: "),
+        "{status}"
+    );
 }
 
 #[test]

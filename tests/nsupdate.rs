@@ -128,7 +128,7 @@ fn an_update_is_answered_while_one_replica_is_down_and_fails_in_time_while_two_a
 
     // It is not lost, and its owner can see where it is.
     let status = bed.run(&format!("status {NAME}")).ok();
-    assert!(status.contains("received by 1 of 4 replicas (0, by its own word), not ordered yet"), "{status}");
+    assert!(status.contains("received by 1 of 4 replicas (0, unconfirmed), not ordered yet"), "{status}");
     let set = format!("title set {NAME} --key {key} --timeout 5");
     assert_eq!(bed.run_with(&set, &["late 60 A 192.0.2.3"]).code, 3, "not confirmed");
     let status = bed.run(&format!("status {NAME}")).ok();

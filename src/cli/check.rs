@@ -9,7 +9,9 @@ use super::cluster::{CLUSTER_FILE, absolute_name, file_or_default};
 use super::ds;
 use super::operation::local_time;
 use super::output::{Exit, Failure, Report, date, table};
+use super::status::checks;
 use crate::client::check::{Finding, Server, Verdict, replicas};
+use crate::client::health::{Check, Level};
 use crate::client::seen::Seen;
 use crate::client::{Client, Cluster};
 use crate::time::Timestamp;
@@ -22,24 +24,23 @@ Examples:
   torrens check names.example. --trust cluster.toml --json | jq -r .verdict
   torrens check names.example. --trust cluster.toml --server 192.0.2.1:53
 
-All replicas are asked for the zone's SOA record and heartbeat over DNS, verified here under the zone's key, and over HTTP
-their newest signed head, with the root over their state, and how far they have come by their own word. With --server,
-secondaries are compared with them.
+Queries every replica for the zone's SOA, DNSKEY and heartbeat records and for its latest signed state root. Also checks
+the CA chain, the CRLs and the TSA certificate. Everything is validated against the cluster file and the local clock.
+Use --server to compare secondaries with the replicas.
 
-healthy      shows the newest version, with a fresh heartbeat
-silent       does not answer
-lagging      what it shows is proven, but old; if all lag, the cluster stands still
-withholding  answers, but does not show what it says it has
-forging      shows what the zone's or the cluster's key did not sign, or denies what others prove
-divergent    its signed head and another's are of no one order: stop, and keep what --json shows: it is proof
-
-Exit codes: 0 all are healthy; of the others the worst: 4 silent, 5 lagging, 6 withholding, 7 forging, 8 divergent; 2
-wrong usage or input file")]
+Verdicts and exit codes (the worst verdict counts):
+  0 healthy      serves the latest version with valid signatures and a current heartbeat
+  4 silent       does not answer
+  5 lagging      serves authentic data that is outdated, expired or not yet valid; or a certificate or CRL is invalid
+  6 withholding  answers, but does not serve data that it should have
+  7 forging      serves invalid signatures, or denies records that exist
+  8 divergent    two signed state roots conflict; keep the --json output as evidence
+Exit code 2 means invalid arguments or an invalid cluster file.")]
 pub struct Args {
     /// A zone of the cluster
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Name,
-    /// Whom to ask and which key to trust: the cluster's file
+    /// The cluster file, with replica addresses and trust anchors
     #[arg(long, value_name = "FILE", alias = "cluster", env = CLUSTER_FILE)]
     trust: Option<PathBuf>,
     /// Another server of the zone to compare; repeat for several
@@ -55,12 +56,15 @@ impl Args {
         servers.extend(self.servers.iter().map(|dns| Server { label: dns.to_string(), dns: *dns, api: None }));
         let client = Client::new(cluster, Seen::in_memory());
         let findings = client.check(&zone, servers, local_time).await;
+        let answering = client.cluster().committee.ids().filter(|id| findings[id.index()].verdict != Verdict::Silent);
+        let checks = client.pki_checks(answering.collect()).await;
         let now = local_time();
-        let verdict = findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Silent);
+        let invalid = checks.iter().any(|check| check.level == Level::Failed).then_some(Verdict::Lagging);
+        let verdict = findings.iter().map(|finding| finding.verdict).chain(invalid).max().unwrap_or(Verdict::Silent);
         Ok(Report {
             exit: exit(verdict),
-            text: text(&findings, now),
-            json: to_json(&self.zone, verdict, &findings, now),
+            text: text(&findings, now) + &checks::text(&checks),
+            json: to_json(&self.zone, verdict, &findings, &checks, now),
         })
     }
 }
@@ -78,7 +82,7 @@ fn exit(verdict: Verdict) -> Exit {
 
 fn text(findings: &[Finding], now: Timestamp) -> String {
     let header =
-        ["server", "verdict", "serial", "heartbeat", "age", "height", "signed for", "signed head", "own word", "why"];
+        ["server", "verdict", "serial", "heartbeat", "age", "height", "expires in", "state root", "reported", "reason"];
     table(header, findings.iter().map(|finding| row(finding, now)))
 }
 
@@ -109,7 +113,7 @@ fn left(expiration: u32, now: Timestamp) -> i32 {
     expiration.wrapping_sub(now.seconds() as u32) as i32
 }
 
-fn to_json(zone: &Name, verdict: Verdict, findings: &[Finding], now: Timestamp) -> Value {
+fn to_json(zone: &Name, verdict: Verdict, findings: &[Finding], checks: &[Check], now: Timestamp) -> Value {
     let server = |finding: &Finding| {
         let Finding { server, verdict, why, shown, word, head } = finding;
         json!({
@@ -142,6 +146,7 @@ fn to_json(zone: &Name, verdict: Verdict, findings: &[Finding], now: Timestamp) 
     json!({
         "zone": zone.to_string(),
         "verdict": verdict.as_str(),
+        "checks": checks::to_json(checks),
         "servers": findings.iter().map(server).collect::<Vec<_>>(),
     })
 }

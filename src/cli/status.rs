@@ -1,6 +1,7 @@
 //! `torrens status`
 
 mod change;
+pub(super) mod checks;
 
 use std::fmt::Write;
 
@@ -9,6 +10,7 @@ use serde_json::{Value, json};
 use super::cluster::{ClusterArgs, absolute_name};
 use super::local_time;
 use super::output::{Failure, Report, date, table};
+use crate::client::health::Check;
 use crate::client::liars::{Liars, Lie};
 use crate::client::troubles::{Trouble, troubles};
 use crate::client::{ReplicaWord, Status};
@@ -20,9 +22,13 @@ use crate::zone::name::Name;
 #[command(after_help = "\
 Examples:
   torrens status --cluster cluster.toml
-  torrens status alice.names.example")]
+  torrens status --json | jq -e '.troubles == []'
+  torrens status alice.names.example
+
+DNSSEC signatures, the CA chain and CRLs are validated against the local clock. Replicas report stalls, hidden primaries
+and their TLS certificates. The exit code is 0 whenever a status was obtained, even if it lists problems.")]
 pub struct Args {
-    /// Where the last change of this name is: ordered, signed, served by which replicas
+    /// Show the progress of this name's latest change on each replica
     #[arg(value_parser = absolute_name)]
     name: Option<Name>,
     #[command(flatten)]
@@ -39,42 +45,38 @@ impl Args {
         let expected = client.cluster().network;
         if status.cluster.body.network != expected {
             return Err(Failure::Usage(format!(
-                "{}: the replicas serve network {}, not the one in this file",
+                "{}: the replicas belong to cluster {}, not the one in this file",
                 self.cluster.file()?.display(),
                 status.cluster.body.network
             )));
         }
-        let answering = status.replicas.iter().filter(|(_, word)| word.is_some()).map(|(&id, _)| id);
-        let forging = client.forging(answering).await;
-        let troubles =
-            [forging.into_iter().map(forges).collect(), troubles(&status, client.cluster(), local_time())].concat();
-        let text = text(&status, &client.cluster().fingerprint()) + &in_words(&troubles) + &lies(client.liars());
-        Ok(Report::accepted(text, to_json(&status, &troubles)))
+        let checks = client.health_checks(&status).await;
+        let mut troubles = troubles(&status, client.cluster(), local_time());
+        troubles.extend(checks.iter().filter_map(Check::trouble));
+        let text = text(&status, &client.cluster().fingerprint())
+            + &checks::text(&checks)
+            + &in_words(&troubles)
+            + &lies(client.liars());
+        Ok(Report::accepted(text, to_json(&status, &checks, &troubles)))
     }
-}
-
-/// What is wrong with a replica that shows what was not signed.
-fn forges((replica, why): (ReplicaId, String)) -> Trouble {
-    let remedy = "resolvers that validate do not believe it; its operator has to find out who controls it: `torrens check ZONE` says more";
-    Trouble { replica: Some(replica), what: format!("forges answers ({why})"), remedy: remedy.into() }
 }
 
 fn text(status: &Status, fingerprint: &str) -> String {
     let agreed = &status.cluster;
     let (height, time) = (agreed.height, date(agreed.agreed_time));
-    let mut text = format!("network {fingerprint}, height {height}, agreed time {time}\n\n");
+    let mut text = format!("cluster {fingerprint}, height {height}, consensus time {time}\n\n");
     let zones = &agreed.body.zones;
     let rows = zones.iter().map(|zone| [zone.zone.to_string(), zone.serial.to_string(), zone.names.to_string()]);
     text += &table(["zone", "serial", "names"], rows);
     if zones.is_empty() {
-        text += "none is signed yet\n";
+        text += "No zone is signed yet.\n";
     }
     let terms = zones.iter().filter_map(|zone| Some((&zone.zone, zone.terms.as_ref()?)));
     for (zone, terms) in terms.filter(|(_, terms)| terms.is_said()) {
-        let _ = writeln!(text, "\nThe policy of {zone}, and the terms on which names are registered there:");
+        let _ = writeln!(text, "\nSigning and registration policy of {zone}:");
         terms.lines().for_each(|line| text += &format!("  {line}\n"));
     }
-    text += "\nEach replica by its own word:\n";
+    text += "\nReplicas (self-reported):\n";
     let header = ["replica", "zones", "height", "round", "peers", "to sign", "version"];
     text += &table(header, status.replicas.iter().map(|(id, word)| row(*id, word.as_ref())));
     text += &jobs(status);
@@ -91,13 +93,15 @@ fn in_words(troubles: &[Trouble]) -> String {
         let who = replica.map_or_else(String::new, |id| format!("replica {} ", id.0));
         format!("- {who}{what}.\n  {}{}.\n", remedy[..1].to_uppercase(), &remedy[1..])
     };
-    format!("\nWhat is wrong, and what to do:\n{}", troubles.iter().map(line).collect::<String>())
+    format!("\nProblems:\n{}", troubles.iter().map(line).collect::<String>())
 }
 
 /// Who lied to this user.
 fn lies(liars: &Liars) -> String {
     let kept = liars.file().map_or_else(String::new, |file| format!(" The evidence is in {}.", file.display()));
-    let line = |lie: Lie| format!("\nReplica {} lied to you, {}, and is asked last.{kept}\n", lie.replica, lie.what);
+    let line = |lie: Lie| {
+        format!("\nReplica {} sent an invalid reply ({}) and is now queried last.{kept}\n", lie.replica, lie.what)
+    };
     liars.all().into_iter().map(line).collect()
 }
 
@@ -124,8 +128,8 @@ fn misbehaviour(status: &Status) -> String {
         return String::new();
     }
     format!(
-        "\nMisbehaviour that replicas saw:\n{}",
-        table(["seen by", "culprit", "round", "what", "proof"], rows.into_iter())
+        "\nReported protocol violations:\n{}",
+        table(["reporter", "replica", "round", "violation", "proof"], rows.into_iter())
     )
 }
 
@@ -137,7 +141,7 @@ fn row(id: ReplicaId, word: Option<&ReplicaWord>) -> [String; 7] {
     let said = &word.status;
     [
         id.0.to_string(),
-        if word.zones_as_agreed { "as above" } else { "others" }.to_owned(),
+        if word.zones_as_agreed { "match" } else { "differ" }.to_owned(),
         word.height.max(said.height).to_string(),
         said.round.to_string(),
         said.peers_connected.len().to_string(),
@@ -146,7 +150,7 @@ fn row(id: ReplicaId, word: Option<&ReplicaWord>) -> [String; 7] {
     ]
 }
 
-fn to_json(status: &Status, troubles: &[Trouble]) -> Value {
+fn to_json(status: &Status, checks: &[Check], troubles: &[Trouble]) -> Value {
     let replicas: Vec<Value> = status
         .replicas
         .iter()
@@ -164,6 +168,7 @@ fn to_json(status: &Status, troubles: &[Trouble]) -> Value {
     let trouble = |it: &Trouble| json!({ "replica": it.replica.map(|id| id.0), "what": it.what, "remedy": it.remedy });
     json!({
         "troubles": troubles.iter().map(trouble).collect::<Vec<_>>(),
+        "checks": checks::to_json(checks),
         "height": agreed.height,
         "agreed_time": agreed.agreed_time,
         "cluster": agreed.body,

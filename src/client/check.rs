@@ -9,7 +9,7 @@
 //! * **forging**: it shows what was not signed, or denies what others prove;
 //! * **withholding**: it answers, and knows more by its own word than it shows; or serves nothing of the zone;
 //! * **lagging**: what it shows is proven, and old: another shows a newer version or head, or the next heartbeat is
-//!   overdue, or a signature has expired. If all lag, the cluster stands still;
+//!   overdue, or a signature is outside its validity period by the local clock;
 //! * **silent**: no answer at all.
 //!
 //! Versions and heads reach the replicas within milliseconds of each other; whoever is behind is asked once more a
@@ -24,6 +24,7 @@ use axum::http::StatusCode;
 
 use super::cluster::Zone;
 use super::head::{self, HeadReply};
+use super::health::{dnssec, invalid_at};
 use super::question::{Proven, Reply, ask};
 use super::transport::Transport;
 use super::{Client, Cluster};
@@ -137,7 +138,13 @@ impl Client {
                 }
             }
         }
-        judge(newest, &observations, servers, now())
+        let mut findings = judge(newest, &observations, servers, now());
+        // Resolvers also need the DNSKEY RRset, which is re-signed less often than the SOA record.
+        for finding in findings.iter_mut().filter(|finding| finding.verdict == Verdict::Healthy) {
+            let reply = ask(finding.server.dns, &zone.name, &PublicKey(zone.dnskey), &zone.name, Rtype::DNSKEY).await;
+            (finding.verdict, finding.why) = dnskey_verdict(&reply, now());
+        }
+        findings
     }
 
     /// Replicas that forge, and how: what each of `among` says of the zones' SOA records, verified. A quick look beside
@@ -155,7 +162,7 @@ impl Client {
         }
         let forged = asked.join_all().await.into_iter().filter_map(|(id, zone, reply)| match reply {
             Reply::Forged(why) => Some((id, format!("{zone}: {why}"))),
-            Reply::Nothing(what) => Some((id, format!("{zone}: {what}, though it has a SOA record"))),
+            Reply::Nothing(what) => Some((id, format!("{zone}: {what} in reply to an SOA query"))),
             Reply::Proven(_) | Reply::NotServed(_) | Reply::Silent => None,
         });
         forged.collect()
@@ -207,7 +214,7 @@ fn shown(seen: &Observation) -> Option<Shown> {
     Some(Shown { serial, heartbeat: beat.map(|(_, heartbeat)| heartbeat), expiration })
 }
 
-fn proven_heartbeat(reply: &Reply) -> Option<(&Proven, Heartbeat)> {
+pub(super) fn proven_heartbeat(reply: &Reply) -> Option<(&Proven, Heartbeat)> {
     let Reply::Proven(proven) = reply else { return None };
     Some((proven, Heartbeat::read(proven.rrset.rdatas().first()?)?))
 }
@@ -262,7 +269,7 @@ fn divergence(head: &Head, observations: &[Observation]) -> Option<String> {
     let others = observations.iter().filter_map(|other| Some(&other.head.proven()?.head));
     let other = others.into_iter().find(|other| head::contradict(head, other))?;
     let of = |head: &Head| format!("height {} with root {}", head.height, head.root);
-    Some(format!("the cluster's key signed {}, and {}: no one order has both", of(head), of(other)))
+    Some(format!("the cluster signed conflicting states: {} and {}", of(head), of(other)))
 }
 
 /// What is to be thought of a server, given the newest that anybody proved, and whether anybody proved a heartbeat.
@@ -275,12 +282,12 @@ fn verdict(newest: Newest, beats: bool, seen: &Observation, shown: Option<Shown>
         return (Verdict::Forging, why);
     }
     if seen.head == HeadReply::Forged {
-        return (Verdict::Forging, "a head that the cluster's key did not sign".into());
+        return (Verdict::Forging, "invalid signature on the state root".into());
     }
     match (&seen.soa, &seen.heartbeat) {
-        (Reply::Nothing(what), _) => return (Verdict::Forging, format!("{what}: it denies the zone's SOA record")),
+        (Reply::Nothing(what), _) => return (Verdict::Forging, format!("denies that the SOA record exists: {what}")),
         (_, Reply::Nothing(what)) if beats => {
-            return (Verdict::Forging, format!("{what}: it denies the heartbeat, which others prove"));
+            return (Verdict::Forging, format!("denies the heartbeat that other servers return: {what}"));
         }
         (Reply::NotServed(what), _) => return (Verdict::Withholding, format!("does not serve the zone: {what}")),
         (Reply::Silent, _) if seen.word.is_some() => {
@@ -288,37 +295,57 @@ fn verdict(newest: Newest, beats: bool, seen: &Observation, shown: Option<Shown>
         }
         (Reply::Silent, _) => return (Verdict::Silent, "no answer".into()),
         (_, Reply::NotServed(_) | Reply::Silent) if beats => {
-            return (Verdict::Withholding, "shows its SOA record, not its heartbeat".into());
+            return (Verdict::Withholding, "serves the SOA record but not the heartbeat".into());
         }
         _ => {}
     }
-    let Some(shown) = shown else { return (Verdict::Forging, "an SOA record that is none".into()) };
+    let Some(shown) = shown else { return (Verdict::Forging, "malformed SOA record".into()) };
     if let Some(newest) = newest.serial.filter(|newest| is_older(shown.serial, *newest)) {
         let knows = seen.word.and_then(|word| word.serial).is_some_and(|said| !is_older(said, newest));
         let behind = format!("serial {}, while {newest} is published", shown.serial);
         return match knows {
-            true => (Verdict::Withholding, format!("{behind} and it says that it has it")),
+            true => (Verdict::Withholding, format!("{behind} and the replica reports having it")),
             false => (Verdict::Lagging, behind),
         };
     }
     if newest.has_head_above(seen) {
-        let has =
-            seen.head.proven().map_or("no signed head".into(), |head| format!("a signed head of {}", head.head.height));
+        let has = seen
+            .head
+            .proven()
+            .map_or("no signed state root".into(), |head| format!("signed state root at height {}", head.head.height));
         let height = newest.height.expect("it is above another");
         return (Verdict::Lagging, format!("{has}, while height {height} is signed"));
     }
-    let seconds = now.seconds();
-    if is_older(shown.expiration, seconds as u32) {
-        return (Verdict::Lagging, "a signature has expired".into());
+    if let Some(why) = [&seen.soa, &seen.heartbeat].into_iter().find_map(|reply| outside_validity(reply, now)) {
+        return (Verdict::Lagging, why);
     }
-    let overdue = shown.heartbeat.and_then(|beat| {
-        let latest = beat.time.seconds().saturating_add(u64::from(beat.interval)).saturating_add(HEARTBEAT_GRACE);
-        seconds.checked_sub(latest).filter(|late| *late > 0)
-    });
-    match overdue {
-        Some(late) => (Verdict::Lagging, format!("the heartbeat is {} s overdue", late + HEARTBEAT_GRACE)),
+    match shown.heartbeat.and_then(|heartbeat| overdue(heartbeat, now)) {
+        Some(late) => (Verdict::Lagging, format!("the heartbeat is {late} s overdue")),
         None => (Verdict::Healthy, String::new()),
     }
+}
+
+fn dnskey_verdict(reply: &Reply, now: Timestamp) -> (Verdict, String) {
+    match reply {
+        Reply::Proven(_) => {
+            outside_validity(reply, now).map_or((Verdict::Healthy, String::new()), |why| (Verdict::Lagging, why))
+        }
+        Reply::Forged(why) => (Verdict::Forging, why.clone()),
+        Reply::Nothing(what) => (Verdict::Forging, format!("denies that the DNSKEY record exists: {what}")),
+        Reply::NotServed(_) | Reply::Silent => (Verdict::Withholding, "does not serve the DNSKEY record".into()),
+    }
+}
+
+/// Why a resolver would reject an authentic RRSIG at `now`, if it would (RFC 4035 §5.3.1).
+fn outside_validity(reply: &Reply, now: Timestamp) -> Option<String> {
+    let Reply::Proven(proven) = reply else { return None };
+    invalid_at(dnssec::lifetime(proven, now), now).map(|why| format!("the {} RRSIG {why}", proven.rrset.rtype))
+}
+
+/// Seconds by which the next heartbeat is late, if that exceeds the grace period.
+pub(super) fn overdue(heartbeat: Heartbeat, now: Timestamp) -> Option<u64> {
+    let due = heartbeat.time.later_by(heartbeat.interval.into());
+    now.seconds().checked_sub(due.seconds()).filter(|late| *late > HEARTBEAT_GRACE)
 }
 
 #[cfg(test)]
@@ -393,6 +420,24 @@ mod tests {
         ];
         for (case, expected) in cases {
             assert_eq!(found(&[sound.clone(), case.clone()]), [Verdict::Healthy, expected], "{case:?}");
+        }
+    }
+
+    #[test]
+    fn signatures_must_be_valid_by_the_local_clock() {
+        let starting = |inception: u64| {
+            let Reply::Proven(mut proven) = soa(7, 86_400) else { unreachable!() };
+            proven.validity.inception = inception as u32;
+            Reply::Proven(proven)
+        };
+        for (reply, expected) in
+            [(starting(NOW), Verdict::Healthy), (starting(NOW + 1), Verdict::Lagging), (soa(7, -1), Verdict::Lagging)]
+        {
+            assert_eq!(dnskey_verdict(&reply, Timestamp(NOW * 1000)).0, expected);
+            assert_eq!(
+                found(&[Observation { soa: reply, heartbeat: beat(5), word: None, head: HeadReply::Silent }]),
+                [expected]
+            );
         }
     }
 

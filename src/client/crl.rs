@@ -17,7 +17,7 @@ impl Client {
     /// CertificateList, DER, under the authority's signature, that may be gone by at `now`.
     pub async fn revocation_list(&self, now: Timestamp) -> Result<Vec<u8>, NotConfirmed> {
         let authority = self.cluster.signing_authority();
-        let authority = authority.map_err(|error| self.not_confirmed(format!("the authority to trust: {error}")))?;
+        let authority = authority.map_err(|error| self.not_confirmed(format!("invalid CA chain: {error}")))?;
         let deadline = Instant::now() + self.timeout;
         let (mut asked, within) = (JoinSet::new(), self.timeout);
         for replica in &self.cluster.replicas {
@@ -50,8 +50,8 @@ impl Client {
         let found = newest.filter(|_| enough).map(|(_, list)| list.to_vec());
         found.ok_or_else(|| {
             self.not_confirmed(format!(
-                "{} replicas gave a list of revoked certificates that still holds, and {need} are needed; there is none \
-                 before the first certificate",
+                "{} replicas returned a current CRL, and {need} are needed; the first CRL is issued with the first \
+                 certificate",
                 from.len()
             ))
         })

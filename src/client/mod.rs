@@ -48,6 +48,7 @@ pub mod cluster;
 mod crl;
 pub mod fetch;
 pub mod head;
+pub(crate) mod health;
 pub mod input;
 pub mod keyfile;
 pub mod liars;

@@ -142,7 +142,7 @@ pub fn query(id: u16, name: &Name, rtype: Rtype) -> Vec<u8> {
 }
 
 fn judge(answer: &[u8], zone: &Name, key: &PublicKey, name: &Name, rtype: Rtype) -> Reply {
-    let Ok(message) = Message::from_vec(answer) else { return Reply::Forged("an answer that is no message".into()) };
+    let Ok(message) = Message::from_vec(answer) else { return Reply::Forged("malformed response".into()) };
     let head = &message.metadata;
     match head.response_code {
         ResponseCode::NoError | ResponseCode::NXDomain => {}
@@ -151,7 +151,7 @@ fn judge(answer: &[u8], zone: &Name, key: &PublicKey, name: &Name, rtype: Rtype)
         code => return Reply::Forged(format!("response code {}", u16::from(code))),
     }
     if head.message_type != MessageType::Response || !head.authoritative {
-        return Reply::NotServed("an answer without authority".into());
+        return Reply::NotServed("non-authoritative answer".into());
     }
     let (mut rdatas, mut ttls, mut signatures) = (Vec::new(), Vec::new(), Vec::new());
     for record in &message.answers {
@@ -182,7 +182,7 @@ fn judge(answer: &[u8], zone: &Name, key: &PublicKey, name: &Name, rtype: Rtype)
     let signed = signatures.iter().find(|signature| rrsig::verify(name, &rrset, signature, zone, key));
     match signed.and_then(|signature| validity_of(signature)) {
         Some(validity) => Reply::Proven(Proven { rrset, validity }),
-        None => Reply::Forged(format!("{name} {rtype} with a signature that is not the zone's")),
+        None => Reply::Forged(format!("{name} {rtype} with an invalid signature")),
     }
 }
 

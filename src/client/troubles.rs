@@ -1,6 +1,6 @@
-//! What is wrong with a network, in words, from what its replicas say; and what to do about it.
+//! Derives problems and remedies from the replicas' status replies.
 //!
-//! Most of it is each replica's own word. So it moves nobody to anything but a look at that replica.
+//! Those replies are unverified, so a finding about the whole cluster or about another replica needs f + 1 of them.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::{BEHIND_COMMITS, CLOCKS_DIFFER_MS, DISK_NEARLY_FULL, RECENT_ROUNDS, SIGNATURES_END_SOON_MS};
 use crate::time::Timestamp;
 
-/// One thing that somebody should see to.
+/// A problem that needs an operator's attention.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Trouble {
-    /// Whose operator; none if it is everybody's business.
+    /// The affected replica, or `None` if several are affected.
     pub replica: Option<ReplicaId>,
     pub what: String,
     pub remedy: String,
@@ -25,7 +25,17 @@ struct Look<'a> {
     found: Vec<Trouble>,
 }
 
-/// The gravest first.
+impl Status {
+    /// The median of the clocks that replicas report.
+    pub(super) fn median_clock(&self) -> Option<Timestamp> {
+        let mut clocks: Vec<_> =
+            self.replicas.values().flatten().map(|reply| reply.status.clock).filter(|clock| clock.0 > 0).collect();
+        clocks.sort_unstable();
+        clocks.get(clocks.len() / 2).copied()
+    }
+}
+
+/// The problems that `status` shows, most severe first.
 pub fn troubles(status: &Status, cluster: &Cluster, now: Timestamp) -> Vec<Trouble> {
     let words = status.replicas.iter().filter_map(|(&id, word)| Some((id, word.as_ref()?))).collect();
     let mut look = Look { cluster, status, words, found: Vec::new() };
@@ -52,26 +62,31 @@ impl Look<'_> {
     fn at_quorum(&mut self) {
         let committee = &self.cluster.committee;
         if !committee.is_quorum(self.answering()) {
-            let what = format!("more replicas are silent than may fail ({committee}): nothing new is accepted");
+            let what = format!("too many replicas are unreachable (tolerated: {committee}): there is no quorum");
             self.say(
                 None,
                 what,
-                "bring back any of those below; what is published stays valid until its signatures end",
+                "restore the replicas listed below; published zones stay valid until their signatures expire",
             );
         }
     }
 
     /// A kernel of them has a correct one among it.
     fn at_signatures(&mut self, now: Timestamp) {
-        let ends =
-            |word: &ReplicaWord| word.status.signed_until.filter(|until| until.0 < now.0 + SIGNATURES_END_SOON_MS);
+        // While re-signing is on schedule, every RRSIG has the margin left that its zone's policy defines.
+        let margins = self.status.cluster.body.zones.iter().map(|zone| {
+            let policy = zone.terms.as_ref().and_then(|terms| terms.policy.as_ref());
+            policy.map_or(SIGNATURES_END_SOON_MS, |policy| u64::from(policy.now.certainly_left()) * 1000)
+        });
+        let margin = margins.min().unwrap_or(SIGNATURES_END_SOON_MS);
+        let ends = |word: &ReplicaWord| word.status.signed_until.filter(|until| until.0 < now.0 + margin);
         let ending: BTreeMap<ReplicaId, Timestamp> =
             self.words.iter().filter_map(|(&id, word)| Some((id, ends(word)?))).collect();
         if let Some(until) = ending.values().max()
             && self.cluster.committee.is_kernel(ending.keys().copied().collect())
         {
-            let what = format!("signatures end at {until} and are not renewed: resolvers will refuse the zones then");
-            self.say(None, what, "they are renewed as soon as enough replicas run and reach each other");
+            let what = format!("re-signing is overdue: the earliest RRSIG expiration is {until}");
+            self.say(None, what, "check that a quorum of replicas is connected and that their clocks are correct");
         }
     }
 
@@ -80,7 +95,7 @@ impl Look<'_> {
         for id in silent.collect::<Vec<_>>() {
             let api = &self.cluster.replicas[id.index()].api;
             let what = format!("does not answer at {api}");
-            let remedy = "see whether it runs (`systemctl status torrens-replica`), and whether a firewall is between";
+            let remedy = "check the service (`systemctl status torrens-replica`) and the firewall";
             self.say(Some(id), what, remedy);
         }
     }
@@ -95,38 +110,38 @@ impl Look<'_> {
             }
         }
         for (id, _) in accusers.into_iter().filter(|(_, accusers)| self.cluster.committee.is_kernel(*accusers)) {
-            let what = "signed two things where it may sign one".to_owned();
-            let remedy = "two machines run with its keys, or somebody else has them: its operator has to find out which. The \
-                          proof is at /v1/evidence of the others";
+            let what = "signed messages that violate the protocol".to_owned();
+            let remedy = "check for a second instance or stolen keys; other replicas serve the proof at /v1/evidence";
             self.say(Some(id), what, remedy);
         }
     }
 
     fn at_each(&mut self) {
-        let mut clocks: Vec<u64> =
-            self.words.values().map(|word| word.status.clock.0).filter(|&clock| clock > 0).collect();
-        clocks.sort_unstable();
-        let usual = clocks.get(clocks.len() / 2).copied().unwrap_or(0);
+        let usual = self.status.median_clock().unwrap_or_default().0;
         for (id, word) in self.words.clone() {
             let said = &word.status;
             let behind = self.status.cluster.height.saturating_sub(word.height.max(said.height));
             if behind > BEHIND_COMMITS {
-                let remedy = "it catches up by itself; if the number grows, its disk or its network is too slow";
+                let remedy = "it catches up automatically; if the gap grows, check its disk and network";
                 self.say(Some(id), format!("is {behind} commits behind"), remedy);
             }
             if word.height == self.status.cluster.height && !word.zones_as_agreed {
-                let remedy = "it is damaged, or somebody controls it: `torrens check ZONE` says what it serves";
-                self.say(Some(id), "has other zones than all others at the same height".to_owned(), remedy);
+                let remedy = "it may be damaged or compromised; run `torrens check ZONE`";
+                self.say(
+                    Some(id),
+                    "reports zones that differ from the cluster's at the same height".to_owned(),
+                    remedy,
+                );
             }
             if said.clock.0 > 0 && said.clock.0.abs_diff(usual) > CLOCKS_DIFFER_MS {
                 let (seconds, word) =
-                    (said.clock.0.abs_diff(usual) / 1000, if said.clock.0 < usual { "behind" } else { "ahead" });
-                let what = format!("has a clock {seconds} s {word} of the others'");
-                self.say(Some(id), what, "let a time service set it: chrony or systemd-timesyncd");
+                    (said.clock.0.abs_diff(usual) / 1000, if said.clock.0 < usual { "behind" } else { "ahead of" });
+                let what = format!("has a clock {seconds} s {word} the other replicas");
+                self.say(Some(id), what, "synchronize it with chrony or systemd-timesyncd");
             }
             if let Some(free) = said.disk_free.filter(|&free| free < DISK_NEARLY_FULL) {
                 let what = format!("has {} MiB left on its disk", free >> 20);
-                self.say(Some(id), what, "make room: it stops before it writes half of something");
+                self.say(Some(id), what, "free some space; the replica stops when the disk is full");
             }
         }
     }
@@ -136,7 +151,7 @@ impl Look<'_> {
             let linked = |other: &ReplicaId| word.status.peers_connected.contains(&other.0);
             let missing = self.words.keys().filter(|&&other| other > id && !linked(&other));
             for other in missing.copied().collect::<Vec<_>>() {
-                let remedy = "both run: let a firewall between them pass the port for replicas, in both directions";
+                let remedy = "both are running; allow the peer port through the firewall in both directions";
                 self.say(Some(id), format!("has no link to replica {}", other.0), remedy);
             }
         }
@@ -153,7 +168,7 @@ impl Look<'_> {
             self.say(
                 None,
                 format!("replicas run different releases: {}", each.join("; ")),
-                "upgrade one after the other",
+                "upgrade the replicas one at a time",
             );
         }
     }
@@ -165,17 +180,17 @@ impl Look<'_> {
         let in_force = self.status.cluster.body.rules;
         let behind = |(_, word): &(&ReplicaId, &&ReplicaWord)| word.status.known_rules < in_force;
         for id in self.words.iter().filter(behind).map(|(&id, _)| id).collect::<Vec<_>>() {
-            let what = format!("runs a release that does not know the rules in force, of version {in_force}");
-            self.say(Some(id), what, "install the present release there: it cannot take part before");
+            let what = format!("runs a release that does not support the active protocol version {in_force}");
+            self.say(Some(id), what, "upgrade it; it cannot participate until then");
         }
         let all = self.words.len() == self.cluster.committee.len();
         let known = self.words.values().map(|word| word.status.known_rules).min().unwrap_or_default();
         if all && known > in_force {
-            let what = format!("rules of version {in_force} are in force, and all replicas know version {known}");
+            let what = format!("protocol version {in_force} is active, but all replicas support version {known}");
             self.say(
                 None,
                 what,
-                "each operator runs `torrens operator approve`, and one of them `torrens network upgrade`",
+                "each operator runs `torrens operator approve`, then one runs `torrens network upgrade`",
             );
         }
     }
@@ -233,8 +248,8 @@ mod tests {
         type Change = fn(&mut ReplicaWord);
         let cases: [(Change, &str); 7] = [
             (|word| (word.height, word.status.height) = (1, 1), "is 899 commits behind"),
-            (|word| word.zones_as_agreed = false, "has other zones than all others at the same height"),
-            (|word| word.status.clock.0 -= 3_600_000, "has a clock 3600 s behind of the others'"),
+            (|word| word.zones_as_agreed = false, "reports zones that differ from the cluster's at the same height"),
+            (|word| word.status.clock.0 -= 3_600_000, "has a clock 3600 s behind the other replicas"),
             (|word| word.status.disk_free = Some(5 << 20), "has 5 MiB left on its disk"),
             (|word| word.status.peers_connected = vec![0, 1], "has no link to replica 3"),
             (|word| word.status.version = "0.9".into(), "replicas run different releases: 0.9 at 2; 1.0 at 0, 1, 3"),
@@ -252,7 +267,7 @@ mod tests {
     fn later_rules_wait_for_the_operators_once_every_replica_knows_them() {
         let know = |count| found(move |replicas| (0..count).for_each(|id| of(replicas, id).status.known_rules = 9));
         assert_eq!(know(3), []);
-        assert_eq!(know(4), [(None, "rules of version 8 are in force, and all replicas know version 9".to_owned())]);
+        assert_eq!(know(4), [(None, "protocol version 8 is active, but all replicas support version 9".to_owned())]);
     }
 
     #[test]
@@ -260,18 +275,18 @@ mod tests {
         let silent = |replicas: &mut BTreeMap<_, _>, id: u8| _ = replicas.insert(ReplicaId(id), None);
         assert_eq!(found(|replicas| silent(replicas, 1)), [(Some(1), "does not answer at r1.example:5304".to_owned())]);
         let two = found(|replicas| (1..3).for_each(|id| silent(replicas, id)));
-        assert!(two[0].0.is_none() && two[0].1.contains("nothing new is accepted") && two.len() == 3, "{two:?}");
+        assert!(two[0].0.is_none() && two[0].1.contains("there is no quorum") && two.len() == 3, "{two:?}");
     }
 
     #[test]
     fn signatures_end_if_more_than_liars_say_so_and_old_lies_are_forgotten() {
         let ends = found(|replicas| (0..2).for_each(|id| of(replicas, id).status.signed_until = Some(NOW)));
-        assert!(ends[0].0.is_none() && ends[0].1.contains("signatures end at"), "{ends:?}");
+        assert!(ends[0].0.is_none() && ends[0].1.contains("re-signing is overdue"), "{ends:?}");
         let accused = |accusers, round| {
             let lie = Misbehaviour { culprit: 3, round, what: "equivocation".into(), proven: true };
             found(|replicas| (0..accusers).for_each(|id| of(replicas, id).status.evidence = vec![lie.clone()]))
         };
-        assert_eq!(accused(2, 99_999), [(Some(3), "signed two things where it may sign one".to_owned())]);
+        assert_eq!(accused(2, 99_999), [(Some(3), "signed messages that violate the protocol".to_owned())]);
         assert_eq!(accused(2, 1), []);
         assert_eq!(accused(1, 99_999), [], "one alone may lie");
     }

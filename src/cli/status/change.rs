@@ -36,7 +36,7 @@ pub async fn report(client: &Client, name: &Name) -> Result<Report, Failure> {
         **progress == Some(Progress::Served) && !forging.contains_key(id)
     };
     let served = progress.iter().filter(is_served).count();
-    let _ = writeln!(text, "signed and served by {served} of {} replicas, by their own word\n", progress.len());
+    let _ = writeln!(text, "signed and served by {served} of {} replicas (self-reported)\n", progress.len());
     let rows = progress.iter().map(|(id, progress)| {
         let word_of = status.replicas.get(id).and_then(Option::as_ref);
         let is_signing = |job: &&Job| job.kind == Kind::Signing && job.zone.as_ref() == Some(&title.zone);
@@ -69,7 +69,7 @@ pub async fn report(client: &Client, name: &Name) -> Result<Report, Failure> {
 fn received(waiting: &BTreeMap<Digest, ReplicaSet>, committee: &Committee) -> String {
     let line = |(digest, by): (&Digest, &ReplicaSet)| {
         let who: Vec<String> = ids(*by).iter().map(u8::to_string).collect();
-        let believed = if committee.is_kernel(*by) { "" } else { ", by its own word" };
+        let believed = if committee.is_kernel(*by) { "" } else { ", unconfirmed" };
         let (count, who) = (committee.len(), who.join(", "));
         format!("change {digest}: received by {} of {count} replicas ({who}{believed}), not ordered yet\n", by.len())
     };

@@ -1,0 +1,69 @@
+//! Validates each zone's SOA, DNSKEY and heartbeat RRsets as a resolver would (RFC 4035 §5.3).
+
+use super::{Check, Level, Subject};
+use crate::ca::lifetime::Lifetime;
+use crate::client::check::{overdue, proven_heartbeat};
+use crate::client::question::{Proven, Reply, ask};
+use crate::client::{Cluster, local_time};
+use crate::committee::ReplicaId;
+use crate::crypto::ed25519::PublicKey;
+use crate::signing::heartbeat;
+use crate::signing::policy::unfold;
+use crate::time::Timestamp;
+use crate::zone::name::Name;
+use crate::zone::rrset::Rtype;
+
+pub(super) async fn zones(cluster: &Cluster, id: ReplicaId) -> Vec<Check> {
+    let (server, mut checks) = (cluster.replicas[id.index()].dns, Vec::new());
+    for zone in &cluster.zones {
+        let (apex, key) = (&zone.name, PublicKey(zone.dnskey));
+        let (soa, dnskey, heartbeat) = tokio::join!(
+            ask(server, apex, &key, apex, Rtype::SOA),
+            ask(server, apex, &key, apex, Rtype::DNSKEY),
+            async { Some(ask(server, apex, &key, &heartbeat::name(apex)?, Rtype::TXT).await) },
+        );
+        if soa == Reply::Silent {
+            let subject = Subject::new("DNS service", "check the replica's listen address and firewall");
+            checks.push(subject.result(Level::Failed, format!("does not answer at {server}")));
+            break;
+        }
+        // A zone's policy can disable the heartbeat.
+        let heartbeat = heartbeat.filter(|reply| !matches!(reply, Reply::Nothing(_)));
+        let now = local_time();
+        checks.push(signatures(apex, [&soa, &dnskey].into_iter().chain(&heartbeat), now));
+        if let Some((_, heartbeat)) = heartbeat.as_ref().and_then(proven_heartbeat) {
+            let subject = Subject::new(format!("heartbeat of {apex}"), "check that a quorum of replicas is connected");
+            checks.push(match overdue(heartbeat, now) {
+                Some(_) => subject.result(Level::Warning, format!("is overdue: it was signed at {}", heartbeat.time)),
+                None => subject.result(Level::Ok, "is current"),
+            });
+        }
+    }
+    checks
+}
+
+fn signatures<'a>(apex: &Name, replies: impl Iterator<Item = &'a Reply>, now: Timestamp) -> Check {
+    let remedy = "validating resolvers reject these answers; check the clocks and run `torrens check ZONE`";
+    let subject = Subject::new(format!("DNSSEC signature of {apex}"), remedy);
+    let mut common = Lifetime { not_before: Timestamp(0), not_after: Timestamp(u64::MAX) };
+    for reply in replies {
+        let valid = match reply {
+            Reply::Proven(proven) => lifetime(proven, now),
+            Reply::Forged(why) | Reply::Nothing(why) => {
+                return subject.result(Level::Failed, format!("is bogus: {why}"));
+            }
+            Reply::NotServed(why) => return subject.result(Level::Failed, format!("is not served: {why}")),
+            Reply::Silent => return subject.result(Level::Failed, "is not served: a query timed out"),
+        };
+        common.not_before = common.not_before.max(valid.not_before);
+        common.not_after = common.not_after.min(valid.not_after);
+    }
+    // The early warning comes from `troubles`, which knows the earliest expiration of all RRsets.
+    subject.lifetime(common, 0, now)
+}
+
+/// An RRSIG's validity period, with its 32-bit times resolved relative to `now` (RFC 4034 §3.1.5).
+pub(in crate::client) fn lifetime(proven: &Proven, now: Timestamp) -> Lifetime {
+    let time = |seconds| Timestamp(0).later_by(unfold(seconds, now));
+    Lifetime { not_before: time(proven.validity.inception), not_after: time(proven.validity.expiration) }
+}

@@ -1,0 +1,201 @@
+//! Health checks for `torrens status` and `torrens check`.
+//!
+//! [`dnssec`] and [`pki`] validate what replicas serve as a resolver or TLS client would: against the trust anchors in
+//! `cluster.toml` and the local clock. [`reported`] evaluates what only a replica can know about itself. Thresholds
+//! match the alert rules in `deploy/prometheus`.
+
+pub(super) mod dnssec;
+mod pki;
+mod reported;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::http::StatusCode;
+use tokio::task::JoinSet;
+
+use super::transport::Transport;
+use super::troubles::Trouble;
+use super::{Client, Status, local_time};
+use crate::ca::lifetime::Lifetime;
+use crate::committee::{ReplicaId, ReplicaSet};
+use crate::http::report::health::HealthReport;
+use crate::limits::{MAX_ANSWER, REQUEST_TIMEOUT_MS};
+use crate::time::Timestamp;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Level {
+    Ok,
+    /// The check does not apply, or the replica does not offer the data.
+    Skipped,
+    /// Clients are not affected yet.
+    Warning,
+    Failed,
+}
+
+impl Level {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Ok => "ok",
+            Self::Skipped => "skipped",
+            Self::Warning => "warning",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+/// What a check examines.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Subject {
+    pub name: String,
+    /// What the operator should do if the check does not pass.
+    remedy: &'static str,
+}
+
+/// The result of one check. The subject's name followed by `detail` forms a sentence.
+#[derive(Clone, Debug)]
+pub(crate) struct Check {
+    pub subject: Subject,
+    pub level: Level,
+    pub detail: String,
+    pub expires: Option<Timestamp>,
+    /// The replicas with this result; empty if the check concerns the whole cluster.
+    pub replicas: ReplicaSet,
+}
+
+impl Subject {
+    fn new(name: impl Into<String>, remedy: &'static str) -> Self {
+        Self { name: name.into(), remedy }
+    }
+
+    fn result(self, level: Level, detail: impl Into<String>) -> Check {
+        Check { subject: self, level, detail: detail.into(), expires: None, replicas: ReplicaSet::EMPTY }
+    }
+
+    /// Checks a validity period, with a warning during its last `lead` seconds.
+    fn lifetime(self, lifetime: Lifetime, lead: u64, now: Timestamp) -> Check {
+        let end = lifetime.not_after;
+        let (level, detail) = match invalid_at(lifetime, now) {
+            Some(why) => (Level::Failed, why),
+            None if end.seconds() < now.later_by(lead).seconds() => (Level::Warning, format!("expires at {end}")),
+            None => (Level::Ok, format!("is valid until {end}")),
+        };
+        Check { expires: Some(end), ..self.result(level, detail) }
+    }
+}
+
+/// Why a client would reject this validity period at `now`, if it would.
+pub(super) fn invalid_at(Lifetime { not_before, not_after }: Lifetime, now: Timestamp) -> Option<String> {
+    if now.seconds() < not_before.seconds() {
+        return Some(format!("is not valid before {not_before}"));
+    }
+    (now.seconds() > not_after.seconds()).then(|| format!("expired at {not_after}"))
+}
+
+impl Check {
+    pub fn replica_list(&self) -> String {
+        self.replicas.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The problem to report, if the check needs an operator's attention.
+    pub fn trouble(&self) -> Option<Trouble> {
+        let sentence = format!("the {} {}", self.subject.name, self.detail);
+        let (replica, what) = match self.replicas.len() {
+            0 => (None, sentence),
+            1 => (self.replicas.iter().next(), format!("needs attention: {sentence}")),
+            _ => (None, format!("{sentence} (replicas {})", self.replica_list())),
+        };
+        (self.level >= Level::Warning).then(|| Trouble { replica, what, remedy: self.subject.remedy.into() })
+    }
+}
+
+impl Client {
+    /// Runs all checks on the replicas that answered the status request.
+    pub(crate) async fn health_checks(&self, status: &Status) -> Vec<Check> {
+        let mut tasks = JoinSet::new();
+        for (&id, _) in status.replicas.iter().filter(|(_, reply)| reply.is_some()) {
+            let (api, cluster) = (self.endpoint(id), self.cluster.clone());
+            tasks.spawn(async move {
+                let health = api.health().await;
+                let (zones, served) =
+                    tokio::join!(dnssec::zones(&cluster, id), pki::served(&api, &cluster, health.as_ref()));
+                let reported = reported::replica(health.as_ref(), &cluster, local_time());
+                ((id, [served, zones, reported].concat()), health)
+            });
+        }
+        let mut checks = reported::clocks(status, local_time());
+        let (results, reports): (Vec<_>, Vec<_>) = tasks.join_all().await.into_iter().unzip();
+        checks.extend(pki::chain(&self.cluster, local_time()));
+        checks.extend(merge(results));
+        checks.extend(reported::zones_without_primary(&reports, &self.cluster));
+        checks
+    }
+
+    /// Validates the CA chain, and the CRL and TSA certificate that each of `replicas` serves.
+    pub(crate) async fn pki_checks(&self, replicas: ReplicaSet) -> Vec<Check> {
+        let mut tasks = JoinSet::new();
+        for id in replicas.iter() {
+            let (api, cluster) = (self.endpoint(id), self.cluster.clone());
+            tasks.spawn(async move {
+                let health = api.health().await;
+                (id, pki::served(&api, &cluster, health.as_ref()).await)
+            });
+        }
+        [pki::chain(&self.cluster, local_time()), merge(tasks.join_all().await)].concat()
+    }
+
+    fn endpoint(&self, id: ReplicaId) -> Endpoint {
+        Endpoint { transport: self.transport.clone(), host: self.cluster.replicas[id.index()].api.clone() }
+    }
+}
+
+/// Combines identical results of different replicas, and keeps those with the same subject adjacent.
+fn merge(mut results: Vec<(ReplicaId, Vec<Check>)>) -> Vec<Check> {
+    results.sort_by_key(|(id, _)| *id);
+    let mut merged: Vec<Check> = Vec::new();
+    for (id, checks) in results {
+        for check in checks {
+            let same = merged
+                .iter()
+                .position(|it| (&it.subject, it.level, &it.detail) == (&check.subject, check.level, &check.detail));
+            let index = same.unwrap_or_else(|| {
+                let index =
+                    merged.iter().rposition(|it| it.subject == check.subject).map_or(merged.len(), |last| last + 1);
+                merged.insert(index, check);
+                index
+            });
+            merged[index].replicas.insert(id);
+        }
+    }
+    merged
+}
+
+/// One replica's HTTP API.
+struct Endpoint {
+    transport: Transport,
+    host: String,
+}
+
+/// Why a resource could not be fetched.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Unavailable {
+    NotFound,
+    Failed,
+}
+
+impl Endpoint {
+    async fn get(&self, path: &str) -> Result<Bytes, Unavailable> {
+        match self.transport.get(&self.host, path, MAX_ANSWER, Duration::from_millis(REQUEST_TIMEOUT_MS)).await {
+            Some((StatusCode::OK, body)) => Ok(body),
+            Some((StatusCode::NOT_FOUND, _)) => Err(Unavailable::NotFound),
+            _ => Err(Unavailable::Failed),
+        }
+    }
+
+    /// Older releases do not have this route.
+    async fn health(&self) -> Result<HealthReport, Unavailable> {
+        serde_json::from_slice(&self.get("/v1/health").await?).map_err(|_| Unavailable::Failed)
+    }
+}

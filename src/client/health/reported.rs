@@ -1,0 +1,129 @@
+//! Evaluates what replicas report about themselves. A Byzantine replica can make up its own results, but no others.
+
+use super::{Check, Level, Subject, Unavailable};
+use crate::client::{Cluster, Status};
+use crate::http::report::health::{HealthReport, PrimaryHealth};
+use crate::limits::CLOCKS_DIFFER_MS;
+use crate::time::Timestamp;
+
+/// Seconds without progress that count as a stall.
+const ORDERING_STALL: u64 = 60;
+const SIGNING_STALL: u64 = 300;
+const ADOPTION_STALL: u64 = 300;
+/// The warning starts in the last sixth of a TLS certificate's lifetime. Renewal is normally due with a third left.
+const TLS_LEAD_DIVISOR: u64 = 6;
+/// Characters shown of a replica's error message.
+const MAX_MESSAGE: usize = 300;
+
+/// Compares consensus time and the replicas' median clock with the local clock.
+pub(super) fn clocks(status: &Status, now: Timestamp) -> Vec<Check> {
+    // Consensus time advances only with commits, so it is normally behind in an idle cluster.
+    let time = status.cluster.agreed_time;
+    let subject =
+        Subject::new("consensus time", "check the local clock, then see TorrensConsensusTimeAhead in the runbook");
+    let consensus = match time.0.saturating_sub(now.0) {
+        0..=CLOCKS_DIFFER_MS => subject.result(Level::Ok, "is not ahead of the local clock"),
+        ahead => subject.result(Level::Failed, format!("is {} s ahead of the local clock", ahead / 1000)),
+    };
+    let subject = Subject::new("local clock", "check time synchronization on this host and on the replicas");
+    let local = match status.median_clock().map(|median| median.0.abs_diff(now.0)) {
+        None => subject.result(Level::Skipped, "cannot be compared: no replica reports its clock"),
+        Some(0..=CLOCKS_DIFFER_MS) => subject.result(Level::Ok, "agrees with the replicas' clocks"),
+        Some(offset) => {
+            subject.result(Level::Warning, format!("differs from the replicas' clocks by {} s", offset / 1000))
+        }
+    };
+    vec![consensus, local]
+}
+
+pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Cluster, now: Timestamp) -> Vec<Check> {
+    let subject =
+        |name: &str| Subject::new(name, "check the replica's links to its peers, and `journalctl -u torrens-replica`");
+    let health = match health {
+        Ok(health) => health,
+        Err(Unavailable::NotFound) => {
+            let detail = "needs a newer release: stalls, primaries and TLS are not checked";
+            return vec![subject("health report").result(Level::Skipped, detail)];
+        }
+        Err(Unavailable::Failed) => {
+            return vec![subject("health report").result(Level::Warning, "could not be fetched")];
+        }
+    };
+    let stall = |name: &str, seconds: u64, limit: u64| {
+        if seconds > limit {
+            subject(name).result(Level::Failed, format!("has been stalled for more than {limit} s"))
+        } else {
+            subject(name).result(Level::Ok, "is not stalled")
+        }
+    };
+    let mut checks = vec![
+        match &health.not_ready {
+            Some(why) => subject("replica").result(Level::Failed, format!("is not ready: {}", sanitized(why))),
+            None => subject("replica").result(Level::Ok, "is ready"),
+        },
+        stall("ordering of operations", health.ordering_stalled_seconds, ORDERING_STALL),
+        stall("signing queue", health.signing_stalled_seconds, SIGNING_STALL),
+        tls(health, now),
+    ];
+    let primaries = cluster.zones.iter().filter_map(|zone| health.primaries.iter().find(|it| it.zone == zone.name));
+    checks.extend(primaries.map(primary));
+    checks
+}
+
+fn tls(health: &HealthReport, now: Timestamp) -> Check {
+    let subject =
+        Subject::new("TLS certificate", "renew the certificate named in replica.toml; the replica reloads it");
+    match health.tls_certificate {
+        Some(lifetime) => {
+            let length = lifetime.not_after.seconds().saturating_sub(lifetime.not_before.seconds());
+            subject.lifetime(lifetime, length / TLS_LEAD_DIVISOR, now)
+        }
+        None if health.tls_configured => subject.result(Level::Failed, "could not be loaded"),
+        None => subject.result(Level::Skipped, "is not configured"),
+    }
+}
+
+fn primary(primary: &PrimaryHealth) -> Check {
+    let subject = |remedy| Subject::new(format!("primary of {}", primary.zone), remedy);
+    let connection = subject("check that the primary is running and allows transfers with this replica's TSIG key");
+    if !primary.configured {
+        return connection.result(Level::Skipped, "is not configured");
+    }
+    if let Some(error) = &primary.error {
+        let since = primary.last_success.map_or("the replica started".into(), |time| time.to_string());
+        return connection.result(Level::Failed, format!("has been unavailable since {since}: {}", sanitized(error)));
+    }
+    let Some(serial) = primary.serial else {
+        return connection.result(Level::Warning, "has not completed a transfer yet");
+    };
+    let adopted = primary.adopted_serial;
+    let (problem, remedy) = if primary.serial_regressed {
+        (format!("is older than the adopted serial {adopted}"), "raise the serial on the primary above the adopted one")
+    } else if let Some(why) = &primary.rejected {
+        (format!("was rejected: {}", sanitized(why)), "correct the zone on the primary and raise its serial")
+    } else if primary.unadopted_seconds > ADOPTION_STALL {
+        (
+            format!("has not been adopted: the cluster is still at {adopted}"),
+            "check that at least f + 1 replicas transfer identical content",
+        )
+    } else {
+        return connection.result(Level::Ok, format!("serves serial {serial}; the cluster has adopted {adopted}"));
+    };
+    subject(remedy).result(Level::Failed, format!("serves serial {serial}, which {problem}"))
+}
+
+/// Some replicas may do without a primary, but a zone that no replica polls can never change.
+pub(super) fn zones_without_primary(reports: &[Result<HealthReport, Unavailable>], cluster: &Cluster) -> Vec<Check> {
+    let unpolled = cluster.zones.iter().filter(|zone| {
+        let lacks = |report: &HealthReport| report.primaries.iter().any(|it| it.zone == zone.name && !it.configured);
+        reports.iter().all(|report| report.as_ref().is_ok_and(lacks))
+    });
+    let remedy = "add a [[primary]] table to replica.toml on at least f + 1 replicas";
+    let subjects = unpolled.map(|zone| Subject::new(format!("primary of {}", zone.name), remedy));
+    subjects.map(|subject| subject.result(Level::Failed, "is not configured on any reachable replica")).collect()
+}
+
+/// Reduces untrusted text to one short line of printable ASCII.
+fn sanitized(text: &str) -> String {
+    text.chars().take(MAX_MESSAGE).map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect()
+}

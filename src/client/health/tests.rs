@@ -1,0 +1,72 @@
+use super::*;
+use crate::ca::certificate::assemble;
+use crate::ca::crl::{self, Edition};
+use crate::ca::testing::{NOW, authority, name};
+use crate::client::Cluster;
+use crate::client::cluster::tests::cluster_of;
+use crate::http::report::health::PrimaryHealth;
+
+fn cluster() -> Cluster {
+    cluster_of(&[0, 1, 2, 3].map(|id| format!("r{id}.example:5304")))
+}
+
+fn report(change: fn(&mut HealthReport)) -> HealthReport {
+    let primary = PrimaryHealth { serial: Some(7), ..PrimaryHealth::new(name("names.example."), true) };
+    let mut report = HealthReport { primaries: vec![primary], ..HealthReport::default() };
+    change(&mut report);
+    report
+}
+
+fn problems(health: Result<&HealthReport, &Unavailable>) -> Vec<String> {
+    reported::replica(health, &cluster(), NOW).iter().filter_map(|check| Some(check.trouble()?.what)).collect()
+}
+
+#[test]
+fn validity_includes_its_first_and_last_second() {
+    let lifetime = Lifetime { not_before: Timestamp(10_000), not_after: Timestamp(90_000) };
+    let level = |now| Subject::new("CRL", "renew it").lifetime(lifetime, 20, Timestamp(now)).level;
+    let expected = [Level::Failed, Level::Ok, Level::Ok, Level::Warning, Level::Warning, Level::Failed];
+    assert_eq!([9_999, 10_000, 70_000, 71_000, 90_999, 91_000].map(level), expected);
+}
+
+#[test]
+fn each_reported_fault_is_one_problem() {
+    assert!(problems(Ok(&report(|_| {}))).is_empty());
+    type Change = fn(&mut HealthReport);
+    let cases: [(Change, &str); 7] = [
+        (|it| it.not_ready = Some("two\nlines".into()), "is not ready: two lines"),
+        (|it| it.ordering_stalled_seconds = 61, "ordering of operations has been stalled"),
+        (|it| it.signing_stalled_seconds = 301, "signing queue has been stalled"),
+        (|it| it.tls_configured = true, "TLS certificate could not be loaded"),
+        (|it| it.primaries[0].serial = None, "has not completed a transfer"),
+        (|it| it.primaries[0].rejected = Some("too large".into()), "was rejected: too large"),
+        (|it| it.primaries[0].unadopted_seconds = 301, "serial 7, which has not been adopted"),
+    ];
+    for (change, expected) in cases {
+        let found = problems(Ok(&report(change)));
+        assert!(found.len() == 1 && found[0].contains(expected), "{expected}: {found:?}");
+    }
+}
+
+#[test]
+fn an_older_release_is_not_a_problem_but_a_failed_request_is() {
+    assert!(problems(Err(&Unavailable::NotFound)).is_empty());
+    assert_eq!(problems(Err(&Unavailable::Failed)), ["the health report could not be fetched"]);
+}
+
+#[test]
+fn a_zone_needs_a_primary_on_some_replica() {
+    let without = || Ok(report(|it| it.primaries[0].configured = false));
+    let count = |other| reported::zones_without_primary(&[without(), other], &cluster()).len();
+    assert_eq!([without(), Ok(report(|_| {})), Err(Unavailable::NotFound)].map(count), [1, 0, 0]);
+}
+
+#[test]
+fn a_crl_must_exist_and_verify_unless_there_are_no_certificates() {
+    let ca = authority();
+    let forged = assemble(&crl::build(&ca, Edition { number: 1, period: ca.validity() }, [].into_iter()), &[1; 256]);
+    let levels =
+        |list| [Some(true), None, Some(false)].map(|required| pki::issuing_crl(list, required, &ca, NOW).level);
+    assert_eq!(levels(Ok(&forged[..])), [Level::Failed, Level::Failed, Level::Skipped]);
+    assert_eq!(levels(Err(&Unavailable::NotFound)), [Level::Warning, Level::Skipped, Level::Skipped]);
+}
