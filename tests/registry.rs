@@ -12,6 +12,7 @@ use crate::support::dns::{dig, serial, try_dig};
 use crate::support::process::{Process, Run, signal};
 use crate::support::testbed::Testbed;
 use crate::support::{Steps, eventually};
+use crate::watching::{expect_metric, expect_status};
 use data_encoding::BASE64;
 
 const ZONE: &str = "names.example.";
@@ -229,6 +230,26 @@ fn what_the_registry_changes_at_its_primary_is_signed_by_the_cluster_and_nothing
     primary.serve(5, "3h", "fresh A 192.0.2.13\n");
     shows(&bed, 0..4, "fresh", "192.0.2.13");
     steps.next("a version that the primary told of");
+
+    let metric = |name: &str, expected| {
+        expect_metric(&bed, &format!("torrens_primary_{name}{{zone=\"{ZONE}\"}}"), |value| value == expected)
+    };
+    primary.serve(6, "1", "fresh A 192.0.2.14\n");
+    shows(&bed, 0..4, "fresh", "192.0.2.14");
+    expect_status(&bed, "All is well.");
+    primary.serve(2, "1", "");
+    expect_status(&bed, &format!("which is older than the adopted serial {}", SERIAL + 6));
+    metric("serial_regressed", 1);
+    primary.serve(6, "1", "");
+    expect_status(&bed, "which was rejected");
+    metric("version_rejected", 1);
+    primary.serve(7, "1", "");
+    expect_status(&bed, "All is well.");
+    metric("up", 1);
+    primary.process.stop();
+    expect_status(&bed, "has been unavailable since");
+    metric("up", 0);
+    steps.next("status and metrics report faults of the primary");
 }
 
 /// One replica follows BIND, another Knot, the rest nobody: nothing takes effect unless both bring the same.

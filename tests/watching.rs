@@ -1,16 +1,21 @@
 //! What operators see of trouble: `torrens status` in words, and a stock Prometheus with the rules that come along.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
+use torrens::limits::MAX_DNS_CONNECTIONS_PER_CLIENT;
 
 use crate::support::eventually;
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Run};
 use crate::support::testbed::Testbed;
+use crate::support::tls::openssl;
 
 const RULES: &str = "deploy/prometheus/torrens.rules.yml";
+const RULE_TESTS: &str = "deploy/prometheus/torrens.rules.test.yml";
 
 /// What Prometheus answers.
 fn ask(port: u16, path: &str) -> Result<Value, String> {
@@ -37,10 +42,7 @@ fn prometheus(bed: &Testbed, port: u16) -> Process {
 #[test]
 fn operators_are_told_what_is_wrong_in_words_and_by_alerts() {
     let bed = Testbed::start(&[]);
-    eventually("nothing is wrong", || {
-        let said = bed.run("status").ok();
-        if said.contains("All is well.") { Ok(()) } else { Err(said) }
-    });
+    expect_status(&bed, "All is well.");
     let ports = Ports::take();
     let _prometheus = prometheus(&bed, ports.base);
     let value = |query: &str| -> Result<Vec<Value>, String> {
@@ -76,19 +78,144 @@ fn operators_are_told_what_is_wrong_in_words_and_by_alerts() {
     assert!(!said.contains("All is well"), "{said}");
 }
 
-/// Each panel asks for metrics that replicas have.
-#[test]
-fn the_dashboard_and_the_rules_ask_for_metrics_that_there_are() {
-    let bed = Testbed::start(&[]);
-    let url = format!("http://127.0.0.1:{}/metrics", bed.http(0));
-    let metrics = Run::of(Command::new("curl").args(["--silent", "--fail", &url])).ok();
-    let dashboard: Value =
-        serde_json::from_str(&fs::read_to_string("deploy/prometheus/grafana.json").unwrap()).unwrap();
-    let asked = dashboard["panels"].as_array().unwrap().iter().map(|panel| panel["targets"].to_string());
-    for text in asked.chain([fs::read_to_string(RULES).unwrap()]) {
-        for (at, _) in text.match_indices("torrens_") {
-            let name: String = text[at..].chars().take_while(|c| c.is_ascii_lowercase() || *c == '_').collect();
-            assert!(metrics.contains(&format!("# TYPE {name} gauge")), "{name}");
+fn metrics(bed: &Testbed, replica: u16) -> String {
+    let url = format!("http://127.0.0.1:{}/metrics", bed.http(replica));
+    Run::of(Command::new("curl").args(["--silent", "--fail", &url])).ok()
+}
+
+/// Waits until a series of replica 0 has an acceptable value.
+pub fn expect_metric(bed: &Testbed, series: &str, accept: impl Fn(u64) -> bool) {
+    eventually(series, || {
+        let text = metrics(bed, 0);
+        let value = text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok());
+        if value.is_some_and(&accept) { Ok(()) } else { Err(format!("{value:?}")) }
+    });
+}
+
+/// Waits until the conclusion of `torrens status` contains `expected`.
+pub fn expect_status(bed: &Testbed, expected: &str) {
+    eventually(expected, || {
+        let text = bed.run("status").ok();
+        if text.rsplit("\n\n").next().unwrap().contains(expected) { Ok(()) } else { Err(text) }
+    });
+}
+
+/// The identifiers that follow each occurrence of `marker`.
+fn names_after<'a>(text: &'a str, marker: &str) -> BTreeSet<&'a str> {
+    text.split(marker)
+        .skip(1)
+        .filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next())
+        .collect()
+}
+
+fn manual_dashboard_and_rules_match(metrics: &str) {
+    let manual = fs::read_to_string("docs/metrics.md").unwrap();
+    let mut exported = BTreeSet::new();
+    for (family, kind) in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE torrens_")?.split_once(' ')) {
+        let name = if kind == "counter" { format!("{family}_total") } else { family.to_owned() };
+        assert!(manual.contains(&format!("| `torrens_{name}` | {kind} |")), "{name} is not documented as a {kind}");
+        exported.insert(name);
+    }
+    for file in ["docs/metrics.md", "docs/runbook.md", "deploy/prometheus/grafana.json", RULES] {
+        for name in names_after(&fs::read_to_string(file).unwrap(), "torrens_") {
+            assert!(exported.contains(name.trim_end_matches("_bucket")), "{file}: there is no metric {name}");
         }
     }
+    let limits = manual.split("\n## ").find(|section| section.starts_with("Limits")).unwrap();
+    assert_eq!(names_after(limits, "\n| `"), names_after(metrics, "{limit=\""));
+}
+
+#[test]
+fn every_alert_is_tested_and_documented() {
+    Run::of(Command::new("promtool").args(["test", "rules", RULE_TESTS])).ok();
+    let rules = fs::read_to_string(RULES).unwrap();
+    for (file, marker) in
+        [(RULE_TESTS, "{alertname=\"Torrens"), ("docs/metrics.md", "| [Torrens"), ("docs/runbook.md", "## Torrens")]
+    {
+        assert_eq!(
+            names_after(&fs::read_to_string(file).unwrap(), marker),
+            names_after(&rules, "alert: Torrens"),
+            "{file}"
+        );
+    }
+}
+
+/// Runs a command with the client's clock shifted by `offset`.
+fn shifted(bed: &Testbed, offset: &str, arguments: &[&str]) -> Run {
+    let mut command = Command::new("faketime");
+    command.args(["-m", "-f", offset, env!("CARGO_BIN_EXE_torrens")]).args(arguments);
+    command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("XDG_STATE_HOME", bed.folder.path());
+    Run::of(command.arg("--cluster").arg(bed.path("cluster.toml")))
+}
+
+#[test]
+fn expiry_rejections_and_stalls_are_reported() {
+    // Without a heartbeat, only validity periods can make `check` fail.
+    let policy = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&policy, "[default]\nheartbeat = \"off\"\n").unwrap();
+    let bed = Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
+    let [key, csr, chain] = ["tls.key", "tls.csr", "chain.pem"].map(|name| bed.file(name));
+    bed.kill_replica(0);
+    let tls = format!("[dns]\ntls = \"127.0.0.1:{}\"\ncertificate = \"{chain}\"\nkey = \"{key}\"\n", bed.dns(0) + 6);
+    let config = "replica-0/replica.toml";
+    fs::write(bed.path(config), bed.text(config).replace("[dns]\n", &tls)).unwrap();
+    let _replica = bed.start_replica(0);
+    expect_status(&bed, "replica 0 needs attention: the TLS certificate could not be loaded");
+    expect_metric(&bed, "torrens_tls_certificate_loaded", |loaded| loaded == 0);
+
+    bed.key("alice");
+    bed.run("title register alice.names.example. --key alice.key").ok();
+    openssl(&format!("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out {key}")).ok();
+    openssl(&format!("req -new -key {key} -subj / -out {csr}")).ok();
+    bed.run(&format!("cert issue alice.names.example. --key alice.key --csr {csr} --out {chain}")).ok();
+    bed.run("notarise tls.csr").ok();
+    expect_status(&bed, "All is well.");
+    manual_dashboard_and_rules_match(&metrics(&bed, 0));
+    let now = torrens::client::local_time().seconds();
+    for (series, days) in [
+        (r#"torrens_certificate_not_after_seconds{certificate="root"}"#, 7305),
+        (r#"torrens_certificate_not_after_seconds{certificate="issuing"}"#, 3652),
+        (r#"torrens_certificate_not_after_seconds{certificate="tsa"}"#, 3652),
+        (r#"torrens_certificate_not_after_seconds{certificate="tls"}"#, 7),
+        (r#"torrens_crl_next_update_seconds{issuer="issuing"}"#, 2),
+        (r#"torrens_zone_signed_from_seconds{zone="names.example."}"#, 0),
+    ] {
+        expect_metric(&bed, series, |time| time.abs_diff(now + days * 86_400) < 2 * 3600);
+    }
+
+    let cases: [(&str, i32, &[&str]); 8] = [
+        ("-365d", 5, &["signature of names.example. is not valid before", "s ahead of the local clock"]),
+        ("+30h", 0, &["the CRL expires at"]),
+        ("+3d", 5, &["the CRL expired at", "re-signing is overdue"]),
+        ("+6d", 5, &["TLS certificate expires at"]),
+        ("+8d", 5, &["signature of names.example. expired at", "TLS certificate expired at"]),
+        ("+3400d", 5, &["issuing CA certificate expires at", "TSA certificate expires at"]),
+        ("+11y", 5, &["issuing CA certificate expired at", "TSA certificate expired at"]),
+        ("+21y", 5, &["root CA certificate expired at", "root CRL expired at"]),
+    ];
+    for (offset, code, expected) in cases {
+        let status = shifted(&bed, offset, &["status"]).ok();
+        let (_, problems) = status.split_once("Problems:").unwrap_or_default();
+        assert!(expected.iter().all(|problem| problems.contains(problem)), "{offset}: {status}");
+        let check = shifted(&bed, offset, &["check", "names.example."]);
+        assert_eq!(check.code, code, "{offset}: {check:?}");
+    }
+
+    let excess = 3;
+    let connect = |_| TcpStream::connect(("127.0.0.1", bed.dns(0))).unwrap();
+    let connections: Vec<_> = (0..MAX_DNS_CONNECTIONS_PER_CLIENT as u64 + excess).map(connect).collect();
+    expect_metric(&bed, r#"torrens_rejections_total{limit="dns_connections"}"#, |count| count == excess);
+    drop(connections);
+    expect_metric(&bed, r#"torrens_http_request_duration_seconds_count{service="crl"}"#, |count| count > 0);
+
+    let stalled = "torrens_ordering_stalled_seconds";
+    expect_metric(&bed, stalled, |seconds| seconds == 0);
+    bed.kill_replica(2);
+    bed.kill_replica(3);
+    let set = bed.run_with("title set alice.names.example. --key alice.key --timeout 4", &["@ 300 A 192.0.2.1"]);
+    assert_eq!(set.code, 3, "{set:?}");
+    expect_metric(&bed, stalled, |seconds| seconds >= 3);
+    let _restarted = [2, 3].map(|id| bed.start_replica(id));
+    expect_metric(&bed, stalled, |seconds| seconds == 0);
+    expect_metric(&bed, "torrens_operation_duration_seconds_count", |count| count > 0);
 }

@@ -1,4 +1,4 @@
-# Scrapes the replicas of a network: their addresses are those of the API. Any operator can run it, for all or for the own one.
+# Scrapes the replicas of one cluster on their API ports. List all replicas, or only your own.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,4 +1,5 @@
-# What an operator wants to be woken for. `torrens status` says the same in words, and what to do.
+# Alerts for one Torrens cluster. docs/runbook.md has an entry for each.
+# Expiry is compared with the clock of Prometheus, because a replica's own clock may be wrong.
 groups:
   - name: torrens
     rules:
@@ -7,53 +8,185 @@ groups:
         for: 2m
         labels: { severity: page }
         annotations:
-          summary: "replica {{ $labels.instance }} does not answer"
-          description: "See `systemctl status torrens-replica` there. The network goes on as long as no more fail than may."
+          summary: "Replica {{ $labels.instance }} is down"
+          description: "Read the log, correct the fault and start the service."
       - alert: TorrensNotReady
-        expr: torrens_ready == 0
+        expr: torrens_ready == 0 or (up{job="torrens"} == 1 unless torrens_ready)
         for: 10m
         labels: { severity: page }
         annotations:
-          summary: "replica {{ $labels.instance }} runs, and takes no part"
-          description: "Its /readyz says what it waits for."
-      - alert: TorrensSignaturesEndSoon
-        expr: torrens_zone_signed_until_seconds - torrens_clock_seconds < 24 * 3600
-        for: 5m
-        labels: { severity: page }
-        annotations:
-          summary: "signatures of {{ $labels.zone }} end in {{ $value | humanizeDuration }}"
-          description: "Nobody renews them: too few replicas run, or do not reach each other."
+          summary: "Replica {{ $labels.instance }} is running but not ready"
+          description: "Read the reason from /readyz. Wait if a job is advancing; otherwise restore the peer links."
       - alert: TorrensReplicaBehind
         expr: scalar(max(torrens_abcast_height)) - torrens_abcast_height > 200
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "replica {{ $labels.instance }} is {{ $value }} commits behind"
-          description: "If the number grows, its disk or its network is too slow."
+          summary: "Replica {{ $labels.instance }} is {{ $value }} commits behind"
+          description: "It catches up automatically. If the gap grows, find the bottleneck."
       - alert: TorrensLinkDown
         expr: torrens_peers - torrens_peers_up > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          summary: "replica {{ $labels.instance }} does not reach {{ $value }} others"
-          description: "If they run, a firewall is between."
+          summary: "Replica {{ $labels.instance }} cannot reach {{ $value }} peers"
+          description: "Start the peer, or allow the peer port in both directions."
+      - alert: TorrensOrderingStalled
+        expr: torrens_ordering_stalled_seconds > 60
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Consensus is stalled on {{ $labels.instance }}"
+          description: "Restore replicas and links until n - f are connected. Consensus resumes automatically."
+      - alert: TorrensSigningStalled
+        expr: torrens_signing_stalled_seconds > 300
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "Signing is stalled on {{ $labels.instance }}"
+          description: "Resolve any consensus stall first, then check CPU load and the logs of all replicas."
+      - alert: TorrensHeartbeatOverdue
+        expr: time() - torrens_zone_heartbeat_due_seconds > 60
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The heartbeat of {{ $labels.zone }} on {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue"
+          description: "If one replica lags, check its links. If all lag, check the quorum and the clocks."
       - alert: TorrensClockOff
         expr: abs(torrens_clock_seconds - timestamp(torrens_clock_seconds)) > 60
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "the clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
-          description: "Let a time service set it."
+          summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
+          description: "Restore time synchronization."
+      - alert: TorrensConsensusTimeAhead
+        expr: torrens_agreed_time_seconds - time() > 60
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "Consensus time on {{ $labels.instance }} is {{ $value | humanizeDuration }} in the future"
+          description: "Correct the clocks and wait for real time to catch up. If the gap is too long, export the zones to a new cluster."
+      - alert: TorrensSignaturesNotYetValid
+        expr: torrens_zone_signed_from_seconds - time() > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "RRSIGs of {{ $labels.zone }} are not valid for another {{ $value | humanizeDuration }}"
+          description: "Confirm it from a host with a correct clock, then follow TorrensConsensusTimeAhead."
+      - alert: TorrensResigningOverdue
+        expr: torrens_zone_signed_until_seconds - time() < torrens_zone_signature_margin_seconds
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Re-signing of {{ $labels.zone }} is overdue on {{ $labels.instance }}"
+          description: "Resolve the stall. The signatures closest to expiry are renewed first."
+      - alert: TorrensSignaturesEndSoon
+        expr: >-
+          torrens_zone_signed_until_seconds - time() < 86400
+          unless torrens_zone_signed_until_seconds - time() >= torrens_zone_signature_margin_seconds
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "RRSIGs of {{ $labels.zone }} on {{ $labels.instance }} have {{ $value | humanizeDuration }} left"
+          description: "Restore the quorum. If only one replica is affected and cannot be reconnected, stop it so that resolvers use the others."
+      - alert: TorrensCaExpiresSoon
+        expr: torrens_certificate_not_after_seconds{certificate!="tls"} - time() < 365 * 86400
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate has {{ $value | humanizeDuration }} left"
+          description: "Export the zones, create a new cluster from them, and distribute its root certificate and DS records."
+      - alert: TorrensCaExpiryImminent
+        expr: torrens_certificate_not_after_seconds{certificate!="tls"} - time() < 60 * 86400
+        for: 15m
+        labels: { severity: page }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate has only {{ $value | humanizeDuration }} left"
+          description: "Follow TorrensCaExpiresSoon now."
+      - alert: TorrensCertificateNotYetValid
+        expr: torrens_certificate_not_before_seconds - time() > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} is not valid yet"
+          description: "Correct the clock. Replace an affected TLS certificate."
+      - alert: TorrensCrlExpiresSoon
+        expr: torrens_crl_next_update_seconds - time() < 86400
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The {{ $labels.issuer }} CRL on {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
+          description: "Restore the quorum; the cluster then signs a new CRL automatically."
+      - alert: TorrensCrlUnusable
+        expr: >-
+          torrens_crl_this_update_seconds > time()
+          or (torrens_crl_required == 1 unless ignoring (issuer) torrens_crl_this_update_seconds{issuer="issuing"})
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The CRL on {{ $labels.instance }} is missing or not valid yet"
+          description: "Follow TorrensSigningStalled or TorrensConsensusTimeAhead."
+      - alert: TorrensTlsCertificateExpiresSoon
+        expr: >-
+          torrens_certificate_not_after_seconds{certificate="tls"} - time()
+          < (torrens_certificate_not_after_seconds - torrens_certificate_not_before_seconds) / 6
+        for: 15m
+        labels: { severity: page }
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
+          description: "Renew the certificate. The replica reloads it without a restart."
+      - alert: TorrensTlsCertificateMissing
+        expr: torrens_tls_certificate_loaded == 0
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: "Replica {{ $labels.instance }} has no usable TLS certificate"
+          description: "Correct the file that the log names. The replica reloads it without a restart."
+      - alert: TorrensPrimaryUnreachable
+        expr: torrens_primary_up == 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Replica {{ $labels.instance }} cannot poll the primary of {{ $labels.zone }}"
+          description: "Restore access to the primary. The replica retries every 30 seconds."
+      - alert: TorrensPrimarySerialRegressed
+        expr: torrens_primary_serial_regressed == 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The serial of {{ $labels.zone }} went backwards on its primary"
+          description: "Verify the content on the primary, then raise its serial above the adopted serial that `torrens status` shows."
+      - alert: TorrensPrimaryVersionNotAdopted
+        expr: torrens_primary_version_rejected == 1 or torrens_primary_unadopted_seconds > 300
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "The latest version of {{ $labels.zone }} has not been adopted"
+          description: "Correct the cause that `torrens status` names, then raise the serial."
+      - alert: TorrensPrimaryNotConfigured
+        expr: torrens_primary_configured == 0 unless on (job, zone) torrens_primary_configured == 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "No monitored replica polls a primary for {{ $labels.zone }}"
+          description: "Add the table on at least f + 1 replicas and restart them one at a time."
+      - alert: TorrensOverloaded
+        expr: rate(torrens_rejections_total{limit=~"core_queue|operation_pool|updates_in_flight"}[5m]) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Replica {{ $labels.instance }} keeps rejecting work at {{ $labels.limit }}"
+          description: "Resolve any stall, then slow down bulk clients or add CPU capacity."
       - alert: TorrensDiskNearlyFull
         expr: torrens_disk_free_bytes < 1024 * 1024 * 1024
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left for its data"
-          description: "It stops before it writes half of something."
+          summary: "Replica {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
+          description: "Free space or enlarge the file system. Do not delete files inside the database directory."
       - alert: TorrensMisbehaviour
         expr: delta(torrens_misbehaviour[1h]) > 0 or (torrens_misbehaviour unless torrens_misbehaviour offset 1h)
         labels: { severity: page }
         annotations:
-          summary: "replica {{ $labels.replica }} was caught contradicting itself"
-          description: "Two machines run with its keys, or somebody else has them. The proof: /v1/evidence at {{ $labels.instance }}."
+          summary: "{{ $labels.instance }} reports a protocol violation by replica {{ $labels.replica }}"
+          description: "Save the evidence and contact the accused replica's operator, who should stop any second instance."

@@ -1,0 +1,368 @@
+# Run with `promtool test rules`. Time starts at 0. After an hour, each alert must fire for "bad" and not for "good".
+rule_files: [torrens.rules.yml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - series: 'up{job="torrens", instance="bad"}'
+        values: "0x60"
+      - series: 'up{job="torrens", instance="good"}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensReplicaDown"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_ready{job="torrens", instance="bad"}'
+        values: "0x60"
+      - series: 'torrens_ready{job="torrens", instance="good"}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensNotReady"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'up{job="torrens", instance="bad"}'
+        values: "1x60"
+      - series: 'up{job="torrens", instance="good"}'
+        values: "1x60"
+      - series: 'torrens_ready{job="torrens", instance="good"}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensNotReady"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_abcast_height{job="torrens", instance="bad"}'
+        values: "100x60"
+      - series: 'torrens_abcast_height{job="torrens", instance="good"}'
+        values: "400x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensReplicaBehind"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_peers{job="torrens", instance="bad"}'
+        values: "3x60"
+      - series: 'torrens_peers{job="torrens", instance="good"}'
+        values: "3x60"
+      - series: 'torrens_peers_up{job="torrens", instance="bad"}'
+        values: "2x60"
+      - series: 'torrens_peers_up{job="torrens", instance="good"}'
+        values: "3x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensLinkDown"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_ordering_stalled_seconds{job="torrens", instance="bad"}'
+        values: "61x60"
+      - series: 'torrens_ordering_stalled_seconds{job="torrens", instance="good"}'
+        values: "60x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensOrderingStalled"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_signing_stalled_seconds{job="torrens", instance="bad"}'
+        values: "301x60"
+      - series: 'torrens_signing_stalled_seconds{job="torrens", instance="good"}'
+        values: "300x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensSigningStalled"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_zone_heartbeat_due_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "600x60"
+      - series: 'torrens_zone_heartbeat_due_seconds{job="torrens", instance="good", zone="example."}'
+        values: "600+60x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensHeartbeatOverdue"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_clock_seconds{job="torrens", instance="bad"}'
+        values: "90+60x60"
+      - series: 'torrens_clock_seconds{job="torrens", instance="good"}'
+        values: "5+60x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensClockOff"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_agreed_time_seconds{job="torrens", instance="bad"}'
+        values: "86400x60"
+      - series: 'torrens_agreed_time_seconds{job="torrens", instance="good"}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensConsensusTimeAhead"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_zone_signed_from_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "86400x60"
+      - series: 'torrens_zone_signed_from_seconds{job="torrens", instance="good", zone="example."}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensSignaturesNotYetValid"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_zone_signed_until_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "432000x60"
+      - series: 'torrens_zone_signed_until_seconds{job="torrens", instance="good", zone="example."}'
+        values: "518400x60"
+      - series: 'torrens_zone_signature_margin_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "453600x60"
+      - series: 'torrens_zone_signature_margin_seconds{job="torrens", instance="good", zone="example."}'
+        values: "453600x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensResigningOverdue"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_zone_signed_until_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "86400x60"
+      - series: 'torrens_zone_signed_until_seconds{job="torrens", instance="good", zone="example."}'
+        values: "86400x60"
+      - series: 'torrens_zone_signature_margin_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "453600x60"
+      - series: 'torrens_zone_signature_margin_seconds{job="torrens", instance="good", zone="example."}'
+        values: "7200x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensSignaturesEndSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_zone_signed_until_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "86400x60"
+      - series: 'torrens_zone_signed_until_seconds{job="torrens", instance="good", zone="example."}'
+        values: "172800x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensSignaturesEndSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="root"}'
+        values: "31449600x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="root"}'
+        values: "31622400x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="tls"}'
+        values: "604800x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiresSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="issuing"}'
+        values: "31449600x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="issuing"}'
+        values: "31622400x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="tls"}'
+        values: "604800x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiresSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="tsa"}'
+        values: "31449600x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="tsa"}'
+        values: "31622400x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="tls"}'
+        values: "604800x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiresSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="issuing"}'
+        values: "5097600x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="issuing"}'
+        values: "5270400x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiryImminent"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="bad", certificate="tls"}'
+        values: "86400x60"
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="good", certificate="tls"}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCertificateNotYetValid"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_crl_next_update_seconds{job="torrens", instance="bad", issuer="issuing"}'
+        values: "86400x60"
+      - series: 'torrens_crl_next_update_seconds{job="torrens", instance="good", issuer="issuing"}'
+        values: "129600x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCrlExpiresSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_crl_required{job="torrens", instance="bad"}'
+        values: "1x60"
+      - series: 'torrens_crl_required{job="torrens", instance="good"}'
+        values: "1x60"
+      - series: 'torrens_crl_this_update_seconds{job="torrens", instance="good", issuer="issuing"}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCrlUnusable"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_crl_required{job="torrens", instance="bad"}'
+        values: "1x60"
+      - series: 'torrens_crl_required{job="torrens", instance="good"}'
+        values: "1x60"
+      - series: 'torrens_crl_this_update_seconds{job="torrens", instance="bad", issuer="issuing"}'
+        values: "86400x60"
+      - series: 'torrens_crl_this_update_seconds{job="torrens", instance="good", issuer="issuing"}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCrlUnusable"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="tls"}'
+        values: "86400x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="tls"}'
+        values: "172800x60"
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="bad", certificate="tls"}'
+        values: "-518400x60"
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="good", certificate="tls"}'
+        values: "-432000x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensTlsCertificateExpiresSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_tls_certificate_loaded{job="torrens", instance="bad"}'
+        values: "0x60"
+      - series: 'torrens_tls_certificate_loaded{job="torrens", instance="good"}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensTlsCertificateMissing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_primary_up{job="torrens", instance="bad", zone="example."}'
+        values: "0x60"
+      - series: 'torrens_primary_up{job="torrens", instance="good", zone="example."}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensPrimaryUnreachable"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_primary_serial_regressed{job="torrens", instance="bad", zone="example."}'
+        values: "1x60"
+      - series: 'torrens_primary_serial_regressed{job="torrens", instance="good", zone="example."}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensPrimarySerialRegressed"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_primary_version_rejected{job="torrens", instance="bad", zone="example."}'
+        values: "1x60"
+      - series: 'torrens_primary_version_rejected{job="torrens", instance="good", zone="example."}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensPrimaryVersionNotAdopted"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_primary_unadopted_seconds{job="torrens", instance="bad", zone="example."}'
+        values: "301x60"
+      - series: 'torrens_primary_unadopted_seconds{job="torrens", instance="good", zone="example."}'
+        values: "20x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensPrimaryVersionNotAdopted"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_primary_configured{job="torrens", instance="bad", zone="example."}'
+        values: "0x60"
+      - series: 'torrens_primary_configured{job="torrens", instance="bad", zone="other."}'
+        values: "1x60"
+      - series: 'torrens_primary_configured{job="torrens", instance="good", zone="other."}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensPrimaryNotConfigured"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_rejections_total{job="torrens", instance="bad", limit="core_queue"}'
+        values: "0+5x60"
+      - series: 'torrens_rejections_total{job="torrens", instance="good", limit="core_queue"}'
+        values: "9x60"
+      - series: 'torrens_rejections_total{job="torrens", instance="good", limit="read_rate"}'
+        values: "0+5x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensOverloaded"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_disk_free_bytes{job="torrens", instance="bad"}'
+        values: "1000000000x60"
+      - series: 'torrens_disk_free_bytes{job="torrens", instance="good"}'
+        values: "2000000000x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensDiskNearlyFull"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_misbehaviour{job="torrens", instance="bad", replica="2"}'
+        values: "1x30 2x30"
+      - series: 'torrens_misbehaviour{job="torrens", instance="good", replica="2"}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensMisbehaviour"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_misbehaviour{job="torrens", instance="bad", replica="2"}'
+        values: "_x30 1x30"
+      - series: 'torrens_misbehaviour{job="torrens", instance="good", replica="2"}'
+        values: "1x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensMisbehaviour"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
