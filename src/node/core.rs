@@ -486,6 +486,7 @@ impl Shell for Core {
     }
 
     fn not_voted_for(&mut self, error: NotVotedFor) -> Result<(), CoreError> {
+        self.published.jobs.monitor().dropped(&error);
         tracing::warn!("not voted for any more: {error}");
         Ok(())
     }

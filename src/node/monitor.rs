@@ -79,6 +79,17 @@ impl Monitor {
         primary.rejected = rejection.filter(|_| !regressed).map(ToString::to_string);
     }
 
+    /// Records that the core dropped a transferred version after the cluster adopted a different one.
+    pub fn dropped(&mut self, why: &NotVotedFor) {
+        let (NotVotedFor::NotNewer { zone, .. }
+        | NotVotedFor::OtherContent { zone, .. }
+        | NotVotedFor::Content { zone, .. }
+        | NotVotedFor::TooManyChanges { zone }) = why;
+        if let Some((primary, _)) = self.primaries.get_mut(zone) {
+            primary.rejected = Some(why.to_string());
+        }
+    }
+
     /// A report with the stalls and primaries filled in.
     pub fn report(&self, now: Instant) -> HealthReport {
         let primaries = self
@@ -99,6 +110,16 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn conflicting_content_is_reported_until_the_next_transfer() {
+        let (mut monitor, zone) = (Monitor::default(), Name::root());
+        monitor.add_primary(&zone, true);
+        monitor.dropped(&NotVotedFor::OtherContent { zone: zone.clone(), serial: 2 });
+        assert!(monitor.report(Instant::now()).primaries[0].rejected.is_some());
+        monitor.transferred(&zone, 3, None);
+        assert_eq!(monitor.report(Instant::now()).primaries[0].rejected, None);
+    }
 
     #[test]
     fn adoption_stalls_only_while_a_newer_version_waits_and_none_is_adopted() {
