@@ -77,6 +77,8 @@ fn the_zone_validates_while_all_clocks_are_a_year_ahead() {
             if log.contains("the system clock jumped") { Ok(()) } else { Err(log) }
         });
     }
+    let status = bed.run("status").ok();
+    assert!(status.contains("is being ignored") && !status.contains("All is well"), "{status}");
     bed.run("title register alice.names.example. --key alice.key").ok();
     await_validation(&bed, "alice.names.example.", "KEY");
 

@@ -366,3 +366,13 @@ tests:
       - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensMisbehaviour"})
         eval_time: 1h
         exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - series: 'torrens_clock_rejected_seconds{job="torrens", instance="bad"}'
+        values: "86400x60"
+      - series: 'torrens_clock_rejected_seconds{job="torrens", instance="good"}'
+        values: "0x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensClockRejected"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]

@@ -59,6 +59,13 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ $value | humanizeDuration }}"
           description: "Restore time synchronization."
+      - alert: TorrensClockRejected
+        expr: torrens_clock_rejected_seconds > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} is ignoring a clock jump of {{ $value | humanizeDuration }}"
+          description: "Correct the clock. Restart the replica only if the clock is right."
       - alert: TorrensConsensusTimeAhead
         expr: torrens_agreed_time_seconds - time() > 60
         for: 2m

@@ -348,7 +348,7 @@ impl Backend for Api {
                     peers_connected: self.mesh.connected().iter().map(|peer| peer.0).collect(),
                     version: env!("CARGO_PKG_VERSION").into(),
                     known_rules: self.known_rules,
-                    clock: clock::now(),
+                    clock: clock::system(),
                     disk_free: self.disk_free(),
                     signed_until: self.snapshot().signed_until.values().min().copied(),
                     evidence: self.misbehaviour(),

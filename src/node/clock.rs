@@ -56,10 +56,10 @@ pub fn now() -> Timestamp {
     confirmed().unwrap_or_else(|unconfirmed| unconfirmed.known)
 }
 
-/// How far the system clock is ahead of [`now`], while the guard rejects it.
-pub fn rejected_jump() -> Option<Duration> {
-    let (system, Verdict::Replaced(used) | Verdict::Unconfirmed(used)) = read() else { return None };
-    Some(Duration::from_millis(system.0.saturating_sub(used.0)))
+/// How far the system clock is ahead of [`now`]; zero unless the guard rejects it.
+pub fn rejected_jump() -> Duration {
+    let (system, Verdict::Replaced(used) | Verdict::Unconfirmed(used)) = read() else { return Duration::ZERO };
+    Duration::from_millis(system.0.saturating_sub(used.0))
 }
 
 /// Checks the system clock as a replica would that starts with this consensus time.

@@ -8,6 +8,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 
 use super::api::Api;
+use super::clock;
 use crate::ca::lifetime::Lifetime;
 use crate::directory::rules::WITH_REVOCATION;
 use crate::dns::certificates::Certificates;
@@ -43,6 +44,7 @@ impl Api {
         let tls = self.credentials.tls.as_ref();
         HealthReport {
             not_ready: self.ready().err(),
+            clock_rejected_seconds: clock::rejected_jump().as_secs(),
             crl_required: snapshot.certificates.count() > 0 && snapshot.rules.in_force() >= WITH_REVOCATION,
             tls_configured: tls.is_some(),
             tls_certificate: tls.and_then(|tls| Lifetime::of_certificate(tls.current()?.cert.first()?)),

@@ -136,7 +136,12 @@ fn replica(registry: &mut Registry, api: &Api, health: &HealthReport) {
     );
     registry.register("peers", "Other replicas in the cluster", Gauges::plain(api.live.committee.len() as u64 - 1));
     registry.register("peers_up", "Connected peers", Gauges::plain(api.mesh.connected().len() as u64));
-    registry.register("clock_seconds", "Time on the replica's clock", Gauges::plain(clock::now().seconds()));
+    registry.register("clock_seconds", "Time on the replica's clock", Gauges::plain(clock::system().seconds()));
+    registry.register(
+        "clock_rejected_seconds",
+        "Size of the clock jump that the replica is ignoring",
+        Gauges::plain(clock::rejected_jump().as_secs()),
+    );
     registry.register("disk_free_bytes", "Free space on the database file system", Gauges::plain(api.disk_free()));
     registry.register("misbehaviour", "Recorded protocol violations by a replica", Gauges::by("replica", violations));
 }

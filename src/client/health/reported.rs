@@ -64,10 +64,20 @@ pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Clu
         stall("ordering of operations", health.ordering_stalled_seconds, ORDERING_STALL),
         stall("signing queue", health.signing_stalled_seconds, SIGNING_STALL),
         tls(health, now),
+        system_clock(health),
     ];
     let primaries = cluster.zones.iter().filter_map(|zone| health.primaries.iter().find(|it| it.zone == zone.name));
     checks.extend(primaries.map(primary));
     checks
+}
+
+fn system_clock(health: &HealthReport) -> Check {
+    let subject =
+        Subject::new("system clock", "correct the clock; if it is right, see TorrensClockRejected in the runbook");
+    match health.clock_rejected_seconds {
+        0 => subject.result(Level::Ok, "has not jumped"),
+        seconds => subject.result(Level::Failed, format!("jumped {seconds} s ahead and is being ignored")),
+    }
 }
 
 fn tls(health: &HealthReport, now: Timestamp) -> Check {

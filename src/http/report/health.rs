@@ -12,6 +12,8 @@ use crate::zone::name::Name;
 pub(crate) struct HealthReport {
     /// Why `/readyz` fails, if it does.
     pub not_ready: Option<String>,
+    /// How far the system clock is ahead of the time that the replica uses; 0 while it accepts the clock.
+    pub clock_rejected_seconds: u64,
     /// How long work has been waiting without any commit being executed.
     pub ordering_stalled_seconds: u64,
     /// How long signatures have been pending without the backlog shrinking.
