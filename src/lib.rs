@@ -39,6 +39,7 @@
 //! | module | what it is |
 //! |---|---|
 //! | [`limits`], [`committee`], [`codec`], [`rows`], [`time`] | every bound; quorums and kernels; canonical bytes; rows to store; agreed time |
+//! | `text` | decoding of user-supplied text: encodings, line endings, wrapping, PEM |
 //! | [`access`] | networks of clients, as operators write them |
 //! | [`mutants`] | planted bugs, in test builds only: what the simulators have to find |
 //! | [`crypto`] | schemes only: coin, FROST, threshold RSA, BLS12-381 (heads, sealing), Ed25519, P-256 in hardware, digests, the state root and proofs to it. `crypto/powers` is a crate of its own, which debug builds optimise |
@@ -93,6 +94,7 @@ pub mod rows;
 pub mod signing;
 pub mod sim;
 pub mod store;
+mod text;
 mod throttle;
 pub mod time;
 pub mod zone;

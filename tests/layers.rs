@@ -9,6 +9,7 @@ const REPLICA: &[&str] =
 /// Modules, each with the modules of this crate that it may import.
 const LAYERS: &[(&str, &[&str])] = &[
     ("limits", &[]),
+    ("text", &[]),
     ("time", &[]),
     ("metrics", &[]),
     ("throttle", &[]),
@@ -160,9 +161,9 @@ fn imports_go_downwards_only() {
         for (file, text) in files {
             for import in imports(&text) {
                 let within = |path: &str| import == path || import.starts_with(&format!("{path}::"));
-                // Constants, but in test builds.
-                let planted = within("mutants");
-                if !import.is_empty() && !planted && !within(module) && !allowed.iter().any(|path| within(path)) {
+                // Any module may import these two.
+                let shared = within("mutants") || within("text");
+                if !import.is_empty() && !shared && !within(module) && !allowed.iter().any(|path| within(path)) {
                     wrong.push(format!("{file}: {module} may not import crate::{import}"));
                 }
             }
