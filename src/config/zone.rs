@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::ConfigError;
-use crate::zone::master::{Checked, check_zone, text_from_bytes};
+use crate::zone::master::{Checked, Findings, check_zone, redaction, text_from_bytes};
 use crate::zone::name::Name;
 
 /// `FILE`, or `ZONE=FILE`: then names in the file are relative to ZONE until it says otherwise, as in other servers,
@@ -34,15 +34,36 @@ impl FromStr for Source {
 impl Source {
     /// What the file holds, and all that is wrong or odd in it.
     pub fn check(&self) -> Result<Checked, ConfigError> {
-        let text =
-            read(&self.path).map_err(|error| ConfigError::new(&self.path, None, format!("cannot read it: {error}")))?;
-        let mut load = |path: &str| read(Path::new(path));
-        Ok(check_zone(&text, &self.path.display().to_string(), self.origin.clone(), &mut load))
+        let mut files = ZoneFiles::default();
+        let text = files
+            .read(&self.path)
+            .map_err(|error| ConfigError::new(&self.path, None, format!("cannot read it: {error}")))?;
+        let mut load = |path: &str| files.read(Path::new(path));
+        let checked = check_zone(&text, &self.path.display().to_string(), self.origin.clone(), &mut load);
+        Ok(Checked { errors: files.redact(checked.errors), ..checked })
     }
 }
 
-fn read(path: &Path) -> Result<String, String> {
-    text_from_bytes(fs::read(path).map_err(|error| error.to_string())?)
+/// Reads master files and remembers those that error messages must not quote.
+#[derive(Default)]
+pub(crate) struct ZoneFiles {
+    redactions: Vec<(String, &'static str)>,
+}
+
+impl ZoneFiles {
+    pub(crate) fn read(&mut self, path: &Path) -> Result<String, String> {
+        let text = text_from_bytes(fs::read(path).map_err(|error| error.to_string())?)?;
+        self.redactions.extend(redaction(&text).map(|message| (path.display().to_string(), message)));
+        Ok(text)
+    }
+
+    /// Replaces the errors in every file that could hold a secret.
+    pub(crate) fn redact(&self, mut errors: Findings) -> Findings {
+        for (file, message) in &self.redactions {
+            errors.redact(file, message);
+        }
+        errors
+    }
 }
 
 #[cfg(test)]

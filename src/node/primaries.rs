@@ -28,7 +28,7 @@ use crate::dns::{Settings, seconds_now};
 use crate::http::report::jobs::{Job, Kind};
 use crate::limits::{PRIMARY_REFRESH, PRIMARY_RETRY, PRIMARY_TIMEOUT, RETRY_INTERVAL};
 use crate::replica::genesis::Genesis;
-use crate::zone::master::ZoneFile;
+use crate::zone::master::{ZoneFile, transfer_warning};
 use crate::zone::rrset::Rtype;
 
 /// Follows all primaries, as long as the set lives.
@@ -125,6 +125,11 @@ impl Follower {
         self.jobs.end(Kind::Transferring, Some(zone));
         let records = records?;
         drop(stream);
+        if self.seen.is_none()
+            && let Some(warning) = transfer_warning(zone, records.iter().map(|(name, rtype, ..)| (name, *rtype)))
+        {
+            tracing::warn!(%zone, "{warning}");
+        }
         let (apex, count) = (zone.clone(), records.len());
         let file = tokio::task::spawn_blocking(move || ZoneFile::from_records(apex, records)).await??;
         let transferred = file.serial();

@@ -12,6 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::broken;
 use crate::cli::output::{Failure, Report};
+use crate::config::zone::ZoneFiles;
 use crate::dns;
 use crate::store::view::View;
 use crate::zone::master::parse_signed_zone;
@@ -86,9 +87,10 @@ pub fn origin(text: &str) -> Result<Name, String> {
 
 pub fn read(path: &Path, origin: &Name) -> Result<SignedZone, Failure> {
     let file = path.display().to_string();
-    let text = std::fs::read_to_string(path).map_err(|error| broken(format!("{file}: {error}")))?;
-    let mut loader = |path: &str| std::fs::read_to_string(path).map_err(|error| error.to_string());
-    parse_signed_zone(&text, &file, Some(origin.clone()), &mut loader).map_err(broken)
+    let mut files = ZoneFiles::default();
+    let text = files.read(path).map_err(|error| broken(format!("{file}: {error}")))?;
+    let mut loader = |path: &str| files.read(Path::new(path));
+    parse_signed_zone(&text, &file, Some(origin.clone()), &mut loader).map_err(|errors| broken(files.redact(errors)))
 }
 
 impl Args {

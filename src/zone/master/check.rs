@@ -3,16 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use super::ZoneFile;
 use super::parse::{Collected, Reader};
 use super::token::Token;
+use super::{ZoneFile, dnssec};
 use crate::zone::name::Name;
 use crate::zone::rdata::parse_name;
 use crate::zone::records::{self, OWNER_KEY, Placed, RecordsError, check_labels};
 use crate::zone::rrset::{Rrset, Rtype};
-
-/// Not taken over at the apex: the service publishes its own.
-const REPLACED_AT_APEX: [Rtype; 3] = [Rtype::DNSKEY, Rtype::CDS, Rtype::CDNSKEY];
 
 /// The zone that was read, as far as there is one. What is wrong or odd is noted.
 pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
@@ -25,9 +22,7 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
         }
     }
     servers(reader, &apex, &undotted);
-    for rtype in REPLACED_AT_APEX {
-        reader.rrsets.remove(&(apex.clone(), rtype));
-    }
+    drop_dnssec(reader, &apex);
     let mut last = None;
     for ((name, rtype), it) in &reader.rrsets {
         if let Err(message) = check_place(name, *rtype, &apex) {
@@ -57,6 +52,18 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
     }
     records.extend(owners);
     Some(ZoneFile { apex, records })
+}
+
+/// Removes the previous signer's keys and warns once about all discarded DNSSEC records.
+fn drop_dnssec(reader: &mut Reader<'_, '_>, apex: &Name) {
+    for rtype in dnssec::REPLACED_AT_APEX {
+        if let Some(rrset) = reader.rrsets.remove(&(apex.clone(), rtype)) {
+            reader.dropped.insert(rtype, (rrset.file, rrset.line));
+        }
+    }
+    if let Some(&(file, line)) = reader.dropped.values().min() {
+        reader.warnings.push_always(file, line, dnssec::warning(&reader.dropped.keys().copied().collect()));
+    }
 }
 
 /// The KEY records that say who owns a title: one at its name, of an Ed25519 key. They are none of the title's records:

@@ -36,6 +36,11 @@ impl Notes {
         }
     }
 
+    /// Adds a note that is listed even if the limit has been reached.
+    pub fn push_always(&mut self, file: usize, line: usize, message: String) {
+        self.notes.push((file, line, message));
+    }
+
     pub fn is_empty(&self) -> bool {
         self.notes.is_empty()
     }
@@ -62,6 +67,14 @@ impl Findings {
 
     pub fn iter(&self) -> impl Iterator<Item = &Finding> {
         self.found.iter()
+    }
+
+    /// Replaces the findings in `file` with `message` at the line of the first.
+    pub(crate) fn redact(&mut self, file: &str, message: &str) {
+        self.found.dedup_by(|next, first| next.file == file && first.file == file);
+        for finding in self.found.iter_mut().filter(|finding| finding.file == file) {
+            finding.message = message.to_owned();
+        }
     }
 
     /// How many more there were than are listed.

@@ -10,11 +10,12 @@
 //! - Where no TTL is stated before the SOA record, its minimum is that of all records without one.
 //! - `$INCLUDE` takes a path relative to the file it stands in, and if nothing is there, to where the program runs.
 //! - Signatures, NSEC and NSEC3 records, zone digests, and the apex's DNSKEY, CDS and CDNSKEY are dropped: the service
-//!   makes its own.
+//!   makes its own. One warning lists the dropped types.
 //! - A KEY record at a title's name, of an Ed25519 key, says who owns the title. All others are dropped.
 //! - TTLs that differ within an RRset are not an error: the lowest counts (RFC 2181 §5.2 deprecates them, and says so).
 
 mod check;
+mod dnssec;
 mod findings;
 mod generate;
 mod parse;
@@ -32,8 +33,10 @@ use super::rrset::{Rrset, Rtype};
 use super::signed::SignedZone;
 use crate::limits::MAX_ENTRY_TOKENS;
 pub use check::{check_contents, check_place, left_out};
+pub(crate) use dnssec::transfer_warning;
 pub use findings::{Finding, Findings};
 use parse::{Reader, State};
+pub(crate) use text::redaction;
 pub use text::text_from_bytes;
 pub use token::parse_seconds;
 

@@ -6,8 +6,9 @@ use std::path::Path;
 use super::findings::{Findings, Notes};
 use super::signed::Builder;
 use super::token::{Entries, Entry, Token, parse_seconds};
-use super::{Loader, check, generate};
+use super::{Loader, check, dnssec, generate};
 use crate::limits::{MAX_INCLUDE_DEPTH, MAX_INCLUDED_FILES, MAX_TTL, MAX_UNDOTTED_HOSTS, MAX_ZONE_RECORDS};
+use crate::text::BOM;
 use crate::zone::name::Name;
 use crate::zone::rdata::{parse_name, rdata_from_tokens, rtype_from_text};
 use crate::zone::rrset::Rtype;
@@ -31,6 +32,8 @@ pub(super) struct Reader<'a, 'b> {
     pub rrsets: BTreeMap<(Name, Rtype), Collected>,
     /// Hosts in records that may lack their last dot.
     pub suspects: Vec<Suspect>,
+    /// Discarded DNSSEC types, each with the file and line of its first record.
+    pub dropped: BTreeMap<Rtype, (usize, usize)>,
     pub errors: Notes,
     pub warnings: Notes,
     records: usize,
@@ -81,6 +84,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             files: Vec::new(),
             rrsets: BTreeMap::new(),
             suspects: Vec::new(),
+            dropped: BTreeMap::new(),
             errors: Notes::default(),
             warnings: Notes::default(),
             records: 0,
@@ -106,7 +110,7 @@ impl<'a, 'b> Reader<'a, 'b> {
     pub(super) fn read(&mut self, text: &str, file: &str, state: &mut State, depth: usize) {
         let at = self.files.len();
         self.files.push(file.to_string());
-        let mut entries = Entries::new(text.strip_prefix('\u{feff}').unwrap_or(text));
+        let mut entries = Entries::new(text.trim_start_matches(BOM));
         loop {
             match entries.next_entry() {
                 Ok(None) => return,
@@ -220,7 +224,10 @@ impl<'a, 'b> Reader<'a, 'b> {
 
     fn collect(&mut self, record: Record, file: usize, line: usize) -> Result<(), String> {
         let Record { name, mut ttl, rtype, data, warning, suspect } = record;
-        let Data::Wire(rdata) = data else { return Ok(()) };
+        let Data::Wire(rdata) = data else {
+            self.dropped.entry(rtype).or_insert((file, line));
+            return Ok(());
+        };
         self.records += 1;
         if self.records > MAX_ZONE_RECORDS {
             return Err(format!("more than {MAX_ZONE_RECORDS} records: delegate a part of the zone"));
@@ -296,8 +303,7 @@ impl State {
             }
         };
         self.last_ttl = ttl.or(self.last_ttl);
-        let dropped = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3, Rtype::NSEC3PARAM, Rtype::ZONEMD];
-        if dropped.contains(&rtype) && !keeps_signatures {
+        if dnssec::REPLACED.contains(&rtype) && !keeps_signatures {
             let data = Data::Dropped;
             return Ok(Record { name, ttl: ttl.unwrap_or(0), rtype, data, warning: None, suspect: None });
         }
@@ -327,6 +333,28 @@ impl State {
         }
         let missing = "the line starts with a blank, but no record before it has an owner: write the name first";
         self.owner.clone().ok_or_else(|| missing.to_string())
+    }
+}
+
+/// Whether `text` has a valid record or a directive, or no entries at all.
+pub(super) fn resembles_master_file(text: &str) -> bool {
+    let mut state = State { owner: Some(Name::root()), default_ttl: Some(0), ..State::new(Some(Name::root())) };
+    let is_directive = |token: &Token<'_>| {
+        ["$ORIGIN", "$TTL", "$INCLUDE", "$GENERATE"].iter().any(|name| token.text.eq_ignore_ascii_case(name))
+    };
+    let mut entries = Entries::new(text.trim_start_matches(BOM));
+    let mut is_empty = true;
+    loop {
+        match entries.next_entry() {
+            Ok(None) => return is_empty,
+            Ok(Some(entry)) => {
+                if entry.tokens.first().is_some_and(is_directive) || state.record(&entry, false).is_ok() {
+                    return true;
+                }
+            }
+            Err(_) => entries.skip_line(),
+        }
+        is_empty = false;
     }
 }
 

@@ -67,6 +67,23 @@ fn what_the_service_makes_itself_is_dropped() {
                    @ DNSKEY 257 3 15 AAAA\n@ CDS 0 0 0 00\n@ CDNSKEY 0 3 0 AA==\n";
     let types: BTreeSet<Rtype> = with_head(dropped).unwrap().records.into_keys().map(|(_, rtype)| rtype).collect();
     assert_eq!(types, [Rtype::NS, Rtype::SOA].into());
+    let warnings = checked(&format!("{HEAD}{dropped}")).warnings.to_string();
+    let listed = "x.zone:4: RRSIG, NSEC, DNSKEY, NSEC3, NSEC3PARAM, CDS, CDNSKEY, ZONEMD records are not imported";
+    assert!(warnings.contains(listed) && warnings.contains("NSEC replaces NSEC3"), "{warnings}");
+}
+
+#[test]
+fn only_a_signed_transfer_causes_a_warning() {
+    let apex = name("example.");
+    let warning = |rtype| super::transfer_warning(&apex, [(&apex, Rtype::SOA), (&apex, rtype)].into_iter());
+    assert_eq!(warning(Rtype::NS), None);
+    assert!(warning(Rtype::DNSKEY).unwrap().contains("DS record"));
+}
+
+#[test]
+fn other_warnings_do_not_displace_the_dnssec_warning() {
+    let Checked { warnings, .. } = checked(&format!("{HEAD}$GENERATE 1-2000 t$ TXT a b\n@ NSEC3PARAM 1 0 0 -\n"));
+    assert!(warnings.omitted() > 0 && warnings.to_string().contains("NSEC replaces NSEC3"));
 }
 
 #[test]
@@ -192,7 +209,8 @@ fn other_encodings_of_a_file_are_read() {
     let zone = with_head(&text_from_bytes(latin).unwrap()).unwrap();
     assert_eq!(rdatas(&zone, "t.example.", Rtype::TXT), ["\"B\\252ro\" \"\\252\""], "the bytes that stood there");
     assert!(checked(&format!("\u{feff}{HEAD}")).zone.is_some(), "a byte order mark is no name");
-    assert!(text_from_bytes(vec![0xff, 0xfe, b'@', 0]).unwrap_err().contains("save it as UTF-8"));
+    assert_eq!(text_from_bytes(vec![0xff, 0xfe, b'@', 0]).unwrap(), "@");
+    assert!(text_from_bytes(vec![0xff, 0xfe, b'@']).unwrap_err().contains("save it as UTF-8"));
 }
 
 #[test]

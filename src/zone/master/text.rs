@@ -1,10 +1,24 @@
 //! Bytes of a file to text.
 
+use super::parse::resembles_master_file;
+use crate::text::{self, secret};
+
+/// Returns the message that must replace parse errors in `text`, if quoting it could reveal a secret.
+pub(crate) fn redaction(text: &str) -> Option<&'static str> {
+    if !resembles_master_file(text) {
+        Some("not a zone file: no line is a valid record or directive, such as www 300 IN A 192.0.2.1")
+    } else if secret::is_recognized(text) {
+        Some("invalid entry; details are hidden because the file appears to contain a key: remove the key first")
+    } else {
+        None
+    }
+}
+
 /// The text of a master file. Bytes that are no UTF-8 become escapes (RFC 1035 §5.1): in a comment they do not matter,
 /// and in a string they stay what they are, as in BIND.
 pub fn text_from_bytes(bytes: Vec<u8>) -> Result<String, String> {
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err("this is UTF-16: save it as UTF-8".into());
+    if text::is_utf16(&bytes) {
+        return text::decode(&bytes).map(|mut text| std::mem::take(&mut *text)).map_err(|error| error.to_string());
     }
     let bytes = match String::from_utf8(bytes) {
         Ok(text) => return Ok(text),

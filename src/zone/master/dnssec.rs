@@ -1,0 +1,33 @@
+//! The DNSSEC records that importing a signed zone discards.
+
+use std::collections::BTreeSet;
+
+use crate::zone::name::Name;
+use crate::zone::rrset::Rtype;
+
+/// Discarded at any name.
+pub(super) const REPLACED: [Rtype; 5] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3, Rtype::NSEC3PARAM, Rtype::ZONEMD];
+/// Discarded at the apex, where the cluster publishes its own.
+pub(super) const REPLACED_AT_APEX: [Rtype; 3] = [Rtype::DNSKEY, Rtype::CDS, Rtype::CDNSKEY];
+
+/// Returns the warning for a zone transfer with these owners and types, if it is signed.
+pub(crate) fn transfer_warning<'a>(apex: &Name, records: impl Iterator<Item = (&'a Name, Rtype)>) -> Option<String> {
+    let replaced =
+        records.filter(|(name, rtype)| REPLACED.contains(rtype) || *name == apex && REPLACED_AT_APEX.contains(rtype));
+    let types: BTreeSet<Rtype> = replaced.map(|(_, rtype)| rtype).collect();
+    (!types.is_empty()).then(|| warning(&types))
+}
+
+/// Explains the consequences of discarding records of these types.
+pub(super) fn warning(types: &BTreeSet<Rtype>) -> String {
+    let names: Vec<String> = types.iter().map(Rtype::to_string).collect();
+    let mut text =
+        format!("{} records are not imported: the cluster signs the zone with its own key", names.join(", "));
+    if types.iter().any(|rtype| *rtype != Rtype::ZONEMD) {
+        text += ". DNSSEC validation fails unless the parent zone has the DS record from `torrens ds`";
+    }
+    if types.contains(&Rtype::NSEC3) || types.contains(&Rtype::NSEC3PARAM) {
+        text += ". NSEC replaces NSEC3, so anyone can list the zone's names";
+    }
+    text
+}
