@@ -1,18 +1,17 @@
 //! From signed bytes to certificates, and back.
 
-use data_encoding::BASE64;
 use ring::signature::{RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey};
 use x509_cert::der::asn1::{BitString, BitStringRef};
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoRef};
-use zeroize::Zeroizing;
 
 use super::authority::Authority;
 use super::tbs::{der, sequence, signature_algorithm};
 use crate::crypto::digest::{Digest, Domain};
 use crate::limits::RSA_AUTHORITY_BYTES;
+use crate::text::pem;
 use crate::time::Timestamp;
 use crate::zone::name::Name;
 
@@ -104,33 +103,17 @@ pub fn to_pem(certificate: &[u8]) -> String {
 }
 
 /// Anything in DER as PEM has it, with this label.
+///
+/// # Panics
+///
+/// If `label` is not a valid RFC 7468 label.
 pub fn labelled(label: &str, der: &[u8]) -> String {
-    let base64 = BASE64.encode(der);
-    let mut text = format!("-----BEGIN {label}-----\n");
-    for line in base64.as_bytes().chunks(64) {
-        text.push_str(std::str::from_utf8(line).expect("base64 is ASCII"));
-        text.push('\n');
-    }
-    text + &format!("-----END {label}-----\n")
+    std::mem::take(&mut *pem::encode(label, der))
 }
 
 /// The first block of PEM text labelled with one of `labels`, decoded; none if there is none.
 pub fn from_pem(text: &str, labels: &[&str]) -> Option<Vec<u8>> {
-    let mut lines = text.lines().map(str::trim);
-    let label = lines.by_ref().find_map(|line| {
-        let label = line.strip_prefix("-----BEGIN ")?.strip_suffix("-----")?;
-        labels.contains(&label).then_some(label)
-    })?;
-    let end = format!("-----END {label}-----");
-    // It may be a key: wiped, and never moved by growing.
-    let mut base64 = Zeroizing::new(String::with_capacity(text.len()));
-    for line in lines {
-        if line == end {
-            return BASE64.decode(base64.as_bytes()).ok();
-        }
-        base64.push_str(line);
-    }
-    None
+    pem::decode(text, labels).ok().map(|mut der| std::mem::take(&mut *der))
 }
 
 #[cfg(test)]

@@ -4,21 +4,21 @@ mod crl;
 mod due;
 mod list;
 mod public;
+mod request;
 mod revoke;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use serde_json::json;
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_cert::der::{Decode, Encode};
 
+use self::request::Request;
 use super::cluster::{absolute_name, authority_file};
-use super::operation::{Accepted, Done, OwnerArgs, local_time};
+use super::operation::{Accepted, Done, Owner, OwnerArgs, local_time};
 use super::output::{Exit, Failure, Report, date};
-use super::seams;
 use crate::ca::Uses;
 use crate::ca::certificate::to_pem;
 use crate::ca::crl::{serial_of, serial_text};
@@ -48,7 +48,8 @@ pub enum Command {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Of the request only the public key is used; the names are NAME and those given with --san.
+Of the request only the public key is used; the names are NAME and those given with --san. A warning lists any
+other name in the request.
 
 A certificate holds 7 days. That is for whatever renews by itself, as the timer below does. For printers and the like, whose
 certificates somebody has to put there, ask for up to 47 days: --days 47. Such a certificate says where the list of revoked
@@ -123,23 +124,28 @@ impl Command {
 impl IssueArgs {
     async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
-        let request = input::read(&self.csr)?;
-        let public_key =
-            seams::csr_public_key(&request).map_err(|what| InputError::new(&self.csr, None, what.to_string()))?;
-        let trust = authority_file(&self.owner.cluster.file()?);
-        let side = self.sides.side();
-        let authority = TrustAnchor::new(owner.client.cluster(), trust, side.map(uses_of))?;
         let mut names = vec![owner.name.clone()];
-        for name in self.san {
+        for name in &self.san {
             if let Some(label) = name.false_a_label() {
                 return Err(Failure::Usage(format!(
                     "{name}: {label} stands for no label in Unicode, as those with xn-- have to"
                 )));
             }
-            if !names.contains(&name) {
-                names.push(name);
+            if !names.contains(name) {
+                names.push(name.clone());
             }
         }
+        let Request { public_key, warnings } = Request::read(&self.csr, &owner.name, &names)?;
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        let mut report = self.issue(owner, public_key, names).await?;
+        report.json["warnings"] = json!(warnings);
+        Ok(report)
+    }
+
+    async fn issue(&self, owner: Owner, public_key: Vec<u8>, names: Vec<Name>) -> Result<Report, Failure> {
+        let trust = authority_file(&self.owner.cluster.file()?);
+        let side = self.sides.side();
+        let authority = TrustAnchor::new(owner.client.cluster(), trust, side.map(uses_of))?;
         if self.if_due {
             match due::still_good(&self.out, &authority, &public_key, &names, local_time()) {
                 Ok(still_good) if !is_revoked(&owner.client, &owner.name, &self.out).await => {
@@ -176,7 +182,7 @@ impl IssueArgs {
 
 /// Whether replicas say that the first certificate in a file was revoked. If they do not answer, it is taken as it is.
 async fn is_revoked(client: &Client, title: &Name, chain: &Path) -> bool {
-    let der = input::read(chain).ok().and_then(|text| CertificateDer::from_pem_slice(&text).ok());
+    let der = input::read_der(chain, &["CERTIFICATE"]).ok();
     let Some(serial) = der.and_then(|der| serial_of(&der)) else { return false };
     let lines = client.certificates(title).await.map(|lines| lines.body).unwrap_or_default();
     lines.iter().any(|line| line.revoked.is_some() && line.serial == serial_text(&serial))

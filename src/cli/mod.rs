@@ -150,7 +150,7 @@ fn forbid_core_dumps() -> rustix::io::Result<()> {
 
 /// Parses the command line, runs the command, prints its result.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = Cli::try_parse().unwrap_or_else(|error| output::redact_usage_error(error).exit());
     if let Err(error) = forbid_core_dumps() {
         eprintln!("warning: should this process crash, its keys may be in a core dump: {error}");
     }

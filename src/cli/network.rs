@@ -14,17 +14,20 @@ use serde_json::{Value, json};
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report, table};
 use crate::ceremony::{Card, Plan};
+use crate::client::input::InputError;
 use crate::client::{Cluster, ReplicaWord, input, keyfile};
 use crate::committee::{Committee, ReplicaId, ReplicaSet};
+use crate::config::rollback::Rollback;
 use crate::config::{self, plan, root_share, zone::Source};
 use crate::crypto::ed25519::SecretKey;
 use crate::directory::primary::ZoneSource;
 use crate::directory::rules::{self, Approval, Upgrade};
 use crate::directory::terms::OpenTo;
-use crate::limits::CEREMONY_CLOCK_SKEW;
+use crate::limits::{CEREMONY_CLOCK_SKEW, MAX_CONFIG_FILE};
 use crate::node::ceremony::{Primes, cluster_file};
 use crate::node::join::{Join, clean_up, has_joined};
 use crate::signing::policy::Policy;
+use crate::text::{decode_lossy, layout, normalize, token};
 use crate::time::Timestamp;
 use crate::zone::master::{Checked, ZoneFile};
 use crate::zone::name::Name;
@@ -171,10 +174,16 @@ impl UpgradeArgs {
 /// What another command printed, among its other words, written out or in a file.
 pub(super) fn find<T>(text_or_path: &str, what: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, Failure> {
     let path = Path::new(text_or_path);
-    let text =
-        if path.exists() { String::from_utf8_lossy(&input::read(path)?).into_owned() } else { text_or_path.into() };
-    let found = text.split_whitespace().find_map(parse);
-    found.ok_or_else(|| wrong(format!("{text_or_path}: no {what}, and no file with one")))
+    let is_file = path.exists();
+    let text = if is_file { decode_lossy(&input::read_up_to(path, MAX_CONFIG_FILE)?) } else { normalize(text_or_path) };
+    token::find(&text, parse).map_err(|token::NotFound { line }| {
+        let cause = match line {
+            Some(_) => format!("no {what}: the token is truncated, changed or of another kind"),
+            None if is_file => format!("no {what} in this file"),
+            None => format!("no {what}, and no file with one"),
+        };
+        InputError::new(path, line.filter(|_| is_file), cause).into()
+    })
 }
 
 fn wrong(error: impl std::fmt::Display) -> Failure {
@@ -198,11 +207,12 @@ impl PlanArgs {
     fn run(self) -> Result<Report, Failure> {
         let cards: Vec<Card> =
             self.members.iter().map(|card| config::member::read_card(card)).collect::<Result<_, _>>().map_err(wrong)?;
-        let (mut zones, mut notes) = (Vec::new(), String::new());
+        let (mut zones, mut warnings) = (Vec::new(), Vec::new());
         for source in &self.zones {
-            zones.push(plan::Zone::from(&read_zone(source, &mut notes)?));
+            zones.push(plan::Zone::from(&read_zone(source, &mut warnings)?));
         }
-        let read = |path: &Option<PathBuf>| path.as_deref().map(std::fs::read_to_string).transpose().map_err(wrong);
+        let mut notes: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
+        let read = |path: &Option<PathBuf>| path.as_deref().map(read_embedded).transpose();
         let structure = match read(&self.structure)? {
             Some(text) => text,
             None => {
@@ -210,13 +220,11 @@ impl PlanArgs {
                 format!("threshold = {{ n = {}, f = {} }}", cards.len(), committee.faults())
             }
         };
-        let registry = match self.registry {
-            Some(key) => key,
+        let (registry, new_key) = match &self.registry {
+            Some(public) => (public.clone(), None),
             None => {
-                let (key, path) = (SecretKey::generate(&mut OsRng), self.out.with_extension("registry.key"));
-                keyfile::create(&path, &key)?;
-                let _ = writeln!(notes, "{} owns the names that the zones bring: keep it offline", path.display());
-                key.public().to_string()
+                let key = SecretKey::generate(&mut OsRng);
+                (key.public().to_string(), Some(key))
             }
         };
         let written = plan::Written {
@@ -229,13 +237,40 @@ impl PlanArgs {
             member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
             zone: zones,
         };
-        let plan = plan::write(&self.out, written).map_err(wrong)?;
+        let (plan, text) = written.build().map_err(|error| self.locate(error))?;
+        let mut rollback = Rollback::default();
+        if let Some(key) = new_key {
+            let path = self.out.with_extension("registry.key");
+            keyfile::create(&path, &key)?;
+            rollback.created(&path);
+            let _ = writeln!(notes, "{} owns the names that the zones bring: keep it offline", path.display());
+        }
+        config::file::write_new(&self.out, text.as_bytes(), 0o644).map_err(wrong)?;
+        rollback.commit();
         for (zone, policy) in &plan.zones {
             notes += &of_price(&zone.apex, policy);
             notes += &of_delay(&zone.apex, policy);
         }
-        Ok(report(&plan, &notes))
+        let mut report = report(&plan, &notes);
+        report.json["warnings"] = notes.lines().filter_map(|note| note.strip_prefix("warning: ")).collect();
+        Ok(report)
     }
+
+    /// Attributes an error to the input file that caused it, if there is one.
+    fn locate(&self, error: plan::Invalid) -> Failure {
+        match (error.part, &self.policy, &self.structure) {
+            (plan::Part::Policy, Some(file), _) | (plan::Part::Structure, _, Some(file)) => {
+                InputError::new(file, error.line, error.cause).into()
+            }
+            _ => wrong(error.cause),
+        }
+    }
+}
+
+/// Reads a file to embed in a plan, without the trailing whitespace that could be lost when the plan is sent.
+fn read_embedded(path: &Path) -> Result<String, InputError> {
+    let text = input::text(path, input::read_up_to(path, MAX_CONFIG_FILE)?)?;
+    Ok(layout::trim_lines(&text).to_string())
 }
 
 fn now() -> Timestamp {
@@ -243,11 +278,9 @@ fn now() -> Timestamp {
     Timestamp(since.map_or(0, |since| since.as_millis() as u64))
 }
 
-fn read_zone(source: &Source, notes: &mut String) -> Result<ZoneFile, Failure> {
+fn read_zone(source: &Source, messages: &mut Vec<String>) -> Result<ZoneFile, Failure> {
     let Checked { zone, errors, warnings } = source.check().map_err(wrong)?;
-    for warning in warnings.iter() {
-        let _ = writeln!(notes, "warning: {warning}");
-    }
+    messages.extend(warnings.to_string().lines().map(str::to_owned));
     zone.ok_or_else(|| wrong(errors))
 }
 

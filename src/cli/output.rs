@@ -5,12 +5,14 @@ use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
+use clap::error::ContextKind;
 use comfy_table::{Table, presets};
 use serde_json::{Value, json};
 
 use crate::client::NotConfirmed;
 use crate::client::input::InputError;
 use crate::client::signer::SignerError;
+use crate::text::secret;
 use crate::time::Timestamp;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,6 +95,18 @@ impl Report {
         let json = json!({ "result": "refused", "code": code, "message": message });
         Self { exit: Exit::Refused, text: format!("refused ({code}): {message}\n"), json }
     }
+}
+
+/// Replaces a usage error that would repeat a secret, as after `--key "$KEY"`.
+pub(super) fn redact_usage_error(error: clap::Error) -> clap::Error {
+    let quoted = [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand];
+    if !quoted.into_iter().filter_map(|kind| error.get(kind)).any(|value| secret::is_recognized(&value.to_string())) {
+        return error;
+    }
+    clap::Error::raw(
+        error.kind(),
+        "invalid argument (possible secret, not shown): give a file's name, not its contents\n",
+    )
 }
 
 /// What a server ended with: everything that stops one from the start is its input's fault.

@@ -1,6 +1,5 @@
 //! `torrens trust`: which network later commands ask, and whom of it they believe.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -8,9 +7,10 @@ use serde_json::json;
 use super::cluster::{ClusterArgs, anchors_file, authority_file, own_file};
 use super::output::{Failure, Report, table};
 use crate::ca::certificate::to_pem;
-use crate::client::Cluster;
 use crate::client::fetch::fetch;
+use crate::client::{Cluster, input};
 use crate::config::file;
+use crate::config::rollback::Rollback;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -62,11 +62,10 @@ impl Command {
 impl Add {
     async fn run(self) -> Result<Report, Failure> {
         let text = match self.source.contains("://") {
-            true => fetch(&self.source, "/cluster.toml").await.map_err(Failure::Usage)?,
-            false => fs::read_to_string(&self.source)
-                .map_err(|error| Failure::Usage(format!("{} cannot be read: {error}", self.source)))?,
+            true => fetch(&self.source, "/cluster.toml").await.map_err(Failure::Usage)?.into(),
+            false => input::read_text(Path::new(&self.source))?,
         };
-        let cluster = Cluster::read(&text, Path::new(&self.source))?;
+        let (cluster, text) = Cluster::restore(&text, Path::new(&self.source))?;
         if cluster.signers != cluster.committee.everybody() {
             return Err(Failure::Usage(format!("{}: not signed by all members of the network", self.source)));
         }
@@ -119,10 +118,22 @@ fn digits(text: &str) -> String {
 /// The file, and beside it for other programs the authority's certificate and the zones' keys.
 fn write(path: &Path, text: &str, cluster: &Cluster) -> anyhow::Result<()> {
     let authority = authority_file(path);
-    fs::create_dir_all(authority.parent().unwrap_or(Path::new(".")))?;
-    file::replace(&authority, to_pem(&cluster.ca).as_bytes(), 0o644)?;
-    file::replace(&anchors_file(path), cluster.delv_conf().as_bytes(), 0o644)?;
-    Ok(file::replace(path, text.as_bytes(), 0o644)?)
+    let mut rollback = Rollback::default();
+    rollback.create_dir_all(authority.parent().unwrap_or(Path::new(".")))?;
+    let files =
+        [(authority, to_pem(&cluster.ca)), (anchors_file(path), cluster.delv_conf()), (path.into(), text.into())];
+    if let Some((directory, _)) = files.iter().find(|(path, _)| path.is_dir()) {
+        anyhow::bail!("{} is a directory", directory.display());
+    }
+    for (path, text) in files {
+        let is_new = !path.exists();
+        file::replace(&path, text.as_bytes(), 0o644)?;
+        if is_new {
+            rollback.created(&path);
+        }
+    }
+    rollback.commit();
+    Ok(())
 }
 
 fn report(cluster: &Cluster, file: &Path, result: &str) -> Report {

@@ -8,7 +8,7 @@ use x509_cert::der::DateTime;
 use super::cluster::{CLUSTER_FILE, trust_file};
 use super::output::{Failure, Report, date};
 use super::title::{card, history_lines};
-use crate::client::receipt::{Fact, NotShown, Proven, verify};
+use crate::client::receipt::{Fact, NotShown, Proven, verify_copy};
 use crate::client::{Cluster, input};
 use crate::directory::operation::SignedOperation;
 use crate::http::report::{HistoryLine, TitleReport, asked_for};
@@ -59,7 +59,7 @@ impl Args {
         let bytes = input::read_up_to(&self.file, MAX_RECEIPT as u64)?;
         let text = input::text(&self.file, bytes)?;
         let file = self.file.display();
-        let proven = match verify(&text, &cluster) {
+        let proven = match verify_copy(&text, &cluster) {
             Ok(proven) => proven,
             Err(error) => return Ok(Report::refused("unproven", &format!("{file} proves nothing: {error}"))),
         };

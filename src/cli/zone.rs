@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::output::{Exit, Failure, Report};
+use crate::config::rollback::Rollback;
 use crate::config::zone::Source;
 use crate::replica::export::{Exported, export};
 use crate::store::rocks::open_rows;
@@ -72,11 +73,12 @@ impl ExportArgs {
         let store = open_rows(&data).map_err(|error| Failure::Usage(error.to_string()))?;
         let zones = export(&store).map_err(|error| Failure::Usage(format!("{}: {error}", data.display())))?;
         let (mut text, mut json) = (String::new(), Vec::new());
+        let mut rollback = Rollback::default();
         for Exported { file, owned, protected } in zones {
             let label = file.apex.to_string();
             let name = if file.apex.label_count() == 0 { "root" } else { label.trim_end_matches('.') };
             let path = self.out.join(format!("{name}.zone"));
-            write_new(&path, &file.to_text())
+            write_new(&path, &file.to_text(), &mut rollback)
                 .map_err(|error| Failure::Usage(format!("cannot write {}: {error}", path.display())))?;
             let records: usize = file.records.values().map(|rrset| rrset.rdatas().len()).sum();
             let _ = writeln!(text, "{}: {records} records, {owned} names with an owner's key", path.display());
@@ -90,16 +92,19 @@ impl ExportArgs {
                 json!({ "zone": file.apex, "file": path, "records": records, "owned": owned, "protected": names }),
             );
         }
+        rollback.commit();
         Ok(Report::accepted(text, json!({ "zones": json })))
     }
 }
 
 /// Overwrites nothing.
-fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
+fn write_new(path: &Path, text: &str, rollback: &mut Rollback) -> std::io::Result<()> {
     if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
+        rollback.create_dir_all(folder)?;
     }
-    File::create_new(path)?.write_all(text.as_bytes())
+    let mut file = File::create_new(path)?;
+    rollback.created(path);
+    file.write_all(text.as_bytes())
 }
 
 fn report(checked: &Checked) -> Report {

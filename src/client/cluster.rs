@@ -52,6 +52,7 @@ use crate::crypto::digest::{Digest, hash};
 use crate::crypto::ed25519::{PublicKey, Signature};
 use crate::directory::place::title_of;
 use crate::directory::refusal::Refusal;
+use crate::text::{layout, line_at, normalize};
 use crate::zone::name::Name;
 
 /// A cluster as a client knows it.
@@ -109,9 +110,21 @@ impl Cluster {
 
     /// The cluster in a text; errors name `path`.
     pub fn read(text: &str, path: &Path) -> Result<Self, InputError> {
-        Self::parse(text).map_err(|(span, what)| {
-            let line = span.map(|span| 1 + text.as_bytes()[..span.start].iter().filter(|&&byte| byte == b'\n').count());
-            InputError::new(path, line, what)
+        Self::restore(text, path).map(|(cluster, _)| cluster)
+    }
+
+    /// Parses a copy whose whitespace may have changed in transit. Also returns the text that the signatures cover.
+    pub(crate) fn restore(text: &str, path: &Path) -> Result<(Self, String), InputError> {
+        let parse = |text: &str| Self::parse(text).map(|cluster| (cluster, text.to_owned()));
+        parse(text).or_else(|_| {
+            let text = normalize(text);
+            let rejoined = layout::trim(&layout::rejoin(&text, layout::starts_toml_line));
+            parse(&layout::trim(&text)).or_else(|_| parse(&rejoined)).or_else(|(span, what)| match span {
+                None => Err(InputError::new(path, None, what)),
+                // Report the position in the user's file, not in the restored text.
+                Some(_) => parse(&text)
+                    .map_err(|(span, what)| InputError::new(path, span.map(|span| line_at(&*text, span.start)), what)),
+            })
         })
     }
 
@@ -444,7 +457,9 @@ pub mod tests {
         // Among the signatures nothing is signed.
         let zone = "\n[[zone]]\nname = \"names.example.\"\ndnskey = \"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\"\n";
         assert!(complaint(&(signed.clone() + zone)).contains("changed after its members signed"));
-        assert!(complaint(&(signed.clone() + "\n")).contains("changed after its members signed"));
+        assert!(complaint(&(signed.clone() + "# note\n")).contains("changed after its members signed"));
+        let mailed = signed.replace('\n', " \r\n") + "\r\n";
+        assert_eq!(Cluster::restore(&mailed, Path::new("mailed")), Ok((cluster, signed)));
         let others = Cluster { network: Digest([0x12; 32]), ..four() };
         assert_ne!(others.fingerprint(), four().fingerprint());
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
 use crate::limits;
+use crate::text::{self, TextError, pem, secret};
 
 /// What is wrong with a file, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,11 +22,15 @@ impl InputError {
     pub fn new(file: &Path, line: Option<usize>, what: impl Into<String>) -> Self {
         Self { file: file.to_path_buf(), line, what: what.into() }
     }
+
+    fn from_text(file: &Path, error: TextError) -> Self {
+        Self::new(file, Some(error.line), error.cause)
+    }
 }
 
 impl fmt::Display for InputError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.file.display())?;
+        write!(f, "{}", secret::display_path(&self.file))?;
         if let Some(line) = self.line {
             write!(f, ":{line}")?;
         }
@@ -59,13 +64,17 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, InputError> {
     text(path, read(path)?)
 }
 
-/// The text that was read from `path`.
+/// Decodes the UTF-8 or UTF-16 read from `path`. The result has LF line endings and no byte order mark.
 pub fn text(path: &Path, bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>, InputError> {
-    match std::str::from_utf8(&bytes) {
-        Ok(text) => Ok(Zeroizing::new(text.to_owned())),
-        Err(error) => {
-            let line = 1 + bytes[..error.valid_up_to()].iter().filter(|&&byte| byte == b'\n').count();
-            Err(InputError::new(path, Some(line), "is not text (UTF-8)"))
-        }
+    text::decode(&bytes).map_err(|error| InputError::from_text(path, error))
+}
+
+/// Reads a DER file, or the first block of a PEM file that has one of `labels`.
+pub(crate) fn read_der(path: &Path, labels: &[&str]) -> Result<Zeroizing<Vec<u8>>, InputError> {
+    let bytes = read(path)?;
+    let text = text::decode_lossy(&bytes);
+    if pem::blocks(&text).next().is_none() {
+        return Ok(bytes);
     }
+    pem::decode(&text, labels).map_err(|error| InputError::from_text(path, error))
 }

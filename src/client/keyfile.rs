@@ -10,20 +10,26 @@ use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use pkcs8::PrivateKeyInfoRef;
+use pkcs8::der::Decode;
+use pkcs8::der::asn1::OctetStringRef;
 use zeroize::Zeroizing;
 
 use super::input::{self, InputError};
-use crate::crypto::ed25519::{PKCS8, SecretKey};
+use crate::ca::public_key::ED25519;
+use crate::config::rollback::Rollback;
+use crate::crypto::ed25519::SecretKey;
+use crate::text::pem;
 
-const BEGIN: &str = "-----BEGIN PRIVATE KEY-----";
-const END: &str = "-----END PRIVATE KEY-----";
-/// PrivateKeyInfo with version 1 and a public key after it (`[1]`, 33 bytes: no unused bits, then the key).
-const VERSION_2: &[u8] = &[0x30, 0x51, 2, 1, 1, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
-const VERSION_2_PUBLIC: &[u8] = &[0x81, 0x21, 0];
+const LABEL: &str = "PRIVATE KEY";
 
 pub fn load(path: &Path) -> Result<SecretKey, InputError> {
-    let text = input::read_text(path)?;
-    let key = parse(&text).map_err(|(line, what)| InputError::new(path, line, what))?;
+    from_text(path, &input::read_text(path)?)
+}
+
+/// Parses text already read from `path`, which may be a pipe.
+pub(super) fn from_text(path: &Path, text: &str) -> Result<SecretKey, InputError> {
+    let key = parse(text).map_err(|(line, what)| InputError::new(path, line, what))?;
     if let Ok(metadata) = std::fs::metadata(path)
         && metadata.permissions().mode() & 0o077 != 0
     {
@@ -45,7 +51,11 @@ pub fn create_new(path: &Path) -> Result<File, InputError> {
 fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), InputError> {
     let failed = |error| InputError::new(path, None, format!("cannot be written: {error}"));
     let mut file = open_new(path, mode)?;
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)
+    let mut rollback = Rollback::default();
+    rollback.created(path);
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
+    rollback.commit();
+    Ok(())
 }
 
 fn open_new(path: &Path, mode: u32) -> Result<File, InputError> {
@@ -59,8 +69,7 @@ fn open_new(path: &Path, mode: u32) -> Result<File, InputError> {
 }
 
 pub fn to_pem(key: &SecretKey) -> Zeroizing<String> {
-    let base64 = Zeroizing::new(data_encoding::BASE64.encode(&key.to_pkcs8()));
-    Zeroizing::new(format!("{BEGIN}\n{}\n{END}\n", base64.as_str()))
+    pem::encode(LABEL, &key.to_pkcs8())
 }
 
 type Complaint = (Option<usize>, String);
@@ -69,59 +78,38 @@ fn parse(text: &str) -> Result<SecretKey, Complaint> {
     if bind::is_meant(text) {
         return bind::parse(text);
     }
-    let mut lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim()));
-    // Text before the first boundary is commentary (RFC 7468 §2).
-    let (_, begin) = lines
-        .find(|(_, line)| line.starts_with("-----BEGIN "))
-        .ok_or_else(|| (Some(1), format!("no line {BEGIN}: this is not a key file")))?;
-    if begin != BEGIN {
-        let at = text.lines().position(|line| line.trim() == begin).map(|at| at + 1);
-        return Err((at, another_kind(begin)));
-    }
-    let mut base64 = Zeroizing::new(String::with_capacity(text.len()));
-    let mut first = None;
-    for (at, line) in lines {
-        if line == END {
-            return decode(&base64).map_err(|what| (first, what));
-        }
-        let alphabet = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
-        if !line.bytes().all(alphabet) {
-            return Err((Some(at), "neither base64 nor the line that ends the key".to_owned()));
-        }
-        first = first.or(Some(at));
-        base64.push_str(line);
-    }
-    Err((Some(text.lines().count()), format!("the key breaks off before a line {END}")))
+    let block = pem::find(text, &[LABEL]).map_err(|error| {
+        let advice = pem::blocks(text).find_map(|other| Some((advice(other.label())?.to_owned(), other.line())));
+        let (cause, line) = advice.unwrap_or((error.cause, error.line));
+        (Some(line), cause)
+    })?;
+    let der = block.decode().map_err(|error| (Some(error.line), error.cause))?;
+    decode(&der).map_err(|cause| (Some(block.data_line()), cause))
 }
 
-fn another_kind(begin: &str) -> String {
-    match begin {
-        "-----BEGIN ENCRYPTED PRIVATE KEY-----" => {
-            "the key is encrypted: decrypt it with `openssl pkey -in FILE -out PLAIN`".to_owned()
-        }
-        "-----BEGIN PUBLIC KEY-----" => "this is a public key; signing needs the private one".to_owned(),
-        "-----BEGIN OPENSSH PRIVATE KEY-----" => {
-            "an OpenSSH key; make one with `torrens key generate` instead".to_owned()
-        }
-        other => format!("{other}, where {BEGIN} was expected"),
-    }
+const NOT_ED25519: &str =
+    "not an Ed25519 key: make one with `torrens key generate` or `openssl genpkey -algorithm ed25519`";
+
+/// Explains what to do with a key that has another PEM label.
+fn advice(label: &str) -> Option<&'static str> {
+    Some(match label {
+        "ENCRYPTED PRIVATE KEY" => "the key is encrypted: decrypt it with `openssl pkey -in FILE -out PLAIN`",
+        "PUBLIC KEY" => "this is a public key; signing needs the private one",
+        "OPENSSH PRIVATE KEY" => "an OpenSSH key: load it with `ssh-add` and pass its .pub file instead",
+        "RSA PRIVATE KEY" | "EC PRIVATE KEY" => NOT_ED25519,
+        _ => return None,
+    })
 }
 
-fn decode(base64: &str) -> Result<SecretKey, String> {
-    let der = data_encoding::BASE64.decode(base64.as_bytes()).map(Zeroizing::new);
-    let der = der.map_err(|error| format!("not base64: {error}"))?;
-    let not_ours = || {
-        "not an Ed25519 key: make one with `torrens key generate` or `openssl genpkey -algorithm ed25519`".to_owned()
-    };
-    let (seed, public) = if let Some(seed) = der.strip_prefix(PKCS8) {
-        (seed, None)
-    } else {
-        let rest = der.strip_prefix(VERSION_2).ok_or_else(not_ours)?;
-        let (seed, public) = rest.split_at_checked(32).ok_or_else(not_ours)?;
-        (seed, Some(public.strip_prefix(VERSION_2_PUBLIC).ok_or_else(not_ours)?))
-    };
-    let key = SecretKey::from_seed(seed.try_into().map_err(|_| not_ours())?);
-    if public.is_some_and(|public| public != key.public().0) {
+fn decode(der: &[u8]) -> Result<SecretKey, String> {
+    const DAMAGED: &str = "the key is damaged: it is not valid PKCS#8";
+    let info = PrivateKeyInfoRef::from_der(der).map_err(|_| DAMAGED)?;
+    if info.algorithm.oid != ED25519 || info.algorithm.parameters.is_some() {
+        return Err(NOT_ED25519.to_owned());
+    }
+    let seed = <&OctetStringRef>::from_der(info.private_key.as_bytes()).map_err(|_| DAMAGED)?;
+    let key = SecretKey::from_seed(seed.as_bytes().try_into().map_err(|_| DAMAGED)?);
+    if info.public_key.is_some_and(|public| public.as_bytes() != Some(&key.public().0[..])) {
         return Err("the public key in the file does not belong to the private one".to_owned());
     }
     Ok(key)
@@ -130,6 +118,10 @@ fn decode(base64: &str) -> Result<SecretKey, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// PrivateKeyInfo with version 1 and a public key after it (`[1]`, 33 bytes: no unused bits, then the key).
+    const VERSION_2: &[u8] = &[0x30, 0x51, 2, 1, 1, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 0x22, 4, 0x20];
+    const VERSION_2_PUBLIC: &[u8] = &[0x81, 0x21, 0];
 
     /// RFC 8410 §10.3.
     const RFC_8410: &str = "-----BEGIN PRIVATE KEY-----\n\
@@ -153,7 +145,7 @@ mod tests {
         let key = SecretKey::from_seed(&[7; 32]);
         let pem = |public: &[u8]| {
             let der = [VERSION_2, &*key.seed(), VERSION_2_PUBLIC, public].concat();
-            format!("{BEGIN}\n{}\n{END}\n", data_encoding::BASE64.encode(&der))
+            pem::encode(LABEL, &der)
         };
         assert_eq!(parse(&pem(&key.public().0)).unwrap().public(), key.public());
         assert!(complaint(&pem(&[1; 32])).1.contains("does not belong"));

@@ -29,6 +29,7 @@ use crate::http::report::receipt::{Bytes, Receipt, Subject, VERSION};
 use crate::limits;
 use crate::replica::heads::{Head, SignedHead};
 use crate::replica::outcome::Outcome;
+use crate::text::{normalize, without_whitespace};
 use crate::time::Timestamp;
 use crate::zone::name::Name;
 
@@ -65,7 +66,7 @@ pub enum Unproven {
     Unreadable(String),
     #[error("it is a receipt of version {0}, and this release reads those up to {VERSION}: take a later release")]
     Version(u32),
-    #[error("it is not written as replicas write receipts: it was changed afterwards, if only in its blanks")]
+    #[error("it is not written as replicas write receipts: it was changed afterwards")]
     Rewritten,
     #[error("it is of the network {found}, and the network that is trusted here is {expected}")]
     OtherNetwork { found: Digest, expected: Digest },
@@ -151,6 +152,17 @@ impl Proven {
             Event::Released | Event::Expired => Err(NotShown::GivenBack(last.time)),
             _ => Ok(()),
         }
+    }
+}
+
+/// Like [`verify`], for a copy whose byte order mark, line endings, indentation or wrapping may have changed in transit.
+pub fn verify_copy(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
+    let text = normalize(text);
+    // No value in a receipt contains whitespace.
+    let compact = without_whitespace(&text);
+    match serde_json::from_str::<Receipt>(&compact).map(|receipt| receipt.to_text()) {
+        Ok(original) if without_whitespace(&original) == compact => verify(&original, cluster),
+        _ => verify(&text, cluster),
     }
 }
 

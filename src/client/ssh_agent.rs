@@ -21,6 +21,11 @@ const SIGN_RESPONSE: u8 = 14;
 const ED25519: &str = "ssh-ed25519";
 const P256: &str = "ecdsa-sha2-nistp256";
 const SECURITY_KEY: &str = "sk-ecdsa-sha2-nistp256@openssh.com";
+const UNSUPPORTED: [&str; 5] =
+    ["ssh-rsa", "ssh-dss", "ecdsa-sha2-nistp384", "ecdsa-sha2-nistp521", "sk-ssh-ed25519@openssh.com"];
+
+/// A supported key wrapped at 64 columns takes about four lines.
+const MAX_KEY_LINES: usize = 32;
 
 /// The public half of a key that an agent has.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -58,18 +63,24 @@ impl AgentKey {
     /// Reads a line of an `id_….pub`; none if it is nothing of the kind. An error says what is wrong.
     pub fn parse(text: &str) -> Option<Result<Self, String>> {
         let mut words = text.split_whitespace();
-        let (kind, base64) = (words.next()?, words.next().unwrap_or_default());
+        let kind = words.next()?;
         if !kind.starts_with("ssh-") && !kind.starts_with("ecdsa-") && !kind.starts_with("sk-") {
             return None;
         }
         if ![ED25519, P256, SECURITY_KEY].contains(&kind) {
+            // An unknown first word may be a secret, such as an API token.
+            let kind = if UNSUPPORTED.contains(&kind) { kind } else { "in this file" };
             return Some(Err(format!(
                 "a key of the kind {kind} cannot own names: make one with `ssh-keygen -t ed25519`, or in a security key with \
                  `ssh-keygen -t ecdsa-sk`"
             )));
         }
-        let read = || Self::read(BASE64.decode(base64.as_bytes()).ok()?, kind);
-        Some(read().ok_or_else(|| "the key breaks off, or is damaged".to_owned()))
+        let mut base64 = String::new();
+        let key = words.take(MAX_KEY_LINES).find_map(|piece| {
+            base64.push_str(piece);
+            Self::read(BASE64.decode(base64.as_bytes()).ok()?, kind)
+        });
+        Some(key.ok_or_else(|| "the key breaks off, or is damaged".to_owned()))
     }
 
     fn read(blob: Vec<u8>, kind: &str) -> Option<Self> {

@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 
 use super::ConfigError;
 use crate::limits::MAX_CONFIG_FILE;
+use crate::text;
 
 /// The text of a file. Wiped when dropped, since it may hold secrets.
 pub fn read(path: &Path) -> Result<Zeroizing<String>, ConfigError> {
@@ -46,6 +47,15 @@ fn read_checked(
     most: u64,
     check_mode: impl Fn(u32) -> Result<(), String>,
 ) -> Result<Zeroizing<String>, ConfigError> {
+    text::decode(&read_bytes(path, most, check_mode)?).map_err(|error| ConfigError::from_text(path, error))
+}
+
+/// Reads a regular file of up to `most` bytes, if `check_mode` accepts its permissions.
+pub(super) fn read_bytes(
+    path: &Path,
+    most: u64,
+    check_mode: impl Fn(u32) -> Result<(), String>,
+) -> Result<Zeroizing<Vec<u8>>, ConfigError> {
     let wrong = |what: String| ConfigError::new(path, None, what);
     let file = File::open(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
     let metadata = file.metadata().map_err(|error| wrong(format!("cannot be read: {error}")))?;
@@ -59,13 +69,7 @@ fn read_checked(
     // With room for all at once, no copy is left behind by growing.
     let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len() as usize + 1));
     file.take(most).read_to_end(&mut bytes).map_err(|error| wrong(format!("cannot be read: {error}")))?;
-    let text = String::from_utf8(std::mem::take(&mut *bytes)).map_err(|error| {
-        let valid = error.utf8_error().valid_up_to();
-        let bytes = Zeroizing::new(error.into_bytes());
-        let line = bytes[..valid].iter().filter(|&&byte| byte == b'\n').count() + 1;
-        ConfigError::new(path, line, "not UTF-8 text")
-    })?;
-    Ok(Zeroizing::new(text))
+    Ok(bytes)
 }
 
 /// The TOML in a file, and its text for [`line_of`].
@@ -76,11 +80,17 @@ pub fn read_toml<T: DeserializeOwned>(path: &Path) -> Result<(T, Zeroizing<Strin
 /// The same of a file with up to `most` bytes.
 pub fn read_long_toml<T: DeserializeOwned>(path: &Path, most: u64) -> Result<(T, Zeroizing<String>), ConfigError> {
     let text = read_checked(path, most, |_| Ok(()))?;
-    let value = toml::from_str(&text).map_err(|error| {
-        let line = error.span().map(|span| line_of(&text, &span));
-        ConfigError::new(path, line, error.message().replace('\n', ", "))
-    })?;
+    let value = parse_toml(&text).map_err(|(line, what)| ConfigError::new(path, line, what))?;
     Ok((value, text))
+}
+
+/// The line of an error, if it has one, and its cause.
+pub(crate) type LineError = (Option<usize>, String);
+
+/// Parses TOML. The error omits the excerpt of the input that the `toml` crate would print.
+pub(super) fn parse_toml<T: DeserializeOwned>(text: &str) -> Result<T, LineError> {
+    toml::from_str(text)
+        .map_err(|error| (error.span().map(|span| line_of(text, &span)), error.message().replace('\n', ", ")))
 }
 
 /// What is wrong, and the place in the text.
@@ -88,7 +98,7 @@ pub type Fault = (Range<usize>, String);
 
 /// The line in which `span` begins, from 1.
 pub fn line_of(text: &str, span: &Range<usize>) -> usize {
-    text.bytes().take(span.start).filter(|&byte| byte == b'\n').count() + 1
+    text::line_at(text, span.start)
 }
 
 /// Writes a new file, whole or not at all; refuses if there is one already.

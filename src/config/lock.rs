@@ -14,8 +14,9 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use zeroize::Zeroizing;
 
 use super::secrets::SecretBytes;
-use super::{ConfigError, file, pem};
+use super::{ConfigError, file};
 use crate::limits::{PASSPHRASE_LANES, PASSPHRASE_MEMORY_KIB, PASSPHRASE_PASSES};
+use crate::text::{BOM, pem};
 
 const VERSION: u8 = 1;
 const SALT: usize = 16;
@@ -37,12 +38,15 @@ impl Labels {
     /// The secret in a file's text.
     pub fn read(&self, path: &Path, text: &str, passphrase: &Passphrase) -> Result<SecretBytes, ConfigError> {
         let label = if self.are_locked(text) { self.locked } else { self.open };
-        let bytes = pem::parse(label, text).map_err(|(line, what)| ConfigError::new(path, line, what))?;
+        let bytes = pem::decode(text, &[label]).map_err(|error| ConfigError::from_text(path, error))?;
         if !self.are_locked(text) {
             return Ok(bytes);
         }
         let wrong = |what: String| ConfigError::new(path, None, what);
-        let opened = open(&bytes, &passphrase().map_err(wrong)?);
+        let passphrase = passphrase().map_err(wrong)?;
+        // Earlier releases treated the byte order mark of a passphrase file as part of the passphrase.
+        let with_bom = || Zeroizing::new([BOM.to_string().as_str(), passphrase.as_str()].concat());
+        let opened = open(&bytes, &passphrase).or_else(|| open(&bytes, &with_bom()));
         opened.ok_or_else(|| wrong("another passphrase locked it, or it is damaged".into()))
     }
 
@@ -53,13 +57,13 @@ impl Labels {
             return Err(ConfigError::new(path, None, "locked already: unlock it first, to change its passphrase"));
         }
         let secret = self.read(path, &text, &|| Err("not locked".into()))?;
-        file::replace(path, pem::write(self.locked, &lock(&secret, passphrase, rng)).as_bytes(), 0o600)
+        file::replace(path, pem::encode(self.locked, &lock(&secret, passphrase, rng)).as_bytes(), 0o600)
     }
 
     /// Replaces a file by one that needs no passphrase.
     pub fn unlock(&self, path: &Path, passphrase: &Passphrase) -> Result<(), ConfigError> {
         let secret = self.read(path, &file::read_secret(path)?, passphrase)?;
-        file::replace(path, pem::write(self.open, &secret).as_bytes(), 0o600)
+        file::replace(path, pem::encode(self.open, &secret).as_bytes(), 0o600)
     }
 }
 
@@ -104,6 +108,14 @@ mod tests {
     use rand_core::OsRng;
 
     use super::*;
+
+    #[test]
+    fn a_file_locked_with_a_byte_order_mark_in_the_passphrase_still_opens() {
+        let labels = Labels { open: "OPEN", locked: "LOCKED" };
+        let text = pem::encode(labels.locked, &lock(b"secret", "\u{feff}correct horse", &mut rand_core::OsRng));
+        let opened = labels.read(Path::new("key"), &text, &|| Ok("correct horse".to_owned().into()));
+        assert_eq!(*opened.unwrap(), b"secret");
+    }
 
     #[test]
     fn the_passphrase_opens_and_nothing_else_does() {

@@ -5,11 +5,14 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use super::{ConfigError, file, pem};
+use super::rollback::Rollback;
+use super::{ConfigError, file};
 use crate::ceremony::card::CardError;
 use crate::ceremony::{Card, MemberKeys};
 use crate::crypto::dealing::TransportSecret;
 use crate::crypto::ed25519::SecretKey;
+use crate::limits::MAX_CONFIG_FILE;
+use crate::text::{decode_lossy, normalize, pem, token};
 
 const LABEL: &str = "TORRENS MEMBER KEYS";
 const KEYS: &str = "member.key";
@@ -21,14 +24,18 @@ pub fn write(directory: &Path, keys: &MemberKeys, card: &Card) -> Result<(), Con
     for secret in [keys.identity.seed(), keys.link.seed(), keys.transport.to_bytes()] {
         bytes.extend_from_slice(&*secret);
     }
-    file::write_new(&directory.join(KEYS), pem::write(LABEL, &bytes).as_bytes(), 0o600)?;
-    file::write_new(&directory.join(CARD), format!("{card}\n").as_bytes(), 0o644)
+    file::write_new(&directory.join(KEYS), pem::encode(LABEL, &bytes).as_bytes(), 0o600)?;
+    let mut rollback = Rollback::default();
+    rollback.created(&directory.join(KEYS));
+    file::write_new(&directory.join(CARD), format!("{card}\n").as_bytes(), 0o644)?;
+    rollback.commit();
+    Ok(())
 }
 
 pub fn read_keys(directory: &Path) -> Result<MemberKeys, ConfigError> {
     let path = directory.join(KEYS);
     let text = file::read_secret(&path)?;
-    let bytes = pem::parse(LABEL, &text).map_err(|(line, what)| ConfigError::new(&path, line, what))?;
+    let bytes = pem::decode(&text, &[LABEL]).map_err(|error| ConfigError::from_text(&path, error))?;
     let keys = || {
         let ([identity, link, transport], []) = bytes.as_chunks::<32>() else { return None };
         let transport = TransportSecret::from_bytes(transport)?;
@@ -42,22 +49,25 @@ pub fn read_card(text_or_path: &str) -> Result<Card, ConfigError> {
     let path = Path::new(text_or_path);
     if !text_or_path.contains(':') || path.exists() {
         let file = if path.is_dir() { path.join(CARD) } else { path.to_owned() };
-        let text = file::read(&file)?;
-        return find_card(&text).map_err(|error| ConfigError::new(&file, None, error.to_string()));
+        return find_card(&file, &decode_lossy(&file::read_bytes(&file, MAX_CONFIG_FILE, |_| Ok(()))?));
     }
     let start: String = text_or_path.chars().take(24).collect();
-    find_card(text_or_path).map_err(|error| ConfigError::new(Path::new(&start), None, error.to_string()))
+    find_card(Path::new(&start), &normalize(text_or_path))
 }
 
-/// The card among all that `torrens operator new` prints: people redirect that into a file.
-fn find_card(text: &str) -> Result<Card, CardError> {
-    let mut wrong = CardError::NotACard;
-    for word in text.split_whitespace() {
-        match Card::parse(word) {
-            Err(CardError::NotACard) => {}
-            Err(error) => wrong = error,
-            card => return card,
+/// Finds the card in the output of `torrens operator new`, or in a message that contains it.
+fn find_card(path: &Path, text: &str) -> Result<Card, ConfigError> {
+    let mut cause = CardError::NotACard;
+    let found = token::find(text, |token| match Card::parse(token) {
+        Ok(card) => Some(card),
+        Err(CardError::NotACard) => None,
+        Err(error) => {
+            // Part of a wrapped card always looks damaged, so keep any more specific cause.
+            if matches!(cause, CardError::NotACard | CardError::Damaged) {
+                cause = error;
+            }
+            None
         }
-    }
-    Err(wrong)
+    });
+    found.map_err(|missing| ConfigError::new(path, missing.line, cause.to_string()))
 }

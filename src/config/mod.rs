@@ -19,11 +19,11 @@ pub mod file;
 pub mod http;
 pub mod lock;
 pub mod member;
-mod pem;
 pub mod plan;
 pub mod policy;
 pub mod primaries;
 pub mod replica;
+pub(crate) mod rollback;
 pub mod root_share;
 pub mod secondaries;
 pub mod secrets;
@@ -38,6 +38,8 @@ pub use replica::ReplicaConfig;
 pub use root_share::RootShare;
 pub use secrets::SecretBundle;
 
+use crate::text::{TextError, secret};
+
 /// What is wrong in a file: `file:line: what`.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub struct ConfigError {
@@ -51,11 +53,15 @@ impl ConfigError {
     pub fn new(file: &Path, line: impl Into<Option<usize>>, what: impl Into<String>) -> Self {
         Self { file: file.into(), line: line.into(), what: what.into() }
     }
+
+    fn from_text(file: &Path, error: TextError) -> Self {
+        Self::new(file, error.line, error.cause)
+    }
 }
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:", self.file.display())?;
+        write!(f, "{}:", secret::display_path(&self.file))?;
         if let Some(line) = self.line {
             write!(f, "{line}:")?;
         }

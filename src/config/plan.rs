@@ -1,5 +1,5 @@
 //! `plan.toml`: a network that is to be, as its members read and run it. `torrens network plan` writes it, and all
-//! members need the same, to the byte.
+//! members need the same text. [`read`] undoes changes to encoding, line endings and wrapping before it hashes the text.
 //!
 //! ```toml
 //! rules = 8                    # version of the rules that it begins with
@@ -17,15 +17,21 @@
 //! records = "…"                # a master file without includes
 //! ```
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use toml::Spanned;
+use zeroize::Zeroizing;
 
+use super::policy::AssignError;
 use super::{ConfigError, file, policy, structure};
+use crate::ceremony::card::fingerprint;
 use crate::ceremony::{Card, Plan};
 use crate::committee::ReplicaId;
 use crate::crypto::ed25519::PublicKey;
 use crate::limits::MAX_PLAN;
+use crate::text::{self, layout};
 use crate::time::Timestamp;
 use crate::zone::master::{ZoneFile, parse_zone};
 use crate::zone::name::Name;
@@ -69,55 +75,180 @@ impl Written {
         toml::to_string_pretty(self).expect("strings, numbers and tables are TOML")
     }
 
-    fn meant(self, text: &str) -> Result<Plan, String> {
+    /// Validates a new plan and returns it with the text to write.
+    pub(crate) fn build(self) -> Result<(Plan, String), Invalid> {
+        let text = self.to_toml();
+        if text.len() as u64 > MAX_PLAN {
+            return Err(Part::Whole.invalid(
+                None,
+                format!(
+                    "the plan would have {} bytes, of which at most {MAX_PLAN} are allowed: begin with smaller zones",
+                    text.len()
+                ),
+            ));
+        }
+        Ok((self.meant(&text)?, text))
+    }
+
+    fn meant(self, text: &str) -> Result<Plan, Invalid> {
         let mut members = Vec::new();
         for (at, member) in self.member.iter().enumerate() {
-            members.push(Card::parse(&member.card).map_err(|error| format!("member {at}: {error}"))?);
+            members.push(
+                Card::parse(&member.card)
+                    .map_err(|error| Part::Member(at).invalid(None, format!("member {at}: {error}")))?,
+            );
         }
         let mut zones = Vec::new();
-        for zone in &self.zone {
-            let apex = Name::parse(&zone.name, None).map_err(|error| format!("zone {}: {error}", zone.name))?;
-            let mut no_includes = |_: &str| Err("nothing can be included in a plan".to_owned());
-            let file = parse_zone(&zone.records, &zone.name, Some(apex.clone()), &mut no_includes);
-            let file = file.map_err(|error| format!("zone {}: {error}", zone.name))?;
-            if file.apex != apex {
-                return Err(format!("zone {}: its records are of {}", zone.name, file.apex));
-            }
-            zones.push(file);
+        for (at, zone) in self.zone.iter().enumerate() {
+            zones.push(
+                zone.parse()
+                    .map_err(|(line, cause)| Part::Zone(at).invalid(line, format!("zone {}: {cause}", zone.name)))?,
+            );
         }
-        let policies = policy::parse(&self.policy).map_err(|error| format!("policy: {error}"))?;
+        let policies = policy::parse_located(&self.policy)
+            .map_err(|(line, cause)| Part::Policy.invalid(line, format!("policy: {cause}")))?;
+        let committee = structure::parse_located(&self.structure)
+            .map_err(|(line, cause)| Part::Structure.invalid(line, format!("structure: {cause}")))?;
+        let registry =
+            PublicKey::parse(&self.registry).ok_or_else(|| Part::Registry.invalid(None, "registry: no public key"))?;
+        let zones = policies.assign(zones).map_err(|error| match &error {
+            AssignError::NoSuchZone(zone) => Part::Policy.invalid(policy::line_of_zone(&self.policy, zone), &error),
+            AssignError::TitleTooLarge { .. } => Part::Whole.invalid(None, &error),
+        })?;
         let plan = Plan {
             digest: Plan::digest_of(text),
             rules: self.rules,
             created: Timestamp(self.created.saturating_mul(1000)),
-            committee: structure::parse(&self.structure).map_err(|error| format!("structure: {error}"))?,
+            committee,
             members,
-            registry: PublicKey::parse(&self.registry).ok_or("registry: no public key")?,
-            zones: policies.assign(zones).map_err(|error| error.to_string())?,
+            registry,
+            zones,
             authority_dealer: ReplicaId(self.authority_dealer),
         };
-        plan.check().map_err(|error| error.to_string())?;
+        plan.check().map_err(|error| Part::Whole.invalid(None, error))?;
         Ok(plan)
     }
 }
 
-/// The plan in a file.
+impl Zone {
+    fn parse(&self) -> Result<ZoneFile, file::LineError> {
+        let apex = Name::parse(&self.name, None).map_err(|error| (None, error.to_string()))?;
+        let mut no_includes = |_: &str| Err("nothing can be included in a plan".to_owned());
+        let file = parse_zone(&self.records, &self.name, Some(apex.clone()), &mut no_includes)
+            .map_err(|errors| (errors.iter().next().map(|first| first.line), errors.to_string()))?;
+        if file.apex == apex { Ok(file) } else { Err((None, format!("its records are of {}", file.apex))) }
+    }
+}
+
+/// The part of a plan that an error concerns.
+#[derive(Clone, Copy)]
+pub(crate) enum Part {
+    Whole,
+    Registry,
+    Structure,
+    Policy,
+    Member(usize),
+    Zone(usize),
+}
+
+impl Part {
+    fn invalid(self, line: Option<usize>, cause: impl ToString) -> Invalid {
+        Invalid { part: self, line, cause: cause.to_string() }
+    }
+}
+
+/// Why a plan is invalid.
+pub(crate) struct Invalid {
+    pub part: Part,
+    /// The line within `part`.
+    pub line: Option<usize>,
+    pub cause: String,
+}
+
+impl Invalid {
+    /// Locates the error in the text of the whole plan.
+    fn line_in(&self, text: &str) -> Option<usize> {
+        #[derive(Deserialize)]
+        struct Spans {
+            registry: Spanned<String>,
+            structure: Spanned<String>,
+            policy: Option<Spanned<String>>,
+            member: Vec<BTreeMap<String, Spanned<String>>>,
+            zone: Vec<BTreeMap<String, Spanned<String>>>,
+        }
+        let spans: Spans = file::parse_toml(text).ok()?;
+        let span = match self.part {
+            Part::Whole => return None,
+            Part::Registry => spans.registry.span(),
+            Part::Structure => spans.structure.span(),
+            Part::Policy => spans.policy?.span(),
+            Part::Member(at) => spans.member.get(at)?.get("card")?.span(),
+            Part::Zone(at) => spans.zone.get(at)?.get("records")?.span(),
+        };
+        let is_multi_line = text.get(span.clone())?.lines().next().is_some_and(layout::is_toml_delimiter);
+        Some(file::line_of(text, &span) + self.line.filter(|_| is_multi_line).unwrap_or(0))
+    }
+}
+
+/// Reads a plan. A copy of a generated plan has the digest of the original even if its whitespace changed in transit.
+/// In a plan with a hand-edited layout, only encoding and line endings may change.
 pub fn read(path: &Path) -> Result<Plan, ConfigError> {
-    let (written, text): (Written, _) = file::read_long_toml(path, MAX_PLAN)?;
-    written.meant(&text).map_err(|what| ConfigError::new(path, None, what))
+    let bytes = file::read_bytes(path, MAX_PLAN, |_| Ok(()))?;
+    let received = text::decode(&bytes).map_err(|error| ConfigError::from_text(path, error))?;
+    let (written, text) = restore(path, &received).map_err(|(line, what)| ConfigError::new(path, line, what))?;
+    let plan = written.meant(&text).map_err(|error| ConfigError::new(path, error.line_in(&received), error.cause))?;
+    if let Ok(raw) = str::from_utf8(&bytes)
+        && raw != *text
+        && file::parse_toml::<Written>(raw).is_ok()
+    {
+        let earlier = fingerprint(&Plan::digest_of(raw));
+        tracing::warn!(
+            "{}: ignored changes to encoding, line endings or whitespace; earlier releases give this copy the \
+             fingerprint {earlier}",
+            path.display()
+        );
+    }
+    Ok(plan)
+}
+
+/// Parses a plan and returns it with the text to hash.
+///
+/// A repair counts only if it yields exactly what [`Written::to_toml`] generates. The smallest repair comes first,
+/// because an embedded policy may have trailing whitespace of its own.
+fn restore(path: &Path, received: &str) -> Result<(Written, Zeroizing<String>), file::LineError> {
+    let generated = |text: Zeroizing<String>| {
+        let written: Written = file::parse_toml(&text).ok()?;
+        (written.to_toml() == *text).then_some((written, text))
+    };
+    if let Some(plan) = generated(layout::trim_document(received)).or_else(|| generated(layout::trim(received))) {
+        return Ok(plan);
+    }
+    match file::parse_toml(received) {
+        Ok(written) => Ok((written, received.to_owned().into())),
+        Err(error) => {
+            let plan = generated(layout::trim_document(&rejoin(received))).ok_or(error)?;
+            tracing::warn!("{}: rejoined wrapped lines; compare the fingerprint with the sender's", path.display());
+            Ok(plan)
+        }
+    }
+}
+
+/// Undoes line wrapping in a generated plan, where every record starts with `NAME. TTL IN`.
+fn rejoin(text: &str) -> Zeroizing<String> {
+    let mut in_records = false;
+    layout::rejoin(text, |line| {
+        if in_records && !layout::is_toml_delimiter(line) {
+            let words: Vec<&str> = line.splitn(4, ' ').collect();
+            return matches!(words[..], [name, ttl, "IN", ..] if name.ends_with('.') && ttl.parse::<u32>().is_ok());
+        }
+        in_records = line.starts_with("records = ");
+        layout::starts_toml_line(line)
+    })
 }
 
 /// Writes a new plan, and gives it as all members will read it. Nothing is written that they would refuse.
 pub fn write(path: &Path, written: Written) -> Result<Plan, ConfigError> {
-    let text = written.to_toml();
-    if text.len() as u64 > MAX_PLAN {
-        let what = format!(
-            "would have {} bytes, of which at most {MAX_PLAN} are allowed: begin with smaller zones",
-            text.len()
-        );
-        return Err(ConfigError::new(path, None, what));
-    }
-    let plan = written.meant(&text).map_err(|what| ConfigError::new(path, None, what))?;
+    let (plan, text) = written.build().map_err(|error| ConfigError::new(path, None, error.cause))?;
     file::write_new(path, text.as_bytes(), 0o644)?;
     Ok(plan)
 }

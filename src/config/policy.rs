@@ -62,22 +62,42 @@ impl Policies {
 
 /// The policies that a file describes. Refused unless every one of them can be kept.
 pub fn read(path: &Path) -> Result<Policies, ConfigError> {
-    let (written, text): (Written, _) = file::read_toml(path)?;
-    written.meant().map_err(|(span, what)| ConfigError::new(path, span.map(|span| file::line_of(&text, &span)), what))
+    parse_located(&file::read(path)?).map_err(|(line, what)| ConfigError::new(path, line, what))
 }
 
 /// The same of text that stands in another file.
 pub fn parse(text: &str) -> Result<Policies, String> {
-    let written: Written = toml::from_str(text).map_err(|error| error.message().replace('\n', ", "))?;
-    written.meant().map_err(|(_, what)| what)
+    parse_located(text).map_err(|(_, what)| what)
+}
+
+/// Like [`parse`], with the line of an error.
+pub(super) fn parse_located(text: &str) -> Result<Policies, file::LineError> {
+    file::parse_toml::<Written>(text)?
+        .meant()
+        .map_err(|(span, what)| (span.map(|span| file::line_of(text, &span)), what))
 }
 
 /// The policy that options make of the one that holds without them, for a network that runs: lines as in a table of the
 /// file.
 pub fn changed(options: &str, base: Policy) -> Result<Policy, String> {
-    let options: Spanned<Options> = toml::from_str(options).map_err(|error| error.message().replace('\n', ", "))?;
-    let changed = meant(options, base).map_err(|(_, what)| what)?;
-    if changed.source == base.source { Ok(changed) } else { Err(PolicyError::SourceIsFixed.to_string()) }
+    changed_located(options, base).map_err(|(_, what)| what)
+}
+
+/// Like [`changed`], with the line of an error.
+pub(crate) fn changed_located(text: &str, base: Policy) -> Result<Policy, file::LineError> {
+    let options: Spanned<Options> = file::parse_toml(text)?;
+    // A conflict between options concerns the whole table, not its first line.
+    let table = options.span();
+    let line = |span: Range<usize>| (span != table).then(|| file::line_of(text, &span));
+    let changed = meant(options, base).map_err(|(span, what)| (span.and_then(line), what))?;
+    if changed.source == base.source { Ok(changed) } else { Err((None, PolicyError::SourceIsFixed.to_string())) }
+}
+
+/// Returns the line of the table for `zone` in a policy file.
+pub(super) fn line_of_zone(text: &str, zone: &Name) -> Option<usize> {
+    let written: Written = file::parse_toml(text).ok()?;
+    let (_, table) = written.zone.iter().find(|(name, _)| Name::parse(name, None).is_ok_and(|name| name == *zone))?;
+    Some(file::line_of(text, &table.span()))
 }
 
 /// The file as it is read.

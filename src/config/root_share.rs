@@ -1,7 +1,7 @@
 //! `root-share.key`: a member's share of the key of the root certificate authority. No replica reads it: it is for a
 //! drawer.
 //!
-//! Armour ([`super::pem`]) around bytes, with a label of its own, and another one under a passphrase ([`super::lock`]):
+//! PEM around bytes, with a label of its own, and another one under a passphrase ([`super::lock`]):
 //!
 //! ```text
 //! version 1 ‖ RSA share, 257 bytes ‖ public key and root's certificate, encoded ‖ checksum 8
@@ -18,10 +18,11 @@ use zeroize::Zeroizing;
 
 use super::lock::{Labels, Passphrase};
 use super::secrets::{SecretBytes, checksum};
-use super::{ConfigError, file, pem};
+use super::{ConfigError, file};
 use crate::codec;
 use crate::crypto::shoup::{RsaPublic, RsaSecret};
 use crate::limits::{MAX_ROOT_SHARE, RSA_MODULUS_BYTES};
+use crate::text::pem;
 
 pub const FILE: &str = "root-share.key";
 const LABELS: Labels = Labels { open: "TORRENS SHARE OF ROOT KEY", locked: "TORRENS LOCKED SHARE OF ROOT KEY" };
@@ -40,7 +41,7 @@ pub struct RootShare {
 impl RootShare {
     /// Writes a new file that its owner alone may read.
     pub fn write(&self, path: &Path) -> Result<(), ConfigError> {
-        file::write_new(path, pem::write(LABELS.open, &self.encode()).as_bytes(), 0o600)
+        file::write_new(path, pem::encode(LABELS.open, &self.encode()).as_bytes(), 0o600)
     }
 
     /// Reads the file, if nobody but its owner can. `passphrase` is asked for it if the file is locked.

@@ -1,6 +1,6 @@
 //! `secrets.key`: one replica's own keys and its shares of the cluster's, in one file.
 //!
-//! Armour ([`super::pem`]) around bytes, instead of TOML, so that no parser keeps copies of secrets behind:
+//! PEM around bytes, instead of TOML, so that no parser keeps copies of secrets behind:
 //!
 //! ```text
 //! version 1 ‖ id, 1 byte ‖ identity seed 32 ‖ link seed 32 ‖ coin share ‖ head share
@@ -20,11 +20,12 @@ use rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use super::lock::{Labels, Passphrase};
-use super::{ConfigError, file, pem};
+use super::{ConfigError, file};
 use crate::committee::ReplicaId;
 use crate::crypto::digest;
 use crate::crypto::ed25519::SecretKey;
 use crate::limits::MAX_REPLICAS;
+use crate::text::pem;
 use crate::zone::name::Name;
 
 /// Secret bytes, wiped when dropped.
@@ -87,7 +88,7 @@ impl SecretBundle {
 
     /// Writes a new file that its owner alone may read. An existing one is never overwritten: shares are dealt once.
     pub fn write(&self, path: &Path) -> Result<(), ConfigError> {
-        file::write_new(path, pem::write(LABELS.open, &self.encode()).as_bytes(), 0o600)
+        file::write_new(path, pem::encode(LABELS.open, &self.encode()).as_bytes(), 0o600)
     }
 
     fn encode(&self) -> SecretBytes {

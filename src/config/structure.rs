@@ -30,14 +30,19 @@ use crate::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
 
 /// The committee that a file describes. Refused unless Q3 holds and the order makes progress on it.
 pub fn read(path: &Path) -> Result<Committee, ConfigError> {
-    let (written, text): (Written, _) = file::read_toml(path)?;
-    written.meant().map_err(|(span, what)| ConfigError::new(path, span.map(|span| file::line_of(&text, &span)), what))
+    parse_located(&file::read(path)?).map_err(|(line, what)| ConfigError::new(path, line, what))
 }
 
 /// The same of text that stands in another file.
 pub fn parse(text: &str) -> Result<Committee, String> {
-    let written: Written = toml::from_str(text).map_err(|error| error.message().replace('\n', ", "))?;
-    written.meant().map_err(|(_, what)| what)
+    parse_located(text).map_err(|(_, what)| what)
+}
+
+/// Like [`parse`], with the line of an error.
+pub(super) fn parse_located(text: &str) -> Result<Committee, file::LineError> {
+    file::parse_toml::<Written>(text)?
+        .meant()
+        .map_err(|(span, what)| (span.map(|span| file::line_of(text, &span)), what))
 }
 
 /// The file as it is read.

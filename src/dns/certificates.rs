@@ -17,13 +17,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use zeroize::Zeroizing;
 
 use crate::limits::{CERTIFICATE_CHECK_SECONDS, MAX_CERTIFICATE_FILE, MAX_CHAIN};
+use crate::text::{TextError, decode_lossy, pem};
 
 /// Where the chain (the server's certificate first) and its private key are, both in PEM.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -53,7 +53,7 @@ impl CertificateFiles {
     fn load(&self, provider: &CryptoProvider) -> Result<CertifiedKey, CertificateError> {
         let chain = self.load_chain()?;
         let key = read(&self.key, true)?;
-        let key = PrivateKeyDer::from_pem_slice(&key)
+        let key = private_key(&key)
             .map_err(|error| CertificateError::Key { file: self.key.clone(), what: error.to_string() })?;
         CertifiedKey::from_der(chain, key, provider).map_err(|error| CertificateError::Pair {
             chain: self.chain.clone(),
@@ -65,7 +65,9 @@ impl CertificateFiles {
     fn load_chain(&self) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
         let wrong = |what: String| CertificateError::Chain { file: self.chain.clone(), what };
         let text = read(&self.chain, false)?;
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
+        let blocks = pem::blocks(&text).filter(|block| block.label() == "CERTIFICATE");
+        let chain: Result<Vec<_>, _> =
+            blocks.map(|block| block.decode().map(|der| CertificateDer::from(der.to_vec()))).collect();
         let chain = chain.map_err(|error| wrong(error.to_string()))?;
         if chain.is_empty() || chain.len() > MAX_CHAIN {
             return Err(wrong(format!("there are {}", chain.len())));
@@ -74,7 +76,17 @@ impl CertificateFiles {
     }
 }
 
-fn read(path: &Path, is_secret: bool) -> Result<Zeroizing<Vec<u8>>, CertificateError> {
+fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, TextError> {
+    let block = pem::find(text, &["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"])?;
+    let der = std::mem::take(&mut *block.decode()?);
+    Ok(match block.label() {
+        "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(der.into()),
+        "EC PRIVATE KEY" => PrivateKeyDer::Sec1(der.into()),
+        _ => PrivateKeyDer::Pkcs8(der.into()),
+    })
+}
+
+fn read(path: &Path, is_secret: bool) -> Result<Zeroizing<String>, CertificateError> {
     let unreadable = |error| CertificateError::Unreadable { file: path.to_path_buf(), error };
     let file = File::open(path).map_err(unreadable)?;
     let metadata = file.metadata().map_err(unreadable)?;
@@ -87,7 +99,7 @@ fn read(path: &Path, is_secret: bool) -> Result<Zeroizing<Vec<u8>>, CertificateE
     if bytes.len() > MAX_CERTIFICATE_FILE {
         return Err(CertificateError::TooLong { file: path.to_path_buf() });
     }
-    Ok(bytes)
+    Ok(decode_lossy(&bytes))
 }
 
 /// What tells one state of a file from another; none if it is not there.
@@ -233,6 +245,18 @@ mod tests {
         fs::remove_file(&files.chain).unwrap();
         certificates.reload_if_changed();
         assert_eq!(shown(&certificates).unwrap(), second);
+    }
+
+    #[test]
+    fn a_key_on_one_line_loads_and_is_not_quoted_when_truncated() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = self_signed(folder.path(), "one.example");
+        let key = format!("\u{feff}{}", fs::read_to_string(&files.key).unwrap().replace('\n', " "));
+        fs::write(&files.key, &key).unwrap();
+        files.load(&provider()).unwrap();
+        fs::write(&files.key, &key[..90]).unwrap();
+        let error = files.load(&provider()).unwrap_err().to_string();
+        assert!(error.ends_with("is expected: line 1: the file ends without `-----END PRIVATE KEY-----`"), "{error}");
     }
 
     #[test]

@@ -7,6 +7,9 @@ use std::path::Path;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 use zeroize::Zeroizing;
 
+use crate::limits::MAX_INPUT_FILE;
+use crate::text::{self, BOM};
+
 /// From the file that was named, from the credential `passphrase` of a service, or from whoever sits at the terminal.
 pub fn find(named: Option<&Path>, credentials: Option<&Path>) -> Result<Zeroizing<String>, String> {
     let credential = credentials.map(|folder| folder.join("passphrase")).filter(|path| path.exists());
@@ -25,12 +28,22 @@ pub fn find(named: Option<&Path>, credentials: Option<&Path>) -> Result<Zeroizin
 }
 
 fn first_line(from: &mut dyn BufRead) -> std::io::Result<Zeroizing<String>> {
-    // Room for any that people remember: no copy is left behind by growing.
-    let mut line = Zeroizing::new(String::with_capacity(1024));
-    from.read_line(&mut line)?;
-    let length = line.trim_end_matches(['\r', '\n']).len();
-    line.truncate(length);
-    Ok(line)
+    let is_utf16 = text::is_utf16(from.fill_buf()?);
+    // Allocated once, so that growing leaves no copy behind.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_INPUT_FILE as usize + 1));
+    let mut from = from.take(MAX_INPUT_FILE + 1);
+    // A pipe may stay open after the first line.
+    let length = if is_utf16 { from.read_to_end(&mut bytes) } else { from.read_until(b'\n', &mut bytes) }?;
+    if length as u64 > MAX_INPUT_FILE {
+        return Err(std::io::Error::other(format!("the passphrase is longer than {MAX_INPUT_FILE} bytes")));
+    }
+    let decoded = text::decode(&bytes).map_err(std::io::Error::other)?;
+    // Spaces, and carriage returns within the line, are part of the passphrase.
+    let line = match str::from_utf8(&bytes) {
+        Ok(line) if !is_utf16 => line.strip_prefix(BOM).unwrap_or(line).trim_end_matches(['\r', '\n']),
+        _ => decoded.lines().next().unwrap_or_default(),
+    };
+    Ok(Zeroizing::new(line.to_owned()))
 }
 
 /// What is typed is not shown. Keys are read one by one, so that Ctrl-C leaves the terminal as it was.
@@ -76,6 +89,14 @@ fn read_keys(from: &mut impl Read) -> std::io::Result<Zeroizing<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_encoding_of_the_file_does_not_change_the_passphrase() {
+        let text = "\u{feff}grünes Pferd \r\ncomment";
+        for bytes in [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+            assert_eq!(*first_line(&mut &bytes[..]).unwrap(), "grünes Pferd ");
+        }
+    }
 
     #[test]
     fn keys_make_a_passphrase_and_ctrl_c_makes_none() {

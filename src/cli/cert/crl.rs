@@ -11,6 +11,7 @@ use crate::ca::crl::edition;
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::operation::local_time;
 use crate::cli::output::{Failure, Report};
+use crate::text::decode_lossy;
 
 const LABEL: &str = "X509 CRL";
 
@@ -35,7 +36,7 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let client = self.cluster.client()?;
         let list = client.revocation_list(local_time()).await?;
-        let before = fs::read_to_string(&self.out).ok().and_then(|text| from_pem(&text, &[LABEL]));
+        let before = fs::read(&self.out).ok().and_then(|bytes| from_pem(&decode_lossy(&bytes), &[LABEL]));
         if before
             .and_then(|before| edition(&before))
             .is_some_and(|(number, _)| Some(number) > edition(&list).map(|it| it.0))

@@ -7,8 +7,6 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use x509_cert::der::Decode;
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
@@ -37,8 +35,7 @@ pub fn still_good(
     now: Timestamp,
 ) -> Result<StillGood, String> {
     let of = |what: String| format!("{}: the certificate {what}", chain.display());
-    let text = input::read(chain).map_err(|error| error.to_string())?;
-    let leaf = CertificateDer::from_pem_slice(&text).map_err(|error| of(format!("cannot be read: {error}")))?;
+    let leaf = input::read_der(chain, &["CERTIFICATE"]).map_err(|error| error.to_string())?;
     authority.check(&leaf, public_key, names, now).map_err(of)?;
     let parsed = x509_cert::Certificate::from_der(&leaf).map_err(|error| of(format!("cannot be read: {error}")))?;
     let wanted: BTreeSet<String> = names.iter().map(|name| name.to_string().trim_end_matches('.').to_owned()).collect();
@@ -68,6 +65,9 @@ pub fn held(certificate: &x509_cert::Certificate) -> Option<BTreeSet<String>> {
 
 #[cfg(test)]
 mod tests {
+    use rustls::pki_types::CertificateDer;
+    use rustls::pki_types::pem::PemObject;
+
     use std::fs;
 
     use super::*;

@@ -2,9 +2,6 @@
 
 use std::path::PathBuf;
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
-
 use crate::ca::crl::{Reason, Serial, serial_from_text, serial_of, serial_text};
 use crate::cli::operation::{Done, OwnerArgs};
 use crate::cli::output::{Failure, Report};
@@ -48,8 +45,7 @@ impl Args {
         let serial = match (&self.serial, &self.cert) {
             (Some(serial), _) => *serial,
             (None, Some(file)) => {
-                let bytes = input::read(file)?;
-                let der = CertificateDer::from_pem_slice(&bytes).map_or(bytes.to_vec(), |der| der.to_vec());
+                let der = input::read_der(file, &["CERTIFICATE"])?;
                 let none = || InputError::new(file, None, "holds no certificate of this authority");
                 serial_of(&der).ok_or_else(none)?
             }

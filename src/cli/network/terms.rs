@@ -8,6 +8,7 @@ use serde_json::json;
 use super::{Failure, Report, find, wrong};
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::local_time;
+use crate::client::input::InputError;
 use crate::client::{Submission, input};
 use crate::config::policy;
 use crate::directory::policy::Policy;
@@ -16,6 +17,7 @@ use crate::directory::terms::change::{ApprovedTerms, TermsApproval, TermsChange}
 use crate::http::report::OperationResult;
 use crate::http::report::protection::in_units;
 use crate::http::report::terms::TermsReport;
+use crate::text::decode_lossy;
 use crate::time::Timestamp;
 use crate::zone::master::parse_seconds;
 use crate::zone::name::Name;
@@ -64,13 +66,45 @@ pub struct ChangeArgs {
     cluster: ClusterArgs,
 }
 
+/// Policy options from arguments and files, joined into one TOML table.
+#[derive(Default)]
+struct Options<'a> {
+    text: String,
+    /// For each line of `text` that came from a file, the file and line.
+    origins: Vec<Option<(&'a Path, usize)>>,
+}
+
+impl<'a> Options<'a> {
+    fn read(arguments: &'a [String]) -> Result<Self, InputError> {
+        let mut options = Self::default();
+        for argument in arguments {
+            let file = Some(Path::new(argument))
+                .filter(|path| path.is_file() || !argument.is_empty() && !argument.contains(['=', '#']));
+            let text = match file {
+                Some(path) => decode_lossy(&input::read(path)?),
+                None => argument.clone().into(),
+            };
+            for (number, line) in (1..).zip(text.lines()) {
+                options.text.extend([line, "\n"]);
+                options.origins.push(file.map(|path| (path, number)));
+            }
+        }
+        Ok(options)
+    }
+
+    fn apply(&self, base: Policy) -> Result<Policy, Failure> {
+        policy::changed_located(&self.text, base).map_err(|(line, cause)| {
+            match line.and_then(|line| *self.origins.get(line - 1)?) {
+                Some((file, line)) => InputError::new(file, Some(line), cause).into(),
+                None => wrong(cause),
+            }
+        })
+    }
+}
+
 impl ProposeArgs {
     pub async fn run(self) -> Result<Report, Failure> {
-        let read = |option: &String| match Path::new(option) {
-            path if path.is_file() => Ok(String::from_utf8_lossy(&input::read(path)?).into_owned()),
-            _ => Ok::<_, Failure>(option.clone()),
-        };
-        let options = self.options.iter().map(read).collect::<Result<Vec<_>, _>>()?.join("\n");
+        let options = Options::read(&self.options)?;
         let status = self.cluster.client()?.status().await?.cluster;
         let Some(zone) = status.body.zones.into_iter().find(|status| status.zone == self.zone) else {
             return Err(wrong(format!("{} is no zone of this network: `torrens status` lists them", self.zone)));
@@ -87,7 +121,7 @@ impl ProposeArgs {
         let is_known = |known: fn(&TermsReport) -> bool| zone.terms.as_deref().is_some_and(known);
         let (has_policy, has_delays) = (is_known(|it| it.policy.is_some()), is_known(|it| it.delays.is_some()));
         let (before, number) = zone.terms.map_or((Policy::default(), 0), |terms| (terms.last(), terms.changes));
-        let policy = policy::changed(&options, before).map_err(wrong)?;
+        let policy = options.apply(before)?;
         let Policy { terms, delays, .. } = policy;
         let policy = (policy != Policy { terms, delays, ..before }).then(|| Box::new(policy));
         let delays = (delays != before.delays).then_some(delays);

@@ -57,6 +57,7 @@ impl Args {
                 let published = title.map_or(set, |title| published(&title, &names));
                 let mut report = accepted.report(&(published + &look_up));
                 report.json["records"] = lines.into();
+                report.json["warnings"] = warnings.iter().map(ToString::to_string).collect();
                 report
             }
         })

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::cli::cluster::ClusterArgs;
+use crate::cli::network::find;
 use crate::cli::operation::{Done, Draft, submit};
 use crate::cli::output::{Failure, Report};
 use crate::client::signer::Signer;
@@ -19,9 +20,9 @@ Example:
   torrens title transfer alice.names.example. --key alice.key --cosigner ed25519:… --to ed25519:…
   torrens title sign torrens-operation:… --key bob.key")]
 pub struct Args {
-    /// The operation as the one before printed it
-    #[arg(value_name = "OPERATION", value_parser = |text: &str| Draft::parse(text).ok_or("no operation of `torrens title … --cosigner`"))]
-    draft: Draft,
+    /// The operation as the previous signer printed it, or a file that contains it
+    #[arg(value_name = "OPERATION")]
+    draft: String,
     /// Your key file, or the .pub file of a key that your SSH agent has
     #[arg(long, value_name = "FILE")]
     key: PathBuf,
@@ -57,7 +58,8 @@ const MAX_ANSWER: u64 = 64;
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        let Self { mut draft, key, show, yes, receipt, cluster } = self;
+        let Self { draft, key, show, yes, receipt, cluster } = self;
+        let mut draft = find(&draft, "operation of `torrens title … --cosigner`", Draft::parse)?;
         let about = draft.describe();
         if show {
             return Ok(Report::accepted(about.clone(), json!({ "result": "shown", "operation": about })));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::client::cluster::tests::cluster_of;
 use crate::client::head::tests::{head, signed};
-use crate::client::receipt::Unproven;
+use crate::client::receipt::{Unproven, verify};
 use crate::codec;
 use crate::crypto::digest::Digest;
 use crate::crypto::ed25519::SecretKey;
@@ -176,6 +176,7 @@ fn a_receipt_with_any_value_changed_by_one_bit_proves_nothing() {
                 changed[at + line.len() - value.len() + place] ^= 1;
                 let changed = String::from_utf8(changed).unwrap();
                 assert!(verify(&changed, &cluster()).is_err(), "{line}");
+                assert!(verify_copy(&changed, &cluster()).is_err(), "{line}");
             }
             at += line.len();
         }

@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 
 use super::{Complaint, write_new};
 use crate::client::input::InputError;
+use crate::config::rollback::Rollback;
 use crate::crypto::ed25519::SecretKey;
 use crate::directory::publish::owner_key;
 use crate::zone::name::Name;
@@ -26,13 +27,13 @@ const KEY: &str = "PrivateKey: ";
 
 /// Whether a file is to be one of the two.
 pub(super) fn is_meant(text: &str) -> bool {
-    text.starts_with(FORMAT) || text.lines().any(|line| line.contains(" IN KEY "))
+    text.trim_start().starts_with(FORMAT) || text.lines().any(|line| line.contains(" IN KEY "))
 }
 
 pub(super) fn parse(text: &str) -> Result<SecretKey, Complaint> {
     let field = |name: &str| {
-        let mut lines = text.lines().enumerate();
-        lines.find_map(|(at, line)| Some((at + 1, line.strip_prefix(name)?.trim())))
+        let mut lines = text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with([';', '#']));
+        lines.find_map(|(at, line)| Some((at + 1, line.split_once(name)?.1.split_whitespace().next()?)))
     };
     if field(FORMAT).is_none() {
         return Err((
@@ -41,10 +42,9 @@ pub(super) fn parse(text: &str) -> Result<SecretKey, Complaint> {
         ));
     }
     let (line, algorithm) = field(ALGORITHM).unwrap_or((1, "none"));
-    if algorithm.split(' ').next() != Some("15") {
-        let what =
-            format!("a key for the algorithm {algorithm}: make one with `dnssec-keygen -T KEY -a ED25519 -n ENTITY`");
-        return Err((Some(line), what));
+    if algorithm != "15" {
+        let what = "the algorithm is not 15 (ED25519): make a key with `dnssec-keygen -T KEY -a ED25519 -n ENTITY`";
+        return Err((Some(line), what.to_owned()));
     }
     let (line, key) = field(KEY).ok_or_else(|| (None, format!("no line {KEY}")))?;
     let seed = BASE64.decode(key.as_bytes()).map(Zeroizing::new).ok();
@@ -62,8 +62,11 @@ pub fn export(folder: &Path, name: &Name, key: &SecretKey) -> Result<PathBuf, In
     let seed = Zeroizing::new(BASE64.encode(&*key.seed()));
     let text = Zeroizing::new(format!("{FORMAT}v1.3\n{ALGORITHM}15 (ED25519)\n{KEY}{}\n", *seed));
     write_new(&private, &text, 0o600)?;
+    let mut rollback = Rollback::default();
+    rollback.created(&private);
     let record = format!("{name} IN KEY {}\n", rdata_to_text(Rtype::KEY, rdata));
     write_new(&folder.join(format!("{stem}.key")), &record, 0o644)?;
+    rollback.commit();
     Ok(private)
 }
 

@@ -6,15 +6,15 @@
 //!
 //! Deviations: no encrypted files, and no SEC 1 without the public key, which RFC 5915 §3 wants there.
 
+use pkcs8::PrivateKeyInfoRef;
 use x509_cert::der::asn1::{AnyRef, BitStringRef, OctetStringRef, UintRef};
 use x509_cert::der::{Decode, Tag, TagNumber, Tagged};
-use x509_cert::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
-use zeroize::Zeroizing;
+use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use super::{Account, Kind, RSA_EXPONENT};
-use crate::ca::certificate::from_pem;
 use crate::ca::public_key::{EC_PUBLIC_KEY, ED25519, RSA_ENCRYPTION, check_public_key, curve_public_key_info};
 use crate::crypto::ed25519::SecretKey;
+use crate::text::{pem, without_whitespace};
 
 /// The public key that is in these bytes, DER.
 type Reading = fn(&[u8]) -> Option<(Kind, Vec<u8>)>;
@@ -30,10 +30,10 @@ const FORMATS: [(&str, Reading); 4] = [
 impl Account {
     /// The account whose key is in this file; none if it has no such key, or has it in another way.
     pub fn of_key_file(text: &str) -> Option<Self> {
-        if let Ok(jwk) = serde_json::from_str(text) {
+        if let Ok(jwk) = serde_json::from_str(&without_whitespace(text)) {
             return Self::of_jwk(&jwk);
         }
-        let read = |(label, read): &(&str, Reading)| read(&Zeroizing::new(from_pem(text, &[label])?));
+        let read = |(label, read): &(&str, Reading)| read(&pem::decode(text, &[label]).ok()?);
         let (kind, key) = FORMATS.iter().find_map(read)?;
         Some(Self { kind, key }).filter(Self::is_sound)
     }
@@ -56,9 +56,9 @@ fn public_key_info(der: &[u8]) -> Option<(Kind, Vec<u8>)> {
 }
 
 fn pkcs8(der: &[u8]) -> Option<(Kind, Vec<u8>)> {
-    let [_version, algorithm, key, ..] = elements(der)?[..] else { return None };
-    let key = key.decode_as::<&OctetStringRef>().ok()?.as_bytes();
-    match algorithm.decode_as::<AlgorithmIdentifierRef<'_>>().ok()?.oid {
+    let info = PrivateKeyInfoRef::from_der(der).ok()?;
+    let key = info.private_key.as_bytes();
+    match info.algorithm.oid {
         RSA_ENCRYPTION => rsa(elements(key)?.get(1..3)?),
         EC_PUBLIC_KEY => sec1(key),
         ED25519 => {

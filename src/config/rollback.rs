@@ -1,0 +1,45 @@
+//! Removes the output of a command that fails after creating some of its files.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// New files and directories, removed on drop unless [`Rollback::commit`] was called.
+#[derive(Default)]
+pub(crate) struct Rollback {
+    created: Vec<PathBuf>,
+}
+
+impl Rollback {
+    /// Registers a file that the caller has just created.
+    pub(crate) fn created(&mut self, path: &Path) {
+        self.created.push(path.to_owned());
+    }
+
+    /// Creates `directory` and its parents, and registers those that were missing.
+    pub(crate) fn create_dir_all(&mut self, directory: &Path) -> io::Result<()> {
+        let ancestors: Vec<&Path> = directory.ancestors().filter(|path| !path.as_os_str().is_empty()).collect();
+        for path in ancestors.into_iter().rev() {
+            match fs::create_dir(path) {
+                Ok(()) => self.created(path),
+                Err(_) if path.is_dir() => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps everything.
+    pub(crate) fn commit(mut self) {
+        self.created.clear();
+    }
+}
+
+impl Drop for Rollback {
+    fn drop(&mut self) {
+        for path in self.created.iter().rev() {
+            if let Err(error) = if path.is_dir() { fs::remove_dir(path) } else { fs::remove_file(path) } {
+                tracing::warn!("cannot remove {}: {error}", path.display());
+            }
+        }
+    }
+}
