@@ -18,6 +18,7 @@ pub mod ports;
 pub mod process;
 pub mod secondaries;
 pub mod testbed;
+pub mod text_input;
 pub mod tls;
 pub mod update_input;
 pub mod zone_input;
