@@ -36,6 +36,7 @@ fn copies(path: &Path) -> Vec<(&'static str, Vec<u8>)> {
         ("trailing blanks", text.replace('\n', " \t\n").into()),
         ("no final newline", text.trim_end().into()),
         ("pasted with indentation", format!("\n{text}\n").replace('\n', "\n    ").into()),
+        ("Markdown fence", format!("```text\n{text}```\n").into()),
         ("folded at 72", fold("-w72").into()),
         ("wrapped between words", fold("-sw76").into()),
         ("wrapped and trimmed", fold("-sw72").replace(" \n", "\n").into()),
@@ -148,7 +149,9 @@ fn importing_a_signed_zone_warns() {
     let plan = plan_command(directory.path());
     fs::write(directory.path().join("v.zone"), format!("{ZONE}@ DNSKEY 257 3 15 AAAA\n@ NSEC3PARAM 1 0 0 -\n"))
         .unwrap();
-    for command in ["zone check v.zone", "zone check v.zone --json", &format!("{plan} --json")] {
+    let signed = fs::read_to_string(directory.path().join("v.zone")).unwrap();
+    fs::write(directory.path().join("cr.zone"), signed.replace('\n', "\r")).unwrap();
+    for command in ["zone check cr.zone", "zone check v.zone --json", &format!("{plan} --json")] {
         let output = run(directory.path(), command).ok();
         assert!(output.contains("DNSKEY, NSEC3PARAM records are not imported"), "{output}");
     }

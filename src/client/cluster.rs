@@ -118,7 +118,7 @@ impl Cluster {
         let parse = |text: &str| Self::parse(text).map(|cluster| (cluster, text.to_owned()));
         parse(text).or_else(|_| {
             let text = normalize(text);
-            let rejoined = layout::trim(&layout::rejoin(&text, layout::starts_toml_line));
+            let rejoined = layout::space_tables(&layout::trim(&layout::rejoin(&text, layout::starts_toml_line)));
             parse(&layout::trim(&text)).or_else(|_| parse(&rejoined)).or_else(|(span, what)| match span {
                 None => Err(InputError::new(path, None, what)),
                 // Report the position in the user's file, not in the restored text.
@@ -458,7 +458,7 @@ pub mod tests {
         let zone = "\n[[zone]]\nname = \"names.example.\"\ndnskey = \"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\"\n";
         assert!(complaint(&(signed.clone() + zone)).contains("changed after its members signed"));
         assert!(complaint(&(signed.clone() + "# note\n")).contains("changed after its members signed"));
-        let mailed = signed.replace('\n', " \r\n") + "\r\n";
+        let mailed = signed.replace('\n', " \r\n\r\n");
         assert_eq!(Cluster::restore(&mailed, Path::new("mailed")), Ok((cluster, signed)));
         let others = Cluster { network: Digest([0x12; 32]), ..four() };
         assert_ne!(others.fingerprint(), four().fingerprint());

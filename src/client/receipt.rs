@@ -29,7 +29,7 @@ use crate::http::report::receipt::{Bytes, Receipt, Subject, VERSION};
 use crate::limits;
 use crate::replica::heads::{Head, SignedHead};
 use crate::replica::outcome::Outcome;
-use crate::text::{normalize, without_whitespace};
+use crate::text::{layout, normalize, without_whitespace};
 use crate::time::Timestamp;
 use crate::zone::name::Name;
 
@@ -159,7 +159,7 @@ impl Proven {
 pub fn verify_copy(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
     let text = normalize(text);
     // No value in a receipt contains whitespace.
-    let compact = without_whitespace(&text);
+    let compact = without_whitespace(&layout::trim_document(&text));
     match serde_json::from_str::<Receipt>(&compact).map(|receipt| receipt.to_text()) {
         Ok(original) if without_whitespace(&original) == compact => verify(&original, cluster),
         _ => verify(&text, cluster),

@@ -10,7 +10,7 @@ use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
 use crate::crypto::p256::HardwareKey;
 use crate::directory::operation::{Operation, SignedOperation};
 use crate::http::report::asked_for;
-use crate::text::without_whitespace;
+use crate::text::{layout, without_whitespace};
 
 pub enum Signer {
     File(SecretKey),
@@ -34,10 +34,11 @@ impl Signer {
     /// or from what `torrens key passkey` wrote.
     pub fn load(path: &Path) -> Result<Self, InputError> {
         let text = input::read_text(path)?;
-        if let Some(passkey) = Passkey::parse(&without_whitespace(&text)) {
+        let trimmed = layout::trim_document(&text);
+        if let Some(passkey) = Passkey::parse(&without_whitespace(&trimmed)) {
             return Ok(Self::Passkey(passkey));
         }
-        match AgentKey::parse(&text) {
+        match AgentKey::parse(&trimmed) {
             None => keyfile::from_text(path, &text).map(Self::File),
             Some(Ok(key)) => Ok(Self::Agent(key)),
             Some(Err(what)) => Err(InputError::new(path, Some(1), what)),

@@ -224,7 +224,13 @@ fn restore(path: &Path, received: &str) -> Result<(Written, Zeroizing<String>), 
         return Ok(plan);
     }
     match file::parse_toml(received) {
-        Ok(written) => Ok((written, received.to_owned().into())),
+        Ok(written) => {
+            tracing::warn!(
+                "{}: the plan was edited after it was generated; comments and blank lines affect its fingerprint",
+                path.display()
+            );
+            Ok((written, received.to_owned().into()))
+        }
         Err(error) => {
             let plan = generated(layout::trim_document(&rejoin(received))).ok_or(error)?;
             tracing::warn!("{}: rejoined wrapped lines; compare the fingerprint with the sender's", path.display());

@@ -8,9 +8,20 @@ use zeroize::Zeroizing;
 /// Mail programs wrap at 64 to 80 columns. A line break well before that belongs to the document.
 const MIN_WRAP_COLUMN: usize = 60;
 
-/// Removes blank lines around the document and ends it with one newline.
+/// Removes blank lines and a Markdown code fence around the document and ends it with one newline.
 pub(crate) fn trim_document(text: &str) -> Zeroizing<String> {
-    Zeroizing::new([text.trim(), "\n"].concat())
+    let text = text.trim();
+    let fenced = text.strip_prefix("```").and_then(|rest| rest.split_once('\n')?.1.strip_suffix("```"));
+    Zeroizing::new([fenced.map_or(text, str::trim), "\n"].concat())
+}
+
+/// Puts one blank line before each `[[table]]` and removes all others, as in generated TOML.
+pub(crate) fn space_tables(text: &str) -> Zeroizing<String> {
+    let mut spaced = Zeroizing::new(String::with_capacity(2 * text.len()));
+    for line in text.lines().filter(|line| !line.is_empty()) {
+        spaced.extend([if line.starts_with("[[") { "\n" } else { "" }, line, "\n"]);
+    }
+    spaced
 }
 
 /// Removes trailing whitespace from every line, and the indentation that all lines share. Keeps line numbers.
@@ -66,7 +77,7 @@ pub(crate) fn starts_toml_line(line: &str) -> bool {
     let after_key = line.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "-_.".contains(c));
     let is_base64_padding = after_key.trim_matches(['=', '"']).is_empty();
     let is_assignment = after_key.trim_start().starts_with('=') && !is_base64_padding;
-    is_assignment || line.is_empty() || line.starts_with(['#', '[']) || is_toml_delimiter(line)
+    is_assignment || line.is_empty() || line.starts_with(['#', '[', '`']) || is_toml_delimiter(line)
 }
 
 /// Whether `line` is the closing delimiter of a multi-line TOML string.

@@ -27,7 +27,7 @@ const KEY: &str = "PrivateKey: ";
 
 /// Whether a file is to be one of the two.
 pub(super) fn is_meant(text: &str) -> bool {
-    text.trim_start().starts_with(FORMAT) || text.lines().any(|line| line.contains(" IN KEY "))
+    text.lines().any(|line| line.trim_start().starts_with(FORMAT) || line.contains(" IN KEY "))
 }
 
 pub(super) fn parse(text: &str) -> Result<SecretKey, Complaint> {

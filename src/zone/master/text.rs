@@ -21,6 +21,8 @@ pub fn text_from_bytes(bytes: Vec<u8>) -> Result<String, String> {
         return text::decode(&bytes).map(|mut text| std::mem::take(&mut *text)).map_err(|error| error.to_string());
     }
     let bytes = match String::from_utf8(bytes) {
+        // Without any LF, the lines end in CR. Otherwise a CR may be data in a quoted string.
+        Ok(text) if !text.contains('\n') => return Ok(text.replace('\r', "\n")),
         Ok(text) => return Ok(text),
         Err(error) => error.into_bytes(),
     };
