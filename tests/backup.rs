@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::dns::dig;
+use crate::support::dns::{dig, try_dig};
 use crate::support::eventually;
 use crate::support::process::Run;
 use crate::support::testbed::{Testbed, copy_folder, torrens};
@@ -62,6 +62,12 @@ fn backups_of_running_and_killed_replicas_contain_the_last_change() {
     }
     bed.stop();
 
+    // Without peers, a replica that lost its disk has nothing to back up.
+    let _empty = bed.start_replica_with(3, &["--lost-disk"]);
+    eventually("the replica starts", || try_dig(bed.dns(3), "names.example. SOA"));
+    run("backup --dir bed/replica-3 --out failed/empty").wrong("state sync");
+    assert_eq!(fs::read_dir(folder.join("failed")).unwrap().count(), 0);
+
     // Neither verification nor export changed the backup.
     let backup = folder.join("backup-0");
     Run::of(std::process::Command::new("sha256sum").args(["-c", "SHA256SUMS"]).current_dir(&backup)).ok();
@@ -78,7 +84,11 @@ fn backups_of_running_and_killed_replicas_contain_the_last_change() {
     run("backup --verify backup-0").ok();
     fs::copy(folder.join("backup-1/secrets.key"), backup.join("secrets.key")).unwrap();
     run("backup --verify backup-0").refused("secrets.key");
-    let table = sums.lines().map(|line| &line[66..]).find(|name| name.ends_with(".sst")).unwrap();
+    let table = sums
+        .lines()
+        .map(|line| &line[66..])
+        .find(|name| name.starts_with("data/rocks") && name.ends_with(".sst"))
+        .unwrap();
     fs::write(backup.join(table), "damaged").unwrap();
     run("backup --verify backup-0").refused("backup-0/data");
 }

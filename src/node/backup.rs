@@ -2,7 +2,7 @@
 //!
 //! A replica writes each commit to its database before it reports the result, and [`PinnedDatabase`] copies every
 //! earlier write. A replica restored from a backup detects the rollback and asks its peers for the blocks that it
-//! signed since ([`crate::order::startup`]). That is safe as long as the original does not run too.
+//! signed since ([`crate::order::startup`]). Until then it counts as faulty, and the original must not run too.
 
 mod checksums;
 mod verify;
@@ -18,8 +18,10 @@ use indicatif::{HumanBytes, ProgressBar};
 pub(crate) use self::verify::{Keys, Verified, verify};
 use super::ceremony::GENESIS_FILE;
 use crate::config::ReplicaConfig;
+use crate::replica::heads::SignedHead;
 use crate::replica::recovery::stored_progress;
 use crate::store::rocks::{PinnedDatabase, RocksStore};
+use crate::store::{Local, Read, Store};
 
 const SECRETS_FILE: &str = "secrets.key";
 
@@ -80,11 +82,26 @@ fn copy_all(
         bar.set_message(format!("copied {} of {}", HumanBytes(bar.position()), HumanBytes(total)));
     })?;
     // Opening the copy replays its logs and checks that no durable write is missing.
-    let height = stored_progress(&RocksStore::open_any(&out.join("data"))?)?.height;
+    let mut store = RocksStore::open_any(&out.join("data"))?;
+    ensure_state(&store)?;
+    let height = stored_progress(&store)?.height;
+    // Peers sync only from the newest signed checkpoint.
+    let checkpoint = store.local(Local::Checkpoint)?.and_then(|bytes| SignedHead::from_bytes(&bytes));
+    store.release_copies(checkpoint.map_or(0, |signed| signed.head.height))?;
+    drop(store);
     bar.set_message("computing checksums");
     checksums::write(out).context("cannot write the checksums")?;
     fs::File::open(out)?.sync_all()?;
     Ok(Backup { height, bytes, without_secrets: !out.join(SECRETS_FILE).exists() })
+}
+
+/// Refuses the empty database of a replica that lost its state, so that rotation never trades a good backup for it.
+fn ensure_state(store: &RocksStore) -> anyhow::Result<()> {
+    let was_lost = store.local(Local::Lost)?.or(store.local(Local::GivenUp)?).is_some();
+    if was_lost && store.local(Local::Head)?.is_none() {
+        bail!("the replica lost its state and has not finished state sync: back it up once /readyz returns 200");
+    }
+    Ok(())
 }
 
 /// The files that `config` refers to, each with its name in a backup.

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use indicatif::ProgressBar;
 use serde::Serialize;
 
-use super::{SECRETS_FILE, checksums, referenced_files};
+use super::{SECRETS_FILE, checksums, ensure_state, referenced_files};
 use crate::client::Cluster;
 use crate::config::{ReplicaConfig, SecretBundle};
 use crate::directory::rules;
@@ -55,6 +55,7 @@ pub(crate) fn verify(backup: &Path, bar: &ProgressBar) -> anyhow::Result<Verifie
     let unusable = || format!("cannot recover a scratch copy of {}", config.data.display());
     PinnedDatabase::open(&config.data)?.link_to(scratch.path())?;
     let mut store = RocksStore::open_any(scratch.path()).with_context(unusable)?;
+    ensure_state(&store)?;
     let (stored, file) = (store.genesis()?, backup.join(GENESIS_FILE));
     ensure!(!file.exists() || fs::read(&file)? == stored, "{} does not match the database", file.display());
     let genesis = Genesis::from_bytes(&stored)?;

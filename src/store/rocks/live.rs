@@ -7,18 +7,19 @@
 //!
 //! The writer does not take part, so this works on a running, hung or stopped replica, and needs only read access.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::generations::{current_generation, sync_directories};
-use super::log;
-use super::paths::{database_path, generation_path, mark_path};
+use super::paths::{copy_path, database_path, generation_path, mark_path};
 use super::reader::io_error;
+use super::{copies, log};
 use crate::store::StoreError;
 
 /// Attempts to open a database between two changes of its manifest.
@@ -71,82 +72,109 @@ pub(super) fn open_consistently<T>(
     Err(StoreError::Io { path: data.into(), what })
 }
 
-/// The files of a database, held open at one point in time.
+/// The files of a database, held open at one point in time. They include the checkpoints that peers sync state from.
 pub struct PinnedDatabase {
     mark: Vec<u8>,
     files: Vec<PinnedFile>,
 }
 
 struct PinnedFile {
-    path: PathBuf,
+    source: PathBuf,
+    /// Path in the copy, relative to its data directory.
+    name: PathBuf,
     file: File,
+    /// Device and inode: checkpoints share table files with the database through hard links.
+    identity: (u64, u64),
     length: u64,
 }
 
 impl PinnedDatabase {
     /// Pins every batch that was written to the data directory `data` before this call.
     pub fn open(data: &Path) -> Result<Self, StoreError> {
-        open_consistently(data, |generation| Self::pin(generation).map_err(|error| io_error(generation, &error)))
+        let (failed, here) = (|error| io_error(data, &error), Path::new(""));
+        open_consistently(data, |generation| {
+            // The durability mark must not be ahead of the logs, so it is read first.
+            let mut pinned = Self { mark: fs::read(mark_path(generation)).map_err(failed)?, files: Vec::new() };
+            pinned.pin(&database_path(generation), &database_path(here)).map_err(failed)?;
+            for height in copies(data)? {
+                unless_deleted(pinned.pin(&copy_path(data, height), &copy_path(here, height))).map_err(failed)?;
+            }
+            Ok(pinned)
+        })
     }
 
-    fn pin(generation: &Path) -> io::Result<Self> {
-        // The durability mark must not be ahead of the logs, so it is read first.
-        let mark = fs::read(mark_path(generation))?;
-        let mut files = Vec::new();
-        for entry in fs::read_dir(database_path(generation).canonicalize()?)? {
+    fn pin(&mut self, folder: &Path, copy: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(folder.canonicalize()?)? {
             let entry = entry?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let is_needed = [".sst", ".log"].iter().any(|suffix| name.ends_with(suffix))
                 || ["MANIFEST-", "CURRENT", "IDENTITY"].iter().any(|prefix| name.starts_with(prefix));
-            if !is_needed {
-                continue;
-            }
-            match File::open(entry.path()) {
-                Ok(file) => files.push(PinnedFile { path: entry.path(), length: file.metadata()?.len(), file }),
-                // The file was obsolete, or the manifest has changed and the caller retries.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
+            if is_needed && let Some(file) = unless_deleted(File::open(entry.path()))? {
+                let metadata = file.metadata()?;
+                let (identity, length) = ((metadata.dev(), metadata.ino()), metadata.len());
+                self.files.push(PinnedFile { source: entry.path(), name: copy.join(name), file, identity, length });
             }
         }
-        Ok(Self { mark, files })
+        Ok(())
     }
 
-    /// Total size of the files.
+    /// Total size of the files, counting hard links once.
     pub fn bytes(&self) -> u64 {
-        self.files.iter().map(|file| file.length).sum()
+        self.files.iter().map(|file| (file.identity, file.length)).collect::<BTreeMap<_, _>>().values().sum()
     }
 
     /// Creates the data directory `out` with a durable copy, and passes the size of each copied file to `copied`.
     pub fn copy_to(self, out: &Path, copied: impl Fn(u64)) -> Result<(), StoreError> {
-        self.write_to(out, |file, to| file.copy_to(to).map(&copied))
+        let mut written = BTreeMap::new();
+        self.write_to(out, |file, to| match written.insert(file.identity, to.to_path_buf()) {
+            Some(earlier) if file.is_table() && fs::hard_link(&earlier, to).is_ok() => Ok(()),
+            _ => file.copy_to(to).map(&copied),
+        })
     }
 
     /// Creates a scratch data directory `out` that can be written without changing the original. It links to the
     /// original's table files, so the original must not be in use.
     pub fn link_to(self, out: &Path) -> Result<(), StoreError> {
-        self.write_to(out, |file, to| match file.path.extension() {
-            Some(extension) if extension == "sst" => symlink(&file.path, to),
-            _ => file.copy_to(to).map(drop),
-        })
+        self.write_to(
+            out,
+            |file, to| if file.is_table() { symlink(&file.source, to) } else { file.copy_to(to).map(drop) },
+        )
     }
 
-    fn write_to(self, out: &Path, write: impl Fn(PinnedFile, &Path) -> io::Result<()>) -> Result<(), StoreError> {
-        let folder = database_path(out);
+    fn write_to(
+        self,
+        out: &Path,
+        mut write: impl FnMut(PinnedFile, &Path) -> io::Result<()>,
+    ) -> Result<(), StoreError> {
+        let mut folders: Vec<_> = self.files.iter().filter_map(|file| Some(out.join(file.name.parent()?))).collect();
+        folders.dedup();
         let write_all = || {
-            fs::create_dir_all(&folder)?;
+            folders.iter().try_for_each(fs::create_dir_all)?;
             for file in self.files {
-                let to = folder.join(file.path.file_name().unwrap_or_default());
+                let to = out.join(&file.name);
                 write(file, &to)?;
             }
             fs::write(mark_path(out), &self.mark)?;
             File::open(mark_path(out))?.sync_all()?;
-            sync_directories(&folder)
+            folders.iter().try_for_each(|folder| sync_directories(folder))
         };
         write_all().map_err(|error| io_error(out, &error))
     }
 }
 
+/// A file that disappears was obsolete, or else the manifest has changed and the caller retries.
+fn unless_deleted<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 impl PinnedFile {
+    fn is_table(&self) -> bool {
+        self.name.extension().is_some_and(|extension| extension == "sst")
+    }
+
     fn copy_to(self, to: &Path) -> io::Result<u64> {
         let mut copy = File::create_new(to)?;
         let bytes = io::copy(&mut self.file.take(self.length), &mut copy)?;
@@ -213,12 +241,13 @@ mod tests {
         let (data, out) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let mut store = RocksStore::create(data.path(), NETWORK, b"genesis").unwrap();
         append(&mut store, 0);
-        compact(&store);
+        store.keep_copy(7).unwrap();
         append(&mut store, 1);
         let pinned = PinnedDatabase::open(data.path()).unwrap();
         append(&mut store, 2);
         drop((store, data));
         pinned.copy_to(out.path(), drop).unwrap();
-        assert_eq!(count(&RocksStore::open(out.path(), NETWORK).unwrap()), 2);
+        let copy = RocksStore::open(out.path(), NETWORK).unwrap();
+        assert_eq!((count(&copy), count(&copy.copy(7).unwrap().unwrap())), (2, 1));
     }
 }

@@ -273,7 +273,10 @@ pub fn open_rows(home: &Path) -> Result<RocksReader, StoreError> {
     let mut options = database_options();
     // Keep every table file open: a running replica may delete it.
     options.set_max_open_files(-1);
-    open_consistently(home, |generation| RocksReader::open_read_only(&database_path(generation), &options))
+    open_consistently(home, |generation| {
+        refuse_damage(&database_path(generation), home, true)?;
+        RocksReader::open_read_only(&database_path(generation), &options)
+    })
 }
 
 /// Whether a process runs on the data directory `home`.
