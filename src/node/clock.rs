@@ -14,6 +14,7 @@ use x509_cert::der::DateTime;
 use self::guard::{Guard, MAX_START_GAP, Verdict};
 use crate::committee::{Committee, ReplicaId};
 use crate::limits::CEREMONY_CLOCK_SKEW;
+use crate::replica::machine::Machine;
 use crate::time::Timestamp;
 
 /// The guard and its last verdict. `None` until the first [`confirm`], as during the key ceremony.
@@ -41,6 +42,14 @@ pub fn system() -> Timestamp {
 pub fn confirm(time: Timestamp) {
     let mut state = GUARD.lock().unwrap_or_else(PoisonError::into_inner);
     state.get_or_insert((Guard::new(time), Verdict::Accepted)).0.confirm(time);
+}
+
+/// Enables the guard from recovered state. An idle cluster orders nothing until its next scheduled task, so the time
+/// until then does not count as downtime.
+pub fn start(machine: &Machine, founded: Timestamp) {
+    let last = machine.progress().agreed_time.max(founded);
+    let idle_until = machine.next_due().filter(|_| !machine.has_work(last));
+    confirm(idle_until.map_or(last, |due| due.min(system()).max(last)));
 }
 
 /// The time to put into a block.

@@ -218,9 +218,11 @@ impl Core {
     /// each round needs blocks of others.
     fn advance(&mut self) -> Result<(), CoreError> {
         clock::confirm(self.replica.machine().progress().agreed_time);
-        while self.must_wait().is_none()
-            && let Ok(now) = clock::confirmed()
-        {
+        while self.must_wait().is_none() {
+            let Ok(now) = clock::confirmed() else {
+                self.replica.abstain();
+                break;
+            };
             let effects = self.replica.advance(now, &fresh_randomness());
             if effects.is_empty() {
                 break;

@@ -221,7 +221,7 @@ async fn serve(
         () = &mut stop => return Ok(()),
     };
 
-    clock::confirm(replica.machine().progress().agreed_time.max(genesis.created));
+    clock::start(replica.machine(), genesis.created);
     let (inputs, core_inputs) = mpsc::sync_channel(CORE_INPUTS);
     let rules = replica.machine().rules().in_force();
     let mesh = start_mesh(config, conduct, &genesis, rules, link_key, inputs.clone()).await?;

@@ -43,6 +43,15 @@ impl Replica {
         effects
     }
 
+    /// Replaces [`Self::advance`] while the shell has no time to put into a block. Drops work that would pile up.
+    pub(crate) fn abstain(&mut self) {
+        self.heard.clear();
+        let scheduler = self.machine.scheduler();
+        for queue in [&mut self.asked, &mut self.asked_certificates] {
+            queue.retain(|assignment| scheduler.owes(self.me, assignment.task(), assignment.attempt()));
+        }
+    }
+
     /// What these shares show before they are ordered: signatures to answer from, and what is to be signed after them.
     /// While behind, the order itself will soon show more.
     fn look_ahead(&mut self, heard: Vec<(ReplicaId, Vec<ShareEntry>)>) -> Vec<Effect> {

@@ -23,6 +23,10 @@ pub(crate) const MAX_START_GAP: Duration = DAY.saturating_mul(30);
 /// Sum of the forward steps accepted per day. It is well under the default backdating of signatures, one hour.
 const MAX_STEP: Duration = Duration::from_secs(600);
 
+/// How far a clock may be ahead of the consensus time that confirms its jump. This is also all that remains of that
+/// day's budget, so that replicas cannot climb by confirming each other's steps.
+const MAX_SKEW: Duration = Duration::from_secs(60);
+
 /// The guard's decision on one reading of the system clock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Verdict {
@@ -63,29 +67,30 @@ impl Guard {
 
     pub fn check(&mut self, system: Timestamp, uptime: Duration) -> Verdict {
         let offset = i128::from(system.0) - millis(uptime);
-        let fresh = Anchor { offset, max_offset: offset + millis(MAX_STEP), renewed: uptime };
+        let with_budget = |budget| Anchor { offset, max_offset: offset + millis(budget), renewed: uptime };
         let Some(anchor) = &mut self.anchor else {
             if system > self.known.later_by(MAX_START_GAP.as_secs()) {
                 return Verdict::Unconfirmed(self.known);
             }
             // A clock that is behind the stored state has not been set yet.
             if system.later_by(MAX_STEP.as_secs()) >= self.known {
-                self.anchor = Some(fresh);
+                self.anchor = Some(with_budget(MAX_STEP));
             }
             return Verdict::Accepted;
         };
-        if uptime >= anchor.renewed + DAY {
-            anchor.max_offset = anchor.max_offset.max(anchor.offset + millis(MAX_STEP));
+        let expected = Timestamp(u64::try_from(anchor.offset + millis(uptime)).unwrap_or_default());
+        // A clock that fell behind consensus time keeps its bound, so that it can return.
+        if uptime >= anchor.renewed + DAY && expected.later_by(MAX_STEP.as_secs()) >= self.known {
+            anchor.max_offset = anchor.offset + millis(MAX_STEP);
             anchor.renewed = uptime;
         }
         if offset <= anchor.max_offset {
             anchor.offset = offset;
             return Verdict::Accepted;
         }
-        let expected = Timestamp(u64::try_from(anchor.offset + millis(uptime)).unwrap_or_default());
         let peers_jumped = self.known > expected.later_by(MAX_STEP.as_secs() / 2);
-        if peers_jumped && system <= self.known.later_by(MAX_STEP.as_secs()) {
-            *anchor = fresh;
+        if peers_jumped && system <= self.known.later_by(MAX_SKEW.as_secs()) {
+            *anchor = with_budget(MAX_SKEW);
             return Verdict::Accepted;
         }
         Verdict::Replaced(expected)
@@ -150,6 +155,15 @@ mod tests {
         guard.confirm(at(DAYS));
         assert_eq!(check(&mut guard, 2, 2 * DAYS), Replaced(at(2)));
         assert_eq!(check(&mut guard, 3, DAYS), Accepted);
+        assert_eq!(check(&mut guard, 4, DAYS + 400), Replaced(at(DAYS + 4)));
+    }
+
+    #[test]
+    fn an_error_at_start_does_not_allow_the_same_jump_later() {
+        let mut guard = Guard::new(at(0));
+        assert_eq!(check(&mut guard, 0, 20 * DAYS), Accepted);
+        assert_eq!(check(&mut guard, 1, 0), Accepted);
+        assert_eq!(check(&mut guard, DAYS, 20 * DAYS), Replaced(at(DAYS)));
     }
 
     #[test]
