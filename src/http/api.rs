@@ -47,7 +47,7 @@ pub fn router<B: Backend>(backend: Arc<B>, rates: impl Into<Arc<Rates>>, reads: 
         .route("/v1/head", get(head::<B>))
         .route_layer(middleware::from_fn_with_state(state.clone(), shown::<B>));
     Router::new()
-        .merge(paid_by_length(of_the_state, reads.into()))
+        .merge(paid_by_length(of_the_state.route("/v1/openapi.json", get(openapi)), reads.into()))
         .route("/v1/operations", post(submit::<B>))
         .route("/v1/sealed", post(submit_sealed::<B>))
         .route("/v1/status", get(status::<B>))
@@ -330,6 +330,10 @@ async fn evidence<B: Backend>(
         return Err(Problem::new(StatusCode::NOT_FOUND, "no-such-evidence", detail));
     }
     Ok(Json(proofs))
+}
+
+async fn openapi() -> Response {
+    ([(header::CONTENT_TYPE, "application/json")], include_str!("../../docs/openapi.json")).into_response()
 }
 
 async fn metrics<B: Backend>(State(shared): State<Shared<B>>) -> Response {
