@@ -77,7 +77,7 @@ test: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
 
 $(PYTHON)/ready: Makefile | setup
 	python3 -m venv $(PYTHON)
-	$(PYTHON)/bin/pip install --quiet cryptography==51.0.1 pkilint==0.13.3
+	$(PYTHON)/bin/pip install --quiet cryptography==51.0.1 pkilint==0.13.3 blake3==1.0.12 jsonschema==4.26.0
 	touch $@
 
 $(SECURITY_KEY)/ready: Makefile | setup

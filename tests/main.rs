@@ -40,6 +40,7 @@ mod protection;
 mod public_authority;
 mod receipts;
 mod recovery;
+mod reference;
 mod registration;
 mod registry;
 mod root_zone;

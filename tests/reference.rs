@@ -1,0 +1,42 @@
+//! Checks the reference pages in `docs/` against the code. The checks are in `tests/reference/`.
+
+use std::process::Command;
+
+use crate::support::process::Run;
+use crate::support::testbed::Testbed;
+
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/reference");
+
+/// Runs a Python test class in the virtual environment that `make test` creates.
+fn unittest(class: &str) -> Command {
+    let mut command = Command::new(concat!(env!("CARGO_TARGET_TMPDIR"), "/python/bin/python"));
+    command.current_dir(SCRIPTS).args(["-B", "-m", "unittest", class]);
+    command
+}
+
+#[test]
+fn routes_actions_and_vectors_match_the_code() {
+    Run::of(&mut unittest("manual.Api")).ok();
+}
+
+#[test]
+fn error_and_exit_codes_match_the_code() {
+    Run::of(&mut unittest("manual.Errors")).ok();
+}
+
+#[test]
+fn limits_match_the_code() {
+    Run::of(&mut unittest("manual.Limits")).ok();
+}
+
+#[test]
+fn markdown_links_resolve() {
+    Run::of(&mut unittest("manual.Links")).ok();
+}
+
+#[test]
+fn python_client_works_and_replies_match_openapi() {
+    let policy = format!("{SCRIPTS}/policy.toml");
+    let bed = Testbed::start(&["--policy", policy.as_str()]);
+    Run::of(unittest("live.Api").env("TORRENS_CLUSTER", bed.path("cluster.toml"))).ok();
+}

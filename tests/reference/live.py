@@ -1,0 +1,144 @@
+"""Runs client.py against the testbed in $TORRENS_CLUSTER and validates every reply against docs/openapi.json."""
+
+import base64
+import os
+import re
+import time
+import tomllib
+import unittest
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from jsonschema import Draft202012Validator
+
+import client
+from client import integer, list_of, name, public
+from manual import OPENAPI
+
+ZONE, TITLE = "names.example.", "python.names.example."
+A, TXT = 1, 16
+# A TimeStampReq for a SHA-256 digest of zeros.
+TIMESTAMP_QUERY = bytes.fromhex("30360201013031300d060960864801650304020105000420") + bytes(32)
+
+
+def strict(node):
+    """Inlines references and forbids undocumented fields, which the published schemas allow."""
+    if isinstance(node, list):
+        return [strict(item) for item in node]
+    if not isinstance(node, dict):
+        return node
+    if "$ref" in node:
+        section, key = node["$ref"].split("/")[2:]
+        return strict(OPENAPI["components"][section][key])
+    closed = {"additionalProperties": False} if "properties" in node else {}
+    return {key: strict(value) for key, value in node.items()} | closed
+
+
+PATHS = strict(OPENAPI["paths"])
+
+
+class ValidatingClient(client.Client):
+    def __init__(self, cluster):
+        super().__init__(cluster)
+        self.succeeded = set()
+
+    def request(self, replica, path, body=None, *media_type):
+        status, kind, content = super().request(replica, path, body, *media_type)
+        [route] = [it for it in PATHS if re.fullmatch(re.sub(r"{\w+}", "[^/]+", it), path.split("?")[0])]
+        documented = PATHS[route]["get" if body is None else "post"]["responses"][str(status)]["content"][kind]
+        Draft202012Validator(documented.get("schema", {})).validate(content)
+        if status < 300:
+            self.succeeded.add(route)
+        return status, kind, content
+
+
+class Api(unittest.TestCase):
+    def test_api(self):
+        self.api = ValidatingClient(tomllib.loads(Path(os.environ["TORRENS_CLUSTER"]).read_text()))
+        self.owner, self.other = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
+        self.register()
+        self.set_records()
+        outcome = self.issue_certificate()
+        self.protect()
+        self.send_invalid_requests()
+        self.read_every_route(outcome)
+
+    def eventually(self, what, condition):
+        deadline = time.monotonic() + 60
+        while not condition():
+            self.assertLess(time.monotonic(), deadline, what)
+            time.sleep(0.1)
+
+    def request(self, *arguments):
+        return self.api.request(self.api.replicas[0], *arguments)
+
+    def accepted(self, outcome):
+        self.assertEqual(outcome.get("result"), "accepted", outcome)
+        return outcome
+
+    def change(self, action, *cosigners):
+        return self.accepted(self.api.change(TITLE, action, [self.owner, *cosigners]))
+
+    def title(self):
+        return self.api.read(f"/v1/titles/{TITLE}")
+
+    def register(self):
+        self.eventually("a beacon", lambda: "beacon" in self.api.status())
+        unpaid = client.sign(self.api.header(ZONE, TITLE) + client.REGISTER, [self.owner])
+        self.assertEqual(self.api.submit(unpaid)["code"], "not-paid")
+        self.assertIsNone(self.title())
+        self.accepted(self.api.register(ZONE, TITLE, self.owner))
+        self.assertEqual(self.title()["owner"], "ed25519:" + base64.b64encode(public(self.owner)).decode())
+
+    def set_records(self):
+        address, text = client.put(TITLE, A, 300, [bytes([192, 0, 2, 7])]), client.put(TITLE, TXT, 60, [b"\2hi"])
+        self.change(client.set_records(address, text))
+        self.assertIn(f'{TITLE} 60 IN TXT "hi"', self.title()["records"])
+        deletion = client.set_records(client.delete(TITLE, TXT))
+        self.assertEqual(self.api.change(TITLE, deletion, [self.other])["code"], "wrong-owner")
+        self.change(deletion)
+        self.assertEqual(self.title()["records"], [f"{TITLE} 300 IN A 192.0.2.7"])
+
+    def issue_certificate(self):
+        key = ec.generate_private_key(ec.SECP256R1()).public_key()
+        spki = key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+        outcome = self.change(integer(4) + client.byte_string(spki) + list_of([name(TITLE)]))
+        path = f"/v1/certificates/{outcome['certificate']}"
+        self.eventually("the certificate", lambda: self.api.read(path))
+        certificate = x509.load_der_x509_certificate(base64.b64decode(self.api.read(path)["der_base64"]))
+        self.assertEqual(certificate.public_key(), key)
+        return outcome
+
+    def protect(self):
+        owners, lock = (b"\1" + list_of([public(key)]) for key in (self.owner, self.other))
+        delegate = public(Ed25519PrivateKey.generate()) + name(TITLE) + list_of([integer(TXT)])
+        some, none, false = b"\1", b"\0", b"\0"
+        protection = owners + some + lock + none + false + some + integer(86400) + list_of([delegate])
+        self.change(integer(7) + protection, self.other)
+        reported = self.title()["protection"]
+        self.assertEqual((reported["delay"], reported["delegates"][0]["types"]), (86400, ["TXT"]))
+
+    def send_invalid_requests(self):
+        for status, code, *request in [
+            (400, "malformed", "/v1/operations", b"x"),
+            (400, "malformed", "/v1/sealed", b"x"),
+            (415, "unsupported-media-type", "/v1/operations", b"x", "text/plain"),
+            (400, "bad-digest", "/v1/operations/x"),
+            (404, "no-such-evidence", "/v1/evidence/1/1"),
+        ]:
+            actual, _, problem = self.request(*request)
+            self.assertEqual((actual, problem["code"]), (status, code), request)
+
+    def read_every_route(self, outcome):
+        self.eventually("/tsa", lambda: self.request("/tsa", TIMESTAMP_QUERY, "application/timestamp-query")[0] == 200)
+        # Success on these needs threshold encryption or a Byzantine replica.
+        expected = PATHS.keys() - {"/v1/sealed", "/v1/evidence/{culprit}/{round}"}
+        special = {"/v1/names": "/v1/names?start=py", "/v1/zones/{name}": f"/v1/zones/{ZONE}"}
+        for route in sorted(it for it in expected if "get" in PATHS[it]):
+            path = special.get(route, route).format(name=TITLE, key="A" * 43, **outcome)
+            self.eventually(path, lambda: self.request(path)[0] == 200)
+        self.assertEqual(self.api.succeeded, expected)
+        self.assertEqual(self.request("/v1/openapi.json")[2], OPENAPI)

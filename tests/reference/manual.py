@@ -1,0 +1,148 @@
+"""Compares the reference pages with the source code. Needs no running replica."""
+
+import json
+import os
+import re
+import unittest
+from pathlib import Path
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+
+import client
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def read(path):
+    return (ROOT / path).read_text(encoding="utf-8")
+
+
+OPENAPI = json.loads(read("docs/openapi.json"))
+
+
+def source(*directories):
+    """The Rust code under these directories, without tests."""
+    paths = [path.relative_to(ROOT) for it in directories for path in sorted((ROOT / it).rglob("*.rs"))]
+    texts = [read(path) for path in paths if "tests" not in path.with_suffix("").parts]
+    return "\n".join(re.split(r"#\[cfg\(test\)\]\n.*mod \w+ {", text)[0] for text in texts)
+
+
+def enum_body(name, directory):
+    return re.search(rf"pub enum {name} {{(.*?)\n}}", source(directory), re.S)[1]
+
+
+def vectors():
+    key, title = Ed25519PrivateKey.from_private_bytes(b"\2" * 32), "alice.example."
+
+    def header(sequence, previous):
+        return client.header(b"\7" * 32, "example.", title, sequence, previous, 1800000060000)
+
+    start = header(0, bytes(32))
+    register = client.sign(start + client.REGISTER, [key])
+    changes = client.set_records(
+        client.put(title, 15, 300, [b"\0\x0a" + client.wire_name(f"mail.{title}")]),
+        client.put(f"www.{title}", 1, 300, [bytes([192, 0, 2, host]) for host in (1, 2)]),
+    )
+    seed = client.work_seed(start, key, {"time": 1800000000000, "value": "09" * 32})
+    return {
+        "key": client.public(key),
+        "register-message": client.message(start + client.REGISTER, [key]),
+        "register": register,
+        "register-digest": client.digest(register),
+        "set": client.sign(header(1, client.digest(register)) + changes, [key]),
+        "work-seed": seed,
+        "work-tag": client.work_tag(seed, 1),
+    }
+
+
+class Api(unittest.TestCase):
+    def test_routes(self):
+        routes = re.findall(r'\.route\(\s*"([^"]+)",\s*(\w+)\(', source("src/http", "src/node"))
+        served = {it for it in routes if not re.match(r"/($|page/|acme/|rdap/|ca\.crl)", it[0])}
+        self.assertEqual(served, {(path, method) for path, methods in OPENAPI["paths"].items() for method in methods})
+
+    def test_action_tags(self):
+        variants = re.findall(r"^    (\w+)", enum_body("Action", "src/directory"), re.M)
+        rows = re.findall(r"^\| (\d+) \| `(\w+)`", read("docs/api.md"), re.M)
+        self.assertEqual([(int(tag), action) for tag, action in rows], list(enumerate(variants)))
+
+    def test_vectors(self):
+        listed = re.findall(r"^([\w-]+):\n((?:  [0-9a-f]+\n)+)", read("docs/api.md"), re.M)
+        listed = {label: bytes.fromhex(digits) for label, digits in listed}
+        self.assertEqual(listed, vectors())
+        for label in ("register", "register-digest", "set"):
+            self.assertEqual(listed[label], bytes.fromhex(read(f"tests/golden/operation-{label}.hex")), label)
+
+
+class Errors(unittest.TestCase):
+    def test_error_codes(self):
+        code, literal = source("src"), r'"([a-z]+(?:-[a-z]+)*)"'
+        methods = re.findall(r"fn code\(&self\) -> &'static str {(.*?)\n    }", code, re.S)
+        used = set(re.findall(literal, "".join(methods)))
+        for before in (r"bad_request\(", r"Report::refused\(", r"\bfound\([^\n\"]*,", "GROWS_TOO_FAST: &str ="):
+            used.update(re.findall(rf"{before}\s*{literal}", source("src/http", "src/cli", "src/replica")))
+        used.update(re.findall(rf"::new\(\s*StatusCode::\w+,\s*{literal}", code))
+        # This is an ACME error type, not a code.
+        used.discard("unauthorized")
+        self.assertEqual(used, set(re.findall(r"^\| `([a-z-]+)` \|", read("docs/errors.md"), re.M)))
+
+    def test_exit_codes(self):
+        values = dict(re.findall(r"(\w+) = (\d+),", enum_body("Exit", "src/cli")))
+        # `Exit::code` maps this variant to 1.
+        del values["Faulty"]
+        self.assertEqual(list(values.values()), re.findall(r"^\| (\d) \|", read("docs/errors.md"), re.M))
+
+
+class Limits(unittest.TestCase):
+    UNITS = {"": 1, "bytes": 1, "bits": 1, "KiB": 2**10, "MiB": 2**20, "s": 1, "min": 60, "h": 3600, "days": 86400}
+
+    def test_values(self):
+        constants = dict(re.findall(r"const (\w+): \w+ =\s*([^;]+);", source("src/limits")))
+
+        def expand(constant):
+            return "(" + re.sub(r"(?:super::)?\b([A-Z]\w+)", lambda it: expand(it[1]), constants[constant]) + ")"
+
+        for page in ("docs/limits.md", "docs/architecture.md"):
+            rows = re.findall(r"\| ([^|]+) \| `([A-Z0-9_]+)` \|$", read(page), re.M)
+            self.assertTrue(rows, page)
+            for text, constant in rows:
+                with self.subTest(page=page, constant=constant):
+                    number, _, unit = text.replace(",", "").partition(" ")
+                    expression = re.sub(r" as \w+", "", expand(constant)).replace("/", "//")
+                    value = eval(expression, {"__builtins__": {}})
+                    scale = {"MS": 0.001, "DAYS": 86400}.get(constant.split("_")[-1], 1)
+                    self.assertAlmostEqual(int(number) * self.UNITS[unit], value * scale)
+
+
+def pages():
+    """The project's Markdown files. Works without git, as in a source archive."""
+    for directory, children, files in os.walk(ROOT):
+        if "CACHEDIR.TAG" in files:
+            children.clear()
+        children[:] = [it for it in children if it != "target" and not it.startswith(".")]
+        yield from (Path(directory, it) for it in files if it.endswith(".md"))
+
+
+def prose(page):
+    return re.sub(r"^ *```.*?^ *```", "", read(page), flags=re.S | re.M)
+
+
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)", prose(page), re.M)
+    slugs = [re.sub(r"[^\w -]", "", it.lower()).replace(" ", "-") for it in headings]
+    return {f"{slug}-{repeat}" if repeat else slug for slug in slugs for repeat in range(slugs.count(slug))}
+
+
+class Links(unittest.TestCase):
+    def test_relative_links(self):
+        link = r"(?:\]\(|^\[[^\]]+\]: +)(?!\w+:)([^)\s]+)"
+        links = [(page, it) for page in pages() for it in re.findall(link, re.sub(r"`.*?`", "x", prose(page)), re.M)]
+        self.assertTrue(links)
+        broken = []
+        for page, destination in links:
+            path, _, anchor = destination.partition("#")
+            target = page.parent / path if path else page
+            if not target.exists() or (anchor and target.suffix == ".md" and anchor not in anchors(target)):
+                broken.append(f"{page.relative_to(ROOT)}: {destination}")
+        if broken:
+            self.fail("broken links:\n" + "\n".join(broken))
