@@ -40,6 +40,7 @@
 //! |---|---|
 //! | [`limits`], [`committee`], [`codec`], [`rows`], [`time`] | every bound; quorums and kernels; canonical bytes; rows to store; agreed time |
 //! | `text` | decoding of user-supplied text: encodings, line endings, wrapping, PEM |
+//! | `net` | listening sockets for IPv4 and IPv6 |
 //! | [`access`] | networks of clients, as operators write them |
 //! | [`mutants`] | planted bugs, in test builds only: what the simulators have to find |
 //! | [`crypto`] | schemes only: coin, FROST, threshold RSA, BLS12-381 (heads, sealing), Ed25519, P-256 in hardware, digests, the state root and proofs to it. `crypto/powers` is a crate of its own, which debug builds optimise |
@@ -86,6 +87,7 @@ pub mod http;
 pub mod limits;
 mod metrics;
 pub mod mutants;
+mod net;
 pub mod node;
 pub mod order;
 pub mod peer;

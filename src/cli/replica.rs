@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::log;
-use crate::config::ReplicaConfig;
+use crate::config::ReplicaFile;
 use crate::node::clock::{self, ConfirmedDate};
 use crate::node::run::{self, Conduct};
 
@@ -75,15 +75,15 @@ impl ReplicaArgs {
             #[cfg(debug_assertions)]
             link_delay: std::time::Duration::from_millis(self.link_delay),
         };
-        let config = ReplicaConfig::read(&self.dir.join("replica.toml"))?;
-        log::start(config.log);
+        let file = ReplicaFile::read(&self.dir.join("replica.toml"))?;
+        log::start(file.config.log);
         if let Some(date) = self.confirm_date {
             match date.matching_time() {
                 Some(time) => clock::confirm(time),
                 None => tracing::warn!("ignoring --confirm-date {date}: the system clock reads {}", clock::system()),
             }
         }
-        run::run(&self.dir, &config, conduct, self.passphrase_file.as_deref(), stop(self.until_stdin_ends))?;
+        run::run_file(&self.dir, &file, conduct, self.passphrase_file.as_deref(), stop(self.until_stdin_ends))?;
         Ok(())
     }
 }

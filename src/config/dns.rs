@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
 use super::file::Fault;
+use super::listen::{Addresses, EncryptedListen};
 use super::secondaries::{self, WrittenAccess, WrittenNotified};
 use crate::access::Subnet;
 use crate::limits::DEFAULT_RATE_LIMIT;
 
-/// Encrypted DNS transports, and the certificate for the replica's host name. With that, the API's port speaks HTTPS
-/// too.
+/// The encrypted DNS transports, each with its first listen address, and the certificate for the replica's host name.
+/// With a certificate, the API port serves HTTPS too.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EncryptedDns {
     pub tls: Option<SocketAddr>,
@@ -39,9 +40,9 @@ pub(super) struct Dns {
     pub notify: Vec<Spanned<WrittenNotified>>,
     pub tsig_keys: Option<PathBuf>,
     pub catalog: Option<Spanned<String>>,
-    pub tls: Option<Spanned<SocketAddr>>,
-    pub https: Option<Spanned<SocketAddr>>,
-    pub quic: Option<Spanned<SocketAddr>>,
+    pub tls: Option<Spanned<Addresses>>,
+    pub https: Option<Spanned<Addresses>>,
+    pub quic: Option<Spanned<Addresses>>,
     pub certificate: Option<Spanned<PathBuf>>,
     pub key: Option<Spanned<PathBuf>>,
 }
@@ -90,11 +91,11 @@ pub(super) struct DnsToWrite<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub catalog: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub tls: Option<SocketAddr>,
+    pub tls: Option<&'a Addresses>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub https: Option<SocketAddr>,
+    pub https: Option<&'a Addresses>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub quic: Option<SocketAddr>,
+    pub quic: Option<&'a Addresses>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<&'a Path>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -107,24 +108,15 @@ impl Dns {
         secondaries::Written { transfers, notify, tsig_keys: tsig_keys.as_ref(), catalog: catalog.as_ref() }
     }
 
-    /// `plain`: where plain DNS is. `others`: what else listens over TCP.
-    pub fn encrypted(
-        &self,
-        plain: SocketAddr,
-        others: [SocketAddr; 2],
-        folder: &Path,
-    ) -> Result<Option<EncryptedDns>, Fault> {
-        let address = |listener: &Option<Spanned<SocketAddr>>| listener.as_ref().map(|address| *address.get_ref());
+    pub fn encrypted_listen(&self) -> EncryptedListen {
+        let [tls, https, quic] = [&self.tls, &self.https, &self.quic].map(|it| it.clone().map(Spanned::into_inner));
+        EncryptedListen { tls, https, quic }
+    }
+
+    /// Resolves file names against `folder`.
+    pub fn encrypted(&self, folder: &Path) -> Result<Option<EncryptedDns>, Fault> {
+        let address = |listener: &Option<Spanned<Addresses>>| listener.as_ref().map(|list| list.get_ref().first());
         let listeners = [&self.tls, &self.https, &self.quic];
-        // QUIC is over UDP, as nothing else is but plain DNS.
-        let tcp = [Some(others[0]), Some(others[1]), address(&self.tls)];
-        for (listener, others) in [(&self.tls, &tcp[..2]), (&self.https, &tcp), (&self.quic, &[])] {
-            let Some(listener) = listener else { continue };
-            let own = *listener.get_ref();
-            if own == plain || others.contains(&Some(own)) {
-                return Err((listener.span(), format!("{own} is taken by another listener")));
-            }
-        }
         let spans = listeners.into_iter().flatten().map(Spanned::span);
         let spans = spans.chain([&self.certificate, &self.key].into_iter().flatten().map(Spanned::span));
         match (spans.min_by_key(|span| span.start), &self.certificate, &self.key) {

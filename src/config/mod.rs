@@ -17,6 +17,7 @@ pub mod cookie_secrets;
 mod dns;
 pub mod file;
 pub mod http;
+pub(crate) mod listen;
 pub mod lock;
 pub mod member;
 pub mod plan;
@@ -35,6 +36,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 pub use replica::ReplicaConfig;
+pub(crate) use replica::ReplicaFile;
 pub use root_share::RootShare;
 pub use secrets::SecretBundle;
 

@@ -59,6 +59,7 @@ use toml::Spanned;
 use super::dns::{Dns, DnsToWrite, EncryptedDns};
 use super::file::Fault;
 use super::http::Http;
+use super::listen::{Addresses, EncryptedListen, ListenTable, check_overlaps};
 use super::primaries::{self, Primary, WrittenPrimary};
 use super::secondaries::{Secondaries, WrittenAccess, WrittenNotified};
 use super::{ConfigError, file};
@@ -66,6 +67,7 @@ use crate::access::Subnet;
 use crate::committee::ReplicaId;
 use crate::limits::{MAX_DNS_WORKERS, MAX_REPLICAS};
 
+/// A replica's configuration. Where a listen setting is a list, this type holds only its first address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaConfig {
     pub id: ReplicaId,
@@ -91,6 +93,15 @@ pub struct ReplicaConfig {
     pub primaries: Vec<Primary>,
 }
 
+/// All of `replica.toml`: a [`ReplicaConfig`], and the complete address lists of its listen settings.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct ReplicaFile {
+    pub config: ReplicaConfig,
+    pub listen: ListenTable,
+    pub encrypted: EncryptedListen,
+}
+
+/// The first address of each setting in `[listen]`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Listen {
@@ -133,7 +144,7 @@ struct Written {
     #[serde(default)]
     log: LogLevel,
     user: Option<Spanned<String>>,
-    listen: Spanned<Listen>,
+    listen: ListenTable<Spanned<Addresses>>,
     peers: BTreeMap<String, Spanned<String>>,
     #[serde(default)]
     dns: Dns,
@@ -151,7 +162,7 @@ struct ToWrite<'a> {
     log: LogLevel,
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<&'a str>,
-    listen: Listen,
+    listen: &'a ListenTable,
     peers: BTreeMap<String, &'a str>,
     dns: DnsToWrite<'a>,
     http: &'a Http,
@@ -161,37 +172,65 @@ struct ToWrite<'a> {
 
 impl ReplicaConfig {
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
+        ReplicaFile::read(path).map(|file| file.config)
+    }
+
+    /// Writes a new file. Paths are written as they are.
+    pub fn write(&self, path: &Path) -> Result<(), ConfigError> {
+        ReplicaFile::from(self.clone()).write(path)
+    }
+}
+
+impl From<&ListenTable> for Listen {
+    fn from(table: &ListenTable) -> Self {
+        Self { dns: table.dns.first(), http: table.http.first(), peers: table.peers.first() }
+    }
+}
+
+impl From<ReplicaConfig> for ReplicaFile {
+    fn from(config: ReplicaConfig) -> Self {
+        let Listen { dns, http, peers } = config.listen;
+        let listen = ListenTable { dns: dns.into(), http: http.into(), peers: peers.into() };
+        let encrypted = config.dns_encrypted.as_ref().map_or([None; 3], |dns| [dns.tls, dns.https, dns.quic]);
+        let [tls, https, quic] = encrypted.map(|address| address.map(Addresses::from));
+        Self { config, listen, encrypted: EncryptedListen { tls, https, quic } }
+    }
+}
+
+impl ReplicaFile {
+    pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let (written, text): (Written, _) = file::read_toml(path)?;
         written.meant(path).map_err(|(span, what)| ConfigError::new(path, file::line_of(&text, &span), what))
     }
 
-    /// Writes a new file, with `data` as it stands here.
+    /// Writes a new file. Paths are written as they are.
     pub fn write(&self, path: &Path) -> Result<(), ConfigError> {
-        let (encrypted, secondaries) = (self.dns_encrypted.as_ref(), &self.dns_secondaries);
+        let config = &self.config;
+        let (encrypted, secondaries) = (config.dns_encrypted.as_ref(), &config.dns_secondaries);
         let written = ToWrite {
-            id: self.id.0,
-            data: &self.data,
-            log: self.log,
-            user: self.user.as_deref(),
-            listen: self.listen,
-            peers: self.peers.iter().map(|(id, address)| (id.0.to_string(), address.as_str())).collect(),
+            id: config.id.0,
+            data: &config.data,
+            log: config.log,
+            user: config.user.as_deref(),
+            listen: &self.listen,
+            peers: config.peers.iter().map(|(id, address)| (id.0.to_string(), address.as_str())).collect(),
             dns: DnsToWrite {
-                workers: self.dns_workers,
-                rate_limit: self.dns_rate_limit.map_or(0, NonZeroU32::get),
-                exempt: &self.dns_exempt,
-                cookie_secrets: self.dns_cookie_secrets.as_deref(),
+                workers: config.dns_workers,
+                rate_limit: config.dns_rate_limit.map_or(0, NonZeroU32::get),
+                exempt: &config.dns_exempt,
+                cookie_secrets: config.dns_cookie_secrets.as_deref(),
                 transfers: secondaries.transfers.iter().map(WrittenAccess::from).collect(),
                 notify: secondaries.notify.iter().map(WrittenNotified::from).collect(),
                 tsig_keys: secondaries.tsig_keys.as_deref(),
                 catalog: secondaries.catalog.as_ref().map(ToString::to_string),
-                tls: encrypted.and_then(|encrypted| encrypted.tls),
-                https: encrypted.and_then(|encrypted| encrypted.https),
-                quic: encrypted.and_then(|encrypted| encrypted.quic),
+                tls: self.encrypted.tls.as_ref(),
+                https: self.encrypted.https.as_ref(),
+                quic: self.encrypted.quic.as_ref(),
                 certificate: encrypted.map(|encrypted| &*encrypted.certificate),
                 key: encrypted.map(|encrypted| &*encrypted.key),
             },
-            http: &self.http,
-            primary: self.primaries.iter().map(WrittenPrimary::from).collect(),
+            http: &config.http,
+            primary: config.primaries.iter().map(WrittenPrimary::from).collect(),
         };
         let text = toml::to_string_pretty(&written).expect("strings, numbers and tables are TOML");
         file::write_new(path, text.as_bytes(), 0o644)
@@ -199,7 +238,19 @@ impl ReplicaConfig {
 }
 
 impl Written {
-    fn meant(self, path: &Path) -> Result<ReplicaConfig, Fault> {
+    fn check_listen(&self) -> Result<(), Fault> {
+        let (listen, dns) = (&self.listen, &self.dns);
+        check_overlaps(&[
+            ("listen.dns", Some(&listen.dns)),
+            ("listen.http", Some(&listen.http)),
+            ("listen.peers", Some(&listen.peers)),
+            ("dns.tls", dns.tls.as_ref()),
+            ("dns.https", dns.https.as_ref()),
+        ])?;
+        check_overlaps(&[("listen.dns", Some(&listen.dns)), ("dns.quic", dns.quic.as_ref())])
+    }
+
+    fn meant(self, path: &Path) -> Result<ReplicaFile, Fault> {
         let id = ReplicaId(*self.id.get_ref());
         if id.index() >= MAX_REPLICAS {
             return Err((self.id.span(), format!("id is {}, of replicas 0 to {}", id.0, MAX_REPLICAS - 1)));
@@ -212,10 +263,9 @@ impl Written {
         if let Some(user) = &self.user {
             check_user(user.get_ref()).map_err(|what| (user.span(), what))?;
         }
-        let listen = *self.listen.get_ref();
-        if listen.http == listen.peers || listen.http == listen.dns || listen.peers == listen.dns {
-            return Err((self.listen.span(), "dns, http and peers need an address or port of their own each".into()));
-        }
+        self.check_listen()?;
+        let ListenTable { dns, http, peers } = self.listen;
+        let listen = ListenTable { dns: dns.into_inner(), http: http.into_inner(), peers: peers.into_inner() };
         let mut peers = BTreeMap::new();
         for (key, address) in self.peers {
             let peer =
@@ -230,15 +280,15 @@ impl Written {
         let data = folder.join(self.data);
         let dns_exempt = self.dns.exempt.clone();
         let dns_cookie_secrets = self.dns.cookie_secrets.as_ref().map(|file| folder.join(file));
-        let dns_encrypted = self.dns.encrypted(listen.dns, [listen.http, listen.peers], folder)?;
+        let dns_encrypted = self.dns.encrypted(folder)?;
         let dns_secondaries = self.dns.secondaries().meant(folder)?;
         let primaries = primaries::meant(self.primary, dns_secondaries.tsig_keys.is_some())?;
-        Ok(ReplicaConfig {
+        let config = ReplicaConfig {
             id,
             data,
             log: self.log,
             user: self.user.map(Spanned::into_inner),
-            listen,
+            listen: Listen::from(&listen),
             peers,
             dns_workers: workers,
             dns_rate_limit,
@@ -248,7 +298,8 @@ impl Written {
             dns_encrypted,
             http: self.http,
             primaries,
-        })
+        };
+        Ok(ReplicaFile { config, listen, encrypted: self.dns.encrypted_listen() })
     }
 }
 
@@ -369,7 +420,26 @@ key = "replica0.example."
         let copy = directory.path().join("copy.toml");
         ReplicaConfig { data: "data".into(), ..config.clone() }.write(&copy).unwrap();
         assert_eq!(ReplicaConfig::read(&copy).unwrap(), config);
+        assert!(fs::read_to_string(&copy).unwrap().contains("\ndns = \"127.0.0.1:5300\"\n"));
         assert!(config.write(&copy).unwrap_err().to_string().contains("not overwritten"));
+    }
+
+    #[test]
+    fn every_listen_setting_takes_a_list_that_is_written_back() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, copy) = (directory.path().join("replica.toml"), directory.path().join("copy.toml"));
+        let text = [5300, 5304, 5305, 853, 443].iter().fold(SOUND.to_owned(), |text, port| {
+            text.replace(&format!("\"127.0.0.1:{port}\""), &format!("[\"0.0.0.0:{port}\", \"[::]:{port}\"]"))
+        });
+        fs::write(&path, text).unwrap();
+        let file = ReplicaFile::read(&path).unwrap();
+        let (ListenTable { dns, http, peers }, EncryptedListen { tls, https, quic }) =
+            (file.listen.clone(), file.encrypted.clone());
+        let lists = [dns, http, peers, tls.unwrap(), https.unwrap(), quic.unwrap()].map(|list| list.to_string());
+        assert_eq!(lists, [5300, 5304, 5305, 853, 443, 853].map(|port| format!("0.0.0.0:{port},[::]:{port}")));
+        assert_eq!(ReplicaConfig::read(&path).unwrap().listen.dns.to_string(), "0.0.0.0:5300");
+        file.write(&copy).unwrap();
+        assert_eq!(ReplicaFile::read(&copy).unwrap(), file);
     }
 
     #[test]
@@ -404,7 +474,16 @@ key = "replica0.example."
             ("log = \"debug\"", "log = \"loud\"", "replica.toml:3: unknown variant `loud`"),
             ("log = \"debug\"", "lag = \"debug\"", "replica.toml:3: unknown field `lag`"),
             ("127.0.0.1:5304", "127.0.0.1", "replica.toml:7: invalid socket address syntax"),
-            ("127.0.0.1:5304", "127.0.0.1:5305", "replica.toml:5: dns, http and peers need"),
+            (
+                "127.0.0.1:5304",
+                "127.0.0.1:5305",
+                "replica.toml:8: 127.0.0.1:5305 in `listen.peers` overlaps 127.0.0.1:5305 in `listen.http`",
+            ),
+            ("127.0.0.1:5304", "[::]:5300", "replica.toml:7: [::]:5300 in `listen.http` overlaps 127.0.0.1:5300"),
+            ("\"127.0.0.1:5300\"", "[]", "replica.toml:6: the list must have at least one address"),
+            ("\"127.0.0.1:5300\"", "53", "replica.toml:6: invalid type: integer"),
+            ("\"127.0.0.1:5300\"", "[\n\"[::1]:53\",\n\"::1\"]", "replica.toml:8: invalid socket address syntax"),
+            ("\"127.0.0.1:5300\"", "[\"[::1]:53\", \"[::1]:53\"]", "replica.toml:6: [::1]:53 in `listen.dns` overlaps"),
             ("1 = ", "0 = ", "replica.toml:11: replica-0 is this replica itself"),
             ("1 = ", "01 = ", "replica.toml:11: `01` is no number of a replica"),
             ("1 = ", "one = ", "replica.toml:11: `one` is no number of a replica"),
@@ -415,10 +494,22 @@ key = "replica0.example."
             ("two.example:5345", "two.example:0", "replica.toml:12: `two.example:0` is no address"),
             ("workers = 2", "workers = 0", "replica.toml:16: workers is 0, of 1 to "),
             ("workers = 2", "workers = 2\nthreads = 2", "replica.toml:17: unknown field `threads`"),
-            ("127.0.0.1:853", "127.0.0.1:5300", "replica.toml:17: 127.0.0.1:5300 is taken by another listener"),
-            ("127.0.0.1:443", "127.0.0.1:853", "replica.toml:18: 127.0.0.1:853 is taken by another listener"),
+            (
+                "127.0.0.1:853",
+                "127.0.0.1:5300",
+                "replica.toml:17: 127.0.0.1:5300 in `dns.tls` overlaps 127.0.0.1:5300 in `listen.dns`",
+            ),
+            (
+                "127.0.0.1:443",
+                "127.0.0.1:853",
+                "replica.toml:18: 127.0.0.1:853 in `dns.https` overlaps 127.0.0.1:853 in `dns.tls`",
+            ),
             ("certificate = \"chain.pem\"", "", "replica.toml:17: needs `certificate` and `key`"),
-            ("quic = \"127.0.0.1:853\"", "quic = \"127.0.0.1:5300\"", "replica.toml:19: 127.0.0.1:5300 is taken"),
+            (
+                "quic = \"127.0.0.1:853\"",
+                "quic = \"127.0.0.1:5300\"",
+                "replica.toml:19: 127.0.0.1:5300 in `dns.quic` overlaps",
+            ),
             (
                 &SOUND[SOUND.find("tls =").unwrap()..SOUND.find("key = \"/etc").unwrap()],
                 "",

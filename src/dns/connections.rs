@@ -1,4 +1,4 @@
-//! The connections of one listener, for DNS or the HTTP API: how many there may be, of whom, and which gives way.
+//! The connections of one service, for DNS or the HTTP API: how many there may be, of whom, and which gives way.
 //!
 //! What a client can hold is bounded: connections per client (an IPv6 client is a /64) and in all. At the limit in all,
 //! clients have equal shares: who has his gets no more, and for who has not, a connection of the client that has most
@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::limits::{
     DNS_STREAM_IDLE_SECONDS, DNS_STREAM_TOTAL_SECONDS, MAX_DNS_CONNECTIONS, MAX_DNS_CONNECTIONS_PER_CLIENT,
 };
+use crate::net::TcpListeners;
 use crate::throttle::Limit;
 
 /// How many connections a listener serves at a time.
@@ -43,6 +44,16 @@ where
     serve_places(Places::default(), listener, serve).await;
 }
 
+/// Like [`serve_connections`], on several addresses that share the limits.
+pub(super) async fn serve_connections_on<F>(
+    listeners: TcpListeners,
+    serve: impl Fn(TcpStream, IpAddr, Arc<Activity>) -> F,
+) where
+    F: Future<Output = ()> + Send + 'static,
+{
+    serve_counted(Limit::DnsConnections, Places::default(), listeners, serve).await;
+}
+
 /// The same with as many places as it says.
 pub async fn serve_places<F>(
     places: Places,
@@ -51,14 +62,14 @@ pub async fn serve_places<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    serve_counted(Limit::DnsConnections, places, listener, serve).await;
+    serve_counted(Limit::DnsConnections, places, listener.into(), serve).await;
 }
 
 /// Like [`serve_places`], counting refused and evicted connections under `limit`.
 pub(crate) async fn serve_counted<F>(
     limit: Limit,
     places: Places,
-    listener: TcpListener,
+    mut listeners: TcpListeners,
     serve: impl Fn(TcpStream, IpAddr, Arc<Activity>) -> F,
 ) where
     F: Future<Output = ()> + Send + 'static,
@@ -66,7 +77,7 @@ pub(crate) async fn serve_counted<F>(
     let mut connections = Connections { limit, ..Connections::new(places) };
     loop {
         tokio::select! {
-            accepted = listener.accept() => match accepted {
+            accepted = listeners.accept() => match accepted {
                 Ok((stream, peer)) => {
                     // Answers are written whole: waiting to fill a segment only delays them.
                     let _ = stream.set_nodelay(true);

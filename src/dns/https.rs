@@ -29,7 +29,7 @@ use tokio::net::TcpListener;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use super::connections::{Activity, serve_connections};
+use super::connections::{Activity, serve_connections_on};
 use super::exchange::Privacy;
 use super::query::freshness;
 use super::{Server, Transport, query, tls};
@@ -37,6 +37,7 @@ use crate::limits::{
     DNS_STREAM_IDLE_SECONDS, DNS_STREAM_WRITE_SECONDS, MAX_HTTPS_CONNECTION_WINDOW, MAX_HTTPS_EARLY_RESETS,
     MAX_HTTPS_HEADERS, MAX_HTTPS_STREAM_WINDOW, MAX_HTTPS_STREAMS, MAX_QUERY, MAX_STREAM_MESSAGE,
 };
+use crate::net::TcpListeners;
 use crate::zone::name_ref::NameBuffer;
 
 /// Where queries go; clients are told `https://HOST/dns-query{?dns}`.
@@ -49,7 +50,12 @@ const MESSAGE: HeaderValue = HeaderValue::from_static("application/dns-message")
 
 /// Serves DNS over HTTPS, until dropped; what it serves ends with it. `acceptor` speaks [`PROTOCOLS`].
 pub async fn serve_https(listener: TcpListener, acceptor: TlsAcceptor, server: Server) {
-    serve_connections(listener, |stream, client, activity| {
+    serve_https_on(listener.into(), acceptor, server).await;
+}
+
+/// Like [`serve_https`], on several addresses.
+pub(crate) async fn serve_https_on(listeners: TcpListeners, acceptor: TlsAcceptor, server: Server) {
+    serve_connections_on(listeners, |stream, client, activity| {
         let (server, acceptor) = (server.clone(), acceptor.clone());
         async move {
             let Some(stream) = tls::handshake(&acceptor, stream).await else { return };

@@ -13,9 +13,11 @@
 //!
 //! Deviation: no zone transfers over QUIC (§4.4 has them; secondaries have TCP and TLS).
 
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use quinn::crypto::rustls::QuicServerConfig;
@@ -77,22 +79,43 @@ fn transport() -> TransportConfig {
 
 /// Serves DNS over QUIC, until dropped; what it serves ends with it.
 pub async fn serve_quic(endpoint: Endpoint, server: Server) {
+    serve_quic_on(vec![endpoint], server).await;
+}
+
+/// Like [`serve_quic`], on several addresses that share the connection limits.
+pub(crate) async fn serve_quic_on(mut endpoints: Vec<Endpoint>, server: Server) {
     let mut connections = Connections::default();
     loop {
         tokio::select! {
-            incoming = endpoint.accept() => {
+            incoming = accept(&mut endpoints) => {
                 let Some(incoming) = incoming else { return };
                 if connections.count() >= MAX_QUIC_UNPROVEN && !incoming.remote_address_validated() && incoming.may_retry() {
                     // Cannot fail: it may.
                     let _ = incoming.retry();
                     continue;
                 }
-                let client = incoming.remote_address().ip();
+                let client = incoming.remote_address().ip().to_canonical();
                 connections.admit(client, |activity| serve_incoming(incoming, client, server.clone(), activity));
             }
             () = connections.one_ends() => {}
         }
     }
+}
+
+/// Waits for the next connection attempt, round-robin across the endpoints. Cancel-safe.
+async fn accept(endpoints: &mut [Endpoint]) -> Option<Incoming> {
+    let mut waiting: Vec<_> = endpoints.iter().map(|endpoint| Box::pin(endpoint.accept())).collect();
+    let (index, incoming) = poll_fn(move |context| {
+        for (index, accept) in waiting.iter_mut().enumerate() {
+            if let Poll::Ready(incoming) = accept.as_mut().poll(context) {
+                return Poll::Ready((index, incoming));
+            }
+        }
+        Poll::Pending
+    })
+    .await;
+    endpoints.rotate_left(index + 1);
+    incoming
 }
 
 async fn serve_incoming(incoming: Incoming, client: IpAddr, server: Server, activity: Arc<Activity>) {

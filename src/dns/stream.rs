@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::connections::{Activity, serve_connections};
+use super::connections::{Activity, serve_connections_on};
 use super::exchange::Privacy;
 use super::transfer::{self, Transfer};
 use super::{Server, Transport, query, seconds_now, update};
@@ -29,6 +29,7 @@ use crate::limits::{
     DNS_STREAM_IDLE_SECONDS, DNS_STREAM_TOTAL_SECONDS, DNS_STREAM_WRITE_BUFFER, DNS_STREAM_WRITE_SECONDS,
     DNS_TRANSFER_SECONDS, MAX_QUERY,
 };
+use crate::net::TcpListeners;
 use crate::zone::name_ref::NameBuffer;
 
 /// Serves one connection until the client ends it or oversteps a limit.
@@ -203,7 +204,12 @@ enum Next {
 
 /// Serves DNS over TCP, until dropped; what it serves ends with it.
 pub async fn serve_tcp(listener: TcpListener, server: Server) {
-    serve_connections(listener, |stream, client, activity| {
+    serve_tcp_on(listener.into(), server).await;
+}
+
+/// Like [`serve_tcp`], on several addresses.
+pub(crate) async fn serve_tcp_on(listeners: TcpListeners, server: Server) {
+    serve_connections_on(listeners, |stream, client, activity| {
         let server = server.clone();
         async move { serve_stream(stream, client, &server, &activity, Privacy::Plain).await }
     })

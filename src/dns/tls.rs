@@ -22,10 +22,11 @@ use tokio_rustls::server::TlsStream;
 
 use super::Server;
 use super::certificates::Certificates;
-use super::connections::serve_connections;
+use super::connections::serve_connections_on;
 use super::exchange::Privacy;
 use super::stream::serve_stream;
 use crate::limits::DNS_HANDSHAKE_SECONDS;
+use crate::net::TcpListeners;
 
 /// DNS over TLS in ALPN (RFC 7301; IANA has it for RFC 7858).
 pub const PROTOCOL: &[u8] = b"dot";
@@ -52,7 +53,12 @@ pub fn acceptor(certificates: &Arc<Certificates>, protocols: &[&[u8]]) -> Result
 
 /// Serves DNS over TLS, until dropped; what it serves ends with it. `acceptor` speaks [`PROTOCOL`].
 pub async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, server: Server) {
-    serve_connections(listener, |stream, client, activity| {
+    serve_tls_on(listener.into(), acceptor, server).await;
+}
+
+/// Like [`serve_tls`], on several addresses.
+pub(crate) async fn serve_tls_on(listeners: TcpListeners, acceptor: TlsAcceptor, server: Server) {
+    serve_connections_on(listeners, |stream, client, activity| {
         let (server, acceptor) = (server.clone(), acceptor.clone());
         async move {
             if let Some(stream) = handshake(&acceptor, stream).await {

@@ -5,8 +5,7 @@
 //! Before it answers it asks for the memory that all these answers lie in, so that it waits for that once and not for
 //! each.
 //!
-//! Deviations: a reply leaves by the address that the kernel picks. On a host with several addresses, bind each of
-//! them, not the wildcard.
+//! A reply leaves from the address that was queried (RFC 2181 §4.1), also on a wildcard socket.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
@@ -18,12 +17,13 @@ use std::time::Duration;
 use arc_swap::Cache;
 use arrayvec::ArrayVec;
 use rand_core::{OsRng, RngCore};
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::Type;
 
 use super::rrl::{Limiter, Verdict};
-use super::udp_syscalls::{Peer, Received, ignore_path_mtu, send};
+use super::udp_syscalls::{Peer, Received, ignore_path_mtu, report_destinations, send};
 use super::{Replied, Requestor, Server, Transport, fetch, query, seconds_now, update};
 use crate::limits::{MAX_UDP_RESPONSE, UDP_BATCH, UDP_SOCKET_BUFFER, UDP_STOP_CHECK_MS};
+use crate::net::Binding;
 use crate::zone::name_ref::NameBuffer;
 
 /// Running workers. Dropped, they are stopped and waited for.
@@ -45,13 +45,14 @@ impl UdpServer {
         let mut server = Self { address, stop: Arc::default(), workers: Vec::new() };
         for (number, socket) in sockets.into_iter().enumerate() {
             let (shared, stop) = (shared.clone(), Arc::clone(&server.stop));
-            let worker = move || serve(&socket, &shared, &stop);
+            let received = Received::new(socket.local_addr()?.ip().is_unspecified());
+            let worker = move || serve(&socket, received, &shared, &stop);
             server.workers.push(thread::Builder::new().name(format!("dns-udp-{number}")).spawn(worker)?);
         }
         Ok(server)
     }
 
-    /// The address bound.
+    /// The address of the first socket.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -67,23 +68,34 @@ impl Drop for UdpServer {
     }
 }
 
-/// Sockets for so many workers, one at least, on one address (port 0: any), between which the system spreads clients.
+/// Binds a socket for each worker, at least one, to `address` (port 0: any). The kernel spreads clients over them.
+/// `[::]` accepts IPv4 too.
 pub fn bind_all(address: SocketAddr, workers: usize) -> io::Result<Vec<UdpSocket>> {
+    bind_workers(Binding::single(address), workers)
+}
+
+/// Like [`bind_all`], for one address of a list.
+pub(crate) fn bind_workers(mut binding: Binding, workers: usize) -> io::Result<Vec<UdpSocket>> {
     // SO_REUSEPORT would let a second server of the same user take half of the queries: look whether one is there.
-    drop(bind(address, false)?);
-    let first = bind(address, true)?;
-    let address = first.local_addr()?;
-    let others = (1..workers).map(|_| bind(address, true));
+    drop(bind(binding, false)?);
+    let first = bind(binding, true)?;
+    binding.address = first.local_addr()?;
+    let others = (1..workers).map(|_| bind(binding, true));
     std::iter::once(Ok(first)).chain(others).collect()
 }
 
-fn bind(address: SocketAddr, shared: bool) -> io::Result<UdpSocket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
+fn bind(binding: Binding, shared: bool) -> io::Result<UdpSocket> {
+    let (address, socket) = (binding.address, binding.socket(Type::DGRAM)?);
     socket.set_reuse_port(shared)?;
-    if address.is_ipv6() {
-        socket.set_only_v6(true)?;
+    if binding.accepts_ipv4() {
+        ignore_path_mtu(&socket, true);
     }
-    ignore_path_mtu(&socket, address.is_ipv4());
+    if address.is_ipv6() {
+        ignore_path_mtu(&socket, false);
+    }
+    if address.ip().is_unspecified() {
+        report_destinations(&socket, address.is_ipv4())?;
+    }
     // What the system allows is enough to go on with.
     let _ = socket.set_recv_buffer_size(UDP_SOCKET_BUFFER);
     let _ = socket.set_send_buffer_size(UDP_SOCKET_BUFFER);
@@ -92,7 +104,7 @@ fn bind(address: SocketAddr, shared: bool) -> io::Result<UdpSocket> {
     Ok(socket.into())
 }
 
-fn serve(socket: &UdpSocket, server: &Server, stop: &AtomicBool) {
+fn serve(socket: &UdpSocket, mut received: Received, server: &Server, stop: &AtomicBool) {
     let mut view = Cache::new(Arc::clone(&server.view));
     let mut limiter = server.rate_limit.map(|rate| {
         let mut secret = [0; 16];
@@ -102,7 +114,6 @@ fn serve(socket: &UdpSocket, server: &Server, stop: &AtomicBool) {
     // Replies to updates come when they are done, from the same address.
     let updates =
         server.settings.updates.as_ref().and_then(|updates| Some((updates, Arc::new(socket.try_clone().ok()?))));
-    let mut received = Received::new();
     let mut names = vec![NameBuffer::default(); UDP_BATCH];
     let mut answers: Vec<Vec<u8>> =
         (0..UDP_BATCH).map(|_| Vec::with_capacity(2 * usize::from(MAX_UDP_RESPONSE))).collect();
@@ -123,7 +134,7 @@ fn serve(socket: &UdpSocket, server: &Server, stop: &AtomicBool) {
             let settings = &*server.settings;
             let client = Requestor::new(transport, address.ip(), now, settings);
             if let Some((updates, socket)) = updates.as_ref().filter(|_| update::is_request(message)) {
-                update::take_datagram(&***updates, message, (address, socket), &client);
+                update::take_datagram(&***updates, message, (peer, socket), &client);
                 continue;
             }
             let limiter = limiter.as_mut().filter(|_| !settings.is_exempt(client.address));
@@ -216,6 +227,26 @@ mod tests {
             for _ in 0..20 {
                 let reply = ask(&server, local, &Ask::new("www.example.", Rtype::A).message());
                 assert_eq!(Reply::read(&reply).answers(), ["www.example. A 192.0.2.1"]);
+            }
+        }
+    }
+
+    /// RFC 2181 §4.1. The route to the client prefers 127.0.0.1 as source.
+    #[test]
+    fn a_wildcard_socket_replies_from_the_queried_address() {
+        for wildcard in [[0; 4].into(), crate::net::any_address()] {
+            let server = UdpServer::start(SocketAddr::new(wildcard, 0), 1, &server_of(example_view())).unwrap();
+            let queried = |id: u8| SocketAddr::from(([127, 0, 0, id], server.address().port()));
+            let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+            socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+            // Sent together, so that one batch has several destinations.
+            for id in 1..=20 {
+                socket.send_to(&Ask::new("www.example.", Rtype::A).id(id.into()).message(), queried(id)).unwrap();
+            }
+            for _ in 1..=20 {
+                let mut reply = [0; 2048];
+                let (_, source) = socket.recv_from(&mut reply).unwrap();
+                assert_eq!(source, queried(reply[1]), "on {wildcard}");
             }
         }
     }

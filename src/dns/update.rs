@@ -13,7 +13,7 @@
 //! Choice: no reply is cut short (TC) to have a client come over TCP. `nsupdate` does not look at the flag, and would
 //! take such a reply for success. Who is not heard over UDP gets silence, and sends again.
 
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::options::Options;
+use super::udp_syscalls::{Peer, send};
 use super::{Requestor, Server, response};
 use crate::limits::{MAX_QUERY_RECORDS, UPDATE_PATIENCE_MS};
 use crate::zone::rrset::Rtype;
@@ -48,7 +49,7 @@ pub struct Request {
 }
 
 enum Way {
-    Datagram(Arc<UdpSocket>, SocketAddr),
+    Datagram(Arc<UdpSocket>, Box<Peer>),
     Stream(oneshot::Sender<Vec<u8>>),
 }
 
@@ -56,12 +57,12 @@ enum Way {
 pub(super) fn take_datagram(
     updates: &dyn Updates,
     message: &[u8],
-    (from, socket): (SocketAddr, &Arc<UdpSocket>),
+    (from, socket): (&Peer, &Arc<UdpSocket>),
     client: &Requestor<'_>,
 ) {
     let is_proven = shows_cookie(message, client);
     if updates.has_room(client.address, is_proven) {
-        let reply = Way::Datagram(Arc::clone(socket), from);
+        let reply = Way::Datagram(Arc::clone(socket), Box::new(*from));
         updates.take(Request { message: message.to_vec(), client: client.address, is_proven, reply });
     }
 }
@@ -89,7 +90,7 @@ impl Request {
         let reply = reply(&self.message, rcode);
         // A client that is gone hears nothing.
         match self.reply {
-            Way::Datagram(socket, client) => _ = socket.send_to(&reply, client),
+            Way::Datagram(socket, client) => send(&socket, &[(&reply, &client)]),
             Way::Stream(waiting) => _ = waiting.send(reply),
         }
     }
@@ -184,18 +185,20 @@ mod tests {
 
     #[test]
     fn a_reply_to_a_datagram_comes_from_where_it_was_sent_to() {
-        let server = UdpServer::start("127.0.0.1:0".parse().unwrap(), 2, &server()).unwrap();
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        socket.connect(server.address()).unwrap();
-        // What is dropped gets silence.
-        for id in [0, 7] {
-            socket.send(&message(id, UPDATE)).unwrap();
+        for bound in [[127, 0, 0, 2].into(), [0; 4].into(), crate::net::any_address()] {
+            let server = UdpServer::start(std::net::SocketAddr::new(bound, 0), 2, &server()).unwrap();
+            let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+            socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+            socket.connect(("127.0.0.2", server.address().port())).unwrap();
+            // What is dropped gets silence.
+            for id in [0, 7] {
+                socket.send(&message(id, UPDATE)).unwrap();
+            }
+            let mut reply = [0; 512];
+            let length = socket.recv(&mut reply).unwrap();
+            let asked = message(7, UPDATE);
+            assert_eq!((&reply[..6], &reply[12..length]), (&[0, 7, 0xa8, 6, 0, 1][..], &asked[12..]));
         }
-        let mut reply = [0; 512];
-        let length = socket.recv(&mut reply).unwrap();
-        let asked = message(7, UPDATE);
-        assert_eq!((&reply[..6], &reply[12..length]), (&[0, 7, 0xa8, 6, 0, 1][..], &asked[12..]));
     }
 
     /// RFC 7873 §5.2.4: nobody else gets what is sent to that address.

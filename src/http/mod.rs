@@ -70,6 +70,7 @@ use crate::zone::name::Name;
 pub use api::{clients_file, router};
 pub use rates::Rates;
 pub use readers::Readers;
+pub(crate) use serve::serve_on;
 pub use serve::{Entry, Tls, serve};
 pub use starting::while_starting;
 

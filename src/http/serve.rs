@@ -40,6 +40,7 @@ use super::{Rates, acme};
 use crate::access::Subnet;
 use crate::dns::connections::{Activity, Places, serve_counted};
 use crate::limits;
+use crate::net::TcpListeners;
 use crate::throttle::Limit;
 
 const PLACES: Places = Places {
@@ -87,8 +88,8 @@ impl Source {
         let told: Vec<&str> = if is_proxy(&peer) { told.flat_map(|value| value.split(',')).collect() } else { vec![] };
         let mut source = peer;
         for address in told.iter().rev() {
-            match address.trim().parse() {
-                Ok(address) if is_proxy(&source) => source = address,
+            match address.trim().parse::<IpAddr>() {
+                Ok(address) if is_proxy(&source) => source = address.to_canonical(),
                 _ => break,
             }
         }
@@ -116,8 +117,13 @@ impl Default for Entry {
 
 /// Serves `router` until dropped; requests that still wait end with it, and clients ask another replica.
 pub async fn serve(listener: TcpListener, router: Router, tls: Tls, entry: Entry) {
+    serve_on(listener.into(), router, tls, entry).await;
+}
+
+/// Like [`serve`], on several addresses that share the limits.
+pub(crate) async fn serve_on(listeners: TcpListeners, router: Router, tls: Tls, entry: Entry) {
     let entry = Arc::new(entry);
-    serve_counted(Limit::HttpConnections, PLACES, listener, |stream, client, activity| {
+    serve_counted(Limit::HttpConnections, PLACES, listeners, |stream, client, activity| {
         let (router, tls, entry) = (router.clone(), tls.clone(), Arc::clone(&entry));
         async move {
             let within = Duration::from_secs(limits::HTTP_HEAD_TIMEOUT_S);

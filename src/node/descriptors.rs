@@ -5,14 +5,15 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::config::ReplicaConfig;
+use crate::config::ReplicaFile;
 use crate::limits::{DESCRIPTORS_BESIDE, MAX_DNS_CONNECTIONS, MAX_HTTP_CONNECTIONS};
 
 /// Asks for as many as this replica can come to need, and says so if it does not get them.
-pub fn provide(config: &ReplicaConfig) {
-    let encrypted = config.dns_encrypted.as_ref();
-    let encrypted = encrypted.into_iter().flat_map(|encrypted| [encrypted.tls, encrypted.https]).flatten().count();
-    let needed = ((1 + encrypted) * MAX_DNS_CONNECTIONS + MAX_HTTP_CONNECTIONS + DESCRIPTORS_BESIDE) as u64;
+pub fn provide(file: &ReplicaFile) {
+    let transports = 1 + [&file.encrypted.tls, &file.encrypted.https].into_iter().flatten().count();
+    // Each UDP worker has a second descriptor for replies to updates.
+    let udp = 2 * file.config.dns_workers * file.listen.dns.all().len();
+    let needed = (transports * MAX_DNS_CONNECTIONS + udp + MAX_HTTP_CONNECTIONS + DESCRIPTORS_BESIDE) as u64;
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current.is_none_or(|current| current >= needed) {
         return;

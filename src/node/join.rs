@@ -21,7 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,7 +38,7 @@ use super::ceremony::{
     GENESIS_FILE, Primes, clients_file, cluster_file, deal_rsa, replica_config, write_clients_file, write_trust,
 };
 use super::clock;
-use crate::ceremony::card::fingerprint;
+use crate::ceremony::card::{Facts, fingerprint};
 use crate::ceremony::keys::{self, Bundle};
 use crate::ceremony::protocol::{Agreement, Held, Phase};
 use crate::ceremony::statement::Commitments;
@@ -47,11 +47,12 @@ use crate::client::Cluster;
 use crate::client::cluster::Replica;
 use crate::codec;
 use crate::committee::ReplicaId;
-use crate::config::replica::Listen;
-use crate::config::{RootShare, SecretBundle, file, root_share};
+use crate::config::listen::{Addresses, ListenTable};
+use crate::config::{ReplicaFile, RootShare, SecretBundle, file, root_share};
 use crate::crypto::digest::{Digest, hash};
 use crate::crypto::ed25519::{SecretKey, Signature};
 use crate::limits::{CEREMONY_REPORT, FAREWELL, LAST_WORDS, MAX_CEREMONY_MESSAGE, PASSED_ON};
+use crate::net::{self, Binding};
 use crate::peer::{Mesh, MeshConfig, MeshHandle, NoLink, PeerAddress, PeerEvent, PeerMessage};
 use crate::replica::genesis::Genesis;
 use crate::store::rocks::RocksStore;
@@ -88,9 +89,16 @@ pub struct Join {
 impl Join {
     /// Takes part until all have finished. `tell` hears what is under way.
     pub async fn run(self, tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
+        let addresses = Vec::from_iter(self.listen);
+        self.run_at(&addresses, tell).await
+    }
+
+    /// Like [`Self::run`], listening on `addresses` instead of `self.listen`. If there are none, the card decides.
+    pub(crate) async fn run_at(self, addresses: &[IpAddr], tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
         let me = self.plan.member(&self.keys.identity.public());
         let me =
             me.ok_or_else(|| anyhow!("the plan has no card of this machine's keys: send yours to whoever made it"))?;
+        let listen = listen_table(&self.plan.members[me.index()].facts, addresses)?;
         let agreed = self.read_agreed()?;
         let has_replica = ["secrets.key", "data", "replica.toml"].iter().any(|name| self.home.join(name).exists());
         if has_replica && agreed.is_none() {
@@ -99,12 +107,15 @@ impl Join {
         if let Some(agreed) = agreed
             && let Some(signatures) = self.read_agreements(agreed)?
         {
-            return self.settle(me, &signatures);
+            return self.settle(me, &listen, &signatures);
         }
         let (events, mut inbox) = mpsc::unbounded_channel();
-        let mesh =
-            Mesh::start_thread(self.mesh(me)?, Arc::new(move |event| events.send((clock::now(), event)).is_ok()))
-                .await?;
+        let mesh = Mesh::start_thread_at(
+            listen.peers.clone(),
+            self.mesh(me, listen.peers.first()),
+            Arc::new(move |event| events.send((clock::now(), event)).is_ok()),
+        )
+        .await?;
         tell(&format!("plan {}: connecting to the other members", self.plan.fingerprint()));
         // While primes are searched for, what the others say waits.
         let own = tokio::task::block_in_place(|| self.dealing(me, tell))?;
@@ -114,6 +125,7 @@ impl Join {
         let mut member = Member {
             join: &self,
             me,
+            listen,
             mesh,
             ceremony,
             agreed,
@@ -166,32 +178,20 @@ impl Join {
         Ok(bundle)
     }
 
-    fn mesh(&self, me: ReplicaId) -> anyhow::Result<MeshConfig> {
+    fn mesh(&self, me: ReplicaId, listen: SocketAddr) -> MeshConfig {
         let others = (0..).map(ReplicaId).zip(&self.plan.members).filter(|(id, _)| *id != me);
         let peer =
             |(id, card): (ReplicaId, &Card)| PeerAddress { id, address: card.facts.peers.clone(), link_key: card.link };
-        Ok(MeshConfig {
+        MeshConfig {
             me,
             link_key: SecretKey::from_seed(&self.keys.link.seed()),
-            listen: self.listens(me)?.peers,
+            listen,
             peers: others.map(peer).collect(),
             // The same for all plans, so that members with different ones can say so.
             network: hash("torrens v1 ceremony links", &[]),
             rules: self.plan.rules,
             link_delay: Duration::ZERO,
-        })
-    }
-
-    /// Where the replica will listen: at the addresses of its card if they are numbers, else everywhere.
-    fn listens(&self, me: ReplicaId) -> anyhow::Result<Listen> {
-        let facts = &self.plan.members[me.index()].facts;
-        let everywhere = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
-        let at = |text: &str| -> anyhow::Result<SocketAddr> {
-            let (_, port) = text.rsplit_once(':').context("a card's addresses have ports")?;
-            let own = text.parse::<SocketAddr>().map_or(everywhere, |address| address.ip());
-            Ok(SocketAddr::new(self.listen.unwrap_or(own), port.parse()?))
-        };
-        Ok(Listen { dns: at(&facts.dns.to_string())?, http: at(&facts.http)?, peers: at(&facts.peers)? })
+        }
     }
 
     /// What this member agreed to before it was interrupted.
@@ -258,7 +258,7 @@ impl Join {
     }
 
     /// Makes a replica of what was kept. Interrupted, it is done again.
-    fn settle(&self, me: ReplicaId, agreed: &[Agreement]) -> anyhow::Result<()> {
+    fn settle(&self, me: ReplicaId, listen: &ListenTable, agreed: &[Agreement]) -> anyhow::Result<()> {
         let path = self.joining(GENESIS_FILE);
         let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let genesis = Genesis::from_bytes(&bytes)?;
@@ -278,7 +278,8 @@ impl Join {
         let operator = Some(members[me.index()].facts.name.clone());
         let (config, data, part) = (self.home.join("replica.toml"), self.home.join("data"), self.joining("data"));
         if !config.exists() {
-            replica_config(me, self.listens(me)?, peers, operator).write(&config)?;
+            let file = ReplicaFile::from(replica_config(me, listen.into(), peers, operator));
+            ReplicaFile { listen: listen.clone(), ..file }.write(&config)?;
         }
         if !data.exists() {
             if part.exists() {
@@ -292,6 +293,25 @@ impl Join {
         write_clients_file(&self.home, &Cluster::signed(&clients_text(&self.plan, &genesis), &signatures))?;
         clean_up(&self.home)
     }
+}
+
+/// The replica's listen addresses: the card's ports on the `chosen` addresses. Without a choice, the replica listens on
+/// the card's IP addresses, and on all addresses where the card has a host name.
+fn listen_table(facts: &Facts, chosen: &[IpAddr]) -> anyhow::Result<ListenTable> {
+    let at = |text: &str| -> anyhow::Result<Addresses> {
+        let (_, port) = text.rsplit_once(':').context("an address on the card has no port")?;
+        let port: u16 = port.parse()?;
+        let default = || text.parse().unwrap_or_else(|_| SocketAddr::new(net::any_address(), port)).into();
+        Ok(Addresses::new(chosen.iter().map(|&ip| SocketAddr::new(ip, port)).collect()).unwrap_or_else(default))
+    };
+    let table = ListenTable { dns: at(&facts.dns.to_string())?, http: at(&facts.http)?, peers: at(&facts.peers)? };
+    let bindings: Vec<Binding> = table.peers.bindings().collect();
+    for (index, binding) in bindings.iter().enumerate() {
+        if let Some(other) = bindings[..index].iter().find(|other| other.overlaps(*binding)) {
+            bail!("the listen addresses {} and {} overlap", other.address.ip(), binding.address.ip());
+        }
+    }
+    Ok(table)
 }
 
 /// What clients are told of the network.
@@ -341,6 +361,7 @@ fn read_if_there(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
 struct Member<'a> {
     join: &'a Join,
     me: ReplicaId,
+    listen: ListenTable,
     mesh: MeshHandle,
     ceremony: Ceremony,
     /// What this one agreed to, once it has.
@@ -530,7 +551,7 @@ impl Member<'_> {
 
     fn finish(&mut self, agreed: &[Agreement]) -> anyhow::Result<()> {
         let Some((_, network)) = self.agreed.filter(|_| self.finished.is_none()) else { return Ok(()) };
-        self.join.settle(self.me, agreed)?;
+        self.join.settle(self.me, &self.listen, agreed)?;
         let text = agreements::write(&self.join.plan, network, agreed);
         self.broadcast(FINISHED, text.as_bytes());
         self.finished = Some((Instant::now(), text));

@@ -1,74 +1,83 @@
-//! What clients reach a replica on: bound first of all, while it may still have the right to ports below 1024. Who
-//! connects before it serves is refused, and asks another one.
+//! The sockets that clients connect to. They are bound first, while the process may still use ports below 1024.
+//! Until the replica serves a TCP socket, it refuses connections, so that clients try another replica.
 
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
 
 use anyhow::Context;
-use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::TcpListener;
+use socket2::{Socket, Type};
 
-use crate::config::ReplicaConfig;
+use crate::config::ReplicaFile;
+use crate::config::listen::Addresses;
 use crate::dns::udp;
 use crate::limits::DNS_BACKLOG;
+use crate::net::{self, Binding, TcpListeners};
 
-/// Sockets of the configuration, none of them served yet.
+/// The configured sockets, bound but not yet served.
 pub struct Listeners {
-    /// One for each worker.
+    /// One for each address and worker.
     pub udp: Vec<UdpSocket>,
     pub streams: Streams,
     pub http: Bound,
 }
 
-/// Those of DNS beside UDP.
+/// The sockets of the connection-oriented DNS transports.
 pub struct Streams {
     pub tcp: Bound,
     pub tls: Option<Bound>,
     pub https: Option<Bound>,
-    pub quic: Option<UdpSocket>,
+    pub quic: Option<Vec<UdpSocket>>,
 }
 
 impl Listeners {
-    pub fn bind(config: &ReplicaConfig) -> anyhow::Result<Self> {
-        let (dns, encrypted) = (config.listen.dns, config.dns_encrypted.as_ref());
-        let [tls, https, quic] =
-            encrypted.map_or([None; 3], |encrypted| [encrypted.tls, encrypted.https, encrypted.quic]);
-        let udp = udp::bind_all(dns, config.dns_workers).with_context(|| format!("cannot listen for DNS on {dns}"))?;
-        let quic = quic.map(|address| {
-            UdpSocket::bind(address).with_context(|| format!("cannot listen for DNS over QUIC on {address}"))
-        });
+    pub fn bind(file: &ReplicaFile) -> anyhow::Result<Self> {
+        let ReplicaFile { config, listen, encrypted } = file;
+        let udp = bind_each(&listen.dns, "DNS", |binding| udp::bind_workers(binding, config.dns_workers))?;
+        let quic = encrypted.quic.as_ref().map(|addresses| bind_each(addresses, "DNS over QUIC", bind_udp));
         let streams = Streams {
-            tcp: bind(dns, "DNS over TCP")?,
-            tls: tls.map(|address| bind(address, "DNS over TLS")).transpose()?,
-            https: https.map(|address| bind(address, "DNS over HTTPS")).transpose()?,
+            tcp: Bound::new(&listen.dns, "DNS over TCP")?,
+            tls: encrypted.tls.as_ref().map(|addresses| Bound::new(addresses, "DNS over TLS")).transpose()?,
+            https: encrypted.https.as_ref().map(|addresses| Bound::new(addresses, "DNS over HTTPS")).transpose()?,
             quic: quic.transpose()?,
         };
-        Ok(Self { udp, streams, http: bind(config.listen.http, "HTTP")? })
+        Ok(Self { udp: udp.into_iter().flatten().collect(), streams, http: Bound::new(&listen.http, "HTTP")? })
     }
 }
 
-/// A TCP socket with an address, and what it is for.
-pub struct Bound(Socket, String);
+/// The bound TCP sockets of one service.
+pub struct Bound {
+    service: &'static str,
+    sockets: Vec<(Socket, SocketAddr)>,
+}
 
 impl Bound {
-    /// Lets clients in. Within a tokio runtime.
-    pub fn listen(self) -> anyhow::Result<TcpListener> {
-        let Self(socket, what) = self;
-        let listener = socket.listen(DNS_BACKLOG as i32).and_then(|()| TcpListener::from_std(socket.into()));
-        listener.with_context(|| format!("cannot listen for {what}"))
+    fn new(addresses: &Addresses, service: &'static str) -> anyhow::Result<Self> {
+        let sockets = bind_each(addresses, service, |binding| Ok((binding.bind_tcp()?, binding.address)))?;
+        Ok(Self { service, sockets })
+    }
+
+    /// Starts accepting connections. Must be called within a Tokio runtime.
+    pub fn listen(self) -> anyhow::Result<TcpListeners> {
+        let Self { service, sockets } = self;
+        let listen = |(socket, address)| net::listen(socket, DNS_BACKLOG).with_context(|| failure(service, address));
+        sockets.into_iter().map(listen).collect()
     }
 }
 
-fn bind(address: SocketAddr, what: &str) -> anyhow::Result<Bound> {
-    let what = format!("{what} on {address}");
-    let bind = || {
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        // A replica that is started again does not wait for connections of the one before.
-        socket.set_reuse_address(true)?;
-        socket.set_nonblocking(true)?;
-        socket.bind(&address.into())?;
-        Ok::<_, io::Error>(socket)
-    };
-    let socket = bind().with_context(|| format!("cannot listen for {what}"))?;
-    Ok(Bound(socket, what))
+fn bind_each<T>(
+    addresses: &Addresses,
+    service: &str,
+    bind: impl Fn(Binding) -> io::Result<T>,
+) -> anyhow::Result<Vec<T>> {
+    addresses.bindings().map(|binding| bind(binding).with_context(|| failure(service, binding.address))).collect()
+}
+
+fn bind_udp(binding: Binding) -> io::Result<UdpSocket> {
+    let socket = binding.socket(Type::DGRAM)?;
+    socket.bind(&binding.address.into())?;
+    Ok(socket.into())
+}
+
+fn failure(service: &str, address: SocketAddr) -> String {
+    format!("cannot listen for {service} on {address}")
 }

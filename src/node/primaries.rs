@@ -98,7 +98,7 @@ impl Follower {
                 Ok(refresh) => refresh.clamp(*PRIMARY_REFRESH.start(), *PRIMARY_REFRESH.end()),
                 Err(error) => {
                     let Primary { zone, address, .. } = &self.primary;
-                    tracing::warn!(%zone, %address, "primary: {error:#}");
+                    tracing::warn!(%zone, %address, "cannot refresh the zone from the primary; retrying: {error:#}");
                     PRIMARY_RETRY
                 }
             };

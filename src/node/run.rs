@@ -46,7 +46,7 @@ use super::turns::Turns;
 use super::updates::Updates;
 use crate::client::Cluster;
 use crate::committee::ReplicaId;
-use crate::config::{ReplicaConfig, SecretBundle, root_share};
+use crate::config::{ReplicaConfig, ReplicaFile, SecretBundle, root_share};
 use crate::crypto::bls::{HeadSecret, SealingSecret};
 use crate::crypto::coin::CoinSecret;
 use crate::crypto::ed25519::SecretKey;
@@ -103,9 +103,21 @@ pub fn run(
     passphrase_file: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    descriptors::provide(config);
+    run_file(home, &config.clone().into(), conduct, passphrase_file, stop)
+}
+
+/// Like [`run`], listening on all addresses in `file`.
+pub(crate) fn run_file(
+    home: &Path,
+    file: &ReplicaFile,
+    conduct: Conduct,
+    passphrase_file: Option<&Path>,
+    stop: impl Future<Output = ()>,
+) -> anyhow::Result<()> {
+    let config = &file.config;
+    descriptors::provide(file);
     // Whether that was possible is said when all else is sound: a second process is to hear whose data this is.
-    let listeners = Listeners::bind(config);
+    let listeners = Listeners::bind(file);
     if let Some(user) = &config.user {
         privileges::become_user(user)?;
     }
@@ -121,19 +133,20 @@ pub fn run(
         bail!("{}: secrets of {}, configuration of {}", home.display(), secrets.id, config.id);
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let result = runtime.block_on(serve(home, config, listeners, secrets, conduct, stop));
+    let result = runtime.block_on(serve(home, file, listeners, secrets, conduct, stop));
     runtime.shutdown_timeout(STOP_WITHIN);
     result
 }
 
 async fn serve(
     home: &Path,
-    config: &ReplicaConfig,
+    file: &ReplicaFile,
     listeners: anyhow::Result<Listeners>,
     secrets: SecretBundle,
     conduct: Conduct,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
+    let ReplicaFile { config, listen, .. } = file;
     // Signals are heard from its first poll on. Whoever is answered may ask to stop at once.
     tokio::pin!(stop);
     if poll_fn(|context| Poll::Ready(stop.as_mut().poll(context).is_ready())).await {
@@ -210,9 +223,9 @@ async fn serve(
             acme: Arc::clone(&acme_requests),
             proxies: config.http.proxies.clone(),
         };
-        served.spawn(http::serve(listeners.http.listen()?, router, http::Tls { owners, others }, entry));
+        served.spawn(http::serve_on(listeners.http.listen()?, router, http::Tls { owners, others }, entry));
     }
-    tracing::info!(replica = %config.id, %network, dns = %config.listen.dns, "starting");
+    tracing::info!(replica = %config.id, %network, dns = %listen.dns, "starting");
     let manager = ServiceManager::of_environment();
     let telling = manager.clone().map(|manager| manager.while_starting(Arc::clone(&jobs)));
     let starting = start(Arc::clone(&restart), store, Arc::clone(&view));
@@ -224,7 +237,7 @@ async fn serve(
     clock::start(replica.machine(), genesis.created);
     let (inputs, core_inputs) = mpsc::sync_channel(CORE_INPUTS);
     let rules = replica.machine().rules().in_force();
-    let mesh = start_mesh(config, conduct, &genesis, rules, link_key, inputs.clone()).await?;
+    let mesh = start_mesh(file, conduct, &genesis, rules, link_key, inputs.clone()).await?;
     mesh.introduce(About {
         height: replica.machine().progress().height,
         version: env!("CARGO_PKG_VERSION").into(),
@@ -274,7 +287,7 @@ async fn serve(
         let _ = ended.send(result);
     })?;
 
-    let notifying = secondaries::notify(&config.dns_secondaries, config.listen.dns.ip(), &dns, &readers).await?;
+    let notifying = secondaries::notify(&config.dns_secondaries, &listen.dns, &dns, &readers);
     let following = primaries::follow(&config.primaries, &genesis, &dns.settings, &inputs, &jobs)?;
     let fingerprint = Cluster::load(&cluster_file(home)).ok().map(|cluster| cluster.fingerprint());
     let api = Api {
@@ -329,7 +342,7 @@ async fn serve(
         .merge(http::time_stamps::router(Arc::clone(&api), rates(Limit::TimestampRate, config.http.submission_rate())))
         .merge(http::clients_file(std::fs::read_to_string(cluster_file(home)).ok()));
     opened.set(api.latencies.instrument(router)).expect("set once");
-    tracing::info!(replica = %config.id, %network, dns = %config.listen.dns, "running");
+    tracing::info!(replica = %config.id, %network, dns = %listen.dns, "running");
     drop(telling);
     let telling = manager.clone().map(|manager| manager.while_running(api, steps));
     let result = tokio::select! {
@@ -545,13 +558,14 @@ pub(super) fn check_keys(config: &ReplicaConfig, secrets: &SecretBundle, genesis
 }
 
 async fn start_mesh(
-    config: &ReplicaConfig,
+    file: &ReplicaFile,
     conduct: Conduct,
     genesis: &Genesis,
     rules: u16,
     link_key: SecretKey,
     inputs: SyncSender<Input>,
 ) -> anyhow::Result<MeshHandle> {
+    let config = &file.config;
     let peers = genesis.committee.ids().filter(|&peer| peer != config.id).map(|peer| PeerAddress {
         id: peer,
         address: config.peers[&peer].clone(),
@@ -567,7 +581,12 @@ async fn start_mesh(
         link_delay: conduct.link_delay(),
     };
     // While the core is busy the links wait.
-    Ok(Mesh::start_thread(mesh, Arc::new(move |event| inputs.send(Input::Peer(event)).is_ok())).await?)
+    Ok(Mesh::start_thread_at(
+        file.listen.peers.clone(),
+        mesh,
+        Arc::new(move |event| inputs.send(Input::Peer(event)).is_ok()),
+    )
+    .await?)
 }
 
 impl Conduct {

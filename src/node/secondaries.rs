@@ -6,8 +6,11 @@
 //! at distances that double; versions that come meanwhile are told of together, by the newest. A zone for which no
 //! reply came in [`NOTIFY_TRIES`] tries is left alone until its next version: the secondary asks by itself when the SOA
 //! record's refresh time is over.
+//!
+//! If a NOTIFY cannot be sent at all, as when there is no route, the task logs a warning and retries until it can.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -16,15 +19,17 @@ use rand_core::{OsRng, RngCore};
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Duration, Instant, sleep_until};
+use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::clock;
 use crate::access::TsigKey;
+use crate::config::listen::Addresses;
 use crate::config::secondaries::Secondaries;
 use crate::config::tsig_keys;
 use crate::dns::notify::Notify;
 use crate::dns::{self, catalog, seconds_now};
 use crate::limits::{MAX_QUERY, NOTIFY_BATCH, NOTIFY_DISTANCE_MS, NOTIFY_TIMEOUT, NOTIFY_TRIES};
+use crate::net::canonical;
 use crate::replica::genesis::Genesis;
 use crate::zone::name::Name;
 
@@ -55,28 +60,50 @@ pub fn configure(config: &Secondaries, genesis: &Genesis, settings: &mut dns::Se
 }
 
 /// Tells all secondaries of each new version, as long as the set lives. `published` changes when something was
-/// published. `from`: the address that secondaries know this replica by.
-pub async fn notify<T: Send + Sync + 'static>(
+/// published. `listen` has the addresses that secondaries know this replica by.
+pub fn notify<T: Send + Sync + 'static>(
     config: &Secondaries,
-    from: IpAddr,
+    listen: &Addresses,
     server: &dns::Server,
     published: &watch::Receiver<T>,
-) -> anyhow::Result<JoinSet<()>> {
+) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for notified in &config.notify {
         let wanted = |key: &&Arc<TsigKey>| Some(&key.name) == notified.key.as_ref();
         let key = server.settings.keys.iter().find(wanted).cloned();
-        let from = if from.is_ipv4() == notified.address.is_ipv4() { from } else { unspecified(notified.address) };
-        let socket = UdpSocket::bind((from, 0)).await.with_context(|| format!("cannot send NOTIFY from {from}"))?;
-        socket.connect(notified.address).await.with_context(|| format!("cannot notify {}", notified.address))?;
-        let secondary = Secondary { address: notified.address, socket, key, zones: BTreeMap::new() };
-        tasks.spawn(secondary.keep_told(server.clone(), published.clone()));
+        let secondary = Secondary { address: canonical(notified.address), key, zones: BTreeMap::new(), failures: 0 };
+        tasks.spawn(secondary.run(listen.clone(), server.clone(), published.clone()));
     }
-    Ok(tasks)
+    tasks
 }
 
-fn unspecified(address: SocketAddr) -> IpAddr {
-    if address.is_ipv4() { [0; 4].into() } else { [0; 16].into() }
+/// Opens a socket to `secondary`. A secondary accepts NOTIFY only from its primaries (RFC 1996 §3.10), so the source is
+/// a listen address if there is one of that family: preferably the one that the route selects.
+async fn connect(listen: &Addresses, secondary: SocketAddr) -> io::Result<UdpSocket> {
+    let connect_from = async |source: SocketAddr| {
+        let socket = UdpSocket::bind(source).await?;
+        socket.connect(secondary).await.map(|()| socket)
+    };
+    let any: IpAddr = if secondary.is_ipv4() { [0; 4].into() } else { [0; 16].into() };
+    let mut result = connect_from((any, 0).into()).await;
+    if let Ok(socket) = &result {
+        let routed = socket.local_addr()?.ip();
+        if listen.bindings().any(|binding| binding.covers(routed)) {
+            return result;
+        }
+    }
+    let mut sources: Vec<SocketAddr> = listen.bindings().map(|binding| binding.address).collect();
+    sources.retain(|source| source.is_ipv4() == secondary.is_ipv4());
+    // Linux connects an IPv6 socket from ::1 to any address, and then loses the packets.
+    sources.sort_by_key(|source| source.ip().is_loopback());
+    for mut source in sources {
+        source.set_port(0);
+        result = connect_from(source).await.map_err(|error| io::Error::other(format!("from {}: {error}", source.ip())));
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
 }
 
 /// The first of the moments after `wait` at which all replicas tell of what is new, by their clocks: so a secondary
@@ -93,9 +120,10 @@ fn next_moment() -> Instant {
 
 struct Secondary {
     address: SocketAddr,
-    socket: UdpSocket,
     key: Option<Arc<TsigKey>>,
     zones: BTreeMap<Name, Told>,
+    /// Consecutive attempts in which nothing could be sent.
+    failures: u32,
 }
 
 /// What a secondary was told of one zone.
@@ -110,18 +138,36 @@ struct Told {
 }
 
 impl Secondary {
-    async fn keep_told<T>(mut self, server: dns::Server, mut published: watch::Receiver<T>) {
+    async fn run<T>(mut self, listen: Addresses, server: dns::Server, mut published: watch::Receiver<T>) {
+        while let Err(error) = self.keep_told(&listen, &server, &mut published).await {
+            let delay = NOTIFY_TIMEOUT * (1 << self.failures.min(NOTIFY_TRIES - 1));
+            self.failures = self.failures.saturating_add(1);
+            if self.failures.is_power_of_two() {
+                tracing::warn!(secondary = %self.address, %error, attempt = self.failures, "cannot send NOTIFY; retrying");
+            }
+            sleep(delay).await;
+        }
+    }
+
+    /// Notifies the secondary over one socket, until sending fails or the replica stops.
+    async fn keep_told<T>(
+        &mut self,
+        listen: &Addresses,
+        server: &dns::Server,
+        published: &mut watch::Receiver<T>,
+    ) -> io::Result<()> {
+        let socket = connect(listen, self.address).await?;
         let mut message = [0; MAX_QUERY];
         loop {
-            let wake = self.tell(&server).await;
+            let wake = self.tell(&socket, server).await?;
             tokio::select! {
-                received = self.socket.recv(&mut message) => match received {
+                received = socket.recv(&mut message) => match received {
                     Ok(length) => self.take(&message[..length]),
                     // Nobody listens there, as the system was told: one may come.
                     Err(error) => tracing::debug!(secondary = %self.address, %error, "NOTIFY"),
                 },
                 changed = published.changed() => if changed.is_err() {
-                    return;
+                    return Ok(());
                 },
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
             }
@@ -129,7 +175,7 @@ impl Secondary {
     }
 
     /// Tells of what is due. When something else will be, if nothing changes.
-    async fn tell(&mut self, server: &dns::Server) -> Option<Instant> {
+    async fn tell(&mut self, socket: &UdpSocket, server: &dns::Server) -> io::Result<Option<Instant>> {
         let (now, mut wake) = (Instant::now(), None::<Instant>);
         let mut sooner = |at: Instant| wake = Some(wake.map_or(at, |wake| wake.min(at)));
         let view = server.view.load_full();
@@ -150,8 +196,11 @@ impl Secondary {
             } else if let Some((notify, message)) =
                 Notify::new(zone, OsRng.next_u32() as u16, self.key.as_ref(), seconds_now())
             {
-                // Whether the secondary is there shows in its reply.
-                let _ = self.socket.send(&message).await;
+                match socket.send(&message).await {
+                    // A refusal reports an ICMP error for an earlier message. It counts as a try without a reply.
+                    Err(error) if error.kind() != io::ErrorKind::ConnectionRefused => return Err(error),
+                    _ => self.failures = 0,
+                }
                 sent += 1;
                 let again = moment_after(NOTIFY_TIMEOUT * (1 << told.tries));
                 told.next = Some(again);
@@ -160,7 +209,7 @@ impl Secondary {
                 sooner(again);
             }
         }
-        wake
+        Ok(wake)
     }
 
     fn take(&mut self, message: &[u8]) {
@@ -206,6 +255,25 @@ mod tests {
         (label, serial)
     }
 
+    fn listen(list: &str) -> Addresses {
+        Addresses::new(list.split(' ').map(|address| address.parse().unwrap()).collect()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_source_is_a_listen_address_and_preferably_the_routed_one() {
+        let secondary = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        for (list, expected) in [
+            ("127.0.0.2:53", "127.0.0.2"),
+            ("[::1]:53 127.0.0.3:53 127.0.0.2:53", "127.0.0.3"),
+            ("127.0.0.2:53 127.0.0.1:53", "127.0.0.1"),
+            ("[::]:53", "127.0.0.1"),
+            ("[::1]:53", "127.0.0.1"),
+        ] {
+            let socket = connect(&listen(list), secondary.local_addr().unwrap()).await.unwrap();
+            assert_eq!(socket.local_addr().unwrap().ip().to_string(), expected, "{list}");
+        }
+    }
+
     /// RFC 1996 §3.6; what is not replied to holds up nothing else.
     #[tokio::test]
     async fn each_version_is_told_until_there_is_a_reply() {
@@ -221,7 +289,7 @@ mod tests {
         let handle = Arc::new(ArcSwap::from_pointee(view([1, 1])));
         let server = dns::Server::new(Arc::clone(&handle), dns::Settings::new("one", [7; 16]));
         let (publish, published) = watch::channel(());
-        let _tasks = notify(&config, [127, 0, 0, 1].into(), &server, &published).await.unwrap();
+        let _tasks = notify(&config, &listen("127.0.0.1:53"), &server, &published);
         // One that is never replied to, and one that always is.
         assert_eq!(told(&secondary, false).await, (b'a', 1));
         assert_eq!(told(&secondary, true).await, (b'b', 1));

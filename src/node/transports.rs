@@ -48,22 +48,23 @@ impl Transports {
     fn spawn(&self, config: &ReplicaConfig, listeners: Streams, server: &Server) -> anyhow::Result<()> {
         let Some(runtime) = &self.runtime else { return Ok(()) };
         let _within = runtime.enter();
-        runtime.spawn(stream::serve_tcp(listeners.tcp.listen()?, server.clone()));
+        runtime.spawn(stream::serve_tcp_on(listeners.tcp.listen()?, server.clone()));
         if let Some(file) = &config.dns_cookie_secrets {
             runtime.spawn(cookie_secrets::watch(file.clone(), Arc::clone(&server.settings)));
         }
         let Some(certificates) = self.certificates.clone() else { return Ok(()) };
         if let Some(listener) = listeners.tls {
             let acceptor = tls::acceptor(&certificates, &[tls::PROTOCOL])?;
-            runtime.spawn(tls::serve_tls(listener.listen()?, acceptor, server.clone()));
+            runtime.spawn(tls::serve_tls_on(listener.listen()?, acceptor, server.clone()));
         }
         if let Some(listener) = listeners.https {
             let acceptor = tls::acceptor(&certificates, &https::PROTOCOLS)?;
-            runtime.spawn(https::serve_https(listener.listen()?, acceptor, server.clone()));
+            runtime.spawn(https::serve_https_on(listener.listen()?, acceptor, server.clone()));
         }
-        if let Some(socket) = listeners.quic {
-            let endpoint = quic::listen(socket, &certificates).context("cannot serve DNS over QUIC")?;
-            runtime.spawn(quic::serve_quic(endpoint, server.clone()));
+        if let Some(sockets) = listeners.quic {
+            let endpoints = sockets.into_iter().map(|socket| quic::listen(socket, &certificates));
+            let endpoints = endpoints.collect::<Result<_, _>>().context("cannot serve DNS over QUIC")?;
+            runtime.spawn(quic::serve_quic_on(endpoints, server.clone()));
         }
         runtime.spawn(certificates.watch());
         Ok(())

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -18,10 +19,11 @@ use super::shared::Shared;
 use super::tls::Pinned;
 use crate::committee::ReplicaId;
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, MAX_QUICK_PINGS, PENDING_HANDSHAKES, PING_INTERVAL_MS};
+use crate::net::TcpListeners;
 use crate::replica::message::PeerMessage;
 
 pub struct Acceptor {
-    pub listener: TcpListener,
+    pub listeners: TcpListeners,
     pub acceptor: TlsAcceptor,
     pub members: Arc<Pinned>,
     pub shared: Arc<Shared>,
@@ -30,21 +32,21 @@ pub struct Acceptor {
 type Link = TlsStream<TcpStream>;
 
 impl Acceptor {
-    pub async fn run(self) {
+    pub async fn run(mut self) {
         let mut handshakes = JoinSet::new();
         let mut pending: VecDeque<AbortHandle> = VecDeque::new();
         let mut links = JoinSet::new();
         let mut link_of: BTreeMap<ReplicaId, AbortHandle> = BTreeMap::new();
         loop {
             tokio::select! {
-                accepted = self.listener.accept() => match accepted {
-                    Ok((socket, _)) => {
+                accepted = self.listeners.accept() => match accepted {
+                    Ok((socket, from)) => {
                         pending.retain(|handshake| !handshake.is_finished());
                         if pending.len() >= PENDING_HANDSHAKES {
                             pending.pop_front().expect("not empty").abort();
                             self.shared.refused.add(1);
                         }
-                        pending.push_back(handshakes.spawn(self.handshake(socket)));
+                        pending.push_back(handshakes.spawn(self.handshake(socket, from)));
                     }
                     Err(error) => {
                         tracing::warn!("cannot accept a peer's connection: {error}");
@@ -64,10 +66,13 @@ impl Acceptor {
     }
 
     /// The link on `socket`, if a member with our version and network is at its other end.
-    fn handshake(&self, socket: TcpStream) -> impl Future<Output = Option<(ReplicaId, Link)>> + Send + 'static {
+    fn handshake(
+        &self,
+        socket: TcpStream,
+        from: SocketAddr,
+    ) -> impl Future<Output = Option<(ReplicaId, Link)>> + Send + 'static {
         let (acceptor, members, shared) = (self.acceptor.clone(), self.members.clone(), self.shared.clone());
         async move {
-            let from = socket.peer_addr().map_or_else(|_| "somewhere".into(), |address| address.to_string());
             let link = async {
                 socket.set_nodelay(true).map_err(LinkError::Tls)?;
                 let link = acceptor.accept(socket).await;

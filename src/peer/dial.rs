@@ -1,13 +1,14 @@
 //! Links to peers: we send.
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rand_core::OsRng;
 use tokio::io::{AsyncRead, AsyncWrite, split};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -23,6 +24,9 @@ use super::tls;
 use crate::committee::ReplicaId;
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_LAST_MS, WRITE_BATCH};
 
+/// Failed attempts after which an unreachable peer is a warning. Fewer are normal while a peer restarts.
+const WARN_AFTER: u64 = 8;
+
 pub struct Dialer {
     pub peer: ReplicaId,
     pub address: String,
@@ -37,7 +41,7 @@ impl Dialer {
         let mut backoff = Backoff::new();
         let mut failures = 0u64;
         loop {
-            let connecting = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), self.connect());
+            let connecting = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), self.connect(failures));
             match connecting.await.unwrap_or(Err(LinkError::Slow)) {
                 Ok(link) => {
                     failures = 0;
@@ -61,7 +65,13 @@ impl Dialer {
                     }));
                     if failures.is_power_of_two() {
                         let (me, peer, address) = (self.shared.me, self.peer, &self.address);
-                        tracing::info!("{me}: no link to {peer} at {address}: {error} (attempt {failures})");
+                        let message =
+                            format!("{me}: cannot connect to {peer} at {address}: {error} (attempt {failures})");
+                        if failures < WARN_AFTER {
+                            tracing::info!("{message}");
+                        } else {
+                            tracing::warn!("{message}");
+                        }
                     }
                 }
             }
@@ -69,8 +79,12 @@ impl Dialer {
         }
     }
 
-    async fn connect(&self) -> Result<TlsStream<TcpStream>, LinkError> {
-        let socket = TcpStream::connect(&self.address).await.map_err(LinkError::Tls)?;
+    async fn connect(&self, failures: u64) -> Result<TlsStream<TcpStream>, LinkError> {
+        let mut addresses: Vec<SocketAddr> = lookup_host(&self.address).await.map_err(LinkError::Tls)?.collect();
+        // An address that drops packets uses up the whole timeout, so each retry starts with the next one.
+        let first = failures.checked_rem(addresses.len() as u64).unwrap_or(0);
+        addresses.rotate_left(first as usize);
+        let socket = TcpStream::connect(&addresses[..]).await.map_err(LinkError::Tls)?;
         socket.set_nodelay(true).map_err(LinkError::Tls)?;
         let link = self.connector.connect(tls::server_name(), socket).await;
         let mut link = link.map_err(|error| handshake_error(error, LinkError::WrongKey))?;

@@ -19,9 +19,14 @@ use super::outbox::Class;
 use super::shared::{NoLink, Peer, Shared, Sink};
 use super::tls::{self, Pinned};
 use crate::committee::{ReplicaId, ReplicaSet};
+use crate::config::listen::Addresses;
 use crate::crypto::digest::Digest;
 use crate::crypto::ed25519::{PublicKey, SecretKey};
+use crate::net::{self, Binding, TcpListeners};
 use crate::replica::message::{MessageError, PeerMessage};
+
+/// Connections that the kernel queues on each peer listener.
+const BACKLOG: u32 = 1024;
 
 pub struct MeshConfig {
     pub me: ReplicaId,
@@ -84,15 +89,29 @@ pub struct MeshHandle {
 impl Mesh {
     /// Listens, and dials every peer until it is reached, for as long as the handle lives.
     pub async fn start(config: MeshConfig, events: Sink) -> Result<MeshHandle, MeshError> {
-        let address = config.listen;
-        let listen_error = |error| MeshError::Listen { address, error };
-        let listener = TcpListener::bind(address).await.map_err(listen_error)?;
-        Self::start_on(listener, config, events)
+        Self::start_at(&config.listen.into(), config, events)
+    }
+
+    fn start_at(addresses: &Addresses, config: MeshConfig, events: Sink) -> Result<MeshHandle, MeshError> {
+        let listen = |binding: Binding| {
+            let listener = binding.bind_tcp().and_then(|socket| net::listen(socket, BACKLOG));
+            listener.map_err(|error| MeshError::Listen { address: binding.address, error })
+        };
+        Self::start_with(addresses.bindings().map(listen).collect::<Result<_, _>>()?, config, events)
     }
 
     /// The same on a thread of its own. What else the process does neither delays the links nor is delayed by strangers
     /// who knock; and a block costs one change of thread on its way in and one on its way out, with nothing to steal.
     pub async fn start_thread(config: MeshConfig, events: Sink) -> Result<MeshHandle, MeshError> {
+        Self::start_thread_at(config.listen.into(), config, events).await
+    }
+
+    /// Like [`Self::start_thread`], listening on `addresses` instead of `config.listen`.
+    pub(crate) async fn start_thread_at(
+        addresses: Addresses,
+        config: MeshConfig,
+        events: Sink,
+    ) -> Result<MeshHandle, MeshError> {
         let (made, handle) = oneshot::channel();
         let (alive, ended) = oneshot::channel();
         let run = move || {
@@ -102,7 +121,7 @@ impl Mesh {
             };
             runtime.block_on(async {
                 // Whoever asked may be gone: then so is `alive`.
-                let _ = made.send(Self::start(config, events).await);
+                let _ = made.send(Self::start_at(&addresses, config, events));
                 let _ = ended.await;
             });
         };
@@ -113,8 +132,12 @@ impl Mesh {
 
     /// Like [`Self::start`], on a socket that listens already; `config.listen` is not used.
     pub fn start_on(listener: TcpListener, config: MeshConfig, events: Sink) -> Result<MeshHandle, MeshError> {
+        Self::start_with(listener.into(), config, events)
+    }
+
+    fn start_with(listeners: TcpListeners, config: MeshConfig, events: Sink) -> Result<MeshHandle, MeshError> {
         check(&config)?;
-        let address = listener.local_addr().map_err(|error| MeshError::Listen { address: config.listen, error })?;
+        let address = listeners.local_addr().map_err(|error| MeshError::Listen { address: config.listen, error })?;
         let shared = Arc::new(Shared {
             me: config.me,
             network: config.network,
@@ -129,7 +152,7 @@ impl Mesh {
         let mut tasks = JoinSet::new();
         let members = Arc::new(Pinned::new(config.peers.iter().map(|peer| (peer.id, peer.link_key))));
         let acceptor = TlsAcceptor::from(Arc::new(tls::server_config(&config.link_key, members.clone())));
-        tasks.spawn(Acceptor { listener, acceptor, members, shared: shared.clone() }.run());
+        tasks.spawn(Acceptor { listeners, acceptor, members, shared: shared.clone() }.run());
         for peer in config.peers {
             let pinned = Pinned::new([(peer.id, peer.link_key)]);
             let connector = TlsConnector::from(Arc::new(tls::client_config(&config.link_key, pinned)));
@@ -192,7 +215,7 @@ impl MeshHandle {
         self.shared.peers.get(&peer)?.no_link.lock().expect("no panic while it is locked").clone()
     }
 
-    /// Where peers reach us.
+    /// The first address that peers can connect to.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

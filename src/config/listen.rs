@@ -1,0 +1,122 @@
+//! The listen settings of `replica.toml`. Each takes one address or a list.
+
+use std::fmt;
+use std::net::SocketAddr;
+
+use serde::de::{self, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use toml::Spanned;
+
+use super::file::Fault;
+use crate::net::Binding;
+
+/// The value of a listen setting: at least one address.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Addresses(Vec<SocketAddr>);
+
+impl Addresses {
+    /// Returns `None` for an empty list.
+    pub fn new(addresses: Vec<SocketAddr>) -> Option<Self> {
+        (!addresses.is_empty()).then_some(Self(addresses))
+    }
+
+    pub fn first(&self) -> SocketAddr {
+        self.0[0]
+    }
+
+    pub fn all(&self) -> &[SocketAddr] {
+        &self.0
+    }
+
+    pub fn bindings(&self) -> impl Iterator<Item = Binding> {
+        Binding::list(&self.0)
+    }
+}
+
+impl From<SocketAddr> for Addresses {
+    fn from(address: SocketAddr) -> Self {
+        Self(vec![address])
+    }
+}
+
+impl fmt::Display for Addresses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(","))
+    }
+}
+
+/// Writes a single address as a string, which releases without list support can read.
+impl Serialize for Addresses {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.all() {
+            [address] => address.serialize(serializer),
+            addresses => addresses.serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Addresses {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(OneOrMany)
+    }
+}
+
+const EXPECTED: &str = "\"IP:PORT\" or a list such as [\"192.0.2.1:53\", \"[2001:db8::1]:53\"]";
+
+struct OneOrMany;
+
+impl<'de> Visitor<'de> for OneOrMany {
+    type Value = Addresses;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(EXPECTED)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Addresses, E> {
+        let address: SocketAddr = text.parse().map_err(|error| E::custom(format!("{error}: expected {EXPECTED}")))?;
+        Ok(address.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Addresses, A::Error> {
+        let mut addresses = Vec::new();
+        while let Some(address) = list.next_element()? {
+            addresses.push(address);
+        }
+        Addresses::new(addresses).ok_or_else(|| de::Error::custom("the list must have at least one address"))
+    }
+}
+
+/// The `[listen]` table.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ListenTable<A = Addresses> {
+    /// DNS over UDP and TCP.
+    pub dns: A,
+    /// The API, the web page and metrics.
+    pub http: A,
+    pub peers: A,
+}
+
+/// The listen settings in the `[dns]` table.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct EncryptedListen {
+    pub tls: Option<Addresses>,
+    pub https: Option<Addresses>,
+    pub quic: Option<Addresses>,
+}
+
+/// Rejects overlapping addresses among settings that use the same IP protocol. Absent settings are skipped.
+pub(super) fn check_overlaps(settings: &[(&str, Option<&Spanned<Addresses>>)]) -> Result<(), Fault> {
+    let mut earlier: Vec<(&str, Binding)> = Vec::new();
+    for &(name, setting) in settings {
+        let Some(setting) = setting else { continue };
+        for binding in setting.get_ref().bindings() {
+            if let Some((other, taken)) = earlier.iter().find(|(_, taken)| taken.overlaps(binding)) {
+                let (address, taken) = (binding.address, taken.address);
+                return Err((setting.span(), format!("{address} in `{name}` overlaps {taken} in `{other}`")));
+            }
+            earlier.push((name, binding));
+        }
+    }
+    Ok(())
+}
