@@ -38,6 +38,7 @@
 //! shares are for drawers. What the root signs, the dealer has it sign, and all check: there is one RSA signature under
 //! a certificate, whoever makes it.
 
+pub(crate) mod addresses;
 pub mod agreements;
 pub mod authority;
 pub mod card;

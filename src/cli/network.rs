@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report, table};
-use crate::ceremony::{Card, Plan};
+use crate::ceremony::{Card, Plan, addresses};
 use crate::client::input::InputError;
 use crate::client::{Cluster, ReplicaWord, input, keyfile};
 use crate::committee::{Committee, ReplicaId, ReplicaSet};
@@ -104,9 +104,10 @@ pub struct JoinArgs {
     /// The directory with this machine's keys, as `torrens operator new` made it
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Address of this machine to listen on, if it is not the one on its card
-    #[arg(long, value_name = "ADDRESS")]
-    listen: Option<IpAddr>,
+    /// Local IP address to listen on instead of the one on the card, as behind NAT; may be repeated. `::` means all
+    /// IPv4 and IPv6 addresses
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    listen: Vec<IpAddr>,
     /// Take RSA primes that everybody knows: nothing signed is worth anything
     #[cfg(debug_assertions)]
     #[arg(long)]
@@ -194,7 +195,7 @@ impl Command {
     pub async fn run(self) -> Result<Report, Failure> {
         match self {
             Self::Plan(args) => args.run(),
-            Self::Show { plan } => plan::read(&plan).map(|plan| report(&plan, "")).map_err(wrong),
+            Self::Show { plan } => plan::read(&plan).map(|plan| report(&plan, &address_warnings(&plan))).map_err(wrong),
             Self::Join(args) => args.run().await,
             Self::Upgrade(args) => args.run().await,
             Self::Propose(args) => args.run().await,
@@ -247,6 +248,7 @@ impl PlanArgs {
         }
         config::file::write_new(&self.out, text.as_bytes(), 0o644).map_err(wrong)?;
         rollback.commit();
+        notes += &address_warnings(&plan);
         for (zone, policy) in &plan.zones {
             notes += &of_price(&zone.apex, policy);
             notes += &of_delay(&zone.apex, policy);
@@ -302,8 +304,11 @@ impl JoinArgs {
         }
         let keys = Arc::new(config::member::read_keys(&self.dir).map_err(wrong)?);
         let (home, primes) = (self.dir.clone(), self.primes());
-        let join = Join { home, plan: Arc::clone(&plan), keys, listen: self.listen, primes };
-        join.run(&|what| eprintln!("{what}")).await.map_err(|error| Failure::Usage(format!("{error:#}")))?;
+        eprint!("{}", address_warnings(&plan));
+        let join = Join { home, plan: Arc::clone(&plan), keys, listen: None, primes };
+        join.run_at(&self.listen, &|what| eprintln!("{what}"))
+            .await
+            .map_err(|error| Failure::Usage(format!("{error:#}")))?;
         joined(&self.dir, &plan)
     }
 
@@ -339,6 +344,13 @@ fn joined(dir: &Path, plan: &Plan) -> Result<Report, Failure> {
     );
     let json = json!({ "result": "joined", "cluster": file.display().to_string(), "fingerprint": fingerprint });
     Ok(Report::accepted(text, json))
+}
+
+/// Warnings about the members' addresses, one per line. A plan from an earlier release may have addresses that
+/// `network plan` rejects.
+fn address_warnings(plan: &Plan) -> String {
+    let warnings = [addresses::check_cluster(&plan.members).err(), addresses::family_warning(&plan.members)];
+    warnings.into_iter().flatten().map(|warning| format!("warning: {warning}\n")).collect()
 }
 
 /// What names in a zone cost strangers, and how that is changed.

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use super::network::find;
 use super::output::{Failure, Report};
 use crate::ceremony::card::Facts;
-use crate::ceremony::{Card, MemberKeys};
+use crate::ceremony::{Card, MemberKeys, addresses};
 use crate::committee::ReplicaId;
 use crate::config::{RootShare, SecretBundle, member};
 use crate::crypto::digest::Digest;
@@ -52,9 +52,12 @@ pub struct New {
     /// Who runs this replica, as people know them
     #[arg(long, value_name = "NAME")]
     name: String,
-    /// Host name or address of this machine, as the other members and resolvers reach it
+    /// Host name, IPv4 address or IPv6 address at which other members and clients reach this machine
     #[arg(long, value_name = "HOST")]
     address: String,
+    /// IP address at which resolvers reach this machine [default: the address of HOST, preferring IPv4]
+    #[arg(long, value_name = "IP")]
+    dns_address: Option<IpAddr>,
     /// Where the keys are written, and the replica's data later; made if it is not there
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
@@ -194,7 +197,7 @@ impl Command {
                     )));
                 }
                 let keys = MemberKeys::generate(&mut OsRng);
-                let card = Card::new(new.facts()?, &keys).map_err(|error| wrong(&error))?;
+                let card = Card::new(new.facts().map_err(Failure::Usage)?, &keys).map_err(|error| wrong(&error))?;
                 fs::create_dir_all(&new.dir)
                     .map_err(|error| wrong(&format!("cannot create {}: {error}", new.dir.display())))?;
                 member::write(&new.dir, &keys, &card).map_err(|error| wrong(&error))?;
@@ -209,17 +212,42 @@ impl Command {
 }
 
 impl New {
-    fn facts(&self) -> Result<Facts, Failure> {
+    fn facts(&self) -> Result<Facts, String> {
         let host = &self.address;
-        let ip = host.parse::<IpAddr>().ok();
-        let found = || (host.as_str(), self.dns_port).to_socket_addrs().ok()?.next();
-        let dns = ip.map(|ip| SocketAddr::new(ip, self.dns_port)).or_else(found);
-        let dns = dns.ok_or_else(|| {
-            Failure::Usage(format!("{host}: no address is known for this name; write the machine's address instead"))
-        })?;
+        let unbracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let ip = unbracketed.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
+        if ip.is_none() && host.contains([':', '[', ']', '/']) {
+            return Err(format!("--address {host}: expected a host name or IP address, without a port or scope"));
+        }
+        let dns = match self.dns_address.or(ip) {
+            Some(ip) => ip.to_canonical(),
+            None => {
+                let found = (host.as_str(), self.dns_port).to_socket_addrs();
+                let found = found.map_err(|error| format!("cannot resolve {host}: {error}. {PASS_DNS_ADDRESS}"))?;
+                choose_dns_address(host, &found.map(|address| address.ip().to_canonical()).collect::<Vec<_>>())?
+            }
+        };
         let at = |port: u16| ip.map_or_else(|| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
-        Ok(Facts { name: self.name.clone(), dns, http: at(self.http_port), peers: at(self.peers_port) })
+        let (dns, http, peers) = (SocketAddr::new(dns, self.dns_port), at(self.http_port), at(self.peers_port));
+        let facts = Facts { name: self.name.clone(), dns, http, peers };
+        addresses::check_member(&facts)
+            .map_err(|cause| format!("{cause}: use an address that other hosts can reach"))?;
+        Ok(facts)
     }
+}
+
+const PASS_DNS_ADDRESS: &str = "Pass this machine's public IP address with --dns-address";
+
+/// Picks the card's DNS address from the local lookup of `host`. Prefers IPv4, which more resolvers can reach.
+fn choose_dns_address(host: &str, found: &[IpAddr]) -> Result<IpAddr, String> {
+    let usable = found.iter().filter(|&&ip| addresses::is_localhost(host) || addresses::is_reachable(ip));
+    usable.min_by_key(|ip| ip.is_ipv6()).copied().ok_or_else(|| {
+        let found = found.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", ");
+        format!(
+            "{host} resolves to {found} on this machine, which other hosts cannot reach (see /etc/hosts). \
+             {PASS_DNS_ADDRESS}"
+        )
+    })
 }
 
 fn report(card: &Card) -> Report {
@@ -233,4 +261,28 @@ fn report(card: &Card) -> Report {
         facts.name, facts.dns, facts.http, facts.peers
     );
     Report::accepted(shown, json)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn choose(host: &str, found: &str) -> Result<String, String> {
+        let found: Vec<IpAddr> = found.split(' ').map(|ip| ip.parse().unwrap()).collect();
+        choose_dns_address(host, &found).map(|ip| ip.to_string())
+    }
+
+    #[test]
+    fn the_dns_address_is_the_first_reachable_one_preferring_ipv4() {
+        assert_eq!(choose("a.example", "127.0.1.1 2001:db8::1 192.0.2.1 192.0.2.2").unwrap(), "192.0.2.1");
+        assert_eq!(choose("a.example", "127.0.1.1 fe80::1 2001:db8::1").unwrap(), "2001:db8::1");
+        assert_eq!(choose("localhost", "::1 127.0.0.1").unwrap(), "127.0.0.1");
+    }
+
+    #[test]
+    fn a_name_with_only_local_addresses_is_refused() {
+        let error = choose("a.example", "127.0.1.1 ::1 fe80::1").unwrap_err();
+        assert!(error.starts_with("a.example resolves to 127.0.1.1, ::1, fe80::1 on this machine"), "{error}");
+        assert!(error.ends_with("--dns-address"), "{error}");
+    }
 }

@@ -27,7 +27,7 @@ use zeroize::Zeroizing;
 use super::policy::AssignError;
 use super::{ConfigError, file, policy, structure};
 use crate::ceremony::card::fingerprint;
-use crate::ceremony::{Card, Plan};
+use crate::ceremony::{Card, Plan, addresses};
 use crate::committee::ReplicaId;
 use crate::crypto::ed25519::PublicKey;
 use crate::limits::MAX_PLAN;
@@ -87,17 +87,20 @@ impl Written {
                 ),
             ));
         }
+        // First, because members that all have 127.0.1.1 would otherwise be reported as duplicates.
+        addresses::check_cluster(&self.cards()?).map_err(|cause| Part::Whole.invalid(None, cause))?;
         Ok((self.meant(&text)?, text))
     }
 
+    fn cards(&self) -> Result<Vec<Card>, Invalid> {
+        let parse = |(at, member): (usize, &Member)| {
+            Card::parse(&member.card).map_err(|error| Part::Member(at).invalid(None, format!("member {at}: {error}")))
+        };
+        self.member.iter().enumerate().map(parse).collect()
+    }
+
     fn meant(self, text: &str) -> Result<Plan, Invalid> {
-        let mut members = Vec::new();
-        for (at, member) in self.member.iter().enumerate() {
-            members.push(
-                Card::parse(&member.card)
-                    .map_err(|error| Part::Member(at).invalid(None, format!("member {at}: {error}")))?,
-            );
-        }
+        let members = self.cards()?;
         let mut zones = Vec::new();
         for (at, zone) in self.zone.iter().enumerate() {
             zones.push(
