@@ -6,6 +6,7 @@
 compile_error!("these tests need a debug build: it has replicas that lie and keys that everybody knows");
 
 mod acme;
+mod addresses;
 mod agent;
 mod attack;
 mod backup;
@@ -28,6 +29,7 @@ mod hardware;
 mod idle;
 mod input_files;
 mod layers;
+mod listeners;
 mod long_lives;
 mod mutual_tls;
 mod nsupdate;

@@ -69,6 +69,35 @@ impl Hosts {
         }
     }
 
+    /// Like [`Self::new`], but never shares the machine's own network: `None` if there are no namespaces.
+    pub fn isolated(count: usize, folder: &Path) -> Option<Self> {
+        let hosts = Some(Self::new(count, folder)).filter(|hosts| hosts.switch.is_some());
+        if hosts.is_none() {
+            eprintln!("skipped: this test needs network namespaces");
+        }
+        hosts
+    }
+
+    /// Runs `ip` with these arguments on a host of [`Self::isolated`].
+    pub fn ip(&self, host: usize, arguments: &str) {
+        Run::of(entering(self.hosts[host].id()).arg("ip").args(arguments.split(' '))).ok();
+    }
+
+    /// Gives a host of [`Self::isolated`] an IPv6 address, and returns it.
+    pub fn add_ipv6(&self, host: usize) -> String {
+        let address = format!("2001:db8::{}", host + 1);
+        self.ip(host, &format!("address add {address}/64 dev eth0 nodad"));
+        address
+    }
+
+    /// Runs a program on a host of [`Self::isolated`] that resolves names only from `etc_hosts`.
+    pub fn command_with_names(&self, host: usize, etc_hosts: &str, program: &str) -> Command {
+        fs::write(self.folder(host).join("hosts"), etc_hosts).unwrap();
+        let mut command = self.command(host, "unshare");
+        command.args(["--mount", "sh", "-c", "mount --bind hosts /etc/hosts && exec \"$@\"", "sh", program]);
+        command
+    }
+
     pub fn address(&self, host: usize) -> String {
         let network = if self.switch.is_some() { "192.0.2" } else { "127.77.0" };
         format!("{network}.{}", host + 1)
