@@ -12,6 +12,7 @@ mod orders;
 mod recovery;
 mod start;
 mod titles;
+mod wildcard;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -64,6 +65,7 @@ enum Command {
     Abuse(abuse::Args),
     Flood(flood::Args),
     Orders(orders::Args),
+    Wildcard(wildcard::Args),
     #[command(hide = true)]
     OrderNode(order::NodeArgs),
 }
@@ -80,6 +82,7 @@ impl Command {
             Self::Abuse(args) => args.run().await,
             Self::Flood(args) => args.run().await,
             Self::Orders(args) => args.run().await,
+            Self::Wildcard(args) => args.run(),
             Self::OrderNode(args) => args.run().await,
         }
     }
