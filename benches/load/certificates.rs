@@ -38,18 +38,17 @@ use torrens::zone::name::Name;
 use crate::recovery::deal;
 use crate::start::Process;
 
-/// Many live certificates: what a replica takes for them, and the list when one of a hundred is revoked, and when all
-/// are
+/// Measure a replica's memory use with many certificates, and CRL cost with 1 % and 100 % of them revoked
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The database of one replica is filled, and the replica started: its memory is that of the whole process. A list is begun in a
-commit without operations, and signed by f + 1 shares of the authority's key, one after the other.
+Fills one replica's database, starts the replica and reports its resident memory. The CRL is built in an empty commit
+and signed with f + 1 shares of the CA key, sequentially.
 
-A release build searches for minutes for the primes of the authority's key. This one has them, and is as fast:
+A release build needs minutes to generate the CA's RSA primes. This build uses fixed primes and is otherwise as fast:
   cargo bench --profile release --config profile.release.package.torrens.debug-assertions=true \\
       --bench load -- certificates")]
 pub struct Args {
-    /// Certificates that are valid, each of a name of its own
+    /// Number of valid certificates, each for a different name
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     certificates: u64,
 }
@@ -177,7 +176,7 @@ impl Network {
         let store = self.store()?;
         let zones = published::read(&self.genesis, &store, &mut || {})?.view.zones;
         let table = |table| store.scan(table, &[]).expect("it was just written");
-        Machine::load(&self.genesis, zones, table)?.context("nothing in the database")
+        Machine::load(&self.genesis, zones, table)?.context("the database is empty")
     }
 
     /// The next list, as every replica begins it and f + 1 sign it.
@@ -189,14 +188,14 @@ impl Network {
         let built = began.elapsed();
         let rows = executed.rows.iter().filter(|row| row.table == Table::Revoked);
         let list = rows.filter_map(|row| row.value.as_deref()).max_by_key(|value| value.len());
-        let list = list.context("no list is due")?;
+        let list = list.context("no CRL is due")?;
         let (key, mut shares, began) = (&genesis.authority.key, BTreeMap::new(), Instant::now());
         for replica in ["replica-0", "replica-1"] {
             let secrets = SecretBundle::read(&self.folder.join(replica).join("secrets.key"))?;
             let share = RsaSecret::from_bytes(&secrets.rsa_share)?;
             shares.insert(secrets.id, share.unproven_share(key, list, &mut OsRng)?);
         }
-        let signature = key.combine_unproven(list, &shares).context("shares of another key")?;
+        let signature = key.combine_unproven(list, &shares).context("the signature shares belong to another key")?;
         let bytes = assemble(list, &signature).len();
         Ok(List { bytes, built, signed: began.elapsed() })
     }

@@ -25,27 +25,27 @@ use torrens::zone::name::Name;
 use torrens::zone::rrset::Rtype;
 use torrens::zone::sig0::key_tag;
 
-/// Updates with false signatures over UDP, and what honest queries lose by them
+/// Measure query throughput under a UDP flood of updates with invalid signatures
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
-One replica of four is flooded with updates (RFC 2136) that name a title's key and are signed by another (SIG(0)): nobody can tell
-before he verifies. Queries go to the same port, so many a second and then as fast as they are answered. Turns with the flood and
-without it follow each other, and in those without, the same datagrams go to a port that nobody reads: who sends them shares this
-machine. Medians of all turns are shown, and which part of one core the replica took.
+Floods one of four replicas with updates (RFC 2136) that name a title's key but have an invalid SIG(0) signature, so the
+replica must verify each one. Queries go to the same port, first at a fixed rate and then as fast as they are answered.
+Rounds with and without the flood alternate. Without it, the same datagrams go to an unread port, so the sender uses the
+same CPU time. Reports medians over all rounds, and the replica's share of one core.
 
 Example:
   CARGO_PROFILE_DEV_OPT_LEVEL=1 cargo bench --profile dev --bench load -- flood")]
 pub struct Args {
-    /// False updates a second
+    /// Invalid updates per second
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     updates: u64,
-    /// Queries a second, where they are not as many as can be answered
+    /// Queries per second in the fixed-rate rows
     #[arg(long, value_name = "N", default_value_t = 2_000)]
     queries: u64,
-    /// Seconds of each turn
+    /// Seconds per round
     #[arg(long, value_name = "SECONDS", default_value_t = 1)]
     seconds: u64,
-    /// Turns without the flood and with it, for each row
+    /// Pairs of rounds, without and with the flood, per row
     #[arg(long, value_name = "N", default_value_t = 7)]
     rounds: usize,
     /// First port of the testbed
@@ -174,7 +174,7 @@ impl Target {
         let mut title = Title::new(name.clone(), key);
         let owner = Owner::new(Arc::clone(&cluster), zone.clone()).await;
         owner.map_err(|error| error.to_string())?.register(&mut title).await?;
-        let pid = pids(folder, crate::REPLICAS)[0].ok_or("the first replica does not run")?;
+        let pid = pids(folder, crate::REPLICAS)[0].ok_or("the first replica is not running")?;
         let question = query(0, &zone.name.child(b"www").expect("a short label"));
         Ok(Self { server: cluster.replicas[0].dns, pid, question, zone: zone.name, title: name, key_tag })
     }
@@ -261,7 +261,7 @@ fn learn_cookie(socket: &UdpSocket, target: &Target) -> std::io::Result<Vec<u8>>
             return Ok(cookie.to_vec());
         }
     }
-    Err(std::io::Error::other("the replica gives no cookie"))
+    Err(std::io::Error::other("the replica returned no cookie"))
 }
 
 /// Whether it is one, with a record, and no refusal.
@@ -338,7 +338,7 @@ impl Row {
     fn load(&self) -> String {
         match self.load {
             Load::Steady(rate) => format!("{rate}/s"),
-            Load::Saturating => "as many as are answered".into(),
+            Load::Saturating => "saturating".into(),
         }
     }
 

@@ -40,14 +40,14 @@ async fn on_testbed(
     }
 }
 
-/// Put load on Torrens, and measure
+/// Load tests and benchmarks for Torrens
 #[derive(Debug, Parser)]
 #[command(name = "load")]
 struct Cli {
     /// Print one JSON object instead of text
     #[arg(long, global = true)]
     json: bool,
-    /// Cargo says it to every benchmark
+    /// Passed by Cargo to every benchmark
     #[arg(long = "bench", global = true, hide = true)]
     _bench: bool,
     #[command(subcommand)]

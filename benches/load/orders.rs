@@ -22,18 +22,17 @@ use torrens::limits::{BENCH_PORT_BASE, MAX_SANS};
 
 use crate::start::Process;
 
-/// Junk orders of certificates by ACME: what one costs the stranger, and what it costs the replicas
+/// Compare the CPU cost of junk ACME orders for the attacker and for the replicas
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
-The stranger is one thread with one connection, and sends as fast as he is answered. He has a name, and does no more than he must:
-his keys sign fast, and he reads no answer but for its nonce. What he costs is the CPU time of this process, and of all four
-replicas together. The last rows are of a network of clients that has had its share of requests, and of a flood from one that has
-not: whether it costs him more than us.
+The attacker uses one thread and one connection, and sends as fast as it gets replies. It owns one name, uses keys that
+sign quickly, and reads only the nonce of each reply. The table compares the CPU time of this process with that of all
+four replicas. The last rows cover a client prefix that is over its rate limit, and a flood that starts under the limit.
 
 Example:
   cargo bench --bench load -- orders")]
 pub struct Args {
-    /// Seconds of each row
+    /// Seconds per row
     #[arg(long, value_name = "SECONDS", default_value_t = 5)]
     seconds: u64,
     /// First port of the testbed
@@ -61,18 +60,29 @@ struct Kind {
 }
 
 const KINDS: [Kind; 8] = [
-    Kind { name: "for a name of nobody's", names: |_| vec!["nobody.names.example".into()], ..FOR_HIS_OWN },
+    Kind { name: "for an unregistered name", names: |_| vec!["nobody.names.example".into()], ..FOR_HIS_OWN },
     FOR_HIS_OWN,
     Kind { name: "for 100 names of 110 labels", names: long_names, ..FOR_HIS_OWN },
-    Kind { name: "signed by nobody", is_signed: false, ..FOR_HIS_OWN },
-    Kind { name: "beyond his network's share", from: STRANGERS[0], is_beyond: true, ..FOR_HIS_OWN },
-    Kind { name: "beyond it, signed by nobody", from: STRANGERS[1], is_signed: false, is_beyond: true, ..FOR_HIS_OWN },
-    Kind { name: "a flood, from its first on", from: STRANGERS[2], ..FOR_HIS_OWN },
-    Kind { name: "a flood that nobody signed", from: STRANGERS[3], is_signed: false, ..FOR_HIS_OWN },
+    Kind { name: "invalid signature", is_signed: false, ..FOR_HIS_OWN },
+    Kind { name: "over the rate limit", from: STRANGERS[0], is_beyond: true, ..FOR_HIS_OWN },
+    Kind {
+        name: "over the limit, invalid signature",
+        from: STRANGERS[1],
+        is_signed: false,
+        is_beyond: true,
+        ..FOR_HIS_OWN
+    },
+    Kind { name: "flood from the first request", from: STRANGERS[2], ..FOR_HIS_OWN },
+    Kind { name: "flood with invalid signatures", from: STRANGERS[3], is_signed: false, ..FOR_HIS_OWN },
 ];
 
-const FOR_HIS_OWN: Kind =
-    Kind { name: "for his own name", from: EXEMPT, names: |own| vec![own.into()], is_signed: true, is_beyond: false };
+const FOR_HIS_OWN: Kind = Kind {
+    name: "for the attacker's name",
+    from: EXEMPT,
+    names: |own| vec![own.into()],
+    is_signed: true,
+    is_beyond: false,
+};
 
 fn long_names(own: &str) -> Vec<String> {
     let deep = "a.".repeat(110 - own.split('.').count() - 1);
@@ -109,7 +119,8 @@ impl Args {
             Ok(rows)
         };
         let rows = tokio::task::spawn_blocking(rows).await.map_err(broken)?.map_err(broken)?;
-        let text = table(["orders", "a second", "his µs", "our µs", "first answer"], rows.iter().map(Row::cells));
+        let text =
+            table(["orders", "per second", "attacker µs", "replicas µs", "first status"], rows.iter().map(Row::cells));
         Ok(Report::accepted(text, json!({ "rows": rows.iter().map(Row::json).collect::<Vec<_>>() })))
     }
 
@@ -138,7 +149,7 @@ fn restart_with_limits(folder: &Path, api: SocketAddr) -> anyhow::Result<Process
     let home = folder.join("replica-0");
     let config = home.join("replica.toml");
     fs::write(&config, fs::read_to_string(&config)?.replace("127.0.0.0/8", "127.0.0.1/32"))?;
-    let pid = pids(folder, 1)[0].ok_or_else(|| anyhow::anyhow!("the first replica does not run"))?;
+    let pid = pids(folder, 1)[0].ok_or_else(|| anyhow::anyhow!("the first replica is not running"))?;
     std::process::Command::new("kill").arg(pid.to_string()).status()?;
     while is_running(pid) {
         std::thread::sleep(Duration::from_millis(20));
@@ -165,7 +176,7 @@ impl Stranger {
         stranger.exchange("HEAD /acme/new-nonce", "")?;
         let jwk = json!({ "kty": "OKP", "crv": "Ed25519", "x": BASE64URL_NOPAD.encode(&stranger.key.public().0) });
         let status = stranger.post("new-account", json!({ "jwk": jwk }), &BASE64URL_NOPAD.encode(b"{}"), true)?;
-        anyhow::ensure!(!stranger.account.is_empty(), "the replica gives no account, but {status}");
+        anyhow::ensure!(!stranger.account.is_empty(), "account creation failed with status {status}");
         Ok(stranger)
     }
 
@@ -200,7 +211,7 @@ impl Stranger {
         let (mut status, mut length, mut stays, mut line) = (0, 0, true, String::new());
         while line != "\r\n" {
             line.clear();
-            anyhow::ensure!(stream.read_line(&mut line)? > 0, "the replica hung up");
+            anyhow::ensure!(stream.read_line(&mut line)? > 0, "the replica closed the connection");
             let (field, value) = line.trim_end().split_once(": ").unwrap_or_default();
             match field {
                 "" if status == 0 => {

@@ -33,26 +33,25 @@ use torrens::zone::signed::{RrsetRef, SignedZone};
 
 use crate::recovery::deal;
 
-/// A replica process starts with a zone on its disk: when it answers, and when it has read all
+/// Measure a replica's start-up time with a large zone: until the first answer, and until fully loaded
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Keys are dealt, and the database of one replica of four is filled with what it would hold: a title with its history for each
-name, and the zone as published, with the signatures of the file. Then it is started, alone, and asked for names all over the
-zone, one after the other.
+Generates keys and fills the database of one of four replicas with a title and history for each name, and with the zone
+as signed in the file. Then starts that replica alone and queries names across the zone sequentially.
 
 Example:
   cargo bench --bench load -- start --zone example.signed --json")]
 pub struct Args {
-    /// Master file of the zone, with RRSIG and NSEC records
+    /// Zone file, with RRSIG and NSEC records
     #[arg(long, value_name = "FILE")]
     zone: PathBuf,
-    /// What relative names in the file are relative to
+    /// Origin for relative names in the file
     #[arg(long, value_name = "NAME", default_value = ".", value_parser = origin)]
     origin: Name,
-    /// Keep the replica's directory here, in a folder that is made, instead of removing it
+    /// Create the replica's directory here and keep it
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
-    /// Port of the replica's DNS
+    /// DNS port of the replica
     #[arg(long, value_name = "P", default_value_t = BENCH_PORT_BASE)]
     port_base: u16,
 }
@@ -102,7 +101,7 @@ impl Args {
         bar.set_message("starting the replica");
         let config = ReplicaConfig::read(&home.join("replica.toml"))?;
         let questions = questions(zone);
-        anyhow::ensure!(!questions.is_empty(), "{} has no A record to ask for", zone.apex());
+        anyhow::ensure!(!questions.is_empty(), "{} has no A record to query", zone.apex());
         let mut replica = Process::start(&home)?;
         let outcome = replica.watch(config.listen.dns, config.listen.http, &questions, rows);
         bar.finish_and_clear();
@@ -136,7 +135,7 @@ fn fill(home: &Path, zone: &SignedZone, bar: &ProgressBar) -> anyhow::Result<u64
         // Kept from an earlier run.
         return Ok(0);
     }
-    bar.set_message("a title for each name");
+    bar.set_message("creating a title for each name");
     let file = ZoneFile { apex: zone.apex().clone(), records: records(zone, |_| true) };
     let (_, titles) = Directory::genesis(vec![file], genesis.registry, genesis.created)?;
     let (_, start) = Machine::genesis(&genesis)?;
@@ -188,7 +187,7 @@ impl Process {
     /// What it takes, in KiB, once it has read its state.
     pub fn resident(&mut self, http: SocketAddr) -> anyhow::Result<u64> {
         while !has_read_all(http) {
-            anyhow::ensure!(self.child.try_wait()?.is_none(), "the replica ended");
+            anyhow::ensure!(self.child.try_wait()?.is_none(), "the replica exited");
             anyhow::ensure!(self.began.elapsed() < PATIENCE, "the replica is not up after {PATIENCE:?}");
             std::thread::sleep(Duration::from_millis(100));
         }
@@ -209,7 +208,7 @@ impl Process {
             anyhow::ensure!(self.began.elapsed() < PATIENCE, "the replica is not up after {PATIENCE:?}");
             if let Some(status) = self.child.try_wait()? {
                 anyhow::bail!(
-                    "the replica ended ({status}): keep its directory with --keep, and see the file `log` there"
+                    "the replica exited ({status}): keep its directory with --keep, and see the file `log` there"
                 );
             }
             let has_answer = ask(&socket, dns, question);
@@ -226,7 +225,7 @@ impl Process {
             }
             std::thread::sleep(Duration::from_millis(1));
         }
-        anyhow::bail!("nothing to ask for")
+        anyhow::bail!("no names to query")
     }
 }
 
@@ -274,8 +273,8 @@ fn report(names: usize, outcome: &Outcome) -> Report {
         "asked_meanwhile": asked, "answered_meanwhile": answered, "resident_mib": mib,
     });
     let text = format!(
-        "{names} names: first answer after {} s, all read after {} s\nanswered {answered} of {asked} questions between\n\
-         memory then: {mib} MiB\n",
+        "{names} names: first answer after {} s, fully loaded after {} s\nanswered {answered} of {asked} queries meanwhile\n\
+         resident memory: {mib} MiB\n",
         seconds(first),
         seconds(whole),
     );

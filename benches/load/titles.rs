@@ -26,21 +26,20 @@ use torrens::zone::rrset::{Rrset, Rtype};
 
 use crate::certificates::{Network, empty_commit};
 
-/// Many titles with terms and locks that all end at the same time: memory for each, and what that adds to a commit
+/// Measure memory per title, and commit time when many locked titles expire at once
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The database of one replica is filled, and the replica started: its memory is that of the whole process. Then commits without
-operations are executed, before the terms end and after, with the root over all rows after each: what a replica does before it
-goes on to the next, in CPU time. A zone takes no more titles than its next version has room for, so of each state the first commits after
-the end are the longest.
+Fills one replica's database, starts the replica and reports its resident memory. Then measures the CPU time of empty
+commits, including the state root, before and after the titles expire. Each zone version removes a limited number of
+titles, so the first commits after expiry take longest.
 
 Example:
   CARGO_PROFILE_DEV_OPT_LEVEL=1 cargo bench --profile dev --bench load -- titles --titles 100000")]
 pub struct Args {
-    /// Titles, each with an address, a term and a lock
+    /// Number of titles, each with an address record, an expiry date and a lock
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     titles: u64,
-    /// Times that the state is read and the terms end
+    /// Number of times to load the state and let the titles expire
     #[arg(long, value_name = "N", default_value_t = 5)]
     rounds: u64,
     /// First port of the replica
@@ -87,7 +86,7 @@ impl Args {
         let full = network.resident_mib()?;
         let mut commits = Commits::default();
         for number in 0..self.rounds {
-            bar.set_message(format!("terms end, {number} of {}", self.rounds));
+            bar.set_message(format!("expiring titles, round {number} of {}", self.rounds));
             commits.run(&network)?;
         }
         bar.finish_and_clear();
@@ -97,8 +96,8 @@ impl Args {
             .map(|ms| round(ms.unwrap_or_default(), 10.0));
         let titles = self.titles;
         let text = format!(
-            "{titles} titles with terms and locks: {full} MiB, {bytes} bytes for each\na commit takes {before} ms before the terms \
-             end (median), {after} ms after and {longest} ms at most, with {} rows\n",
+            "{titles} locked titles with expiry dates: {full} MiB, {bytes} bytes each\na commit takes {before} ms before \
+             expiry (median), {after} ms after and {longest} ms at most, with {} rows\n",
             commits.rows
         );
         let json = json!({

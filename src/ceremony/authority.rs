@@ -85,10 +85,10 @@ impl AuthorityDealing {
     pub fn check(&self, committee: &Committee, place: &Digest) -> Result<(), String> {
         self.key.check().map_err(|error| error.to_string())?;
         if self.shares.len() != committee.len() || !self.key.suits(committee) {
-            return Err("it is not shared as the plan says".into());
+            return Err("its shares do not match the plan's failure structure".into());
         }
         if !self.ephemeral.is_proven(place) {
-            return Err("no proof that its dealer knows its secrets".into());
+            return Err("the dealer's proof of knowledge is invalid".into());
         }
         Ok(())
     }

@@ -59,11 +59,11 @@ struct Written {
 /// Why a text is no card that anybody should take.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CardError {
-    #[error("not a member's card: it is one line that starts with {PREFIX}")]
+    #[error("not a member card: expected one line that starts with {PREFIX}")]
     NotACard,
-    #[error("the card was cut or changed on its way: ask for it again")]
+    #[error("the card is truncated or altered: ask the member to send it again")]
     Damaged,
-    #[error("a card of version {0}, which this program does not know: all members need the same release")]
+    #[error("unsupported card version {0}: all members must run the same release")]
     Version(u8),
     #[error("{0}")]
     Facts(String),
@@ -100,18 +100,20 @@ impl Facts {
         let wrong = |what: String| Err(CardError::Facts(what));
         let name = self.name.trim();
         if name.is_empty() || name != self.name || self.name.len() > MAX_OPERATOR_NAME {
-            return wrong(format!("a member's name has 1 to {MAX_OPERATOR_NAME} bytes, and no blanks around them"));
+            return wrong(format!(
+                "a member name must have 1 to {MAX_OPERATOR_NAME} bytes, without leading or trailing spaces"
+            ));
         }
         // Neither invisible nor turned around nor, beside the real one, somebody else's fingerprint.
         let is_shown = |c: char| c.is_alphabetic() || c.is_ascii_digit() || " .,'’&()/+-".contains(c);
         if let Some(other) = self.name.chars().find(|&c| !is_shown(c)) {
             return wrong(format!(
-                "a member's name has letters, digits and .,'&()/+-, and no `{}`",
+                "a member name may contain only letters, digits, spaces and .,'&()/+-; found `{}`",
                 other.escape_unicode()
             ));
         }
         if self.name.chars().filter(char::is_ascii_digit).count() > MAX_NAME_DIGITS || self.name.contains("  ") {
-            return wrong(format!("a member's name has at most {MAX_NAME_DIGITS} digits, and single blanks"));
+            return wrong(format!("a member name may have at most {MAX_NAME_DIGITS} digits and no consecutive spaces"));
         }
         for address in [&self.http, &self.peers] {
             let is_usable = address.rsplit_once(':').is_some_and(|(host, port)| {
@@ -120,11 +122,14 @@ impl Facts {
                 !host.is_empty() && host.len() <= MAX_HOST_NAME && host.bytes().all(is_host) && has_port
             });
             if !is_usable {
-                return wrong(format!("`{}` is no address: it has a host and a port", address.escape_debug()));
+                return wrong(format!("invalid address `{}`: expected HOST:PORT", address.escape_debug()));
             }
         }
         if self.dns.port() == 0 || self.dns.ip().is_unspecified() {
-            return wrong(format!("{} is no address that resolvers could ask", self.dns));
+            return wrong(format!(
+                "invalid DNS address {}: resolvers need a specific IP address and a nonzero port",
+                self.dns
+            ));
         }
         Ok(())
     }

@@ -151,7 +151,10 @@ pub fn assemble(
     for (&dealer, bundle) in bundles {
         let authorities = if dealer == plan.authority_dealer { plan.authority_keys() } else { 0 };
         if bundle.zones.len() != plan.zones.len() || bundle.authorities.len() != authorities {
-            return Err(Flaw::Dealer { dealer, what: "dealt other keys than those of the plan".into() });
+            return Err(Flaw::Dealer {
+                dealer,
+                what: "sent shares for a different set of keys than the plan requires".into(),
+            });
         }
     }
     let (authority, root, mut dealt) = assembly.authorities()?;
@@ -216,20 +219,22 @@ impl Assembly<'_> {
         let (mut checked, mut shares) = (Vec::new(), Vec::new());
         for (&dealer, bundle) in self.bundles {
             let dealing = of(bundle).check::<G>(sharing, &place(self.plan, key, dealer));
-            let dealing: Checked<G> =
-                dealing.map_err(|error| Flaw::Dealer { dealer, what: format!("{key:?}: {error}") })?;
+            let dealing: Checked<G> = dealing.map_err(|error| Flaw::Dealer {
+                dealer,
+                what: format!("sent an invalid dealing for key {key:?}: {error}"),
+            })?;
             let share = dealing.open(sharing, self.me, self.secret);
             shares.push(share.map_err(|complaint| Flaw::Complaint { dealer, key, complaint })?);
             checked.push(dealing);
         }
-        let nothing = || Flaw::Nothing("the dealings cancel each other out".into());
+        let nothing = || Flaw::Nothing("the members' key contributions cancel each other out".into());
         Ok((add_up(&checked).ok_or_else(nothing)?, add_up_shares::<G>(&shares)))
     }
 
     /// The certificate authorities, and each of their keys with this member's share.
     fn authorities(&self) -> Result<(AuthorityPublic, Option<RootPublic>, Vec<DealtShare>), Flaw> {
         let dealer = self.plan.authority_dealer;
-        let wrong = |what: String| Flaw::Dealer { dealer, what: format!("the authority's key: {what}") };
+        let wrong = |what: String| Flaw::Dealer { dealer, what: format!("sent an invalid CA key: {what}") };
         let (dealings, mut dealt) = (&self.bundles[&dealer].authorities, Vec::new());
         for (dealing, key) in dealings.iter().zip(DEALT) {
             let place = place(self.plan, key, dealer);

@@ -40,25 +40,25 @@ pub struct Plan {
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     #[error(
-        "it is for a network that begins with rules of version {0}, and this release knows those from {oldest} to {newest}: all \
-         members need the same release",
+        "the plan requires protocol version {0}, but this release supports versions {oldest} to {newest}: all members \
+         must run the same release",
         oldest = rules::OLDEST,
         newest = rules::NEWEST
     )]
     Rules(u16),
-    #[error("{found} members, where the structure has {expected} replicas")]
+    #[error("the plan has {found} members, but its failure structure has {expected} replicas")]
     Members { found: usize, expected: usize },
-    #[error("{first} and {second} have the same {what}: each member makes its own card, once")]
+    #[error("{first} and {second} have the same {what}: each member needs its own card, listed once")]
     Twice { first: String, second: String, what: &'static str },
-    #[error("no zones: a network serves at least one")]
+    #[error("the plan has no zones: a cluster needs at least one")]
     NoZones,
-    #[error("{0} zones, of which at most {MAX_PLANNED_ZONES} are allowed")]
+    #[error("the plan has {0} zones; the maximum is {MAX_PLANNED_ZONES}")]
     TooManyZones(usize),
-    #[error("the zone {0} is there twice")]
+    #[error("zone {0} is listed twice")]
     ZoneTwice(Name),
-    #[error("member {0} is to deal the authority's key, and there is none with this number")]
+    #[error("the CA key dealer is member {0}, but the plan has no such member")]
     NoDealer(u8),
-    #[error("the certificate authority: {0}")]
+    #[error("cannot create the certificate authority: {0}")]
     Authority(#[from] AuthorityError),
     #[error(transparent)]
     Zone(#[from] GenesisError),
@@ -83,9 +83,9 @@ impl Plan {
                 let shared = [
                     (card.identity == other.identity || card.link == other.link, "key"),
                     (card.transport == other.transport, "key"),
-                    (card.facts.peers == other.facts.peers, "address for other replicas"),
-                    (card.facts.http == other.facts.http, "address of the API"),
-                    (card.facts.dns == other.facts.dns, "address for questions"),
+                    (card.facts.peers == other.facts.peers, "peer address"),
+                    (card.facts.http == other.facts.http, "API address"),
+                    (card.facts.dns == other.facts.dns, "DNS address"),
                     (card.facts.name.to_lowercase() == other.facts.name.to_lowercase(), "name"),
                 ];
                 if let Some((_, what)) = shared.into_iter().find(|(is_shared, _)| *is_shared) {
@@ -124,7 +124,7 @@ impl Plan {
 
     /// What people call a member.
     pub fn name(&self, id: ReplicaId) -> &str {
-        self.members.get(id.index()).map_or("a stranger", |card| &card.facts.name)
+        self.members.get(id.index()).map_or("an unknown member", |card| &card.facts.name)
     }
 
     pub fn apexes(&self) -> Vec<Name> {

@@ -123,7 +123,7 @@ impl Ceremony {
         noted: Option<Commitments>,
         told: ToldClients,
     ) -> Result<(Self, Vec<Effect>), String> {
-        let me = plan.member(&keys.identity.public()).ok_or("the plan has no card of this machine's keys")?;
+        let me = plan.member(&keys.identity.public()).ok_or("the plan does not contain this machine's card")?;
         let heard = plan.committee.ids().map(|id| (id, Heard::default())).collect();
         let digest = digest_of(&own);
         let (made, network, clients, is_over) = (None, None, Digest::ZERO, false);
@@ -137,7 +137,7 @@ impl Ceremony {
                 heard.commitment = Some(*commitment);
             }
             if ceremony.own_heard().commitment.is_none_or(|(noted, _)| noted != digest) {
-                return Err("what is stored of the ceremony does not fit together: make this machine a new card".into());
+                return Err("the saved ceremony state is inconsistent: create a new card for this machine".into());
             }
             effects.push(ceremony.say(&Statement::Seen(noted)).0);
             ceremony.own_heard().seen = Some(session);
@@ -192,7 +192,7 @@ impl Ceremony {
         let signed: Option<Signed> = codec::decode(bytes, MAX_CEREMONY_MESSAGE).ok();
         let opened = signed.and_then(|signed| Some((signed.open(&self.plan)?, signed)));
         let Some((statement, Signed { author, signature, .. })) = opened else {
-            return self.stop(from, "said what nobody signed");
+            return self.stop(from, "sent a message without a valid signature");
         };
         let kind = statement.kind();
         if author == self.me {
@@ -224,7 +224,7 @@ impl Ceremony {
             Statement::Agree { session, network, clients } => {
                 let said = Agreement { session, network, clients, signature };
                 if *heard.agreed.get_or_insert(said) != said {
-                    return self.stop(author, "agreed to two networks under one plan");
+                    return self.stop(author, "signed two different results for one plan");
                 }
             }
         }
@@ -246,7 +246,7 @@ impl Ceremony {
             has_said(&plan, &card.identity, &Statement::Commit(*digest), signature)
         };
         if commitments.len() != cards.len() || !commitments.iter().zip(cards).all(is_signed) {
-            return Err((author, "says that it has seen what nobody signed"));
+            return Err((author, "reported a commitment without a valid signature"));
         }
         let session = session_of(&plan, &commitments);
         for (id, (digest, signature)) in (0..).map(ReplicaId).zip(commitments) {
@@ -297,8 +297,8 @@ impl Ceremony {
             (keys::judge(&self.plan, &bundles, member, (dealer, key, complaint)), member)
         });
         match judged.min() {
-            Some((culprit, member)) if culprit == member => self.stop(culprit, "complained about a share that is good"),
-            Some((culprit, _)) => self.stop(culprit, "dealt a share that is not the one it committed to"),
+            Some((culprit, member)) if culprit == member => self.stop(culprit, "complained about a valid share"),
+            Some((culprit, _)) => self.stop(culprit, "sent a share that does not match its commitment"),
             None => Vec::new(),
         }
     }
@@ -332,7 +332,7 @@ impl Ceremony {
                 let dealing = self.heard[&dealer].signed[Statement::DEAL].clone();
                 let (message, _) = self.say(&Statement::Complain { session, dealer, key, complaint: *complaint });
                 let mut effects: Vec<Effect> = dealing.map(Effect::Broadcast).into_iter().chain([message]).collect();
-                effects.extend(self.stop(dealer, "dealt this member a share that is not the one it committed to"));
+                effects.extend(self.stop(dealer, "sent this member a share that does not match its commitment"));
                 effects
             }
         }
@@ -348,7 +348,7 @@ impl Ceremony {
         let keys: Vec<&RsaPublic> = outcome.dealt().into_iter().map(|(key, _)| key).collect();
         match trial::judge(&keys, &tried, &network) {
             Ok(()) => {}
-            Err(Some(culprit)) => return self.stop(culprit, "gave a false share of a signature"),
+            Err(Some(culprit)) => return self.stop(culprit, "sent an invalid signature share"),
             Err(None) => {
                 return self.stop(self.plan.authority_dealer, NO_SIGNATURES);
             }
@@ -368,7 +368,7 @@ impl Ceremony {
         };
         let is_other = |id: ReplicaId, heard: &Heard| heard.agreed.is_some_and(|agreed| !is_same(id, &agreed));
         if let Some((&id, _)) = self.heard.iter().find(|(id, heard)| is_other(**id, heard)) {
-            return self.stop(id, "agreed to another genesis than the one that follows from the dealings");
+            return self.stop(id, "signed a genesis that does not match the generated keys");
         }
         let Some(agreements) = self.heard.values().map(|heard| heard.agreed).collect::<Option<Vec<_>>>() else {
             return Vec::new();
@@ -404,5 +404,5 @@ impl Ceremony {
     }
 }
 
-const NO_SIGNATURES: &str = "dealt shares of the authority's key that do not sign";
-const TWO_DEALINGS: &str = "committed to two dealings under one plan, or has lost its disk and needs a new card";
+const NO_SIGNATURES: &str = "sent CA key shares that do not produce valid signatures";
+const TWO_DEALINGS: &str = "sent two different commitments for one plan; if it lost its disk, it needs a new card";

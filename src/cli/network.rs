@@ -34,21 +34,21 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Write down who is to run a network, for which zones, and what may fail
+    /// Write the plan for a new cluster: its members, zones and fault tolerance
     Plan(Box<PlanArgs>),
-    /// Say in words what a plan is, for everybody to read before joining
+    /// Summarize a plan for review before joining
     Show {
-        /// The plan
+        /// Plan file
         #[arg(value_name = "FILE")]
         plan: PathBuf,
     },
-    /// Make the network's keys together with all other members
+    /// Run the key generation ceremony with the other members
     Join(JoinArgs),
-    /// Have the network go over to rules that its operators approved
+    /// Activate a protocol version that the operators approved
     Upgrade(UpgradeArgs),
-    /// Draft other terms of registration for a zone, for the operators to approve
+    /// Draft a change to a zone's policy for the operators to approve
     Propose(terms::ProposeArgs),
-    /// Order the terms that the operators approved
+    /// Submit a policy change that the operators approved
     Change(terms::ChangeArgs),
 }
 
@@ -58,27 +58,26 @@ Example:
   torrens network plan --member st-marys.card --member university.card --member archive.card --member exchange.card \\
     --zone names.example.zone --out plan.toml")]
 pub struct PlanArgs {
-    /// A member's card, or the file it is in; in the order of the replicas' numbers
+    /// A member's card, or a file that contains it; repeat for each member, in order of replica ID
     #[arg(long = "member", value_name = "CARD", required = true)]
     members: Vec<String>,
-    /// Zone to serve, a master file, with the zone's name if it does not say that itself
+    /// Zone file to serve; give NAME if the file does not set its origin. May be repeated
     #[arg(long = "zone", value_name = "[NAME=]FILE", required = true)]
     zones: Vec<Source>,
-    /// On what terms names are registered, how long decisions over them wait, and how fresh zones are kept, a file as
-    /// config/policy.toml; without it a name costs work, decisions of one key wait for five days, and all else is as
-    /// there
+    /// Zone policy file, as in config/policy.toml: registration policy, delays and signature lifetimes [default: that
+    /// file's values, but with proof of work and a five-day delay on transfers and key changes signed by one key]
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
-    /// Which members may fail together, a file as in config/, instead of any f of 3f + 1
+    /// File that defines which members may fail together; see config/ for examples [default: any f of 3f + 1]
     #[arg(long, value_name = "FILE")]
     structure: Option<PathBuf>,
-    /// Public key of who is to own the names that the zones bring; without it, a new key is written beside the plan
+    /// Public key that will own the names in the zone files [default: write a new key next to the plan]
     #[arg(long, value_name = "KEY")]
     registry: Option<String>,
-    /// Number of the member that deals the certificate authorities' keys
+    /// Replica ID of the member that generates the CA keys and splits them into shares
     #[arg(long, value_name = "I", default_value_t = 0)]
     authority_dealer: u8,
-    /// The file to write
+    /// Output file
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 }
@@ -93,22 +92,23 @@ decision-delay = \"5d\"  # whoever steals a name's one key cannot give it away b
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-All members run this, with the same plan, in any order; each waits for the others. If it is interrupted, run it again.
+Every member runs this command with the same plan, in any order, and waits for the others. If it is interrupted, run it
+again.
 
 Example:
   torrens network join plan.toml --dir /var/lib/torrens && torrens replica --dir /var/lib/torrens")]
 pub struct JoinArgs {
-    /// The plan: the same file for all members
+    /// Plan file; all members must use the same one
     #[arg(value_name = "FILE")]
     plan: PathBuf,
-    /// The directory with this machine's keys, as `torrens operator new` made it
+    /// The directory created by `torrens operator new`
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
     /// Local IP address to listen on instead of the one on the card, as behind NAT; may be repeated. `::` means all
     /// IPv4 and IPv6 addresses
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     listen: Vec<IpAddr>,
-    /// Take RSA primes that everybody knows: nothing signed is worth anything
+    /// Use publicly known RSA primes (insecure, for tests)
     #[cfg(debug_assertions)]
     #[arg(long)]
     fixture_primes: bool,
@@ -116,16 +116,16 @@ pub struct JoinArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Takes what `torrens operator approve` printed at a quorum of the operators, 2f + 1 of 3f + 1.
+Requires the output of `torrens operator approve` from a quorum of operators (2f + 1 of 3f + 1).
 
 Example:
   torrens network upgrade st-marys.approval university.approval archive.approval")]
 pub struct UpgradeArgs {
-    /// An approval, or the file it is in
+    /// An approval, or a file that contains it
     #[arg(value_name = "APPROVAL", required = true)]
     approvals: Vec<String>,
-    /// A replica that does not know these rules, or does not answer, and is to stop until it is upgraded; may be given
-    /// several times
+    /// Proceed although this replica is unreachable or does not support the version; it stops until it is upgraded.
+    /// May be repeated
     #[arg(long, value_name = "I")]
     leave_behind: Vec<u8>,
     #[command(flatten)]
@@ -136,7 +136,8 @@ impl UpgradeArgs {
     async fn run(self) -> Result<Report, Failure> {
         let approvals: Vec<Approval> =
             self.approvals.iter().map(|it| find(it, "approval", Approval::parse)).collect::<Result<_, _>>()?;
-        let upgrade = Upgrade::new(&approvals).ok_or_else(|| wrong("the approvals are of different versions"))?;
+        let upgrade =
+            Upgrade::new(&approvals).ok_or_else(|| wrong("the approvals are for different protocol versions"))?;
         let (client, rules) = (self.cluster.client()?, upgrade.rules);
         let status = client.status().await?;
         let knows = |word: &Option<ReplicaWord>| word.as_ref().is_some_and(|word| word.status.known_rules >= rules);
@@ -149,22 +150,22 @@ impl UpgradeArgs {
         let named = |id: ReplicaId| id.to_string();
         if !client.cluster().committee.is_quorum(knowing) {
             return Err(wrong(format!(
-                "too few replicas would be left: these do not answer, or run a release that does not know rules of version {rules}: {}",
+                "the upgrade would leave no quorum; these replicas are unreachable or do not support protocol version {rules}: {}",
                 behind.iter().map(named).collect::<Vec<_>>().join(", ")
             )));
         }
         let forgotten: Vec<String> = behind.iter().filter(|id| !self.leave_behind.contains(&id.0)).map(named).collect();
         if !forgotten.is_empty() {
             return Err(wrong(format!(
-                "these do not answer, or run a release that does not know rules of version {rules}: {}. Have them upgraded first; \
-                 or name them with --leave-behind, to stop until they are",
+                "these replicas are unreachable or do not support protocol version {rules}: {}. Upgrade them first, \
+                 or list them with --leave-behind; they then stop until they are upgraded",
                 forgotten.join(", ")
             )));
         }
         if let Err(refused) = client.upgrade(&upgrade).await? {
             return Ok(Report::refused(&refused.code, &refused.message));
         }
-        let text = format!("Rules of version {rules} are in force.\n");
+        let text = format!("Protocol version {rules} is active.\n");
         Ok(Report::accepted(
             text,
             json!({ "result": "accepted", "rules": rules, "left_behind": behind.iter().map(|id| id.0).collect::<Vec<_>>() }),
@@ -181,7 +182,7 @@ pub(super) fn find<T>(text_or_path: &str, what: &str, parse: impl Fn(&str) -> Op
         let cause = match line {
             Some(_) => format!("no {what}: the token is truncated, changed or of another kind"),
             None if is_file => format!("no {what} in this file"),
-            None => format!("no {what}, and no file with one"),
+            None => format!("no {what} in this argument, and no such file"),
         };
         InputError::new(path, line.filter(|_| is_file), cause).into()
     })
@@ -244,7 +245,7 @@ impl PlanArgs {
             let path = self.out.with_extension("registry.key");
             keyfile::create(&path, &key)?;
             rollback.created(&path);
-            let _ = writeln!(notes, "{} owns the names that the zones bring: keep it offline", path.display());
+            let _ = writeln!(notes, "{} owns the names in the zone files: keep it offline", path.display());
         }
         config::file::write_new(&self.out, text.as_bytes(), 0o644).map_err(wrong)?;
         rollback.commit();
@@ -293,13 +294,13 @@ impl JoinArgs {
             clean_up(&self.dir).map_err(|error| wrong(format!("{error:#}")))?;
             let dir = self.dir.display();
             return Err(wrong(format!(
-                "this machine has joined already: start its replica with `torrens replica --dir {dir}`"
+                "this machine has already joined: start its replica with `torrens replica --dir {dir}`"
             )));
         }
         if plan.created.seconds() > now().seconds() + CEREMONY_CLOCK_SKEW {
             let (made, here) = (plan.created, now());
             return Err(wrong(format!(
-                "the plan is of {made}, and this machine's clock says {here}: set it, and join again"
+                "the plan was created at {made}, but this machine's clock reads {here}: correct the clock and join again"
             )));
         }
         let keys = Arc::new(config::member::read_keys(&self.dir).map_err(wrong)?);
@@ -326,18 +327,18 @@ fn joined(dir: &Path, plan: &Plan) -> Result<Report, Failure> {
     let fingerprint = Cluster::load(&file)?.fingerprint();
     let root_share = root_share::in_home(dir).map(|path| {
         format!(
-            "Take {} off this machine now, and keep it where nobody finds it: it is your share of the root's key, which no \
-             replica needs. Whoever breaks into the replicas must not have it.\n",
+            "Move {} to secure offline storage now. It is your share of the root CA key. Replicas do not need it, and an \
+             attacker who compromises them must not get it.\n",
             path.display()
         )
     });
     let (dir, root_share) = (dir.display(), root_share.unwrap_or_default());
     let text = format!(
-        "All {} members have agreed: the network's keys are made, and no machine holds any of them but the certificate \
-         authorities', which {} dealt.\n{root_share}Start the replica: torrens replica --dir {dir}\n\
-         Publish the network's fingerprint, each member in its own way: {fingerprint}\n\
-         Whoever has it runs `torrens trust add http://{}/ --fingerprint \"{fingerprint}\"`; resolvers and TLS clients take \
-         what is in {dir}/trust.\n",
+        "All {} members completed the ceremony. No machine has held a complete cluster key, except that {} generated \
+         the CA keys.\n{root_share}Start the replica: torrens replica --dir {dir}\n\
+         Each member should publish the cluster fingerprint independently: {fingerprint}\n\
+         Clients run `torrens trust add http://{}/ --fingerprint \"{fingerprint}\"`. Trust anchors for resolvers and \
+         TLS clients are in {dir}/trust.\n",
         plan.members.len(),
         plan.name(plan.authority_dealer),
         plan.members[0].facts.http,
@@ -359,12 +360,12 @@ fn of_price(zone: &Name, policy: &Policy) -> String {
     match policy.terms.price {
         _ if !is_open => String::new(),
         0 => format!(
-            "warning: names in {zone} cost nothing, so one stranger can take {} an hour: write `price = \"on\"` into a file for --policy\n",
+            "warning: {zone} requires no proof of work, so one client can register {} names per hour: set `price = \"on\"` in the --policy file\n",
             policy.titles_per_hour
         ),
         price => format!(
-            "A name in {zone} costs {price} s of work of a computer. For names that cost nothing, write `price = \"off\"` under `[default]` \
-             into a file for --policy\n"
+            "Registering a name in {zone} requires about {price} s of proof of work. To disable it, set `price = \"off\"` under \
+             `[default]` in the --policy file\n"
         ),
     }
 }
@@ -375,8 +376,8 @@ fn of_delay(zone: &Name, policy: &Policy) -> String {
         return String::new();
     }
     format!(
-        "warning: whoever steals the one key of a name in {zone} gives it away in a second: write `decision-delay = \"5d\"` into a file for \
-         --policy\n"
+        "warning: in {zone}, an attacker who steals a name's only key can transfer the name immediately: set \
+         `decision-delay = \"5d\"` in the --policy file\n"
     )
 }
 
@@ -385,7 +386,7 @@ fn differences(policy: &Policy) -> String {
     let [ours, usual] = [*policy, Policy::default()].map(|policy| serde_json::to_value(policy).expect("plain numbers"));
     let options = ours.as_object().into_iter().flatten().filter(|(option, value)| usual[option] != **value);
     let line = |(option, value): (&String, &Value)| {
-        format!("    {} = {value}, usually {}\n", option.replace('_', "-"), usual[option])
+        format!("    {} = {value} (default: {})\n", option.replace('_', "-"), usual[option])
     };
     options.map(line).collect()
 }
@@ -402,32 +403,33 @@ fn report(plan: &Plan, notes: &str) -> Report {
             card.facts.peers.clone(),
         ]
     };
-    let mut text = format!("plan {}, of {}\n\n", plan.fingerprint(), plan.created);
-    text += &table(["", "fingerprint", "member", "DNS", "replicas"], (0..).zip(&plan.members).map(row));
+    let mut text = format!("plan {}, created {}\n\n", plan.fingerprint(), plan.created);
+    text += &table(["", "fingerprint", "member", "DNS", "peers"], (0..).zip(&plan.members).map(row));
     let zone = |(file, policy): &(ZoneFile, Policy)| {
         let who = match policy.source {
             ZoneSource::Titles => {
-                format!("names are registered on these terms: {}, {}", policy.terms, policy.delays)
+                format!("registration policy: {}, {}", policy.terms, policy.delays)
             }
-            ZoneSource::Primary => "a registry's primary server says what is in it, and owners cannot register".into(),
+            ZoneSource::Primary => "transferred from a hidden primary; owners cannot register names".into(),
         };
-        format!("  {} with {} record sets: {who}\n{}", file.apex, file.records.len(), differences(policy))
+        format!("  {} with {} RRsets; {who}\n{}", file.apex, file.records.len(), differences(policy))
     };
     let dealer = plan.name(plan.authority_dealer);
     let authorities = if plan.authority_keys() == 1 {
-        format!("one signs certificates for names in these zones; {dealer} deals it, and could keep it")
+        format!("a CA key for certificates in these zones; {dealer} generates it and could keep a copy")
     } else {
         format!(
-            "one signs certificates for names in these zones, and one is the root above it, whose shares are for drawers; {dealer} \
-             deals both, and could keep them"
+            "an issuing CA key for these zones, and a root CA key whose shares are kept offline; {dealer} generates \
+             both and could keep a copy"
         )
     };
     let _ = write!(
         text,
-        "\nMay fail, lie and work together without harm: {}.\nBeyond that they could forge all that follows.\n\nZones:\n{}\n\
-         Keys, each shared by all members:\n  one for each zone signs what resolvers believe of its names\n  \
-         {authorities}: see that nobody else controls that machine meanwhile\n  one signs what the state of the register is, one opens sealed registrations, one draws lots\n\n\
-         Names that the zones bring belong to {}.\n",
+        "\nByzantine faults tolerated: {}.\nA larger coalition could forge signatures with the keys below.\n\nZones:\n{}\n\
+         Threshold keys, shared among all members:\n  a DNSSEC key for each zone\n  \
+         {authorities}, so that machine must be secure during the ceremony\n  \
+         one key each for signing state roots, decrypting sealed operations and electing consensus leaders\n\n\
+         The names in the zone files are owned by {}.\n",
         plan.committee,
         plan.zones.iter().map(zone).collect::<String>(),
         plan.registry,

@@ -25,17 +25,17 @@ use crate::replica::genesis::Genesis;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Make this machine's own keys, and print its card for the other members
+    /// Generate this machine's keys and print its member card
     New(New),
-    /// Lock a replica's keys with a passphrase, which it needs at each start
+    /// Encrypt a replica's keys with a passphrase, required at each start
     Lock(Keys),
-    /// Take the passphrase off a replica's keys
+    /// Remove the passphrase from a replica's keys
     Unlock(Keys),
-    /// Agree that the network goes over to later rules, or a zone to another policy
+    /// Approve a protocol upgrade or a change to a zone's policy
     Approve(Approve),
-    /// Print the card of this machine once more, or that in a file, and what it says
+    /// Print a member card with its fingerprint and addresses
     Card {
-        /// The machine's directory, or a file with a card
+        /// The directory created by `torrens operator new`, or a file that contains a card
         #[arg(value_name = "DIR")]
         card: String,
     },
@@ -43,13 +43,13 @@ pub enum Command {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The card is one line without secrets: send it to whoever makes the plan, any way you like. Then compare its fingerprint by
-another way, as on the telephone: somebody may have changed the card, but not what you read out.
+The card is one line of text and contains no secrets. Send it to the person who writes the plan. Then confirm its
+fingerprint over a second channel, such as a phone call, in case the card was replaced in transit.
 
 Example:
   torrens operator new --name \"St Mary's Hospital\" --address torrens.example.org --dir /var/lib/torrens")]
 pub struct New {
-    /// Who runs this replica, as people know them
+    /// Name of the organization that operates this replica
     #[arg(long, value_name = "NAME")]
     name: String,
     /// Host name, IPv4 address or IPv6 address at which other members and clients reach this machine
@@ -58,25 +58,25 @@ pub struct New {
     /// IP address at which resolvers reach this machine [default: the address of HOST, preferring IPv4]
     #[arg(long, value_name = "IP")]
     dns_address: Option<IpAddr>,
-    /// Where the keys are written, and the replica's data later; made if it is not there
+    /// Directory for the keys and, later, the replica's data; created if missing
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Port for questions, over UDP and TCP
+    /// DNS port (UDP and TCP)
     #[arg(long, value_name = "PORT", default_value_t = 53)]
     dns_port: u16,
-    /// Port of the API and the page
+    /// Port of the HTTP API and web page
     #[arg(long, value_name = "PORT", default_value_t = 5304)]
     http_port: u16,
-    /// Port for the other replicas
+    /// Port for connections from other replicas
     #[arg(long, value_name = "PORT", default_value_t = 5305)]
     peers_port: u16,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Whoever has the disk, or a backup, then has no keys without the passphrase. The replica asks for it on its terminal, or
-takes it from --passphrase-file; as a service, from a credential named `passphrase` (LoadCredentialEncrypted= in
-systemd.exec(5)). A machine that has a TPM needs none of this: `systemd-creds encrypt` binds secrets.key to it.
+A passphrase protects the keys if the disk or a backup is stolen. At start, the replica reads the passphrase from
+--passphrase-file, from a systemd credential named `passphrase` (see LoadCredentialEncrypted= in systemd.exec(5)), or
+from the terminal. On a machine with a TPM, you can instead bind secrets.key to the TPM with `systemd-creds encrypt`.
 
 Example:
   torrens operator lock --dir /var/lib/torrens")]
@@ -84,37 +84,37 @@ pub struct Keys {
     /// The replica's directory
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// File with the passphrase in its first line, instead of asking
+    /// Read the passphrase from the first line of this file instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A release knows several versions of the rules, and replicas keep to the one in force until a quorum of operators has agreed on
-a later one. Approve once your replica runs the new release. What is printed is no secret: send it to whoever runs
-`torrens network upgrade`. It cannot be taken back.
+A release supports several protocol versions. Replicas use the active version until a quorum of operators approves a
+later one. Approve after your replica runs the new release, and send the output to the person who runs
+`torrens network upgrade`. An approval is not secret and cannot be withdrawn.
 
-With a draft of `torrens network propose`, this agrees on other terms of registration or another policy for a zone instead: read
-what it says first.
+Given a draft from `torrens network propose`, this command approves that change to a zone's policy instead. Review the
+draft first.
 
 Examples:
   torrens operator approve --dir /var/lib/torrens --keys /etc/torrens > st-marys.approval
   torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens > st-marys.approval")]
 pub struct Approve {
-    /// What `torrens network propose` printed, or the file it is in
+    /// Output of `torrens network propose`, or a file that contains it
     #[arg(value_name = "DRAFT")]
     draft: Option<String>,
     /// The replica's directory
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Where secrets.key lies, if not there
+    /// Directory that contains secrets.key [default: the replica's directory]
     #[arg(long, value_name = "DIR")]
     keys: Option<PathBuf>,
-    /// Version of the rules [default: the last that this release knows]
-    #[arg(long, value_name = "VERSION", default_value_t = rules::NEWEST, hide_default_value = true)]
+    /// Protocol version to approve [default: the latest that this release supports]
+    #[arg(long = "protocol-version", alias = "rules", value_name = "VERSION", default_value_t = rules::NEWEST, hide_default_value = true)]
     rules: u16,
-    /// File with the passphrase of locked keys; else the terminal is asked
+    /// Read the passphrase for encrypted keys from this file instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
 }
@@ -122,22 +122,24 @@ pub struct Approve {
 impl Approve {
     fn run(&self) -> Result<Report, Failure> {
         let Some(draft) = &self.draft else { return self.approve_rules().map_err(Failure::Usage) };
-        let change = find(draft, "draft of terms", TermsChange::parse)?;
+        let change = find(draft, "policy draft", TermsChange::parse)?;
         let (network, id, identity) = self.member().map_err(Failure::Usage)?;
         let words = change.in_words();
         let approval = TermsApproval::new(&network, change, id, &identity).to_string();
-        let text = format!("{approval}\n\n{id} agrees to this policy\n{words}\n");
+        let text = format!("{approval}\n\n{id} approves this policy\n{words}\n");
         Ok(Report::accepted(text, json!({ "approval": approval, "replica": id.0 })))
     }
 
     fn approve_rules(&self) -> Result<Report, String> {
         let (rules, newest) = (self.rules, rules::NEWEST);
         if rules > newest {
-            return Err(format!("this release knows no rules after version {newest}: install the one that does first"));
+            return Err(format!(
+                "this release supports protocol versions up to {newest}: install a newer release first"
+            ));
         }
         let (network, id, identity) = self.member()?;
         let approval = Approval::new(&network, rules, id, &identity).to_string();
-        let text = format!("{approval}\n\n{id} agrees that network {network} goes over to rules of version {rules}.\n");
+        let text = format!("{approval}\n\n{id} approves protocol version {rules} for cluster {network}.\n");
         Ok(Report::accepted(text, json!({ "approval": approval, "rules": rules, "replica": id.0 })))
     }
 
@@ -162,16 +164,16 @@ impl Keys {
         let passphrase = self.passphrase()?;
         if passphrase.chars().count() < MIN_PASSPHRASE {
             return Err(format!(
-                "a passphrase has {MIN_PASSPHRASE} letters or more: a few words that have nothing to do with each other"
+                "the passphrase must have at least {MIN_PASSPHRASE} characters: use several unrelated words"
             ));
         }
         if self.passphrase_file.is_none() && self.passphrase()? != passphrase {
-            return Err("these are two different passphrases: nothing was changed".into());
+            return Err("the passphrases do not match; nothing was changed".into());
         }
         RootShare::lock(&self.dir, &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
         SecretBundle::lock(&self.dir, &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
         Ok(Report::accepted(
-            "Locked. Without the passphrase nobody has these keys, you neither.\n",
+            "Locked. The keys cannot be recovered without the passphrase.\n",
             json!({ "result": "locked" }),
         ))
     }
@@ -192,7 +194,7 @@ impl Command {
                     ["member.key", "secrets.key", "data"].iter().find(|name| new.dir.join(name).exists())
                 {
                     return Err(wrong(&format!(
-                        "{} is there already: a machine has one card for a network. Choose another directory",
+                        "{} already exists: a directory holds the keys of one member. Choose another directory",
                         new.dir.join(name).display()
                     )));
                 }
@@ -257,7 +259,7 @@ fn report(card: &Card) -> Report {
         "dns": facts.dns.to_string(), "http": facts.http, "peers": facts.peers,
     });
     let shown = format!(
-        "{text}\n\nfingerprint  {fingerprint}\nname         {}\nDNS          {}\nAPI and page {}\nreplicas     {}\n",
+        "{text}\n\nfingerprint  {fingerprint}\nname         {}\nDNS          {}\nHTTP API     {}\npeers        {}\n",
         facts.name, facts.dns, facts.http, facts.peers
     );
     Report::accepted(shown, json)

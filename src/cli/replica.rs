@@ -13,51 +13,53 @@ use crate::node::run::{self, Conduct};
 /// Run one replica in the foreground, until SIGTERM or Ctrl-C.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A replica whose disk was lost, or whose database is damaged, comes back with --lost-disk: it asks the others what it last
-said, copies the state they signed, and goes on under the same name. Use it for that start only. A database that was set
-back, as by a backup, needs no option: the replica notices. Either way it counts among the failing, f of 3f + 1 at a time,
-until its /readyz says 200: touch no other replica before. With all others running that takes seconds.
+Lost or damaged database: start once with --lost-disk. The replica asks its peers for its last block, syncs the signed
+state from them and rejoins under the same identity. A database restored from a backup needs no option; the replica
+detects the rollback. In both cases the replica counts as one of the f tolerated faults (of 3f + 1 replicas) until
+/readyz returns 200, so do not stop another replica before then. With all peers running, this takes seconds.
 
-More disks than that at a time, or all replicas restored from backups made one after the other: nothing is ordered any
-more, since those who forgot what they said wait for rounds that the others are too few to make; their /readyz says so.
-Then start every replica that still has its data, let them run for a minute, and start those that wait once more with
---speak-at-once. What this risks: they may contradict what they said before, if nobody who runs has it any more. A replica
-that was away and comes back later may then have executed something else than the rest; it notices, stops, and needs
---lost-disk. What only lost disks held is lost, receipts or not: serials of zones go back with it, so have secondaries
-transfer them anew; and `torrens title` refuses answers until the network is beyond what it saw before.
+More than f disks lost at once, or all replicas restored from backups taken at different times: consensus stops, because
+the affected replicas wait for rounds that the others are too few to complete. Their /readyz reports this. Start every
+replica that still has its data, wait a minute, then restart the waiting replicas with --skip-startup-check. The risks:
+  - A replica may contradict one of its earlier blocks that no running replica has. A replica that was offline may have
+    executed that block; when it returns, it detects the divergence, stops and needs --lost-disk.
+  - Changes stored only on the lost disks are gone, even those with receipts.
+  - Zone serials go backwards, so force a full transfer on each secondary.
+  - `torrens title` rejects replies until the cluster passes the height that the client saw before.
 
 Examples:
   torrens replica --dir demo/replica-1
   torrens replica --dir demo/replica-1 --lost-disk
-  torrens replica --dir demo/replica-1 --speak-at-once")]
+  torrens replica --dir demo/replica-1 --skip-startup-check")]
 pub struct ReplicaArgs {
-    /// The replica's directory: replica.toml, secrets.key and data
+    /// The replica's directory, with replica.toml, secrets.key and data
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// The data directory is lost or damaged: begin with an empty one
+    /// Replace a lost or damaged database with an empty one and sync the state from peers
     #[arg(long)]
     lost_disk: bool,
-    /// File with the passphrase of locked keys (see `torrens operator lock`); else the terminal is asked
+    /// Read the passphrase for encrypted keys (see `torrens operator lock`) from this file instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
-    /// More disks were lost or set back at a time than the network tolerates: do not wait for the others (see below)
-    #[arg(long)]
+    /// Rejoin consensus without waiting for peers to pass this replica's lost rounds. Unsafe: only for recovery after
+    /// more than f disks were lost or restored at once (see below)
+    #[arg(long = "skip-startup-check", alias = "speak-at-once")]
     speak_at_once: bool,
     /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days
     #[arg(long, value_name = "YYYY-MM-DD")]
     confirm_date: Option<ConfirmedDate>,
-    /// Stop when standard input ends: for a parent that must not leave orphans
+    /// Exit when standard input is closed, so that the replica does not outlive its parent process
     #[arg(long)]
     until_stdin_ends: bool,
-    /// Serve altered answers and bad shares
+    /// Serve altered DNS answers and invalid signature shares (for tests)
     #[cfg(debug_assertions)]
     #[arg(long)]
     misbehave: bool,
-    /// Know no later rules than these, as an earlier release
+    /// Support protocol versions only up to this one, like an earlier release (for tests)
     #[cfg(debug_assertions)]
     #[arg(long, value_name = "VERSION")]
     known_rules: Option<u16>,
-    /// Milliseconds that everything to other replicas takes longer, as if they were far away
+    /// One-way latency to add to messages to peers, in milliseconds (for tests)
     #[cfg(debug_assertions)]
     #[arg(long, value_name = "MS", default_value_t = 0)]
     link_delay: u64,

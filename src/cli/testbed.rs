@@ -33,7 +33,7 @@ use crate::zone::name::Name;
 /// its state on one thread and goes on with it on another.
 const ALLOCATOR: (&str, &str) = ("GLIBC_TUNABLES", "glibc.malloc.arena_max=1:glibc.malloc.mmap_threshold=262144");
 
-/// Make the keys of a network, run all its replicas on this machine, stop them on Ctrl-C. Run again, it resumes.
+/// Create a test cluster and run all its replicas on this machine until Ctrl-C. Run it again to resume.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -42,40 +42,40 @@ Examples:
   torrens testbed --dir demo-9 --structure config/classes-9.toml
   torrens testbed --dir demo-fresh --policy config/policy.toml
 
-Replica i listens on 127.0.0.1, port P + 20·i: DNS; + 4: HTTP API and metrics; + 5: peers.
-DIR/cluster.toml is what other commands take as --cluster. DIR/trust holds what clients trust: a copy of it, ca.pem, a key for
-each zone, and the configuration of a validating resolver, unbound.conf.")]
+Replica i listens on 127.0.0.1: DNS on port P + 20·i, the HTTP API and metrics 4 ports higher, and peers 5 higher.
+Pass DIR/cluster.toml to other commands with --cluster. DIR/trust has the files for clients: a copy of cluster.toml, the
+root certificate ca.pem, a trust anchor for each zone, and unbound.conf for a validating resolver.")]
 pub struct TestbedArgs {
-    /// Where keys and databases live; made if it is not there
+    /// Directory for keys and databases; created if missing
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Replicas; f of n = 3f + 1 may fail [default: 4]
+    /// Number of replicas; a cluster of 3f + 1 tolerates f faults [default: 4]
     #[arg(long, value_name = "N")]
     replicas: Option<usize>,
-    /// What may fail together, instead of any f of N: a file as in config/
+    /// File that defines which replicas may fail together, instead of any f of N; see config/ for examples
     #[arg(long, value_name = "FILE", conflicts_with = "replicas")]
     structure: Option<PathBuf>,
-    /// Zone to serve, a master file, with the zone's name if it does not say that itself; repeat for several
+    /// Zone file to serve; give NAME if the file does not set its origin. May be repeated
     #[arg(long = "zone", value_name = "[NAME=]FILE")]
     zones: Vec<Source>,
-    /// How fresh zones are kept: validity of signatures, heartbeat, largest TTL; a file as config/policy.toml
+    /// Zone policy file, as in config/policy.toml: signature lifetimes, heartbeat, maximum TTL and registration policy
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
-    /// Port of replica 0's DNS [default: 5300]
+    /// DNS port of replica 0 [default: 5300]
     #[arg(long, value_name = "P")]
     port_base: Option<u16>,
     /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days
     #[arg(long, value_name = "YYYY-MM-DD")]
     confirm_date: Option<ConfirmedDate>,
-    /// Take RSA primes that everybody knows: nothing signed is worth anything
+    /// Use publicly known RSA primes (insecure, for tests)
     #[cfg(debug_assertions)]
     #[arg(long)]
     fixture_primes: bool,
-    /// Make the keys by a ceremony all the same
+    /// Run the key generation ceremony even with --fixture-primes
     #[cfg(debug_assertions)]
     #[arg(long, requires = "fixture_primes")]
     together: bool,
-    /// Let this replica serve altered answers and bad shares
+    /// Make this replica serve altered DNS answers and invalid signature shares
     #[cfg(debug_assertions)]
     #[arg(long, value_name = "I")]
     misbehave: Option<u8>,
@@ -100,7 +100,7 @@ impl TestbedArgs {
         }
         write_unbound(&self.dir, &cluster)?;
         fs::write(self.dir.join("trust/delv.conf"), cluster.delv_conf())?;
-        progress.tell("starting the replicas; what is new they sign through the order");
+        progress.tell("starting the replicas and waiting for signed zones");
         let replicas = Replicas::start(&self, &cluster, &progress)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(self.supervise(replicas, &cluster, &progress))?;
@@ -133,7 +133,7 @@ impl TestbedArgs {
         }
         let policies = self.policy.as_deref().map(config::policy::read).transpose()?.unwrap_or_default();
         if self.policy.is_none() {
-            progress.tell("names cost nothing here, and work in networks that `torrens network plan` begins; --policy changes that");
+            progress.tell("registration needs no proof of work here, unlike in clusters from `torrens network plan`; use --policy to change this");
         }
         let zones = policies.assign(zones)?;
         let deal = Deal { directory: self.dir.clone(), committee, zones, port_base, primes: self.primes() };
@@ -151,8 +151,8 @@ impl TestbedArgs {
         let same = |option: &str, is_same: bool, made: &str| match is_same {
             true => Ok(()),
             false => Err(anyhow!(
-                "{option}: the network in {dir} was made with {made}, and stays so. Leave the option out, or make another \
-                 network with another --dir"
+                "{option}: the cluster in {dir} was created with {made}, which cannot be changed. Omit the option, or \
+                 create a new cluster with another --dir"
             )),
         };
         let (count, port_base) = (cluster.replicas.len(), cluster.replicas[0].dns.port());
@@ -174,14 +174,16 @@ impl TestbedArgs {
         for Source { path, .. } in &self.zones {
             if changed(path) > changed(&cluster_file(&self.dir)) {
                 progress.warn(&format!(
-                    "{} has changed since the network was made, and is not read again: to serve what it says now, make another \
-                     network with another --dir",
+                    "{} has changed since the cluster was created and is not reloaded: to serve its new contents, create a \
+                     new cluster with another --dir",
                     path.display()
                 ));
             }
         }
         if self.policy.is_some() {
-            progress.warn("--policy is for new networks: `torrens network propose` changes that of one that runs");
+            progress.warn(
+                "--policy applies only to a new cluster: use `torrens network propose` to change an existing policy",
+            );
         }
         Ok(())
     }
@@ -200,7 +202,7 @@ impl TestbedArgs {
                     let running = replicas.look(self, ready, progress)?;
                     if !ready && running < cluster.replicas.len() {
                         replicas.stop(progress).await;
-                        bail!("a replica ended before all were ready");
+                        bail!("a replica exited before the cluster was ready");
                     }
                     if !ready {
                         let mut unsigned = probe.unsigned().await;
@@ -255,7 +257,7 @@ fn read_zone(source: &Source, progress: &Progress) -> anyhow::Result<ZoneFile> {
 }
 
 fn no_includes(name: &str) -> Result<String, String> {
-    Err(format!("{name}: nothing to include from"))
+    Err(format!("{name}: the built-in zone cannot include files"))
 }
 
 /// Whether a replica could listen at all its ports; `remedy` is what to do otherwise.
@@ -264,7 +266,7 @@ fn check_free(listen: &Listen, remedy: &str) -> anyhow::Result<()> {
     let tcp =
         [listen.dns, listen.http, listen.peers].map(|at| TcpListener::bind(at).map(drop).map_err(|error| (at, error)));
     let taken = [udp].into_iter().chain(tcp).find_map(Result::err);
-    taken.map_or(Ok(()), |(at, error)| Err(anyhow!("{at} is taken ({error}): {remedy}")))
+    taken.map_or(Ok(()), |(at, error)| Err(anyhow!("cannot listen on {at} ({error}): {remedy}")))
 }
 
 /// The replica processes. Dropped, those that are ours are told to stop: their standard input ends.
@@ -292,10 +294,11 @@ impl Replicas {
         for replica in &cluster.replicas {
             let (id, home) = (replica.id, args.dir.join(format!("replica-{}", replica.id.0)));
             let state = if is_in_use(&home.join("data")) {
-                progress.warn(&format!("{id} runs already: it is left as it is, now and when this ends"));
+                progress.warn(&format!("{id} is already running: the testbed will not start or stop it"));
                 State::Theirs
             } else {
-                let remedy = "stop what listens there, or make another network with another --dir and --port-base";
+                let remedy =
+                    "stop the process that uses the port, or create a new cluster with another --dir and --port-base";
                 check_free(&ports(cluster.replicas[0].dns.port(), id)?, remedy)?;
                 State::Ours(start_replica(args, id, &home)?)
             };
@@ -321,7 +324,7 @@ impl Replicas {
             if let Some(reason) = ended {
                 *state = State::Ended;
                 let home = home.display();
-                progress.keep(&format!("{id} ended{reason}. Start it again with: torrens replica --dir {home}"));
+                progress.keep(&format!("{id} exited{reason}. Restart it with: torrens replica --dir {home}"));
             }
         }
         Ok(self.0.iter().filter(|(.., state)| !matches!(state, State::Ended)).count())
@@ -446,7 +449,7 @@ impl Progress {
 
     /// The first replica without this signed zone, and what it is at.
     fn waits_for(&self, id: ReplicaId, zone: &Name, job: Option<&Job>) {
-        let what = job.map_or_else(|| format!("{id} has no signed {zone} yet"), Job::to_string);
+        let what = job.map_or_else(|| format!("waiting for {id} to serve a signed {zone}"), Job::to_string);
         match job.filter(|job| job.total > 0) {
             Some(job) => {
                 self.bar.set_style(style(MEASURED));

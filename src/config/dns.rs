@@ -126,7 +126,7 @@ impl Dns {
                 let [tls, https, quic] = listeners.map(address);
                 Ok(Some(EncryptedDns { tls, https, quic, certificate, key }))
             }
-            (Some(first), ..) => Err((first, "needs `certificate` and `key`, the names of PEM files".into())),
+            (Some(first), ..) => Err((first, "TLS requires both `certificate` and `key` (paths of PEM files)".into())),
         }
     }
 }

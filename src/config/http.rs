@@ -57,7 +57,7 @@ impl Default for Http {
 fn operator<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     let name = String::deserialize(deserializer)?;
     if name.is_empty() || name.len() > MAX_OPERATOR || name.chars().any(char::is_control) {
-        return Err(D::Error::custom(format_args!("an operator's name is a line of 1 to {MAX_OPERATOR} bytes")));
+        return Err(D::Error::custom(format_args!("`operator` must be one line of 1 to {MAX_OPERATOR} bytes")));
     }
     Ok(Some(name))
 }
@@ -66,7 +66,7 @@ fn page_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Str
     let address = String::deserialize(deserializer)?;
     let is_web = address.starts_with("https://") || address.starts_with("http://");
     if !is_web || address.len() > MAX_PAGE_ADDRESS || address.chars().any(|c| c.is_control() || c.is_whitespace()) {
-        return Err(D::Error::custom("a page is at an address that begins with https:// or http://"));
+        return Err(D::Error::custom("`page` must be a URL that starts with https:// or http://"));
     }
     Ok(Some(address))
 }

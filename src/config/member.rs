@@ -41,7 +41,9 @@ pub fn read_keys(directory: &Path) -> Result<MemberKeys, ConfigError> {
         let transport = TransportSecret::from_bytes(transport)?;
         Some(MemberKeys { identity: SecretKey::from_seed(identity), link: SecretKey::from_seed(link), transport })
     };
-    keys().ok_or_else(|| ConfigError::new(&path, None, "damaged: restore it, or make this machine a new card"))
+    keys().ok_or_else(|| {
+        ConfigError::new(&path, None, "the file is damaged: restore it, or create a new card for this machine")
+    })
 }
 
 /// The card in a file, or written out instead of a file's name.

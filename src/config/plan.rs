@@ -81,10 +81,7 @@ impl Written {
         if text.len() as u64 > MAX_PLAN {
             return Err(Part::Whole.invalid(
                 None,
-                format!(
-                    "the plan would have {} bytes, of which at most {MAX_PLAN} are allowed: begin with smaller zones",
-                    text.len()
-                ),
+                format!("the plan would be {} bytes; the maximum is {MAX_PLAN}: start with smaller zones", text.len()),
             ));
         }
         // First, because members that all have 127.0.1.1 would otherwise be reported as duplicates.
@@ -112,8 +109,8 @@ impl Written {
             .map_err(|(line, cause)| Part::Policy.invalid(line, format!("policy: {cause}")))?;
         let committee = structure::parse_located(&self.structure)
             .map_err(|(line, cause)| Part::Structure.invalid(line, format!("structure: {cause}")))?;
-        let registry =
-            PublicKey::parse(&self.registry).ok_or_else(|| Part::Registry.invalid(None, "registry: no public key"))?;
+        let registry = PublicKey::parse(&self.registry)
+            .ok_or_else(|| Part::Registry.invalid(None, "registry: invalid public key"))?;
         let zones = policies.assign(zones).map_err(|error| match &error {
             AssignError::NoSuchZone(zone) => Part::Policy.invalid(policy::line_of_zone(&self.policy, zone), &error),
             AssignError::TitleTooLarge { .. } => Part::Whole.invalid(None, &error),
@@ -136,10 +133,10 @@ impl Written {
 impl Zone {
     fn parse(&self) -> Result<ZoneFile, file::LineError> {
         let apex = Name::parse(&self.name, None).map_err(|error| (None, error.to_string()))?;
-        let mut no_includes = |_: &str| Err("nothing can be included in a plan".to_owned());
+        let mut no_includes = |_: &str| Err("$INCLUDE is not allowed in a plan".to_owned());
         let file = parse_zone(&self.records, &self.name, Some(apex.clone()), &mut no_includes)
             .map_err(|errors| (errors.iter().next().map(|first| first.line), errors.to_string()))?;
-        if file.apex == apex { Ok(file) } else { Err((None, format!("its records are of {}", file.apex))) }
+        if file.apex == apex { Ok(file) } else { Err((None, format!("its records belong to zone {}", file.apex))) }
     }
 }
 

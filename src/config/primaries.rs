@@ -34,14 +34,14 @@ pub(super) fn meant(written: Vec<Spanned<WrittenPrimary>>, has_keys: bool) -> Re
         let wrong = |what: String| (span.clone(), what);
         let WrittenPrimary { zone, address, key } = entry.into_inner();
         if !has_keys {
-            return Err(wrong(format!("key `{key}` is named: say with `tsig_keys` under [dns] in which file it is")));
+            return Err(wrong(format!("key `{key}` requires a key file: set `tsig_keys` under [dns]")));
         }
         let (zone, key) = (name(&zone).map_err(wrong)?, name(&key).map_err(wrong)?);
         if primaries.iter().any(|primary| primary.zone == zone) {
-            return Err(wrong(format!("a second primary of {zone}: name one")));
+            return Err(wrong(format!("zone {zone} has more than one [[primary]] entry")));
         }
         if primaries.len() == MAX_PRIMARIES {
-            return Err(wrong(format!("more than {MAX_PRIMARIES} primaries")));
+            return Err(wrong(format!("at most {MAX_PRIMARIES} [[primary]] entries are allowed")));
         }
         primaries.push(Primary { zone, address, key });
     }

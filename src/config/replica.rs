@@ -1,51 +1,53 @@
 //! `replica.toml`: one replica's addresses and data directory.
 //!
+//! File names are relative to this file. Each listen setting takes one address or a list. `[::]` accepts IPv4 too,
+//! unless the same list has an IPv4 address with that port.
+//!
 //! ```toml
 //! id = 0
-//! data = "data"          # relative to this file
-//! log = "info"           # error, warn, info, debug or trace; the environment's TORRENS_LOG overrules it
-//! user = "torrens"       # whom the replica becomes when it listens, if it is started as root; or user:group. All files
-//!                        # here are then this user's, and `peers` is a port above 1023
+//! data = "data"
+//! log = "info"           # error, warn, info, debug or trace; TORRENS_LOG overrides it
+//! user = "torrens"       # or user:group; a replica started as root switches to it after binding its ports. This user
+//!                        # must own the files, and `listen.peers` must use ports above 1023
 //!
 //! [listen]
-//! dns = "127.0.0.1:5300"
-//! http = "127.0.0.1:5304"
-//! peers = "127.0.0.1:5305"
+//! dns = ["192.0.2.1:53", "[2001:db8::1]:53"]
+//! http = "[::]:5304"
+//! peers = "[::]:5305"
 //!
-//! [peers]                # where the other replicas are reached
-//! 1 = "127.0.0.1:5325"
+//! [peers]                # the other replicas, by ID
+//! 1 = "one.example:5305"
 //!
-//! [dns]                  # may be left out
-//! workers = 1            # threads that answer UDP, and as many for all other transports
-//! rate_limit = 200       # responses a second to one network of clients and question; 0: no limit
-//! exempt = ["198.51.100.0/24"]  # networks without that limit: busy resolvers that send no cookies, monitoring
-//! cookie_secrets = "cookies.key"  # where several servers share an address: the file with the secrets of their cookies;
-//!                        # relative to this file; read again when it changes
+//! [dns]                  # optional
+//! workers = 1            # UDP threads per listen address, and threads shared by all other transports
+//! rate_limit = 200       # UDP responses per second for each client prefix and question; 0 disables the limit
+//! exempt = ["198.51.100.0/24"]    # prefixes without that limit
+//! cookie_secrets = "cookies.key"  # cookie secrets shared by servers behind one address; reloaded on change
 //! transfers = ["192.0.2.9", { network = "198.51.100.0/24", key = "transfer.example." }]
-//!                        # secondaries, which may have whole zones; with a key: if they sign with it
+//!                        # clients that may transfer zones, optionally only with a TSIG key
 //! notify = ["192.0.2.9:53", { address = "198.51.100.7:53", key = "transfer.example." }]
-//!                        # secondaries that are told of each new version
-//! tsig_keys = "tsig.keys"       # the file with these keys; relative to this file
-//! catalog = "catalog.example."  # a zone that lists all zones, for those who may transfer them
-//! tls = "0.0.0.0:853"    # DNS over TLS, if there is this line
-//! https = "0.0.0.0:443"  # DNS over HTTPS, likewise
-//! quic = "0.0.0.0:853"   # DNS over QUIC, likewise
-//! certificate = "chain.pem"  # for these, the server's own first; relative to this file; read again when it changes
+//!                        # secondaries that get a NOTIFY for each new serial
+//! tsig_keys = "tsig.keys"
+//! catalog = "catalog.example."  # catalog zone (RFC 9432)
+//! tls = "[::]:853"       # enables DNS over TLS
+//! https = "[::]:443"     # enables DNS over HTTPS
+//! quic = "[::]:853"      # enables DNS over QUIC
+//! certificate = "chain.pem"  # leaf certificate first; reloaded on change
 //! key = "tls.key"
 //!
-//! [http]                 # may be left out
-//! metrics = ["127.0.0.0/8", "192.0.2.0/24"]  # who may read /metrics: everybody, without this line
-//! status = ["127.0.0.0/8"]  # who may read /v1/status and /v1/evidence, likewise; `torrens status` and `check` do
-//! operator = "University of Example"  # who runs this replica: its page and those of the others say so
-//! page = "https://torrens.example/"   # where people find that page, if it is elsewhere than `listen.http`
-//! submission_rate = 10   # operations a second from one network of clients (an IPv4 /24, an IPv6 /56); 0: no limit
-//! exempt = ["127.0.0.0/8", "::1"]  # networks without such a limit: registrars, or this machine if no proxy runs on it
-//! proxies = ["192.0.2.80"]  # whose request these pass on is the last entry of `X-Forwarded-For`
+//! [http]                 # optional
+//! metrics = ["127.0.0.0/8", "192.0.2.0/24"]  # clients that may read /metrics; default: all
+//! status = ["127.0.0.0/8"]  # the same for /v1/status and /v1/evidence, used by `torrens status` and `check`
+//! operator = "University of Example"  # shown on the web pages of all replicas
+//! page = "https://torrens.example/"   # public URL of the web page, if it differs from `listen.http`
+//! submission_rate = 10   # operations per second for each client prefix (IPv4 /24, IPv6 /56); 0 disables the limit
+//! exempt = ["127.0.0.0/8", "::1"]  # prefixes without HTTP rate limits
+//! proxies = ["192.0.2.80"]  # reverse proxies trusted to append the client to `X-Forwarded-For`
 //!
-//! [[primary]]            # where a zone comes from whose policy says so: its registry's own server
+//! [[primary]]            # hidden primary of a zone whose policy has `source = "primary"`
 //! zone = "names.example."
 //! address = "192.0.2.5:53"
-//! key = "replica0.names.example."  # one of tsig_keys, which no other replica has
+//! key = "replica0.names.example."  # a key from tsig_keys that no other replica has
 //! ```
 
 use std::collections::BTreeMap;
@@ -253,11 +255,11 @@ impl Written {
     fn meant(self, path: &Path) -> Result<ReplicaFile, Fault> {
         let id = ReplicaId(*self.id.get_ref());
         if id.index() >= MAX_REPLICAS {
-            return Err((self.id.span(), format!("id is {}, of replicas 0 to {}", id.0, MAX_REPLICAS - 1)));
+            return Err((self.id.span(), format!("id is {}, but must be 0 to {}", id.0, MAX_REPLICAS - 1)));
         }
         let workers = *self.dns.workers.get_ref();
         if !(1..=MAX_DNS_WORKERS).contains(&workers) {
-            return Err((self.dns.workers.span(), format!("workers is {workers}, of 1 to {MAX_DNS_WORKERS}")));
+            return Err((self.dns.workers.span(), format!("workers is {workers}, but must be 1 to {MAX_DNS_WORKERS}")));
         }
         let dns_rate_limit = NonZeroU32::new(self.dns.rate_limit);
         if let Some(user) = &self.user {
@@ -268,10 +270,9 @@ impl Written {
         let listen = ListenTable { dns: dns.into_inner(), http: http.into_inner(), peers: peers.into_inner() };
         let mut peers = BTreeMap::new();
         for (key, address) in self.peers {
-            let peer =
-                parse_peer(&key).ok_or_else(|| (address.span(), format!("`{key}` is no number of a replica")))?;
+            let peer = parse_peer(&key).ok_or_else(|| (address.span(), format!("invalid replica ID `{key}`")))?;
             if peer == id {
-                return Err((address.span(), format!("{peer} is this replica itself, not a peer of it")));
+                return Err((address.span(), format!("{peer} is this replica and cannot be its own peer")));
             }
             check_address(address.get_ref()).map_err(|what| (address.span(), what))?;
             peers.insert(peer, address.into_inner());
@@ -316,12 +317,13 @@ fn check_user(text: &str) -> Result<(), String> {
     if is_name(user) && group.is_none_or(is_name) {
         return Ok(());
     }
-    Err(format!("`{text}` is no user: write a name, or name:group"))
+    Err(format!("invalid user `{text}`: expected USER or USER:GROUP"))
 }
 
 /// `host:port`, where the host may be a name.
 pub(super) fn check_address(text: &str) -> Result<(), String> {
-    let wrong = || format!("`{text}` is no address: write host:port, as in 192.0.2.7:5305 or [2001:db8::7]:5305");
+    let wrong =
+        || format!("invalid address `{text}`: expected HOST:PORT, such as 192.0.2.7:5305 or [2001:db8::7]:5305");
     if let Ok(address) = text.parse::<SocketAddr>() {
         return if address.port() == 0 { Err(wrong()) } else { Ok(()) };
     }
@@ -468,7 +470,7 @@ key = "replica0.example."
     fn what_is_wrong_is_said_with_file_and_line() {
         for (from, to, expected) in [
             ("id = 0", "id = ", "replica.toml:1: "),
-            ("id = 0", "id = 64", "replica.toml:1: id is 64, of replicas 0 to 63"),
+            ("id = 0", "id = 64", "replica.toml:1: id is 64, but must be 0 to 63"),
             ("id = 0", "id = -1", "replica.toml:1: "),
             ("id = 0", "", "replica.toml:1: missing field `id`"),
             ("log = \"debug\"", "log = \"loud\"", "replica.toml:3: unknown variant `loud`"),
@@ -484,15 +486,15 @@ key = "replica0.example."
             ("\"127.0.0.1:5300\"", "53", "replica.toml:6: invalid type: integer"),
             ("\"127.0.0.1:5300\"", "[\n\"[::1]:53\",\n\"::1\"]", "replica.toml:8: invalid socket address syntax"),
             ("\"127.0.0.1:5300\"", "[\"[::1]:53\", \"[::1]:53\"]", "replica.toml:6: [::1]:53 in `listen.dns` overlaps"),
-            ("1 = ", "0 = ", "replica.toml:11: replica-0 is this replica itself"),
-            ("1 = ", "01 = ", "replica.toml:11: `01` is no number of a replica"),
-            ("1 = ", "one = ", "replica.toml:11: `one` is no number of a replica"),
+            ("1 = ", "0 = ", "replica.toml:11: replica-0 is this replica and cannot"),
+            ("1 = ", "01 = ", "replica.toml:11: invalid replica ID `01`"),
+            ("1 = ", "one = ", "replica.toml:11: invalid replica ID `one`"),
             ("1 = ", "2 = ", "replica.toml:12: duplicate key"),
-            ("two.example:5345", "two.example", "replica.toml:12: `two.example` is no address"),
-            ("two.example:5345", "two example:5345", "replica.toml:12: `two example:5345` is no address"),
-            ("two.example:5345", ":5345", "replica.toml:12: `:5345` is no address"),
-            ("two.example:5345", "two.example:0", "replica.toml:12: `two.example:0` is no address"),
-            ("workers = 2", "workers = 0", "replica.toml:16: workers is 0, of 1 to "),
+            ("two.example:5345", "two.example", "replica.toml:12: invalid address `two.example`"),
+            ("two.example:5345", "two example:5345", "replica.toml:12: invalid address `two example:5345`"),
+            ("two.example:5345", ":5345", "replica.toml:12: invalid address `:5345`"),
+            ("two.example:5345", "two.example:0", "replica.toml:12: invalid address `two.example:0`"),
+            ("workers = 2", "workers = 0", "replica.toml:16: workers is 0, but must be 1 to "),
             ("workers = 2", "workers = 2\nthreads = 2", "replica.toml:17: unknown field `threads`"),
             (
                 "127.0.0.1:853",
@@ -504,7 +506,7 @@ key = "replica0.example."
                 "127.0.0.1:853",
                 "replica.toml:18: 127.0.0.1:853 in `dns.https` overlaps 127.0.0.1:853 in `dns.tls`",
             ),
-            ("certificate = \"chain.pem\"", "", "replica.toml:17: needs `certificate` and `key`"),
+            ("certificate = \"chain.pem\"", "", "replica.toml:17: TLS requires both `certificate` and `key`"),
             (
                 "quic = \"127.0.0.1:853\"",
                 "quic = \"127.0.0.1:5300\"",
@@ -513,17 +515,17 @@ key = "replica0.example."
             (
                 &SOUND[SOUND.find("tls =").unwrap()..SOUND.find("key = \"/etc").unwrap()],
                 "",
-                "replica.toml:17: needs `certificate` and `key`",
+                "replica.toml:17: TLS requires both `certificate` and `key`",
             ),
-            ("192.0.2.9\"", "192.0.2\"", "replica.toml:22: write an address or network, or {"),
-            ("\"[::1]:53", "\"[::1]", "replica.toml:23: write an address and port, or {"),
-            ("tsig_keys = \"tsig.keys\"", "", "replica.toml:22: key `k.example` is named: say with `tsig_keys`"),
-            ("catalog.example.", "catalog..", "replica.toml:25: `catalog..` is no name"),
+            ("192.0.2.9\"", "192.0.2\"", "replica.toml:22: expected an IP address, a CIDR prefix or {"),
+            ("\"[::1]:53", "\"[::1]", "replica.toml:23: expected IP:PORT or {"),
+            ("tsig_keys = \"tsig.keys\"", "", "replica.toml:22: key `k.example` requires a key file: set `tsig_keys`"),
+            ("catalog.example.", "catalog..", "replica.toml:25: invalid domain name `catalog..`"),
             ("198.51.100.0/24", "198.51.100.0/33", "replica.toml:26: \"198.51.100.0/33\" has bits beyond its length"),
             ("127.0.0.0/8", "localhost", "replica.toml:30: \"localhost\" is no address or network"),
-            ("torrens:dns", "torrens:", "replica.toml:4: `torrens:` is no user"),
-            ("operator = \"U", "operator = \"\\n", "replica.toml:34: an operator's name is a line of 1 to 64 bytes"),
-            ("https://u", "javascript://u", "replica.toml:35: a page is at an address that begins with https://"),
+            ("torrens:dns", "torrens:", "replica.toml:4: invalid user `torrens:`"),
+            ("operator = \"U", "operator = \"\\n", "replica.toml:34: `operator` must be one line of 1 to 64 bytes"),
+            ("https://u", "javascript://u", "replica.toml:35: `page` must be a URL that starts with https://"),
             ("192.0.2.0/24", "192.0.2.1/24", "replica.toml:33: \"192.0.2.1/24\" has bits beyond its length"),
         ] {
             let error = read(&SOUND.replace(from, to)).unwrap_err();

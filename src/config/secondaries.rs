@@ -33,14 +33,17 @@ pub struct Notified {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(untagged, expecting = "write an address or network, or { network = \"192.0.2.0/24\", key = \"name.of.key.\" }")]
+#[serde(
+    untagged,
+    expecting = "expected an IP address, a CIDR prefix or { network = \"192.0.2.0/24\", key = \"name.of.key.\" }"
+)]
 pub(super) enum WrittenAccess {
     Subnet(Subnet),
     Keyed { network: Subnet, key: String },
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(untagged, expecting = "write an address and port, or { address = \"192.0.2.9:53\", key = \"name.of.key.\" }")]
+#[serde(untagged, expecting = "expected IP:PORT or { address = \"192.0.2.9:53\", key = \"name.of.key.\" }")]
 pub(super) enum WrittenNotified {
     Address(SocketAddr),
     Keyed { address: SocketAddr, key: String },
@@ -60,7 +63,7 @@ impl Written<'_> {
         let named = |text: &str, span: Range<usize>| name(text).map_err(|what| (span, what));
         let key = |text: &str, span: Range<usize>| match self.tsig_keys {
             Some(_) => named(text, span).map(Some),
-            None => Err((span, format!("key `{text}` is named: say with `tsig_keys` in which file it is"))),
+            None => Err((span, format!("key `{text}` requires a key file: set `tsig_keys`"))),
         };
         let mut transfers = Vec::new();
         for access in self.transfers {
@@ -74,7 +77,7 @@ impl Written<'_> {
         let mut notify = Vec::new();
         for notified in self.notify {
             if notify.len() == MAX_NOTIFIED {
-                return Err((notified.span(), format!("more than {MAX_NOTIFIED} secondaries to notify")));
+                return Err((notified.span(), format!("`notify` may list at most {MAX_NOTIFIED} secondaries")));
             }
             notify.push(match notified.get_ref() {
                 WrittenNotified::Address(address) => Notified { address: *address, key: None },
@@ -90,7 +93,7 @@ impl Written<'_> {
 
 pub(super) fn name(text: &str) -> Result<Name, String> {
     let absolute = format!("{}.", text.strip_suffix('.').unwrap_or(text));
-    Name::parse(&absolute, None).map_err(|error| format!("`{text}` is no name: {error}"))
+    Name::parse(&absolute, None).map_err(|error| format!("invalid domain name `{text}`: {error}"))
 }
 
 impl From<&Access> for WrittenAccess {

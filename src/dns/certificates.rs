@@ -35,17 +35,17 @@ pub struct CertificateFiles {
 /// Why files cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    #[error("{}: cannot be read: {error}", .file.display())]
+    #[error("{}: cannot read the file: {error}", .file.display())]
     Unreadable { file: PathBuf, error: io::Error },
-    #[error("{}: more than {MAX_CERTIFICATE_FILE} bytes", .file.display())]
+    #[error("{}: the file is larger than {MAX_CERTIFICATE_FILE} bytes", .file.display())]
     TooLong { file: PathBuf },
-    #[error("{}: everybody may read this key: run `chmod o=` on it", .file.display())]
+    #[error("{}: the private key is world-readable: run `chmod o=` on it", .file.display())]
     Exposed { file: PathBuf },
-    #[error("{}: 1 to {MAX_CHAIN} certificates in PEM are expected: {what}", .file.display())]
+    #[error("{}: expected 1 to {MAX_CHAIN} PEM certificates: {what}", .file.display())]
     Chain { file: PathBuf, what: String },
-    #[error("{}: a private key in PEM is expected: {what}", .file.display())]
+    #[error("{}: expected a PEM private key: {what}", .file.display())]
     Key { file: PathBuf, what: String },
-    #[error("{}: not a certificate for the key in {}, or of a kind that is not known: {error}", .chain.display(), .key.display())]
+    #[error("{}: the certificate does not match the key in {}, or the key type is unsupported: {error}", .chain.display(), .key.display())]
     Pair { chain: PathBuf, key: PathBuf, error: rustls::Error },
 }
 
@@ -70,7 +70,7 @@ impl CertificateFiles {
             blocks.map(|block| block.decode().map(|der| CertificateDer::from(der.to_vec()))).collect();
         let chain = chain.map_err(|error| wrong(error.to_string()))?;
         if chain.is_empty() || chain.len() > MAX_CHAIN {
-            return Err(wrong(format!("there are {}", chain.len())));
+            return Err(wrong(format!("found {}", chain.len())));
         }
         Ok(chain)
     }
@@ -123,7 +123,7 @@ impl Certificates {
     pub fn new(files: CertificateFiles, provider: Arc<CryptoProvider>) -> Self {
         let certificates = Self { files, provider, current: ArcSwapOption::empty(), seen: Mutex::default() };
         if let Err(error) = certificates.reload() {
-            tracing::error!(%error, "no certificate for encrypted DNS: handshakes are refused until there is one");
+            tracing::error!(%error, "cannot load the TLS certificate; handshakes will fail until it is available");
         }
         certificates
     }
@@ -148,8 +148,8 @@ impl Certificates {
             return;
         }
         match self.reload() {
-            Ok(()) => tracing::info!(chain = %self.files.chain.display(), "new certificate for encrypted DNS"),
-            Err(error) => tracing::error!(%error, "certificate for encrypted DNS: the one before stays"),
+            Ok(()) => tracing::info!(chain = %self.files.chain.display(), "reloaded the TLS certificate"),
+            Err(error) => tracing::error!(%error, "cannot reload the TLS certificate; keeping the previous one"),
         }
     }
 
@@ -256,7 +256,10 @@ mod tests {
         files.load(&provider()).unwrap();
         fs::write(&files.key, &key[..90]).unwrap();
         let error = files.load(&provider()).unwrap_err().to_string();
-        assert!(error.ends_with("is expected: line 1: the file ends without `-----END PRIVATE KEY-----`"), "{error}");
+        assert!(
+            error.ends_with("expected a PEM private key: line 1: the file ends without `-----END PRIVATE KEY-----`"),
+            "{error}"
+        );
     }
 
     #[test]
@@ -267,19 +270,16 @@ mod tests {
         let wrong = || files.load(&provider).unwrap_err().to_string();
         let sound = fs::read_to_string(&files.chain).unwrap();
         fs::write(&files.chain, sound.repeat(MAX_CHAIN + 1)).unwrap();
-        assert!(
-            wrong()
-                .contains(&format!("chain.pem: 1 to 10 certificates in PEM are expected: there are {}", MAX_CHAIN + 1))
-        );
+        assert!(wrong().contains(&format!("chain.pem: expected 1 to 10 PEM certificates: found {}", MAX_CHAIN + 1)));
         fs::write(&files.chain, "").unwrap();
-        assert!(wrong().contains("there are 0"));
+        assert!(wrong().contains("found 0"));
         fs::write(&files.chain, " ".repeat(MAX_CERTIFICATE_FILE + 1)).unwrap();
-        assert!(wrong().contains("chain.pem: more than 65536 bytes"));
+        assert!(wrong().contains("chain.pem: the file is larger than 65536 bytes"));
         fs::write(&files.chain, &sound).unwrap();
         fs::set_permissions(&files.key, fs::Permissions::from_mode(0o644)).unwrap();
-        assert!(wrong().contains("key.pem: everybody may read this key"));
+        assert!(wrong().contains("key.pem: the private key is world-readable"));
         fs::write(&files.key, &sound).unwrap();
         fs::set_permissions(&files.key, fs::Permissions::from_mode(0o640)).unwrap();
-        assert!(wrong().contains("key.pem: a private key in PEM is expected"));
+        assert!(wrong().contains("key.pem: expected a PEM private key"));
     }
 }

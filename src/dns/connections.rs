@@ -85,7 +85,7 @@ pub(crate) async fn serve_counted<F>(
                 }
                 // No descriptors left, or the client is gone already: either passes.
                 Err(error) => {
-                    tracing::debug!(%error, "accepting a connection");
+                    tracing::debug!(%error, "cannot accept a connection");
                     sleep(Duration::from_millis(20)).await;
                 }
             },

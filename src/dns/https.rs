@@ -132,7 +132,7 @@ where
         }
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "DNS over HTTPS");
+        tracing::debug!(%error, "DNS over HTTPS connection failed");
     }
 }
 
@@ -172,14 +172,15 @@ enum Refused {
 impl Refused {
     fn response(self) -> Response<Full<Bytes>> {
         let (status, words) = match self {
-            Self::NotFound => (StatusCode::NOT_FOUND, "DNS queries go to /dns-query\n"),
-            Self::Method => (StatusCode::METHOD_NOT_ALLOWED, "DNS queries come by GET or POST\n"),
+            Self::NotFound => (StatusCode::NOT_FOUND, "send DNS queries to /dns-query\n"),
+            Self::Method => (StatusCode::METHOD_NOT_ALLOWED, "the method must be GET or POST\n"),
             Self::MediaType => (StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body must be application/dns-message\n"),
-            Self::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "a DNS query is not that long\n"),
-            Self::TooSlow => (StatusCode::REQUEST_TIMEOUT, "the body did not come in time\n"),
-            Self::NoQuery => {
-                (StatusCode::BAD_REQUEST, "no DNS query: GET has it in ?dns=, base64url without padding\n")
-            }
+            Self::TooLarge => (StatusCode::PAYLOAD_TOO_LARGE, "the DNS query is too large\n"),
+            Self::TooSlow => (StatusCode::REQUEST_TIMEOUT, "timed out reading the request body\n"),
+            Self::NoQuery => (
+                StatusCode::BAD_REQUEST,
+                "missing or malformed DNS query; with GET, pass it in ?dns= as unpadded base64url\n",
+            ),
         };
         let mut response = Response::new(Full::from(words));
         *response.status_mut() = status;

@@ -26,13 +26,13 @@ pub type Record = (Name, Rtype, u32, Vec<u8>);
 /// Why a primary's answer is not believed, or none.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PrimaryError {
-    #[error("the answer is no DNS message, or not to this question")]
+    #[error("the response is malformed or does not match the query")]
     Malformed,
-    #[error("the primary refuses: {0}. Allow this replica's key to transfer the zone there")]
+    #[error("the primary returned {0}: allow zone transfers with this replica's TSIG key")]
     Refused(String),
-    #[error("the answer is not signed with the key, or at another time: compare key and clocks at both ends")]
+    #[error("TSIG verification of the response failed: check the key and the clocks on both servers")]
     Unsigned,
-    #[error("the transfer does not begin and end with one SOA record of the zone")]
+    #[error("the transfer does not begin and end with the same SOA record for the zone")]
     NotWhole,
     #[error("the transfer has more than {MAX_ZONE_RECORDS} records or {MAX_TRANSFER_BYTES} bytes")]
     TooLarge,

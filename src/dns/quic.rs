@@ -125,7 +125,7 @@ async fn serve_incoming(incoming: Incoming, client: IpAddr, server: Server, acti
             let code = serve_connection(&connection, client, &Arc::new(server), &activity).await;
             connection.close(code, b"");
         }
-        Ok(Err(error)) => tracing::debug!(%error, "QUIC handshake of a DNS client"),
+        Ok(Err(error)) => tracing::debug!(%error, "QUIC handshake with a DNS client failed"),
         Err(_) => {}
     }
 }

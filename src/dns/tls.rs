@@ -76,7 +76,7 @@ pub async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(acceptor: &TlsAcceptor
     match timeout(Duration::from_secs(DNS_HANDSHAKE_SECONDS), acceptor.accept(stream)).await {
         Ok(Ok(stream)) => Some(stream),
         Ok(Err(error)) => {
-            tracing::debug!(%error, "TLS handshake of a DNS client");
+            tracing::debug!(%error, "TLS handshake with a DNS client failed");
             None
         }
         Err(_) => None,

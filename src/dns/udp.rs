@@ -190,7 +190,7 @@ fn may_answer(peer: &SocketAddr) -> bool {
 fn wait_out(error: &io::Error) {
     use io::ErrorKind::{ConnectionRefused, Interrupted, TimedOut, WouldBlock};
     if !matches!(error.kind(), WouldBlock | TimedOut | Interrupted | ConnectionRefused) {
-        tracing::warn!(%error, "receiving DNS queries");
+        tracing::warn!(%error, "cannot receive DNS queries");
         thread::sleep(Duration::from_millis(UDP_STOP_CHECK_MS));
     }
 }

@@ -133,7 +133,7 @@ pub(crate) async fn serve_on(listeners: TcpListeners, router: Router, tls: Tls, 
                 if entry.handshakes.take(client, 1).is_ok() {
                     match timeout(within, tls.accept(stream)).await {
                         Ok(Ok(stream)) => exchange(stream, (client, Encrypted(true)), &activity, &entry, router).await,
-                        Ok(Err(error)) => tracing::debug!(%error, "TLS handshake on the HTTP API"),
+                        Ok(Err(error)) => tracing::debug!(%error, "TLS handshake with an API client failed"),
                         Err(_) => {}
                     }
                 }
@@ -195,7 +195,7 @@ async fn exchange<S>(
         .serve_connection(io, service)
         .await;
     if let Err(error) = served {
-        tracing::debug!(%error, "HTTP connection");
+        tracing::debug!(%error, "HTTP connection failed");
     }
 }
 

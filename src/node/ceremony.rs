@@ -81,7 +81,7 @@ pub enum Primes {
 pub fn ports(port_base: u16, id: ReplicaId) -> anyhow::Result<Listen> {
     let first = u32::from(port_base) + 20 * u32::from(id.0);
     let at = |offset: u32| -> anyhow::Result<SocketAddr> {
-        let port = u16::try_from(first + offset).context("the port base is too high for so many replicas")?;
+        let port = u16::try_from(first + offset).context("the port base is too high for this number of replicas")?;
         Ok(SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
     };
     Ok(Listen { dns: at(0)?, http: at(4)?, peers: at(5)? })
@@ -99,7 +99,7 @@ impl Deal {
         let Self { directory, committee, zones, port_base, primes } = self;
         let mut rng = OsRng;
         let [signing, root_key] = deal_rsa(&committee, 2, primes, progress)?.try_into().expect("as many as asked for");
-        progress("dealing coin, head, sealing, zone and replica keys");
+        progress("generating consensus, DNSSEC and replica keys");
         let created = clock::now();
         let (coin, coin_shares) = coin::deal(&committee, &mut rng);
         let (heads, head_shares) = heads::deal(&committee, &mut rng);
@@ -178,8 +178,8 @@ impl Deal {
             let path = self.directory.join(trace);
             if path.exists() {
                 bail!(
-                    "{}: exists already; keys are dealt once. Choose an empty directory, or remove this one if its \
-                     network is not needed any more",
+                    "{} already exists and will not be overwritten. Choose an empty directory, or remove this one if its \
+                     cluster is no longer needed",
                     path.display()
                 );
             }
@@ -212,7 +212,7 @@ fn fresh_primes(count: usize, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Resul
         let total = tried.fetch_add(1, Ordering::Relaxed) + 1;
         if total.is_multiple_of(256) {
             report.lock().unwrap_or_else(PoisonError::into_inner)(&format!(
-                "dealing the certificate authority's RSA keys: {total} candidates for {count} safe primes, about {} expected",
+                "generating the CA's RSA keys: tested {total} of about {} candidates for {count} safe primes",
                 1_700 * count
             ));
         }

@@ -24,7 +24,7 @@ pub fn provide(file: &ReplicaFile) {
         tracing::warn!(
             needed,
             ?maximum,
-            "with all connections taken, files may not open: allow this process as many (LimitNOFILE of systemd, ulimit -n)"
+            "the open file limit is too low for the connection limits: raise it (LimitNOFILE in systemd, or ulimit -n)"
         );
     }
 }

@@ -96,13 +96,14 @@ impl Join {
     /// Like [`Self::run`], listening on `addresses` instead of `self.listen`. If there are none, the card decides.
     pub(crate) async fn run_at(self, addresses: &[IpAddr], tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
         let me = self.plan.member(&self.keys.identity.public());
-        let me =
-            me.ok_or_else(|| anyhow!("the plan has no card of this machine's keys: send yours to whoever made it"))?;
+        let me = me.ok_or_else(|| {
+            anyhow!("the plan does not contain this machine's card: send the card to the plan's author")
+        })?;
         let listen = listen_table(&self.plan.members[me.index()].facts, addresses)?;
         let agreed = self.read_agreed()?;
         let has_replica = ["secrets.key", "data", "replica.toml"].iter().any(|name| self.home.join(name).exists());
         if has_replica && agreed.is_none() {
-            bail!("{} has a replica of another network: join from a directory of its own", self.home.display());
+            bail!("{} contains a replica of another cluster: use a separate directory", self.home.display());
         }
         if let Some(agreed) = agreed
             && let Some(signatures) = self.read_agreements(agreed)?
@@ -154,7 +155,9 @@ impl Join {
     fn read_stored<T: Serialize + DeserializeOwned>(&self, name: &str) -> anyhow::Result<Option<T>> {
         let path = self.joining(name);
         let Some(bytes) = read_if_there(&path)? else { return Ok(None) };
-        codec::decode(&bytes, MAX_CEREMONY_MESSAGE).with_context(|| format!("{}: damaged", path.display())).map(Some)
+        codec::decode(&bytes, MAX_CEREMONY_MESSAGE)
+            .with_context(|| format!("{}: the file is damaged", path.display()))
+            .map(Some)
     }
 
     /// What this member deals under the plan: as it is stored, or made now and stored.
@@ -199,14 +202,14 @@ impl Join {
         let plans = match fs::read_dir(self.home.join(JOINING)) {
             Ok(plans) => plans.collect::<Result<Vec<_>, _>>()?,
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(error).context("cannot see what this machine agreed to"),
+            Err(error) => return Err(error).context("cannot read this machine's saved ceremony state"),
         };
         let ours = self.plan.digest.to_string();
         if let Some(other) = plans.iter().find(|plan| plan.file_name() != *ours && plan.path().join("agreed").exists())
         {
             bail!(
-                "this machine has agreed to another plan ({}…), and the others may have its network by now: join that, or begin \
-                 with a new card in another directory",
+                "this machine already agreed to another plan ({}…), whose cluster may exist by now: join with that plan, \
+                 or create a new card in another directory",
                 other.file_name().to_string_lossy().chars().take(8).collect::<String>()
             );
         }
@@ -218,7 +221,8 @@ impl Join {
         let path = self.home.join(AGREEMENTS_FILE);
         let Some(bytes) = read_if_there(&path)? else { return Ok(None) };
         let text = String::from_utf8_lossy(&bytes);
-        let wrong = || anyhow!("{}: not of the network that this machine agreed to; remove it", path.display());
+        let wrong =
+            || anyhow!("{}: does not belong to the cluster that this machine agreed to; remove it", path.display());
         agreements::read(&self.plan, agreed, self.told()?, &text).ok_or_else(wrong).map(Some)
     }
 
@@ -339,9 +343,8 @@ pub fn has_joined(home: &Path) -> bool {
 /// one's shares.
 pub fn clean_up(home: &Path) -> anyhow::Result<()> {
     let removed = |result: std::io::Result<()>, name: &str| match result {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("remove {}, which is not needed any more", home.join(name).display()))
-        }
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error)
+            .with_context(|| format!("cannot remove {}, which is no longer needed", home.join(name).display())),
         _ => Ok(()),
     };
     removed(fs::remove_file(home.join("member.key")), "member.key")?;
@@ -395,7 +398,7 @@ impl Member<'_> {
             tokio::select! {
                 event = timeout(FAREWELL, inbox.recv()) => match event {
                     Ok(Some((at, event))) => self.hear(at, event)?,
-                    Ok(None) => bail!("the links ended unasked"),
+                    Ok(None) => bail!("the peer connection thread exited unexpectedly"),
                     Err(_) => {}
                 },
                 _ = reports.tick() => {
@@ -459,7 +462,7 @@ impl Member<'_> {
         }
         // Nothing that is said later undoes what all agreed to.
         if self.finished.is_none() && plan.committee.is_kernel(self.other_plans.keys().copied().collect()) {
-            bail!("{}. Have all members join with the same file", self.other_plan(from, theirs));
+            bail!("{}. All members must join with the same plan file", self.other_plan(from, theirs));
         }
         Ok(false)
     }
@@ -467,7 +470,7 @@ impl Member<'_> {
     fn other_plan(&self, member: ReplicaId, theirs: Digest) -> String {
         let plan = &self.join.plan;
         let (name, theirs, ours) = (plan.name(member), fingerprint(&theirs), plan.fingerprint());
-        format!("{name} has another plan ({theirs}) than this machine ({ours})")
+        format!("{name} has a different plan ({theirs}) from this machine ({ours})")
     }
 
     fn greet(&self, peer: ReplicaId) {
@@ -482,7 +485,7 @@ impl Member<'_> {
         if let Some(clock::Off { seconds, word, than }) = clock::is_off(&plan.committee, &self.ahead) {
             let names: Vec<&str> = than.iter().map(|&id| plan.name(id)).collect();
             bail!(
-                "this machine's clock is {seconds} s {word} those of {}: set it, best by a time service, and join again",
+                "this machine's clock is {seconds} s {word} those of {}: correct it, preferably with NTP, and join again",
                 names.join(", ")
             );
         }
@@ -512,7 +515,7 @@ impl Member<'_> {
                         // The same comes of the same dealings, and the shares are there already.
                         Some(before) if before == agreed => {}
                         Some(_) => bail!(
-                            "this machine has agreed to other keys under this plan: all members need the same release"
+                            "this machine already agreed to different keys under this plan: all members must run the same release"
                         ),
                         None => self.join.keep(self.me, &outcome)?,
                     }
@@ -532,9 +535,11 @@ impl Member<'_> {
     fn what_now(&self) -> &'static str {
         match self.agreed {
             Some(_) => {
-                "This machine had agreed by then: ask the others whether one has finished, and for its trust/agreements"
+                "This machine had already agreed to the keys: if another member finished, ask for its trust/agreements file"
             }
-            None => "No key comes of this plan: settle with the others whether to make another without that member",
+            None => {
+                "The ceremony produced no keys: decide with the other members whether to write a new plan without that member"
+            }
         }
     }
 
@@ -568,7 +573,7 @@ impl Member<'_> {
         if let Err(error) =
             self.mesh.send(to, &PeerMessage::Ceremony([&self.join.plan.digest.0[..], &[kind], bytes].concat()))
         {
-            tracing::warn!(%to, %error, "not said");
+            tracing::warn!(%to, %error, "cannot send a ceremony message");
         }
     }
 
@@ -581,32 +586,34 @@ impl Member<'_> {
             let (name, address) = (plan.name(id), &plan.members[id.index()].facts.peers);
             (self.tell)(&match self.mesh.no_link(id) {
                 Some(NoLink::SomebodyElse) => format!(
-                    "somebody else than {name} answers at {address}: that is not its address, or the plan has another card of it"
+                    "the host at {address} does not authenticate as {name}: the address is wrong, or the plan has an outdated card"
                 ),
                 Some(NoLink::Failed(error)) => {
-                    format!("no link to {name} at {address} ({error}): has it joined, and can its port be reached?")
+                    format!(
+                        "cannot connect to {name} at {address} ({error}): check that it runs `network join` and that its port is reachable"
+                    )
                 }
-                None => format!("no link to {name} at {address} yet"),
+                None => format!("still connecting to {name} at {address}"),
             });
         }
         if !missing.is_empty() && self.agreed.is_some() {
             let file = self.join.home.join(AGREEMENTS_FILE);
             (self.tell)(&format!(
-                "if others have finished, put their trust/agreements into {} and join again",
+                "if another member has finished, copy its trust/agreements file to {} and join again",
                 file.display()
             ));
         }
         let (phase, waited_for) = self.ceremony.waits_for();
         let what = match phase {
-            Phase::Commitments => "to begin",
-            Phase::SameView => "to have heard everybody",
-            Phase::Dealings => "to deal",
-            Phase::Trials => "to try the authority's key",
-            Phase::Agreement => "to agree",
+            Phase::Commitments => "to send commitments",
+            Phase::SameView => "to confirm all commitments",
+            Phase::Dealings => "to send key shares",
+            Phase::Trials => "to test the CA key",
+            Phase::Agreement => "to sign the result",
         };
         // Whoever has no link is named already, and whoever has not begun can have nothing else to do.
         for (&id, &theirs) in &self.other_plans {
-            (self.tell)(&format!("{}: one of the two has to join with the other file", self.other_plan(id, theirs)));
+            (self.tell)(&format!("{}: both must join with the same plan file", self.other_plan(id, theirs)));
         }
         let is_told = |id: &ReplicaId| missing.contains(id) || self.other_plans.contains_key(id);
         let others: Vec<_> = waited_for.into_iter().filter(|id| !is_told(id)).collect();

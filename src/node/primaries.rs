@@ -50,13 +50,16 @@ pub fn follow(
     for primary in primaries {
         let zone = genesis.zones.iter().find(|zone| zone.apex == primary.zone);
         if zone.is_none_or(|zone| zone.policy.source != ZoneSource::Primary) {
-            bail!("replica.toml: {} is no zone of this network that comes from a primary", primary.zone);
+            bail!(
+                "replica.toml: [[primary]] names {}, which is not a zone of this cluster with source = \"primary\"",
+                primary.zone
+            );
         }
         let key = settings.keys.iter().find(|key| key.name == primary.key).cloned();
-        let key = key.with_context(|| format!("replica.toml: the file of tsig_keys has no key {}", primary.key))?;
+        let key = key.with_context(|| format!("replica.toml: the tsig_keys file has no key {}", primary.key))?;
         let heard =
             settings.primaries.iter().find(|heard| heard.zone == primary.zone).map(|heard| Arc::clone(&heard.heard));
-        let heard = heard.with_context(|| format!("nobody listens for a NOTIFY of {}", primary.zone))?;
+        let heard = heard.with_context(|| format!("no NOTIFY handler for zone {}", primary.zone))?;
         let (inputs, jobs) = (inputs.clone(), Arc::clone(jobs));
         let follower = Follower { primary: primary.clone(), key, heard, inputs, jobs, seen: None, rejected: false };
         tasks.spawn(follower.follow());
@@ -148,15 +151,15 @@ impl Follower {
             input = match self.inputs.try_send(input) {
                 Ok(()) => break,
                 Err(TrySendError::Full(input)) => input,
-                Err(TrySendError::Disconnected(_)) => bail!("the core has ended"),
+                Err(TrySendError::Disconnected(_)) => bail!("the consensus thread has exited"),
             };
             sleep(RETRY_INTERVAL).await;
         }
-        let rejection = answer.await.map_err(|_| anyhow!("the core has ended"))?.err();
+        let rejection = answer.await.map_err(|_| anyhow!("the consensus thread has exited"))?.err();
         self.jobs.monitor().transferred(&self.primary.zone, serial, rejection.as_ref());
         self.rejected = rejection.is_some();
         if let Some(error) = rejection {
-            tracing::warn!("not voted for: {error}");
+            tracing::warn!("rejected the transferred zone: {error}");
         }
         Ok(())
     }

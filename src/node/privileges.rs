@@ -29,11 +29,11 @@ pub fn become_user(user: &str) -> anyhow::Result<()> {
             return Ok(());
         }
         bail!(
-            "replica.toml has user = \"{user}\": start the replica as that user, or as root so that it can become it"
+            "replica.toml has user = \"{user}\": start the replica as that user, or as root so that it can switch to that user"
         );
     }
     if Path::new("/proc/self/task").read_dir().is_ok_and(|threads| threads.count() != 1) {
-        bail!("cannot become {user}: there are threads already");
+        bail!("cannot switch to user {user}: the process already has several threads");
     }
     let gid = Gid::from_raw(identity.group);
     let groups: Vec<Gid> = identity.groups.into_iter().map(Gid::from_raw).collect();
@@ -43,9 +43,9 @@ pub fn become_user(user: &str) -> anyhow::Result<()> {
         set_thread_res_uid(uid, uid, uid)?;
         set_no_new_privs(true)
     };
-    become_it().with_context(|| format!("cannot become {user}"))?;
+    become_it().with_context(|| format!("cannot switch to user {user}"))?;
     if set_thread_uid(Uid::ROOT).is_ok() {
-        bail!("the system let the replica become {user}, and root again");
+        bail!("cannot drop privileges: the process regained root after switching to user {user}");
     }
     Ok(())
 }
@@ -58,19 +58,19 @@ fn find(user: &str, users: &str, groups: &str) -> anyhow::Result<Identity> {
         fields.into_iter().find(|fields| fields.first().is_some_and(|first| first == name))
     };
     let number = |fields: &[String], at: usize| fields.get(at).and_then(|field| field.parse::<u32>().ok());
-    let missing = |what, name| format!("replica.toml has user = \"{user}\", and /etc/{what} has no {name}");
+    let missing = |what, name| format!("replica.toml has user = \"{user}\", but /etc/{what} has no entry for {name}");
     let known = entry(users, name).with_context(|| missing("passwd", name))?;
     let (Some(uid), Some(own_group)) = (number(&known, 2), number(&known, 3)) else {
-        bail!("/etc/passwd has no numbers for {name}");
+        bail!("/etc/passwd has no valid UID and GID for {name}");
     };
     if uid == 0 {
-        bail!("replica.toml has user = \"{user}\", which is root: name a user of the replica's own");
+        bail!("replica.toml has user = \"{user}\", which is root: use a dedicated unprivileged user");
     }
     let group = match group {
         None => own_group,
         Some(group) => {
             let known = entry(groups, group).with_context(|| missing("group", group))?;
-            number(&known, 2).with_context(|| format!("/etc/group has no number for {group}"))?
+            number(&known, 2).with_context(|| format!("/etc/group has no valid GID for {group}"))?
         }
     };
     let has_user = |line: &&str| line.rsplit(':').next().is_some_and(|members| members.split(',').any(|it| it == name));
@@ -96,10 +96,10 @@ mod tests {
     #[test]
     fn what_is_no_user_to_become_is_refused_with_the_reason() {
         for (user, expected) in [
-            ("tor", "/etc/passwd has no tor"),
-            ("torrens:wheel", "/etc/group has no wheel"),
+            ("tor", "/etc/passwd has no entry for tor"),
+            ("torrens:wheel", "/etc/group has no entry for wheel"),
             ("root", "which is root"),
-            ("odd", "no numbers"),
+            ("odd", "no valid UID and GID"),
             ("", "has no "),
         ] {
             let error = find(user, USERS, GROUPS).unwrap_err().to_string();

@@ -127,10 +127,10 @@ pub(crate) fn run_file(
     })?;
     if let Some(path) = root_share::in_home(home) {
         let path = path.display();
-        tracing::warn!(%path, "this share of the root's key is not needed here: take it off this machine, and keep it");
+        tracing::warn!(%path, "the replica does not need this root CA key share: move it to offline storage");
     }
     if secrets.id != config.id {
-        bail!("{}: secrets of {}, configuration of {}", home.display(), secrets.id, config.id);
+        bail!("{}: secrets.key belongs to {}, but replica.toml is for {}", home.display(), secrets.id, config.id);
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let result = runtime.block_on(serve(home, file, listeners, secrets, conduct, stop));
@@ -350,7 +350,7 @@ async fn serve(
         () = &mut stop => Ok(()),
         result = core_ended => match result {
             Ok(Err(error)) => Err(error.into()),
-            Ok(Ok(())) | Err(_) => Err(anyhow!("the core ended unasked: see the log")),
+            Ok(Ok(())) | Err(_) => Err(anyhow!("the consensus thread exited unexpectedly: see the log")),
         },
     };
     drop(telling);
@@ -364,10 +364,10 @@ async fn serve(
     drop(watching);
     drop(updating);
     if watcher.join().is_err() {
-        tracing::error!("what the page tells: its thread panicked");
+        tracing::error!("the web page thread panicked");
     }
     if scrubber.join().is_err() {
-        tracing::error!("the scrubber panicked");
+        tracing::error!("the database scrubber thread panicked");
     }
     drop(udp);
     drop(transports);
@@ -375,7 +375,7 @@ async fn serve(
     drop(following);
     mesh.shutdown().await;
     if core.join().is_err() {
-        bail!("the core panicked: see the log");
+        bail!("the consensus thread panicked: see the log");
     }
     result
 }
@@ -391,15 +391,16 @@ fn page_address(config: &ReplicaConfig) -> String {
 /// replica could not run then.
 fn begin_after_loss(home: &Path, config: &ReplicaConfig, secrets: &SecretBundle) -> anyhow::Result<()> {
     let data = &config.data;
-    let bytes = std::fs::read(home.join(GENESIS_FILE))
-        .with_context(|| format!("{}: take it from another replica's directory", home.join(GENESIS_FILE).display()))?;
+    let bytes = std::fs::read(home.join(GENESIS_FILE)).with_context(|| {
+        format!("cannot read {} (copy it from another replica's directory)", home.join(GENESIS_FILE).display())
+    })?;
     let genesis = Genesis::from_bytes(&bytes)?;
     check_keys(config, secrets, &genesis)?;
     if data.exists() {
         let aside = (1..).map(|number| data.with_extension(format!("lost-{number}"))).find(|path| !path.exists());
         let aside = aside.expect("some number is free");
         std::fs::rename(data, &aside).with_context(|| format!("cannot move {} aside", data.display()))?;
-        tracing::warn!(to = %aside.display(), "what is left of the old data directory was moved");
+        tracing::warn!(to = %aside.display(), "moved the old data directory aside");
     }
     RocksStore::create_after_loss(data, genesis.network(), &bytes)?;
     Ok(())
@@ -430,7 +431,7 @@ async fn start(
         }
         started => started.map(|started| (store, started)),
     };
-    tokio::task::spawn_blocking(start).await.context("the thread that reads the disk panicked: see the log")?
+    tokio::task::spawn_blocking(start).await.context("the database recovery thread panicked: see the log")?
 }
 
 /// The replica as its disk has it. A [`RecoverError`] says whether what is stored is damaged.
@@ -468,7 +469,8 @@ pub fn recover(
         far_behind: FarBehind::default(),
         nonces_ahead: NONCES_AHEAD,
         verifier: Arc::new(VerifyEach),
-        rng: ChaCha20Rng::from_rng(OsRng).map_err(|error| anyhow!("no randomness from the system: {error}"))?,
+        rng: ChaCha20Rng::from_rng(OsRng)
+            .map_err(|error| anyhow!("cannot read the system's random number generator: {error}"))?,
     });
     if conduct.speak_at_once {
         replica.speak_at_once();
@@ -499,7 +501,7 @@ struct Shares {
 
 impl Shares {
     fn read(id: ReplicaId, secrets: &SecretBundle, genesis: &Genesis) -> anyhow::Result<Self> {
-        let foreign = |what| move || anyhow!("the {what} share in secrets.key is not of this network");
+        let foreign = |what| move || anyhow!("the {what} share in secrets.key does not belong to this cluster");
         Ok(Self {
             coin: CoinSecret::from_bytes(&secrets.coin_share)
                 .filter(|coin| coin.index() == id && genesis.coin.matches(coin))
@@ -509,7 +511,7 @@ impl Shares {
                 .ok_or_else(foreign("sealing"))?,
             head: HeadSecret::from_bytes(&secrets.head_share)
                 .filter(|head| head.index() == id && genesis.heads.matches(head))
-                .ok_or_else(foreign("head"))?,
+                .ok_or_else(foreign("state root"))?,
         })
     }
 }
@@ -518,14 +520,14 @@ fn signer(id: ReplicaId, boot: u64, secrets: &SecretBundle, genesis: &Genesis) -
     let mut zones = BTreeMap::new();
     for zone in &genesis.zones {
         let share = secrets.zone_shares.get(&zone.apex);
-        let share = share.ok_or_else(|| anyhow!("secrets.key has no share of the key of zone {}", zone.apex))?;
-        let bytes = share.as_slice().try_into().context("a zone's share in secrets.key has the wrong length")?;
+        let share = share.ok_or_else(|| anyhow!("secrets.key has no key share for zone {}", zone.apex))?;
+        let bytes = share.as_slice().try_into().context("a zone key share in secrets.key has the wrong length")?;
         zones.insert(zone.apex.clone(), FrostSecret::from_bytes(id, bytes, &zone.key)?);
     }
     let public = Arc::new(genesis.authority.key.clone());
     let secret = RsaSecret::from_bytes(&secrets.rsa_share)?;
     if secret.owner() != id || !secret.belongs_to(&public) {
-        bail!("the RSA share in secrets.key is not of this network");
+        bail!("the RSA share in secrets.key does not belong to this cluster");
     }
     Ok(Signer::new(id, boot, zones, Some(Arc::new(AuthorityShare::new(public, secret)))))
 }
@@ -534,13 +536,13 @@ fn signer(id: ReplicaId, boot: u64, secrets: &SecretBundle, genesis: &Genesis) -
 pub(super) fn check_keys(config: &ReplicaConfig, secrets: &SecretBundle, genesis: &Genesis) -> anyhow::Result<()> {
     let id = config.id;
     // Costs milliseconds with few replicas and half a second with many: once, and not each time that the state is read.
-    genesis.authority.key.check().context("the genesis: key of the certificate authority")?;
+    genesis.authority.key.check().context("invalid CA key in the genesis file")?;
     if !genesis.committee.contains(id) {
-        bail!("{id} is not one of the {} replicas of this network", genesis.committee.len());
+        bail!("{id} is not one of the {} replicas of this cluster", genesis.committee.len());
     }
     if genesis.identities[id.index()] != secrets.identity.public() || genesis.links[id.index()] != secrets.link.public()
     {
-        bail!("secrets.key does not hold the keys that this network knows {id} by");
+        bail!("the keys in secrets.key do not match this cluster's public keys for {id}");
     }
     // Read again after the state: what is wrong with them is said at once.
     Shares::read(id, secrets, genesis)?;

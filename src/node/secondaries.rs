@@ -40,7 +40,7 @@ fn keys(config: &Secondaries) -> anyhow::Result<Vec<Arc<TsigKey>>> {
     let of_transfers = config.transfers.iter().filter_map(|access| access.key.as_ref());
     let of_notify = config.notify.iter().filter_map(|notified| notified.key.as_ref());
     if let Some(name) = of_transfers.chain(of_notify).find(|&name| keys.iter().all(|key| key.name != *name)) {
-        bail!("{}: has no key {name}, which replica.toml names", path.display());
+        bail!("{}: missing TSIG key {name}, which replica.toml refers to", path.display());
     }
     Ok(keys)
 }
@@ -51,7 +51,10 @@ pub fn configure(config: &Secondaries, genesis: &Genesis, settings: &mut dns::Se
     settings.keys = keys(config)?;
     if let Some(apex) = &config.catalog {
         if let Some(zone) = genesis.zones.iter().find(|zone| zone.apex.is_within(apex)) {
-            bail!("replica.toml: zone {} lies within catalog {apex}: choose a name beside all zones", zone.apex);
+            bail!(
+                "replica.toml: zone {} is at or below the catalog zone {apex}: choose another catalog name",
+                zone.apex
+            );
         }
         let view = catalog::view(apex, genesis.created.seconds() as u32, genesis.zones.iter().map(|zone| &zone.apex));
         settings.catalog = Some(view.with_context(|| format!("catalog {apex}"))?);
@@ -164,7 +167,7 @@ impl Secondary {
                 received = socket.recv(&mut message) => match received {
                     Ok(length) => self.take(&message[..length]),
                     // Nobody listens there, as the system was told: one may come.
-                    Err(error) => tracing::debug!(secondary = %self.address, %error, "NOTIFY"),
+                    Err(error) => tracing::debug!(secondary = %self.address, %error, "NOTIFY was not delivered"),
                 },
                 changed = published.changed() => if changed.is_err() {
                     return Ok(());

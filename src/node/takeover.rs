@@ -62,11 +62,11 @@ impl Prepared {
         store.release_copies(u64::MAX)?;
         let retire = move || {
             if let Err(error) = before.retire() {
-                tracing::error!(%error, "the store before the copied one cannot be removed; the next start removes it");
+                tracing::error!(%error, "cannot remove the old database after state sync; it will be removed at the next start");
             }
         };
         if let Err(error) = thread::Builder::new().name("retire".into()).spawn(retire) {
-            tracing::error!(%error, "no thread to remove the store before the copied one; the next start removes it");
+            tracing::error!(%error, "cannot start a thread to remove the old database; it will be removed at the next start");
         }
         Ok(self.started)
     }

@@ -116,7 +116,7 @@ impl Drop for Serving {
     fn drop(&mut self) {
         self.waiting.0.close();
         if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
-            tracing::error!("what looks at updates panicked");
+            tracing::error!("the DNS UPDATE thread panicked");
         }
     }
 }
@@ -171,7 +171,7 @@ impl Service {
             return Ok(Checked::Known(digest));
         }
         let refused = |error: AdmissionError| {
-            tracing::debug!("an update is not taken in: {error}");
+            tracing::debug!("DNS UPDATE not admitted: {error}");
             code_of(&error)
         };
         let update = SignedUpdate::read(&bytes).map_err(|refusal| refused(refusal.into()))?;
@@ -245,7 +245,7 @@ async fn agreed(outcome: &Outcome, mut height: watch::Receiver<u64>, until: Inst
     match &outcome.result {
         Ok(_) => Rcode::NOERROR,
         Err(refusal) => {
-            tracing::debug!("an update is refused: {refusal}");
+            tracing::debug!("DNS UPDATE refused: {refusal}");
             rcode(refusal)
         }
     }

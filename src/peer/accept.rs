@@ -100,9 +100,9 @@ async fn receive(peer: ReplicaId, mut link: Link, shared: Arc<Shared>) {
     let Err(error) = receive_all(peer, &mut link, &shared).await;
     let counts = &shared.peers[&peer].counts;
     if error.is_violation() && counts.violations.add_one_is_news() {
-        tracing::warn!("{}: closed the link from {peer}: {error}", shared.me);
+        tracing::warn!("{}: closed the connection from {peer}: {error}", shared.me);
     } else {
-        tracing::debug!("{}: the link from {peer} ended: {error}", shared.me);
+        tracing::debug!("{}: the connection from {peer} ended: {error}", shared.me);
     }
 }
 

@@ -51,7 +51,7 @@ impl Dialer {
                     if matches!(error, LinkError::NodeGone) {
                         return;
                     }
-                    tracing::info!("{}: lost the link to {}: {error}", self.shared.me, self.peer);
+                    tracing::info!("{}: lost the connection to {}: {error}", self.shared.me, self.peer);
                     // A peer that accepts only to close again is not dialled ever faster.
                     if since.elapsed() > Duration::from_millis(RECONNECT_LAST_MS) {
                         backoff = Backoff::new();

@@ -41,13 +41,13 @@ pub struct Hello {
 
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
-    #[error("a frame of {0} bytes, of which at most {MAX_FRAME} are allowed")]
+    #[error("frame of {0} bytes exceeds the maximum of {MAX_FRAME}")]
     TooLong(usize),
-    #[error("a frame of kind {kind} with {length} bytes")]
+    #[error("invalid frame of type {kind} with {length} bytes")]
     Malformed { kind: u8, length: usize },
-    #[error("an empty frame")]
+    #[error("empty frame")]
     Empty,
-    #[error("the link was closed")]
+    #[error("connection closed")]
     Closed,
     #[error(transparent)]
     Io(io::Error),

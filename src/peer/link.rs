@@ -15,37 +15,37 @@ use crate::replica::message::MessageError;
 /// Why a link was not made or has ended.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
-    #[error("no link within {HANDSHAKE_TIMEOUT_MS} ms")]
+    #[error("connection timed out after {HANDSHAKE_TIMEOUT_MS} ms")]
     Slow,
     #[error("{0}")]
     Tls(io::Error),
-    #[error("it shows a key that is no replica's of this network: check that its secrets.key belongs to this genesis")]
+    #[error("the peer's key is not a replica key of this cluster: check that its secrets.key belongs to this cluster")]
     Stranger,
-    #[error(
-        "it shows another key than the genesis has for it: check its address, and that it runs with its own secrets.key"
-    )]
+    #[error("the peer's key does not match the genesis file: check its address, and that it uses its own secrets.key")]
     WrongKey,
-    #[error("it refuses our key: check that our secrets.key and genesis are of the network that it serves")]
+    #[error("the peer rejected this replica's key: check that secrets.key and genesis belong to the peer's cluster")]
     Refused,
-    #[error("it speaks version {theirs} of the peer protocol, we speak {ours}: run the same release on all replicas")]
+    #[error(
+        "the peer uses wire protocol version {theirs}, but this replica uses {ours}: run the same release on all replicas"
+    )]
     Version { theirs: u8, ours: u8 },
-    #[error("it belongs to network {theirs}, we to {ours}: check which cluster its address is of")]
+    #[error("the peer belongs to cluster {theirs}, but this replica to {ours}: check the peer's address")]
     Network { theirs: Digest, ours: Digest },
-    #[error("it does not start with a hello")]
+    #[error("the peer's first frame is not a hello")]
     NoHello,
-    #[error("nothing heard for {LINK_IDLE_MS} ms")]
+    #[error("no data received for {LINK_IDLE_MS} ms")]
     Silent,
-    #[error("a write was not taken within {WRITE_TIMEOUT_MS} ms")]
+    #[error("write timed out after {WRITE_TIMEOUT_MS} ms")]
     Stuck,
-    #[error("a frame that has no place here")]
+    #[error("unexpected frame")]
     Unexpected,
-    #[error("more than {MAX_QUICK_PINGS} pings in a row without waiting")]
+    #[error("more than {MAX_QUICK_PINGS} consecutive pings above the rate limit")]
     Pings,
     #[error(transparent)]
     Frame(#[from] FrameError),
     #[error("{0}")]
     Message(#[from] MessageError),
-    #[error("the node is gone")]
+    #[error("the replica is shutting down")]
     NodeGone,
 }
 

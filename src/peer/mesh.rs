@@ -55,19 +55,19 @@ pub struct PeerAddress {
 pub enum MeshError {
     #[error("cannot listen for peers on {address}: {error}")]
     Listen { address: SocketAddr, error: io::Error },
-    #[error("no thread for the links: {0}")]
+    #[error("cannot start the peer connection thread: {0}")]
     Thread(io::Error),
-    #[error("{0} is among its own peers")]
+    #[error("{0} is listed as its own peer")]
     Myself(ReplicaId),
-    #[error("{0} is among the peers twice")]
+    #[error("{0} is listed as a peer twice")]
     Twice(ReplicaId),
-    #[error("the link key of {0} is no usable Ed25519 key, or another replica's as well")]
+    #[error("the link key of {0} is not a valid Ed25519 key, or another replica has the same key")]
     Key(ReplicaId),
 }
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum SendError {
-    #[error("{0} is no peer")]
+    #[error("{0} is not a peer")]
     NoPeer(ReplicaId),
     #[error(transparent)]
     Message(#[from] MessageError),

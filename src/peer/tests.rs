@@ -265,7 +265,7 @@ async fn another_version_or_network_is_refused_and_both_sides_can_say_why() {
     let (mesh, _events, _listeners) = one_of_four().await;
     let mut link = soon(dial(&mesh, &key(1), 0)).await.unwrap();
     let error = soon(exchange_hello(&mut link, Hello { version: 1, ..OURS })).await.unwrap_err();
-    assert!(error.to_string().contains("it speaks version 4 of the peer protocol, we speak 1"), "{error}");
+    assert!(error.to_string().contains("the peer uses wire protocol version 4, but this replica uses 1"), "{error}");
     assert_eq!(soon(link.read(&mut [0; 1])).await.unwrap_or(0), 0);
 
     let mut link = soon(dial(&mesh, &key(1), 0)).await.unwrap();
@@ -471,9 +471,9 @@ async fn a_configuration_that_mixes_up_replicas_is_refused() {
     };
     assert_eq!(start(&|_| ()).await, None);
     let error = start(&|config| config.peers[0].id = id(0)).await.unwrap();
-    assert_eq!(error, "replica-0 is among its own peers");
+    assert_eq!(error, "replica-0 is listed as its own peer");
     let error = start(&|config| config.peers[0].id = id(2)).await.unwrap();
-    assert_eq!(error, "replica-2 is among the peers twice");
+    assert_eq!(error, "replica-2 is listed as a peer twice");
     let error = start(&|config| config.peers[1].link_key = config.peers[0].link_key).await.unwrap();
     assert!(error.starts_with("the link key of replica-2"));
     let error = start(&|config| config.peers[1].link_key = key(0).public()).await.unwrap();

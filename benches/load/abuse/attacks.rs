@@ -38,14 +38,14 @@ macro_rules! attacks {
 }
 
 attacks! {
-    #[cfg(debug_assertions)] "false-heads", "a replica sends 400 false signed heads a second", |scene| lie(scene, "false-heads");
-    #[cfg(debug_assertions)] "old-blocks", "a replica asks for an old block without end", |scene| lie(scene, "old-blocks");
+    #[cfg(debug_assertions)] "false-heads", "a replica sends 400 invalid signed state roots per second", |scene| lie(scene, "false-heads");
+    #[cfg(debug_assertions)] "old-blocks", "a replica requests an old block repeatedly", |scene| lie(scene, "old-blocks");
     #[cfg(debug_assertions)] "refused-operations", "a replica fills its blocks with refused operations", |scene| lie(scene, "refused-operations");
     #[cfg(debug_assertions)] "junk", "a replica fills its blocks with junk", |scene| lie(scene, "junk");
     "held-connections", "two addresses hold connections to the API open", hold_connections;
-    "long-names", "10,000 queries a second for names of 116 labels", ask_long_names;
+    "long-names", "10,000 queries per second for names of 116 labels", ask_long_names;
     "large-changes", "150 names, each with a change of 20 kB", change_much;
-    "replayed-envelope", "one sealed operation is sent over and over", replay_envelope;
+    "replayed-envelope", "one sealed operation is replayed repeatedly", replay_envelope;
 }
 
 /// The last replica behaves like this strategy of the simulator's.

@@ -27,26 +27,26 @@ use torrens::limits::{BENCH_PORT_BASE, BENCH_WARM_UP_S};
 
 use self::attacks::{ATTACKS, Kind};
 
-/// Strangers and one corrupt replica do what they can, each kind in turn, while owners and resolvers go on
+/// Measure update and query throughput under attacks by unauthenticated clients and one Byzantine replica
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-What has to hold: owners and resolvers are slowed down by less than half, memory and disk stay bounded, and all is as before
-within seconds after the attack. The corrupt replica is the last one; it exists in debug builds only.
+The cluster passes if owners and resolvers keep more than half their throughput, memory and disk use stay bounded, and
+throughput recovers within seconds of the attack. The last replica is the Byzantine one; that requires a debug build.
 
 Examples:
   cargo bench --profile dev --bench load -- abuse
   cargo bench --profile dev --bench load -- abuse --kind false-heads --kind junk --seconds 20 --json")]
 pub struct Args {
-    /// Only this kind; repeat for several [default: all]
+    /// Run only this attack; may be repeated [default: all]
     #[arg(long = "kind", value_name = "NAME")]
     kinds: Vec<String>,
     /// Seconds measured before each attack and during it
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     seconds: u64,
-    /// Owners that update at the same time
+    /// Number of owners that submit updates concurrently
     #[arg(long, value_name = "N", default_value_t = 2)]
     owners: usize,
-    /// Queries a second, over all replicas but the last
+    /// Queries per second, spread over all replicas except the last
     #[arg(long, value_name = "N", default_value_t = 300)]
     queries: u64,
     /// First port of the testbed
@@ -63,7 +63,7 @@ impl Args {
         let known = |name: &String| ATTACKS.iter().any(|kind| kind.name == name);
         if let Some(unknown) = self.kinds.iter().find(|name| !known(name)) {
             let names: Vec<&str> = ATTACKS.iter().map(|kind| kind.name).collect();
-            return Err(Failure::Usage(format!("no kind is called {unknown}: there are {}", names.join(", "))));
+            return Err(Failure::Usage(format!("unknown attack {unknown}: expected one of {}", names.join(", "))));
         }
         crate::on_testbed(self.port_base, async |network| self.measure(network).await).await
     }
@@ -100,7 +100,7 @@ impl Args {
             "after",
             "memory MiB",
             "disk MiB",
-            "over after s",
+            "recovery s",
             "",
         ];
         let text = table(header, runs.iter().map(Run::row));
@@ -218,8 +218,8 @@ impl Run {
             [updates, self.during.updates, self.after.updates, answers, self.during.answers, self.after.answers];
         let [a, b, c, d, e, f] = figures.map(|figure| round(figure, 10.0).to_string());
         let [memory, disk] = [self.grown.memory, self.grown.disk].map(|figure| round(figure, 10.0).to_string());
-        let over = self.over.map_or("not".to_owned(), |seconds| round(seconds, 10.0).to_string());
-        let verdict = if self.is_borne() { "borne" } else { "NOT BORNE" };
+        let over = self.over.map_or("never".to_owned(), |seconds| round(seconds, 10.0).to_string());
+        let verdict = if self.is_borne() { "pass" } else { "FAIL" };
         [self.name.to_owned(), a, b, c, d, e, f, memory, disk, over, verdict.to_owned()]
     }
 

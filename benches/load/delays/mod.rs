@@ -14,42 +14,42 @@ use torrens::order::WaveLength;
 
 use self::model::{DELAY, Links, Model, Ordered, Scheduler};
 
-/// Message delays to commit, of the ordering rule alone, in virtual time
+/// Measure commit latency of the consensus protocol alone, in message delays of simulated time
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Blocks, coin and rule are the real ones; computing, disks and bandwidth cost nothing, so what is left is the number of
-messages that wait for each other. Each message takes 0.5 to 1.5 delays. Each replica is given one operation in ten
-delays; an operation counts from when it came in at a replica until it was ordered there.
+Uses the real blocks, common coin and commit rule. CPU, disk and bandwidth are free, so only sequential messages count.
+Each message takes 0.5 to 1.5 delays. Each replica receives one operation per ten delays. Latency runs from an
+operation's arrival at a replica until that replica orders it.
 
-crashed: f replicas never run.  slow: all that f replicas send takes five times as long.
-starved: a scheduler holds back, for 30 delays, the block that would lead if leaders took turns.
-expected: the mean without faults of an idealised model of the same rule, and with f crashed.
-With --regions the replicas are spread over five cloud regions, and figures are milliseconds.
+crashed: f replicas never run.  slow: messages from f replicas take five times as long.
+starved: the scheduler delays the block of the would-be round-robin leader by 30 delays.
+expected: the mean of an idealized model of the same rule, without faults and with f replicas crashed.
+With --regions, the replicas are spread over five cloud regions and results are in milliseconds.
 
 Examples:
   cargo bench --bench load -- delays
   cargo bench --bench load -- delays --replicas 7 --wave 5 --seeds 20
   cargo bench --bench load -- delays --regions five")]
 pub struct Args {
-    /// Replicas; several are measured in turn
+    /// Cluster sizes to measure
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "4,7,10,16")]
     pub replicas: Vec<usize>,
-    /// Rounds of a wave: 4 or 5; both are measured in turn
+    /// Wave lengths to measure, in rounds: 4, 5 or both
     #[arg(long, value_name = "ROUNDS", value_delimiter = ',', default_value = "5,4", value_parser = wave)]
     pub wave: Vec<WaveLength>,
-    /// Leaders in a round
+    /// Leaders per round
     #[arg(long, value_name = "N", default_value_t = 2)]
     pub leaders: usize,
-    /// Replicas that crashed, or are slow, instead of f
+    /// Number of crashed or slow replicas, instead of f
     #[arg(long, value_name = "N")]
     pub crashed: Option<usize>,
     /// Latencies between regions instead of uniform ones
     #[arg(long, value_name = "WHICH")]
     pub regions: Option<Regions>,
-    /// Runs of each, with seeds from 1
+    /// Runs per configuration, with seeds starting at 1
     #[arg(long, value_name = "N", default_value_t = 2)]
     pub seeds: u64,
-    /// Delays that operations come in for, in each run
+    /// How long operations arrive in each run, in message delays
     #[arg(long, value_name = "DELAYS", default_value_t = 600)]
     pub length: u64,
 }
@@ -64,7 +64,7 @@ fn wave(rounds: &str) -> Result<WaveLength, String> {
     match rounds {
         "4" => Ok(WaveLength::Four),
         "5" => Ok(WaveLength::Five),
-        _ => Err("a wave has 4 or 5 rounds".into()),
+        _ => Err("a wave must have 4 or 5 rounds".into()),
     }
 }
 
@@ -86,7 +86,7 @@ struct Row {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         if self.seeds == 0 || self.length == 0 || self.leaders == 0 {
-            return Err(Failure::Usage("seeds, length and leaders are above 0".into()));
+            return Err(Failure::Usage("--seeds, --length and --leaders must be positive".into()));
         }
         let measured = tokio::task::spawn_blocking(move || self.measure().map(|rows| self.report(&rows)));
         measured.await.map_err(broken)?
@@ -101,7 +101,10 @@ impl Args {
                 let committee = Committee::new(replicas).map_err(broken)?;
                 let affected = self.crashed.unwrap_or(committee.faults());
                 if affected > committee.faults() {
-                    return Err(Failure::Usage(format!("{replicas} replicas stand {} faults", committee.faults())));
+                    return Err(Failure::Usage(format!(
+                        "{replicas} replicas tolerate only {} faults",
+                        committee.faults()
+                    )));
                 }
                 let mut ordered = Vec::new();
                 for (name, scheduler) in SCHEDULERS {

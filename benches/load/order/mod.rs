@@ -45,13 +45,13 @@ const SLOW_PEER_PAUSE: Duration = Duration::from_millis(50);
 /// KiB by which the others may grow meanwhile: their queues towards it, and what they keep for it to pull.
 const MAX_GROWTH_KIB: u64 = 64 * 1024;
 
-/// Order filler under offered load: blocks, coin, links and disk are real, there is no directory and no signing.
+/// Measure consensus throughput and latency with real blocks, connections and disk, but no registry or signing
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-commit: from when an operation was due until it was ordered at the replica it came in at.
-rounds: from the block that carries it; 4.5 is what equal delays give with 4 replicas (`delays`).
-CPU: microseconds for each operation, over all replicas.
-RSS, grown: the most that a replica had at the end of a tenth of the time, and by how much more than at the start.
+commit: latency from an operation's scheduled submission until the receiving replica orders it.
+rounds: rounds from the block that carries it until commit; 4.5 with 4 replicas and equal delays (see `delays`).
+CPU: microseconds per operation, summed over all replicas.
+RSS, grown: the largest resident memory of any replica, sampled ten times per run, and its growth since the start.
 
 Example:
   cargo bench --bench load -- order --replicas 7 --rate 400,5000
@@ -59,29 +59,28 @@ Example:
   cargo bench --bench load -- order --rate 2000 --minutes 10
   cargo bench --bench load -- order --rate 2000 --minutes 10 --slow-peer dead")]
 pub struct Args {
-    /// Replicas, each a process
+    /// Number of replica processes
     #[arg(long, value_name = "N", default_value_t = 4)]
     replicas: usize,
-    /// Bytes of an operation
+    /// Operation size in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 300)]
     size: usize,
-    /// Operations offered a second, over all replicas; several are measured in turn
+    /// Offered loads to measure, in operations per second across all replicas
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "400,5000,20000")]
     rate: Vec<u32>,
-    /// Seconds measured for each
+    /// Seconds to measure each load
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     seconds: u64,
-    /// Minutes measured for each, instead of seconds: shows that memory does not grow
+    /// Minutes to measure each load instead, to check that memory use is stable
     #[arg(long, value_name = "MINUTES", conflicts_with = "seconds")]
     minutes: Option<u64>,
-    /// Milliseconds that everything between replicas takes longer, one way
+    /// One-way latency to add between replicas, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0)]
     link_delay: u64,
-    /// The last replica gets no operations and falls behind, or dies, while the others go on; fails if they grow by
-    /// over 64 MiB
+    /// Make the last replica lag or die; fail if the memory use of the others grows by more than 64 MiB
     #[arg(long, value_name = "HOW", num_args = 0..=1, default_missing_value = "slow")]
     slow_peer: Option<SlowPeer>,
-    /// Ports used are those of a testbed at this one
+    /// First port, allocated as in a testbed
     #[arg(long, value_name = "P", default_value_t = BENCH_PORT_BASE)]
     port_base: u16,
 }
@@ -89,9 +88,9 @@ pub struct Args {
 /// What is wrong with the last replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 enum SlowPeer {
-    /// It deals with twenty messages a second.
+    /// It processes twenty messages per second.
     Slow,
-    /// Its process is killed when the load begins, and does not come back.
+    /// It is killed when the load starts and is not restarted.
     Dead,
 }
 
@@ -108,11 +107,11 @@ impl Args {
         let committee = Committee::new(self.replicas).map_err(broken)?;
         if !(8..=PAYLOAD_FOR_OPERATIONS).contains(&self.size) || self.seconds == 0 || self.rate.contains(&0) {
             return Err(Failure::Usage(format!(
-                "an operation has 8 to {PAYLOAD_FOR_OPERATIONS} bytes; rates and seconds are above 0"
+                "the operation size must be 8 to {PAYLOAD_FOR_OPERATIONS} bytes, and rates and durations must be positive"
             )));
         }
         if usize::from(self.port_base) + 20 * self.replicas > usize::from(u16::MAX) {
-            return Err(Failure::Usage("the port base is too high for so many replicas".into()));
+            return Err(Failure::Usage("the port base is too high for this number of replicas".into()));
         }
         let measured = tokio::task::spawn_blocking(move || self.measure(&committee).map(|runs| self.report(&runs)));
         tokio::select! {
@@ -125,7 +124,7 @@ impl Args {
         let bar = bar(self.rate.len() as u64);
         let mut runs = Vec::new();
         for &rate in &self.rate {
-            bar.set_message(format!("{rate} operations a second"));
+            bar.set_message(format!("{rate} operations per second"));
             bar.enable_steady_tick(Duration::from_millis(200));
             let folder = std::env::temp_dir().join(format!("torrens-bench-order-{}", std::process::id()));
             let nodes = self.one(committee, rate, &folder);
@@ -161,7 +160,7 @@ impl Args {
         for output in outputs {
             let mut line = String::new();
             BufReader::new(output).read_line(&mut line)?;
-            anyhow::ensure!(!line.is_empty(), "a node ended before it had measured anything: see above");
+            anyhow::ensure!(!line.is_empty(), "a node exited without results: see above");
             measured.push(serde_json::from_str(&line)?);
         }
         Ok(measured)
@@ -217,7 +216,7 @@ impl Args {
         let mut text = table(header, runs.iter().map(Run::row));
         for run in runs.iter().filter(|_| self.slow_peer.is_some() || self.minutes.is_some()) {
             let tenths: Vec<String> = run.resident_kib().iter().map(|kib| (kib / 1024).to_string()).collect();
-            let _ = writeln!(text, "RSS MiB at {}/s, after each tenth of the time: {}", run.rate, tenths.join(" "));
+            let _ = writeln!(text, "RSS MiB at {}/s, after each tenth of the run: {}", run.rate, tenths.join(" "));
         }
         let too_much = |run: &Run| self.slow_peer.is_some() && run.grown_kib() > MAX_GROWTH_KIB;
         let exit = if runs.iter().any(too_much) { Exit::Refused } else { Exit::Accepted };
@@ -275,7 +274,7 @@ impl Run {
         round(self.cpu().total() as f64 / 1e6 / self.seconds as f64, 100.0)
     }
 
-    /// The most that a node had, at the start and after each tenth of the time.
+    /// The most that a node had, at the start and after each tenth of the run.
     fn resident_kib(&self) -> Vec<u64> {
         let at = |tenth| self.nodes.iter().filter_map(move |node| node.resident_kib.get(tenth)).copied().max();
         (0..).map_while(at).collect()

@@ -37,12 +37,12 @@ use torrens::zone::rrset::{Rrset, Rtype};
 
 use self::node::{Input, Links, PATIENCE, Shown};
 
-/// One of four replicas is down while operations are executed; then it rejoins.
+/// Measure how long one of four replicas takes to rejoin after missing many operations
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The replicas are whole, with RocksDB and real keys, in one process; their links are channels. Each of a thousand titles takes
-its turn; one in ten changes what its zone shows, so that signing does not dominate. When the replica is back, the root over
-its rows is computed after each of 1,000 further commits, apart from the replica's own, and must be a veteran's.
+Runs complete replicas, with RocksDB and real keys, in one process, connected by channels. Operations cycle through a
+thousand titles; one in ten changes the zone, so that signing does not dominate. After the replica rejoins, its state
+root is recomputed independently after each of 1,000 more commits and must match that of a replica that stayed up.
 
 Example:
   cargo bench --bench load -- recovery --operations 20000 --json")]
@@ -50,7 +50,7 @@ pub struct Args {
     /// Operations that the replica misses
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     pub operations: u64,
-    /// Titles that the operations go round
+    /// Number of titles that the operations cycle through
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub titles: u64,
 }
@@ -102,7 +102,7 @@ struct Outcome {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         if self.operations == 0 || self.titles == 0 {
-            return Err(Failure::Usage("operations and titles are above 0".into()));
+            return Err(Failure::Usage("--operations and --titles must be positive".into()));
         }
         let done = tokio::task::spawn_blocking(move || {
             let folder = std::env::temp_dir().join(format!("torrens-bench-recovery-{}", std::process::id()));
@@ -146,7 +146,7 @@ impl Args {
         world.wait(|world| world.position(VETERAN) >= world.submitted)?;
         let missed = began.elapsed();
 
-        bar.set_message("the replica rejoins, while operations go on");
+        bar.set_message("the replica is rejoining under load");
         let back = Instant::now();
         world.start(AWAY)?;
         let away = Arc::clone(&world.shown[AWAY.index()]);
@@ -155,7 +155,7 @@ impl Args {
             move || ask(&away)
         });
         while !away.joined.load(Ordering::Relaxed) {
-            anyhow::ensure!(back.elapsed() < PATIENCE, "it did not join at a signed head within {PATIENCE:?}");
+            anyhow::ensure!(back.elapsed() < PATIENCE, "the replica did not finish state sync within {PATIENCE:?}");
             world.round(10, 10)?;
             std::thread::sleep(PAUSE);
         }
@@ -196,10 +196,10 @@ impl Args {
             "copied_bytes": bytes, "rows": rows, "commits_compared": commits,
             "answered_meanwhile": answered.0, "without_data": answered.1, "equal": equal,
         });
-        let verdict = if *equal { "equal to a veteran's after each" } else { "NOT a veteran's" };
+        let verdict = if *equal { "all match" } else { "MISMATCH" };
         let text = format!(
-            "missed {} operations in {} s\nknew what to copy after {} s, had copied {:.1} MiB after {} s, had read it back and joined \
-             at a signed head after {} s (now {rows} rows)\nanswered {} of {} questions meanwhile with what it had\n\
+            "missed {} operations in {} s\nlisted the state to sync after {} s, copied {:.1} MiB after {} s, verified it and \
+             joined at a signed state root after {} s (now {rows} rows)\nanswered {} of {} queries from its old state meanwhile\n\
              caught up after {} s\nroots over {commits} further commits: {verdict}\n",
             self.operations,
             seconds(missed),
@@ -306,7 +306,7 @@ impl World {
     fn tell(&self, id: ReplicaId, input: Input) -> anyhow::Result<()> {
         let link = self.links.read().expect("no panic while it is held").get(&id).cloned();
         let sent = link.is_some_and(|link| link.send(input).is_ok());
-        anyhow::ensure!(sent, "{id} has ended: see above");
+        anyhow::ensure!(sent, "{id} has exited: see above");
         Ok(())
     }
 
@@ -364,9 +364,9 @@ impl World {
     fn wait(&self, reached: impl Fn(&Self) -> bool) -> anyhow::Result<()> {
         let began = Instant::now();
         while !reached(self) {
-            anyhow::ensure!(began.elapsed() < PATIENCE, "nothing moves any more");
+            anyhow::ensure!(began.elapsed() < PATIENCE, "the cluster has stalled");
             let ended = self.threads.iter().find(|(_, thread)| thread.is_finished());
-            anyhow::ensure!(ended.is_none(), "a replica ended: {:?}", ended.map(|(id, _)| id));
+            anyhow::ensure!(ended.is_none(), "a replica exited: {:?}", ended.map(|(id, _)| id));
             std::thread::sleep(Duration::from_millis(1));
         }
         Ok(())

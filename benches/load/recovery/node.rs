@@ -279,19 +279,19 @@ impl Shell for Node {
     }
 
     fn diverged(&mut self, ours: Head, theirs: Head) -> anyhow::Result<()> {
-        anyhow::bail!("diverged: {ours:?}, signed was {theirs:?}")
+        anyhow::bail!("diverged: computed {ours:?}, but the cluster signed {theirs:?}")
     }
 
     fn outdated(&mut self, rules: u16) -> anyhow::Result<()> {
-        anyhow::bail!("the rules are of version {rules}")
+        anyhow::bail!("unsupported protocol version {rules}")
     }
 
     fn fault(&mut self, culprit: ReplicaId, what: &str) -> anyhow::Result<()> {
-        anyhow::bail!("{culprit} is said to be at fault: {what}")
+        anyhow::bail!("unexpected fault report for {culprit}: {what}")
     }
 
     fn not_voted_for(&mut self, error: NotVotedFor) -> anyhow::Result<()> {
-        anyhow::bail!("no zone comes from a primary: {error}")
+        anyhow::bail!("unexpected error about a primary: {error}")
     }
 }
 
