@@ -7,6 +7,7 @@
 //! change what is the law of titles, `directory`.
 
 pub mod differences;
+mod frozen_text;
 pub mod master;
 pub mod name;
 pub mod name_ref;

@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::frozen_text;
 use super::name::Name;
-use super::rdata::{check_rdata, names_in};
+use super::rdata::{check_rdata_frozen, names_in};
 use super::rrset::{Rrset, Rtype};
 use crate::limits::{
     MAX_LABEL_BYTES, MAX_NAME_RECORDS_BYTES, MAX_RDATA, MAX_RECORDS_PER_RRSET, MAX_RRSETS_PER_LABEL,
@@ -25,37 +26,37 @@ pub const OWNER_KEY: [u8; 4] = [0x02, 0x00, 3, 15];
 /// The same before the 64 bytes of a P-256 key: algorithm 13 (RFC 6605).
 pub const HARDWARE_KEY: [u8; 4] = [0x02, 0x00, 3, 13];
 
-/// Why records cannot be as they are asked for.
+/// Why a set of records is invalid. Replicas store this value, so every `why` comes from a `frozen_text` module.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum RecordsError {
     #[error("{rtype} records cannot be set: {}", why_not_allowed(*.rtype).unwrap_or("not a type for records"))]
     TypeNotAllowed { name: Name, rtype: Rtype },
     #[error("{name} {rtype}: {why}")]
     BadData { name: Name, rtype: Rtype, why: String },
-    #[error("{name} {rtype}: the TTL {ttl} is over {MAX_TTL} seconds: ask for at most that")]
+    #[error("{name} {rtype}: the TTL {ttl} exceeds the limit of {MAX_TTL} seconds")]
     TtlTooLarge { name: Name, rtype: Rtype, ttl: u32 },
-    #[error("{name} {rtype}: {records} records, of which {MAX_RECORDS_PER_RRSET} are allowed: remove some")]
+    #[error("{name} {rtype}: {records} records exceed the limit of {MAX_RECORDS_PER_RRSET} per RRset")]
     TooManyRecords { name: Name, rtype: Rtype, records: usize },
-    #[error("{name} {rtype}: only one such record may stand at a name: remove the others")]
+    #[error("{name} {rtype}: a name can have only one record of this type")]
     OnlyOne { name: Name, rtype: Rtype },
-    #[error("{name}: more than {MAX_TYPES_PER_NAME} types at one name: delete some, or use names beneath it")]
+    #[error("{name}: more than {MAX_TYPES_PER_NAME} types at one name: delete some, or use subdomains")]
     TooManyTypes { name: Name },
     #[error(
-        "{name}: {bytes} bytes of records at one name, of which {MAX_NAME_RECORDS_BYTES} are allowed: delete some, or \
-         use names beneath it"
+        "{name}: {bytes} bytes of records exceed the limit of {MAX_NAME_RECORDS_BYTES} per name: delete some, or \
+         use subdomains"
     )]
     TooManyBytesAtName { name: Name, bytes: usize },
     #[error(
-        "{rrsets} RRsets under one title, of which {MAX_RRSETS_PER_TITLE} are allowed: delete some, or delegate to \
-         servers of your own with NS"
+        "{rrsets} RRsets exceed the limit of {MAX_RRSETS_PER_TITLE} per title: delete some, or delegate to your \
+         own name servers"
     )]
     TooManyRrsets { rrsets: usize },
     #[error(
-        "{bytes} bytes of records under one title, of which {MAX_TITLE_BYTES} are allowed: delete some, or delegate to \
-         servers of your own with NS"
+        "{bytes} bytes of records exceed the limit of {MAX_TITLE_BYTES} per title: delete some, or delegate to \
+         your own name servers"
     )]
     TooManyBytes { bytes: usize },
-    #[error("{name}: {other} stands beside CNAME, which must be alone: delete one of them first")]
+    #[error("{name}: a CNAME cannot coexist with {other} records: delete one of them first")]
     CnameConflict { name: Name, other: Rtype },
     #[error("{name}: DNAME hides {hidden} {rtype}: delete one of them first")]
     DnameConflict { name: Name, hidden: Name, rtype: Rtype },
@@ -102,16 +103,16 @@ impl RecordsError {
 /// Why an owner's records may not be of that type, if so.
 pub fn why_not_allowed(rtype: Rtype) -> Option<&'static str> {
     match rtype.0 {
-        6 => Some("SOA stands at the zone's apex, and the service keeps it"),
-        24 | 46 => Some("the service signs the zone itself"),
-        30 | 47 | 50 | 51 => Some("the service proves itself which names do not exist"),
-        25 => Some("the service publishes the key of the title's owner: transfer the title to change it"),
-        38 => Some("A6 is history (RFC 6563), and not every server has it: set AAAA"),
-        48 => Some("the zone's keys stand at its apex: for a delegated zone of your own set NS and DS"),
-        63 => Some("the service makes the digest of the zone itself"),
-        10 => Some("it is for experiments, and no server takes it from a file (RFC 1035 §3.3.10)"),
+        6 => Some("the cluster maintains the SOA record at the zone apex"),
+        24 | 46 => Some("the cluster signs the zone itself"),
+        30 | 47 | 50 | 51 => Some("the cluster generates denial-of-existence records itself"),
+        25 => Some("the cluster publishes the title owner's key: transfer the title to change it"),
+        38 => Some("A6 is obsolete (RFC 6563) and some name servers reject it: use AAAA"),
+        48 => Some("DNSKEY records belong at a zone apex: to delegate a signed zone, set NS and DS"),
+        63 => Some("the cluster computes the zone digest itself"),
+        10 => Some("this type is experimental and not allowed in zone files (RFC 1035 §3.3.10)"),
         0 | 65535 => Some("this type is reserved"),
-        41 | 128..=255 => Some("this is no type of data, it stands in questions and messages only"),
+        41 | 128..=255 => Some("this is a query type or meta-type, not a data type"),
         _ => None,
     }
 }
@@ -128,22 +129,21 @@ pub fn check_rrset(name: &Name, rrset: &Rrset) -> Result<(), RecordsError> {
         return Err(RecordsError::TooManyRecords { name: name.clone(), rtype, records: count });
     }
     if count == 0 {
-        return Err(bad("no records: ask for deletion to have none".into()));
+        return Err(bad(frozen_text::EMPTY_RRSET.into()));
     }
     if count > 1 && [Rtype::CNAME, Rtype::DNAME, Rtype::SOA].contains(&rtype) {
         return Err(RecordsError::OnlyOne { name: name.clone(), rtype });
     }
     if !rrset.is_canonical() {
-        return Err(bad("records are to be in ascending order of their bytes, each once".into()));
+        return Err(bad(frozen_text::UNSORTED_RRSET.into()));
     }
     for rdata in rrset.rdatas() {
-        if check_rdata(rtype, rdata).map_err(|error| bad(error.0))? != *rdata {
-            return Err(bad("not in its canonical form: write names in lower case".into()));
+        if check_rdata_frozen(rtype, rdata).map_err(bad)? != *rdata {
+            return Err(bad(frozen_text::NOT_CANONICAL.into()));
         }
     }
     if name.is_wildcard() && [Rtype::NS, Rtype::DS, Rtype::DNAME].contains(&rtype) {
-        let why = "a wildcard cannot delegate (RFC 4592 §4): set it at the names meant".to_string();
-        return Err(RecordsError::DelegationConflict { name: name.clone(), rtype, why });
+        return Err(delegation(name, rtype, frozen_text::WILDCARD_DELEGATION));
     }
     Ok(())
 }
@@ -163,8 +163,7 @@ pub fn check_spelling(name: &Name, rrset: &Rrset) -> Result<(), RecordsError> {
     let in_data = rrset.rdatas().iter().flat_map(|rdata| names_in(rrset.rtype, rdata));
     match std::iter::once(name.clone()).chain(in_data).find(|name| name.labels().any(stumbles)) {
         Some(odd) => {
-            let why =
-                format!("{odd} has a character that not every server can keep in its files: leave out \" $ ( ) ; @");
+            let why = frozen_text::unportable_name(&odd);
             Err(RecordsError::BadData { name: name.clone(), rtype: rrset.rtype, why })
         }
         None => Ok(()),
@@ -208,9 +207,8 @@ pub fn first_over(
 /// More beneath a label than a zone may have.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{label} and what is beneath it are {rrsets} RRsets of {bytes} bytes, of which {MAX_RRSETS_PER_LABEL} and \
-     {MAX_LABEL_BYTES} are allowed beneath one label: have the primary serve {label} as a zone of its own and \
-     delegate to it"
+    "{label} and its subdomains have {rrsets} RRsets of {bytes} bytes, and the limits are {MAX_RRSETS_PER_LABEL} and \
+     {MAX_LABEL_BYTES} per label: serve {label} from the primary as a zone of its own and delegate to it"
 )]
 pub struct LabelTooLarge {
     pub label: Name,
@@ -261,13 +259,11 @@ pub fn conflicts(records: &[Placed<'_>]) -> Vec<RecordsError> {
         if has(Rtype::DNAME) {
             dname = Some(name);
             if has(Rtype::NS) && !has(Rtype::SOA) {
-                let why = "NS and DNAME cannot both hold for what is beneath: delete one";
-                found.push(delegation(name, Rtype::NS, why));
+                found.push(delegation(name, Rtype::NS, frozen_text::NS_WITH_DNAME));
             }
         }
         if has(Rtype::DS) && !has(Rtype::NS) {
-            let why = "DS vouches for a delegation: set NS at this name too, or delete DS";
-            found.push(delegation(name, Rtype::DS, why));
+            found.push(delegation(name, Rtype::DS, frozen_text::DS_WITHOUT_NS));
         }
     }
     found

@@ -2,8 +2,9 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use super::fault::Fault;
 use super::field::Field;
-use super::{RdataError, Result};
+use super::{Checked, RdataError, Result};
 use crate::zone::master::token::Token;
 use crate::zone::name::Name;
 
@@ -57,11 +58,11 @@ pub(super) fn parse_atm(text: &str) -> Option<Vec<u8>> {
     Some([&[format], &address[..]].concat())
 }
 
-pub(super) fn check_atm(part: &[u8]) -> Result<()> {
+pub(super) fn check_atm(part: &[u8]) -> Checked<()> {
     match part {
         [END_SYSTEM, _, ..] => Ok(()),
         [E164, digits @ ..] if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) => Ok(()),
-        _ => Err(RdataError(format!("{} is wanted", Field::AtmAddress.noun()))),
+        _ => Err(Fault::Invalid(Field::AtmAddress)),
     }
 }
 
@@ -87,17 +88,17 @@ pub(super) fn parse_suffix(tokens: &mut &[Token<'_>], origin: Option<&Name>, out
     if length > 0 { Field::Domain.parse(tokens, origin, out) } else { Ok(()) }
 }
 
-fn suffix_bytes(length: u8) -> Result<usize> {
-    let bits = 128u8.checked_sub(length).ok_or_else(|| RdataError::new("a prefix has at most 128 bits"))?;
+fn suffix_bytes(length: u8) -> Checked<usize> {
+    let bits = 128u8.checked_sub(length).ok_or(Fault::PrefixLength)?;
     Ok(usize::from(bits.div_ceil(8)))
 }
 
-pub(super) fn take_suffix(wire: &mut &[u8], out: &mut Vec<u8>) -> Result<()> {
+pub(super) fn take_suffix(wire: &mut &[u8], out: &mut Vec<u8>) -> Checked<()> {
     let at = out.len();
     Field::U8.take(wire, out)?;
     let length = out[at];
     let suffix = super::field::cut(wire, suffix_bytes(length)?);
-    out.extend(suffix.ok_or_else(|| RdataError::new("the bytes end within an address"))?);
+    out.extend(suffix.ok_or(Fault::TruncatedSuffix)?);
     // Bits that belong to the prefix are nil.
     if let Some(first) = out.get_mut(at + 1) {
         *first &= 0xff >> (length % 8);
@@ -150,7 +151,8 @@ pub(super) fn parse_services(tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<
     for token in ports {
         let named = SERVICES.iter().find(|(_, name)| name.eq_ignore_ascii_case(token.text)).map(|(port, _)| *port);
         let port = named.or_else(|| token.text.parse().ok());
-        let port = port.ok_or_else(|| RdataError(format!("{:?} is not a service: write its port", token.text)))?;
+        let port =
+            port.ok_or_else(|| RdataError(format!("{:?} is not a known service: use its port number", token.text)))?;
         let at = usize::from(port / 8);
         bits.resize(bits.len().max(at + 1), 0);
         bits[at] |= 0x80 >> (port % 8);
@@ -159,11 +161,11 @@ pub(super) fn parse_services(tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<
     Ok(())
 }
 
-pub(super) fn check_services(part: &[u8]) -> Result<()> {
+pub(super) fn check_services(part: &[u8]) -> Checked<()> {
     match part {
         [_] => Ok(()),
         [_, .., last] if *last != 0 && part.len() <= 1 + 8192 => Ok(()),
-        _ => Err(RdataError::new("a protocol and a bit for each port are wanted, up to the last port")),
+        _ => Err(Fault::PortBitmap),
     }
 }
 
@@ -212,7 +214,7 @@ fn split_prefixes(mut part: &[u8]) -> Option<Vec<Item<'_>>> {
     part.is_empty().then_some(items)
 }
 
-pub(super) fn check_prefixes(part: &[u8]) -> Result<()> {
+pub(super) fn check_prefixes(part: &[u8]) -> Checked<()> {
     let holds = |(family, prefix, _, address): &Item<'_>| {
         let whole = FAMILIES.iter().find(|(known, _)| known == family).map(|(_, length)| *length);
         whole.is_some_and(|whole| usize::from(*prefix) <= whole * 8 && address.len() <= whole)
@@ -220,7 +222,7 @@ pub(super) fn check_prefixes(part: &[u8]) -> Result<()> {
     };
     match split_prefixes(part) {
         Some(items) if items.iter().all(holds) => Ok(()),
-        _ => Err(RdataError::new("networks of IPv4 (1) or IPv6 (2) are wanted, without the zeros at their ends")),
+        _ => Err(Fault::AddressPrefixes),
     }
 }
 

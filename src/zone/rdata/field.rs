@@ -2,7 +2,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use super::{RdataError, Result, address, gateway, loc, mnemonic, rewrite, rtype_from_text, svcb};
+use super::fault::Fault;
+use super::{Checked, RdataError, Result, address, gateway, loc, mnemonic, rewrite, rtype_from_text, svcb};
 use crate::zone::master::token::{Token, parse_seconds};
 use crate::zone::name::{self, Name};
 use crate::zone::name_ref::NameBuffer;
@@ -182,7 +183,7 @@ impl Field {
     }
 
     /// Splits the field off `wire` and appends its canonical bytes.
-    pub(super) fn take(self, wire: &mut &[u8], out: &mut Vec<u8>) -> Result<()> {
+    pub(super) fn take(self, wire: &mut &[u8], out: &mut Vec<u8>) -> Checked<()> {
         let part = match self {
             Self::Domain => return take_name(wire, out),
             Self::Domains => {
@@ -207,26 +208,26 @@ impl Field {
             }
             _ => Some(std::mem::take(wire)),
         };
-        let part = part.ok_or_else(|| RdataError(format!("the bytes end where {} should be", self.noun())))?;
+        let part = part.ok_or(Fault::Truncated(self))?;
         match self {
             Self::CharStrings => check_char_strings(part)?,
             Self::Tag if part.len() < 2 || !part[1..].iter().all(u8::is_ascii_alphanumeric) => {
-                return Err(RdataError::new("a CAA tag is one or more letters and digits"));
+                return Err(Fault::CaaTag);
             }
             Self::PhoneNumber if part.len() < 5 || !part[1..].iter().all(u8::is_ascii_digit) => {
-                return Err(RdataError(format!("{} is wanted", self.noun())));
+                return Err(Fault::Invalid(self));
             }
             Self::Rewrite if !rewrite::is_sound(&part[1..]) => {
-                return Err(RdataError(format!("{} is wanted", self.noun())));
+                return Err(Fault::Invalid(self));
             }
-            Self::HashedOwner if part.len() < 2 => return Err(RdataError(format!("{} is missing", self.noun()))),
+            Self::HashedOwner if part.len() < 2 => return Err(Fault::Empty(self)),
             Self::OptionalString
                 if char_strings(part).map(|string| 1 + string.len()).next().unwrap_or(0) != part.len() =>
             {
-                return Err(RdataError::new("at most one string is wanted here"));
+                return Err(Fault::SeveralStrings);
             }
             Self::Hex | Self::Base64 | Self::Nsap if part.is_empty() => {
-                return Err(RdataError(format!("{} is missing", self.noun())));
+                return Err(Fault::Empty(self));
             }
             Self::AtmAddress => address::check_atm(part)?,
             Self::Services => address::check_services(part)?,
@@ -299,45 +300,6 @@ impl Field {
         };
         std::iter::from_fn(|| cut_name(&mut rest)).filter_map(|name| Name::from_wire(name).ok()).collect()
     }
-
-    pub(super) fn noun(self) -> &'static str {
-        match self {
-            Self::Ipv4 => "an IPv4 address such as 192.0.2.1",
-            Self::Ipv6 => "an IPv6 address such as 2001:db8::1",
-            Self::Domain | Self::Domains => "a domain name",
-            Self::U8 => "a number from 0 to 255",
-            Self::U16 => "a number from 0 to 65535",
-            Self::U32 => "a number from 0 to 4294967295",
-            Self::Seconds => "a time in seconds, or with units such as 1h30m",
-            Self::Time => "a time as YYYYMMDDHHmmSS or in seconds",
-            Self::Algorithm => "a DNSSEC algorithm number such as 15",
-            Self::CertificateType => "a certificate type such as PKIX",
-            Self::Type => "a record type",
-            Self::TypeBitmap => "a list of record types",
-            Self::CharString | Self::CharStrings | Self::OptionalString | Self::Text => "a string",
-            Self::PhoneNumber => "a number of four digits or more",
-            Self::Rewrite => "an expression such as !^.*$!sip:info@example.com!",
-            Self::Tag => "a CAA tag such as issue",
-            Self::Hex => "hexadecimal data",
-            Self::Base64 | Self::OptionalBase64 => "base64 data",
-            Self::Base64OrDash => "base64 data, or - for none",
-            Self::Salt => "a salt in hexadecimal, or - for none",
-            Self::HashedOwner => "a hashed name",
-            Self::NotifyScheme => "a scheme such as NOTIFY",
-            Self::Location => "a location such as 52 22 23 N 4 53 32 E -2m",
-            Self::ServiceParameters => "service parameters such as alpn=h2",
-            Self::Eui(_) => "an identifier such as 00-00-5e-00-53-2a",
-            Self::Locator => "64 bits such as 2001:db8:1140:1000",
-            Self::Nsap => "an address such as 0x47.0005.80",
-            Self::AtmAddress => "an address such as +61200000000, or hexadecimal",
-            Self::AddressSuffix => "the length of a prefix, from 0 to 128",
-            Self::Services => "a protocol such as tcp",
-            Self::AddressPrefixes => "a network such as 1:192.0.2.0/24 or !2:2001:db8::/32",
-            Self::Gateway => "a gateway",
-            Self::Relay => "a relay",
-            Self::HostIdentity => "a host identity",
-        }
-    }
 }
 
 /// A domain name in text, absolute or relative to `origin`.
@@ -349,14 +311,14 @@ pub(in crate::zone) fn parse_name(token: &Token<'_>, origin: Option<&Name>) -> R
     if !text.is_ascii() {
         // In the DNS such names stand as A-labels (RFC 5890 §2.3.2.1).
         let instead = idna::domain_to_ascii(text).unwrap_or_else(|_| "ASCII, and other bytes as \\DDD".into());
-        return Err(RdataError(format!("{text:?} is not written as it stands in the DNS: write {instead}")));
+        return Err(RdataError(format!("{text:?} is not ASCII: write {instead}")));
     }
     let before_dot = text.strip_suffix('.').unwrap_or(text);
     let backslashes = before_dot.bytes().rev().take_while(|&byte| byte == b'\\').count();
     let absolute = text.ends_with('.') && backslashes % 2 == 0;
     if !absolute && origin.is_none() {
         let message = format!(
-            "{text:?} is relative and no origin is known: write $ORIGIN and the zone's name above, or give that name beside the file"
+            "{text:?} is relative and no origin is known: add an $ORIGIN line above it, or pass the zone name with the file"
         );
         return Err(RdataError(message));
     }
@@ -369,11 +331,11 @@ pub(super) fn cut<'a>(wire: &mut &'a [u8], length: usize) -> Option<&'a [u8]> {
     Some(part)
 }
 
-fn take_name(wire: &mut &[u8], out: &mut Vec<u8>) -> Result<()> {
-    let unfinished = || RdataError::new("a name in RDATA does not end, is compressed, or has a label that is too long");
-    let bytes = cut_name(wire).ok_or_else(unfinished)?;
+fn take_name(wire: &mut &[u8], out: &mut Vec<u8>) -> Checked<()> {
+    let bytes = cut_name(wire).ok_or(Fault::MalformedName)?;
     let mut name = NameBuffer::default();
-    let name = name.set(bytes).map_err(|error| RdataError(format!("a name in RDATA: {error}")))?;
+    // `cut_name` has checked everything but the total length.
+    let name = name.set(bytes).map_err(|_| Fault::NameTooLong)?;
     out.extend_from_slice(name.as_wire());
     Ok(())
 }
@@ -429,8 +391,9 @@ pub(super) fn escape(bytes: &[u8], text: &mut String) {
 }
 
 fn push_string(bytes: &[u8], out: &mut Vec<u8>) -> Result<()> {
-    let length = u8::try_from(bytes.len())
-        .map_err(|_| RdataError(format!("a string of {} bytes, of which 255 fit: split it in two", bytes.len())))?;
+    let length = u8::try_from(bytes.len()).map_err(|_| {
+        RdataError(format!("a string is {} bytes long and the limit is 255: split it in two", bytes.len()))
+    })?;
     out.push(length);
     out.extend_from_slice(bytes);
     Ok(())
@@ -443,13 +406,13 @@ fn parse_char_strings(tokens: &mut &[Token<'_>], out: &mut Vec<u8>) -> Result<()
     Ok(())
 }
 
-fn check_char_strings(part: &[u8]) -> Result<()> {
+fn check_char_strings(part: &[u8]) -> Checked<()> {
     let read: usize = char_strings(part).map(|string| 1 + string.len()).sum();
     if read != part.len() {
-        return Err(RdataError::new("a string runs over the end of the RDATA"));
+        return Err(Fault::TruncatedString);
     }
     if part.is_empty() {
-        return Err(RdataError::new("at least one string is wanted: write \"\" for an empty one"));
+        return Err(Fault::NoStrings);
     }
     Ok(())
 }
@@ -496,19 +459,18 @@ fn parse_bitmap(tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-fn check_bitmap(part: &[u8]) -> Result<()> {
-    let wrong = || RdataError::new("not a type bitmap (RFC 4034 §4.1.2)");
+fn check_bitmap(part: &[u8]) -> Checked<()> {
     let mut rest = part;
     let mut last = None;
     while let [window, length, more @ ..] = rest {
-        let (bits, more) = more.split_at_checked(usize::from(*length)).ok_or_else(wrong)?;
+        let (bits, more) = more.split_at_checked(usize::from(*length)).ok_or(Fault::TypeBitmap)?;
         if !(1..=32).contains(&bits.len()) || bits.last() == Some(&0) || last >= Some(*window) {
-            return Err(wrong());
+            return Err(Fault::TypeBitmap);
         }
         last = Some(*window);
         rest = more;
     }
-    rest.is_empty().then_some(()).ok_or_else(wrong)
+    rest.is_empty().then_some(()).ok_or(Fault::TypeBitmap)
 }
 
 fn bitmap_to_text(part: &[u8]) -> String {

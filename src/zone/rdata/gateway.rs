@@ -1,18 +1,19 @@
 //! IPSECKEY (RFC 4025), AMTRELAY (RFC 8777) and HIP (RFC 8005): a number says what the next field is, or how long.
 
+use super::fault::Fault;
 use super::field::{self, Field, cut};
-use super::{RdataError, Result};
+use super::{Checked, RdataError, Result};
 use crate::zone::master::token::Token;
 use crate::zone::name::Name;
 
 /// What follows the number that says what a gateway or relay is; none: nothing, written as a dot.
-fn host(kind: u8) -> Result<Option<Field>> {
+fn host(kind: u8) -> Checked<Option<Field>> {
     match kind {
         0 => Ok(None),
         1 => Ok(Some(Field::Ipv4)),
         2 => Ok(Some(Field::Ipv6)),
         3 => Ok(Some(Field::Domain)),
-        _ => Err(RdataError(format!("{kind} is not a kind of host: write 0 for none, 1 IPv4, 2 IPv6, 3 a name"))),
+        _ => Err(Fault::GatewayType(kind)),
     }
 }
 
@@ -25,7 +26,7 @@ fn parse_host(kind: u8, tokens: &mut &[Token<'_>], origin: Option<&Name>, out: &
             *tokens = rest;
             Ok(())
         }
-        _ => Err(RdataError::new("after the kind 0 a dot is wanted, which says that there is no host")),
+        _ => Err(RdataError::new("gateway type 0 (none) must be followed by a dot")),
     }
 }
 
@@ -45,11 +46,11 @@ pub(super) fn parse_gateway(tokens: &mut &[Token<'_>], origin: Option<&Name>, ou
     parse_host(out[at], tokens, origin, out)
 }
 
-pub(super) fn take_gateway(wire: &mut &[u8], out: &mut Vec<u8>) -> Result<()> {
+pub(super) fn take_gateway(wire: &mut &[u8], out: &mut Vec<u8>) -> Checked<()> {
     let at = out.len();
     Field::U16.take(wire, out)?;
     if !ALGORITHMS.contains(&out[at + 1]) {
-        return Err(RdataError::new("the key's algorithm is 1 for DSA or 2 for RSA"));
+        return Err(Fault::GatewayAlgorithm);
     }
     host(out[at])?.map_or(Ok(()), |field| field.take(wire, out))
 }
@@ -69,14 +70,14 @@ pub(super) fn parse_relay(tokens: &mut &[Token<'_>], origin: Option<&Name>, out:
     Field::U8.parse(tokens, None, &mut numbers)?;
     let (discovery, kind) = (numbers[0], numbers[1]);
     if discovery > 1 {
-        return Err(RdataError(format!("{discovery} is not 0 or 1, which says whether to ask the relay first")));
+        return Err(RdataError(format!("the discovery flag must be 0 or 1, not {discovery}")));
     }
     host(kind)?;
     out.push(if discovery == 1 { DISCOVERY | kind } else { kind });
     parse_host(kind, tokens, origin, out)
 }
 
-pub(super) fn take_relay(wire: &mut &[u8], out: &mut Vec<u8>) -> Result<()> {
+pub(super) fn take_relay(wire: &mut &[u8], out: &mut Vec<u8>) -> Checked<()> {
     let at = out.len();
     Field::U8.take(wire, out)?;
     host(out[at] & !DISCOVERY)?.map_or(Ok(()), |field| field.take(wire, out))
@@ -91,13 +92,13 @@ pub(super) fn relay_to_text(part: &[u8]) -> String {
 /// `algorithm tag key`; in bytes the lengths of tag and key stand before them (RFC 8005 §5).
 pub(super) fn parse_identity(tokens: &mut &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
     let [algorithm, tag, key, rest @ ..] = tokens else {
-        return Err(RdataError::new("an algorithm, a tag in hexadecimal and a key in base64 are wanted"));
+        return Err(RdataError::new("expected an algorithm, a hexadecimal host identity tag and a base64 key"));
     };
     let (mut number, mut tag_bytes, mut key_bytes) = (Vec::new(), Vec::new(), Vec::new());
     Field::U8.parse(&mut std::slice::from_ref(algorithm), None, &mut number)?;
     field::decode_hex(std::slice::from_ref(tag), &mut tag_bytes)?;
     field::decode_base64(std::slice::from_ref(key), &mut key_bytes)?;
-    let too_long = |_| RdataError::new("a tag has at most 255 bytes, a key 65535");
+    let too_long = |_| RdataError::new("the tag is limited to 255 bytes and the key to 65535");
     out.push(u8::try_from(tag_bytes.len()).map_err(too_long)?);
     out.extend(number);
     out.extend(u16::try_from(key_bytes.len()).map_err(too_long)?.to_be_bytes());

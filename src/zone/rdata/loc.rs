@@ -1,6 +1,7 @@
 //! LOC: where something is on the Earth (RFC 1876).
 
-use super::{RdataError, Result};
+use super::fault::Fault;
+use super::{Checked, RdataError, Result};
 use crate::zone::master::token::Token;
 
 /// Centimetres from the lowest altitude that can be written to the reference spheroid.
@@ -17,7 +18,7 @@ pub(super) fn parse(mut tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
     let altitude = parse_metres(altitude.text)? + ALTITUDE_ZERO;
     let altitude = u32::try_from(altitude).map_err(|_| RdataError::new("the altitude is out of range"))?;
     if precisions.len() > 3 {
-        return Err(RdataError::new("after size, horizontal and vertical precision nothing follows"));
+        return Err(RdataError::new("unexpected text after the vertical precision"));
     }
     // RFC 1876 §3: 1 m, 10,000 m and 10 m if not said.
     let mut sizes = [0x12, 0x16, 0x13];
@@ -32,14 +33,14 @@ pub(super) fn parse(mut tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn check(part: &[u8]) -> Result<()> {
+pub(super) fn check(part: &[u8]) -> Checked<()> {
     let Some((version, sizes, latitude, longitude, _)) = split(part) else {
-        return Err(RdataError::new("a location has 16 bytes"));
+        return Err(Fault::LocationLength);
     };
     let size_holds = |size: u8| size >> 4 <= 9 && size & 15 <= 9 && (size >> 4 != 0 || size == 0);
     let within = |value: u32, degrees: u32| value.abs_diff(EQUATOR) <= degrees * THOUSANDTHS_PER_DEGREE;
     if version != 0 || !sizes.into_iter().all(size_holds) || !within(latitude, 90) || !within(longitude, 180) {
-        return Err(RdataError::new("not a location of version 0 on the Earth (RFC 1876)"));
+        return Err(Fault::Location);
     }
     Ok(())
 }
@@ -110,7 +111,7 @@ fn parse_fixed(text: &str, scale: i64) -> Option<i64> {
 
 /// One decimal digit and a power of ten (RFC 1876 §2), rounded down.
 fn encode_size(centimetres: i64) -> Result<u8> {
-    let mut mantissa = u64::try_from(centimetres).map_err(|_| RdataError::new("a size is not negative"))?;
+    let mut mantissa = u64::try_from(centimetres).map_err(|_| RdataError::new("a size must not be negative"))?;
     let mut exponent = 0u8;
     while mantissa > 9 {
         mantissa /= 10;
@@ -118,5 +119,5 @@ fn encode_size(centimetres: i64) -> Result<u8> {
     }
     (exponent <= 9)
         .then_some((mantissa as u8) << 4 | exponent)
-        .ok_or_else(|| RdataError::new("a size is at most 90000000m"))
+        .ok_or_else(|| RdataError::new("a size must not exceed 90000000m"))
 }

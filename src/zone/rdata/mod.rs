@@ -2,7 +2,7 @@
 //!
 //! One table says of each type which fields it has; parsing, printing and checking all follow from it, so that they
 //! cannot disagree. A type that is not in the table is opaque: written as RFC 3597 §5 says (`\# 2 abcd`), any bytes
-//! valid. All functions are total: they are run on what strangers get ordered.
+//! valid. All functions are total: they run on untrusted input.
 //!
 //! Canonical form is RFC 4034 §6.2: uncompressed, names in lower case.
 //!
@@ -15,7 +15,9 @@
 //!   it.
 
 mod address;
+mod fault;
 mod field;
+mod frozen_text;
 mod gateway;
 mod loc;
 mod rewrite;
@@ -23,6 +25,7 @@ mod svcb;
 #[cfg(test)]
 mod tests;
 
+use fault::Fault;
 use field::Field::{self, *};
 pub(super) use field::parse_name;
 
@@ -31,7 +34,7 @@ use super::name::Name;
 use super::rrset::Rtype;
 use crate::limits::MAX_RDATA;
 
-/// What is wrong with RDATA, in words for whoever wrote it.
+/// A description of invalid RDATA, for people.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct RdataError(pub String);
@@ -42,7 +45,15 @@ impl RdataError {
     }
 }
 
+impl From<Fault> for RdataError {
+    fn from(fault: Fault) -> Self {
+        Self(fault.to_string())
+    }
+}
+
 type Result<T> = std::result::Result<T, RdataError>;
+/// The result of a wire-format check. It has no free text, because its error can become consensus state.
+type Checked<T> = std::result::Result<T, Fault>;
 
 /// Code, mnemonic and fields of every type whose RDATA is understood. The types of RFC 1035 and RFC 4034 §6.2 with
 /// names in them must all be here: as opaque bytes they could carry compression pointers.
@@ -161,8 +172,17 @@ pub fn rtype_from_text(text: &str) -> Option<Rtype> {
 
 /// The canonical form of `wire`, if it is RDATA of that type; opaque types are as they are.
 pub fn check_rdata(rtype: Rtype, wire: &[u8]) -> Result<Vec<u8>> {
+    Ok(canonical(rtype, wire)?)
+}
+
+/// Like [`check_rdata`], but the error is the frozen text that replicas store.
+pub(super) fn check_rdata_frozen(rtype: Rtype, wire: &[u8]) -> std::result::Result<Vec<u8>, String> {
+    canonical(rtype, wire).map_err(Fault::frozen_text)
+}
+
+fn canonical(rtype: Rtype, wire: &[u8]) -> Checked<Vec<u8>> {
     if wire.len() > MAX_RDATA {
-        return Err(RdataError(format!("{} bytes of RDATA, of which {MAX_RDATA} are allowed", wire.len())));
+        return Err(Fault::TooLong(wire.len()));
     }
     let Some(fields) = fields_of(rtype) else { return Ok(wire.to_vec()) };
     let (mut rest, mut canonical) = (wire, Vec::with_capacity(wire.len()));
@@ -214,7 +234,7 @@ pub(super) fn rdata_from_tokens(rtype: Rtype, tokens: &[Token<'_>], origin: Opti
             field.parse(&mut rest, origin, &mut wire)?;
         }
         if let Some(extra) = rest.first() {
-            return Err(RdataError(format!("{:?} is more than a {rtype} record holds: remove it", extra.text)));
+            return Err(RdataError(format!("unexpected {:?} after the last field of the {rtype} record", extra.text)));
         }
     }
     check_rdata(rtype, &wire)
@@ -242,24 +262,26 @@ static PLACES: [u8; 512] = {
 };
 
 /// The canonical bytes of each field, in order.
-fn split(fields: &[Field], wire: &[u8]) -> Result<Vec<Vec<u8>>> {
+fn split(fields: &[Field], wire: &[u8]) -> Checked<Vec<Vec<u8>>> {
     let mut rest = wire;
     let mut take = |field: &Field| {
         let mut part = Vec::new();
         field.take(&mut rest, &mut part).map(|()| part)
     };
-    let parts = fields.iter().map(&mut take).collect::<Result<Vec<_>>>()?;
+    let parts = fields.iter().map(&mut take).collect::<Checked<Vec<_>>>()?;
     check_end(rest)?;
     Ok(parts)
 }
 
-fn check_end(rest: &[u8]) -> Result<()> {
-    if rest.is_empty() { Ok(()) } else { Err(RdataError(format!("{} bytes too many", rest.len()))) }
+fn check_end(rest: &[u8]) -> Checked<()> {
+    if rest.is_empty() { Ok(()) } else { Err(Fault::TrailingBytes(rest.len())) }
 }
 
 fn generic_from_tokens(tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
-    let (length, digits) = tokens.split_first().ok_or_else(|| RdataError::new("\\# wants a length and hex digits"))?;
-    let length: usize = length.text.parse().map_err(|_| RdataError::new("\\# wants a length in bytes"))?;
+    let (length, digits) =
+        tokens.split_first().ok_or_else(|| RdataError::new("\\# must be followed by a length and hexadecimal data"))?;
+    let length: usize =
+        length.text.parse().map_err(|_| RdataError::new("\\# must be followed by a length in bytes"))?;
     field::decode_hex(digits, out)?;
     if out.len() != length {
         return Err(RdataError(format!("\\# says {length} bytes and {} follow", out.len())));
@@ -268,14 +290,14 @@ fn generic_from_tokens(tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
 }
 
 /// What the fields alone cannot say: digests as long as their algorithm makes them. `wire` has the fields of the type.
-fn check_meaning(rtype: Rtype, wire: &[u8]) -> Result<()> {
+fn check_meaning(rtype: Rtype, wire: &[u8]) -> Checked<()> {
     let (kind, digest_length, expected) = match (rtype.0, wire) {
         // Others have no meaning, and BIND refuses a zone that has them.
-        (37, [0, 0, ..]) => return Err(RdataError::new("0 is not a type of certificate")),
-        (57, [f0, f1, ..]) if (*f0, *f1) != (0, 0) => return Err(RdataError::new("the flags of RKEY are 0")),
-        (57 | 60, [_, _, _, 253 | 254, ..]) => return Err(RdataError::new("keys of private algorithms are not taken")),
+        (37, [0, 0, ..]) => return Err(Fault::CertificateType),
+        (57, [f0, f1, ..]) if (*f0, *f1) != (0, 0) => return Err(Fault::RkeyFlags),
+        (57 | 60, [_, _, _, 253 | 254, ..]) => return Err(Fault::PrivateAlgorithm),
         (64 | 65, [0, 0, target @ ..]) if Name::from_wire(target).is_err() => {
-            return Err(RdataError::new("with priority 0 a service has no parameters: it is an alias"));
+            return Err(Fault::AliasWithParameters);
         }
         // RFC 4034 §5.1.4, RFC 4509, RFC 6605.
         (43 | 59 | 32768 | 32769, [_, _, _, kind, digest @ ..]) => {
@@ -291,8 +313,8 @@ fn check_meaning(rtype: Rtype, wire: &[u8]) -> Result<()> {
     };
     let expected = usize::from(kind).checked_sub(1).and_then(|at| expected.get(at).copied().flatten());
     match expected {
-        Some(length) if length != digest_length => {
-            Err(RdataError(format!("a digest of type {kind} has {length} bytes, not {digest_length}")))
+        Some(expected) if expected != digest_length => {
+            Err(Fault::DigestLength { kind, expected, found: digest_length })
         }
         _ => Ok(()),
     }

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use super::fault::{Fault, ParameterFault};
 use super::field::{escape, quote, unescape};
-use super::{RdataError, Result};
+use super::{Checked, RdataError, Result};
 use crate::zone::master::token::Token;
 
 const KEYS: &[&str] =
@@ -55,13 +56,13 @@ pub(super) fn parse(tokens: &[Token<'_>], out: &mut Vec<u8>) -> Result<()> {
 }
 
 /// RFC 9460 §2.2: keys strictly increasing, each value in its own form, mandatory keys present.
-pub(super) fn check(part: &[u8]) -> Result<()> {
-    let parameters = split(part).ok_or_else(|| RdataError::new("the service parameters run over the end"))?;
+pub(super) fn check(part: &[u8]) -> Checked<()> {
+    let parameters = split(part).ok_or(Fault::TruncatedParameter)?;
     if !parameters.windows(2).all(|pair| pair[0].0 < pair[1].0) {
-        return Err(RdataError::new("the service parameters are not in increasing order of their keys"));
+        return Err(Fault::ParameterOrder);
     }
     for &(key, value) in &parameters {
-        let wrong = |what: &str| Err(RdataError(format!("the service parameter {}: {what}", key_to_text(key))));
+        let wrong = |fault| Err(Fault::Parameter(key, fault));
         match key {
             MANDATORY => {
                 let keys: Vec<u16> =
@@ -72,22 +73,26 @@ pub(super) fn check(part: &[u8]) -> Result<()> {
                     || !keys.is_sorted_by(|a, b| a < b)
                     || !keys.iter().all(present)
                 {
-                    return wrong("each key once, in order, and present among the parameters");
+                    return wrong(ParameterFault::Mandatory);
                 }
             }
             ALPN if protocols(value).is_none_or(|ids| ids.is_empty() || !ids.concat().iter().all(is_protocol_byte)) => {
-                return wrong("one or more protocols such as h2");
+                return wrong(ParameterFault::Protocols);
             }
-            NO_DEFAULT_ALPN if !parameters.iter().any(|(other, _)| *other == ALPN) => return wrong("only beside alpn"),
-            NO_DEFAULT_ALPN | OHTTP if !value.is_empty() => return wrong("takes no value"),
-            PORT if value.len() != 2 => return wrong("a number from 0 to 65535"),
-            IPV4_HINT if value.is_empty() || value.len() % 4 != 0 => return wrong("IPv4 addresses"),
-            IPV6_HINT if value.is_empty() || value.len() % 16 != 0 => return wrong("IPv6 addresses"),
-            ECH if value.is_empty() => return wrong("base64 data"),
-            DOH_PATH if !is_doh_path(value) => return wrong("a path such as /dns-query{?dns}"),
-            65535 => return wrong("reserved"),
+            NO_DEFAULT_ALPN if !parameters.iter().any(|(other, _)| *other == ALPN) => {
+                return wrong(ParameterFault::NeedsAlpn);
+            }
+            NO_DEFAULT_ALPN | OHTTP if !value.is_empty() => return wrong(ParameterFault::HasValue),
+            PORT if value.len() != 2 => return wrong(ParameterFault::Port),
+            IPV4_HINT if value.is_empty() || value.len() % 4 != 0 => return wrong(ParameterFault::Ipv4),
+            IPV6_HINT if value.is_empty() || value.len() % 16 != 0 => return wrong(ParameterFault::Ipv6),
+            ECH if value.is_empty() => return wrong(ParameterFault::Ech),
+            DOH_PATH if !is_doh_path(value) => return wrong(ParameterFault::DohPath),
+            65535 => return wrong(ParameterFault::Reserved),
             // PowerDNS cannot read back what it writes for them either.
-            _ if key > OHTTP && value.iter().any(|byte| b"();".contains(byte)) => return wrong("takes no ( ) or ;"),
+            _ if key > OHTTP && value.iter().any(|byte| b"();".contains(byte)) => {
+                return wrong(ParameterFault::Punctuation);
+            }
             _ => {}
         }
     }
@@ -136,7 +141,7 @@ fn key_from_text(text: &str) -> Option<u16> {
     digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
 }
 
-fn key_to_text(key: u16) -> String {
+pub(super) fn key_to_text(key: u16) -> String {
     KEYS.get(usize::from(key)).map_or_else(|| format!("key{key}"), |key| (*key).to_string())
 }
 

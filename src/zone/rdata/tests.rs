@@ -90,7 +90,7 @@ fn known_texts_have_known_bytes() {
 #[test]
 fn the_generic_form_is_held_to_the_type_it_names() {
     assert_eq!(wire("TYPE1", "\\# 4 C0 00 02 01"), wire("A", "192.0.2.1"));
-    assert_eq!(wire("A", "\\# 5 c000020100"), Err("A: 1 bytes too many".into()));
+    assert_eq!(wire("A", "\\# 5 c000020100"), Err("A: trailing data after the last RDATA field (1 bytes)".into()));
     assert_eq!(wire("A", "\\# 4 c00002"), Err("A: \\# says 4 bytes and 3 follow".into()));
     assert!(wire("TYPE65280", "abc").unwrap_err().contains("\\# LENGTH HEX"));
 }
@@ -99,7 +99,7 @@ fn the_generic_form_is_held_to_the_type_it_names() {
 fn wrong_text_is_refused_in_words() {
     for (rtype, text, says) in [
         ("A", "192.0.2.256", "\"192.0.2.256\" is not an IPv4 address"),
-        ("A", "192.0.2.1 192.0.2.2", "more than a A record holds"),
+        ("A", "192.0.2.1 192.0.2.2", "after the last field of the A record"),
         ("AAAA", "192.0.2.1", "is not an IPv6 address"),
         ("MX", "mail", "is not a number from 0 to 65535"),
         ("MX", "10", "a domain name is missing"),
@@ -110,7 +110,7 @@ fn wrong_text_is_refused_in_words() {
         ("CAA", "0 is-sue \"x\"", "letters and digits"),
         ("HTTPS", "1 . alpn=h2 alpn=h3", "given twice"),
         ("HTTPS", "1 . mandatory=port", "present among the parameters"),
-        ("HTTPS", "1 . no-default-alpn", "only beside alpn"),
+        ("HTTPS", "1 . no-default-alpn", "requires alpn"),
         ("HTTPS", "1 . colour=red", "is not a service parameter"),
         ("LOC", "91 N 0 E 0m", "not an angle"),
         ("LOC", "42 60 N 0 E 0m", "not an angle"),
@@ -120,13 +120,13 @@ fn wrong_text_is_refused_in_words() {
         // What a stock BIND or PowerDNS refuses a whole zone for, as a secondary.
         ("NAPTR", "1 1 u x \"!(a!b!\" .", "an expression such as"),
         ("IPSECKEY", "10 0 4 . AQID", "1 for DSA or 2 for RSA"),
-        ("RKEY", "1 3 15 AQID", "the flags of RKEY are 0"),
+        ("RKEY", "1 3 15 AQID", "the RKEY flags must be 0"),
         ("CDNSKEY", "257 3 253 AQID", "private algorithms"),
         ("CERT", "0 0 0 AQID", "0 is not a type of certificate"),
         ("DLV", "1 15 2 abcd", "a digest of type 2 has 32 bytes"),
-        ("HTTPS", "0 a. alpn=h2", "with priority 0 a service has no parameters"),
+        ("HTTPS", "0 a. alpn=h2", "(AliasMode) must not have service parameters"),
         ("HTTPS", "1 . alpn=h;2", "one or more protocols"),
-        ("HTTPS", "1 . key667=\"a;b\"", "takes no ( ) or ;"),
+        ("HTTPS", "1 . key667=\"a;b\"", "must not contain ( ) or ;"),
         ("HTTPS", "1 . alpn=h2 dohpath=/q", "a path such as /dns-query{?dns}"),
         ("A6", "129 a.", "at most 128 bits"),
         ("KEY", "512 3 15 ###", "not base64 data"),
