@@ -15,31 +15,29 @@ pub struct Hostname(String);
 /// Why a domain name is no hostname.
 #[derive(Clone, Copy, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum NotHostname {
-    #[error("the root has no hostname")]
+    #[error("the root is not a hostname")]
     Root,
-    #[error(
-        "labels of a hostname are letters, digits and inner hyphens; names with an underscore and the like have no certificates"
-    )]
+    #[error("hostname labels may contain only letters, digits and inner hyphens")]
     Label,
-    #[error("labels with hyphens in third and fourth place must be A-labels, which start with xn--")]
+    #[error("a label with hyphens in the third and fourth positions must be an A-label (xn--)")]
     ReservedLabel,
-    #[error("the last label is a number, so that clients would take the name for an address")]
+    #[error("the last label is numeric, so clients would treat the name as an IP address")]
     Number,
-    #[error("a wildcard is the whole leftmost label, and another label must follow")]
+    #[error("a wildcard must be the whole leftmost label and be followed by another label")]
     Wildcard,
 }
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum NotAuthorized {
-    #[error("no name is asked for: give the title's name, or names beneath it")]
+    #[error("the request has no names: give the title or its subdomains")]
     NoNames,
-    #[error("{0} names are asked for: at most {MAX_SANS} fit in one certificate; ask for several certificates")]
+    #[error("the request has {0} names and the limit is {MAX_SANS}: request several certificates")]
     TooManyNames(usize),
-    #[error("{0} is asked for twice: leave one out")]
+    #[error("{0} appears twice in the request")]
     Repeated(Name),
-    #[error("{name} is not beneath the title {title}: ask with the title it belongs to")]
+    #[error("{name} is not within the title {title}: request it under its own title")]
     OutsideTitle { name: Name, title: Name },
-    #[error("{0} is in no zone that this authority may certify")]
+    #[error("{0} is outside the CA's name constraints")]
     OutsideZones(Name),
     #[error("{name}: {why}")]
     Hostname { name: Name, why: NotHostname },

@@ -15,6 +15,7 @@ use x509_cert::ext::Extension;
 use x509_cert::ext::pkix::name::{GeneralName, GeneralNames};
 
 use super::authority::Authority;
+use super::frozen_text::details;
 use super::public_key::{BadKey, KeyType, check_public_key};
 use super::tbs::Uses;
 use crate::limits::{CERTIFICATE_BACKDATE_S, MAX_CERTIFICATE_DAYS, MAX_CERTIFICATE_VALIDITY_S, MAX_SANS, MAX_TBS};
@@ -117,11 +118,11 @@ impl Issuable {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum LintError {
-    #[error("longer than any certificate of ours")]
+    #[error("the certificate exceeds the size limit")]
     TooLong,
     #[error("not a TBSCertificate in DER")]
     Malformed,
-    #[error("not the one DER encoding of what it says")]
+    #[error("the DER encoding is not canonical")]
     NotCanonical,
     #[error("the version is not 3")]
     Version,
@@ -129,11 +130,11 @@ pub enum LintError {
     Serial,
     #[error("the signature algorithm is not sha256WithRSAEncryption")]
     SignatureAlgorithm,
-    #[error("the issuer is not the authority")]
+    #[error("the issuer is not this CA")]
     Issuer,
     #[error("the validity {0}")]
     Validity(&'static str),
-    #[error("the subject is not the first name, or not empty though that is too long for it")]
+    #[error("the subject must be the first name, or empty if that name is too long")]
     Subject,
     #[error("the public key: {0}")]
     PublicKey(#[from] BadKey),
@@ -141,7 +142,7 @@ pub enum LintError {
     UniqueIdentifier,
     #[error("the extensions are not those of the profile, in its order and criticality")]
     Extensions,
-    #[error("the extension {0} has another value than the profile's")]
+    #[error("the extension {0} differs from the profile")]
     ExtensionValue(ObjectIdentifier),
     #[error("the subjectAltName {0}")]
     SubjectAltName(&'static str),
@@ -209,22 +210,22 @@ fn lint_validity(parsed: &TbsCertificate, context: &Context) -> Result<(u64, boo
     let now = context.agreed_time.seconds();
     let authority = context.authority.validity();
     if first > now || now - first > CERTIFICATE_BACKDATE_S {
-        return Err(LintError::Validity("does not start in the hour before agreed time"));
+        return Err(LintError::Validity(details::STARTS_WRONG));
     }
     if last < now {
-        return Err(LintError::Validity("ends before agreed time"));
+        return Err(LintError::Validity(details::ENDS_EARLY));
     }
     // Both seconds belong to the period (RFC 5280 §4.1.2.5).
     let seconds = last - first + 1;
     let asked = context.days.map(|days| u64::from(days.min(MAX_CERTIFICATE_DAYS)) * 86_400);
     if seconds > asked.unwrap_or(MAX_CERTIFICATE_VALIDITY_S) {
-        return Err(LintError::Validity("is longer than asked for, or than a week"));
+        return Err(LintError::Validity(details::LASTS_TOO_LONG));
     }
     if first < authority.not_before() || last > authority.not_after() {
-        return Err(LintError::Validity("is not within the authority's"));
+        return Err(LintError::Validity(details::OUTLIVES_CA));
     }
     if context.title_expires.is_some_and(|expires| last >= expires.seconds()) {
-        return Err(LintError::Validity("outlives the title"));
+        return Err(LintError::Validity(details::OUTLIVES_TITLE));
     }
     Ok((last, seconds > MAX_CERTIFICATE_VALIDITY_S))
 }
@@ -296,32 +297,32 @@ fn distribution_points(crl_urls: &[String]) -> Vec<u8> {
 /// The first of the names.
 fn lint_names(value: &[u8], context: &Context) -> Result<String, LintError> {
     let wrong = |why| Err(LintError::SubjectAltName(why));
-    let names = GeneralNames::from_der(value).map_err(|_| LintError::SubjectAltName("is not GeneralNames"))?;
+    let names = GeneralNames::from_der(value).map_err(|_| LintError::SubjectAltName(details::SAN_MALFORMED))?;
     if names.to_der().ok().as_deref() != Some(value) {
         return Err(LintError::NotCanonical);
     }
     let Some(GeneralName::DnsName(first)) = names.first().filter(|_| names.len() <= MAX_SANS) else {
-        return wrong("has no names, too many, or a first one that is no dNSName");
+        return wrong(details::SAN_COUNT);
     };
     let title = context.title.to_string();
     let mut seen = BTreeSet::new();
     for name in &names {
-        let GeneralName::DnsName(name) = name else { return wrong("has a name that is no dNSName") };
+        let GeneralName::DnsName(name) = name else { return wrong(details::SAN_TYPE) };
         let host = name.as_str().strip_prefix("*.").unwrap_or(name.as_str());
         if !is_hostname(host) || name.as_str().len() > 253 {
-            return wrong("has a name that is no lower-case hostname");
+            return wrong(details::SAN_SYNTAX);
         }
         if !is_beneath(host, &title) {
-            return wrong("has a name outside the title");
+            return wrong(details::SAN_OUTSIDE_TITLE);
         }
         if !context.authority.zones().iter().any(|zone| is_beneath(host, &zone.to_string())) {
-            return wrong("has a name outside the zones");
+            return wrong(details::SAN_OUTSIDE_ZONES);
         }
         if !seen.insert(name.as_str()) {
-            return wrong("has a name twice");
+            return wrong(details::SAN_REPEATED);
         }
     }
-    if context.title.is_root() { wrong("is for the root") } else { Ok(first.as_str().to_owned()) }
+    if context.title.is_root() { wrong(details::SAN_ROOT) } else { Ok(first.as_str().to_owned()) }
 }
 
 /// Lower-case LDH labels without a trailing dot, the last one not a number, none reserved but A-labels.

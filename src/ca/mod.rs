@@ -35,6 +35,7 @@ pub mod authorize;
 pub mod certificate;
 pub mod crl;
 pub mod csr;
+mod frozen_text;
 pub mod issuing;
 pub(crate) mod lifetime;
 pub mod lint;
@@ -86,10 +87,10 @@ pub enum NotIssued {
     Key(#[from] public_key::BadKey),
     #[error(transparent)]
     Time(#[from] profile::BadTime),
-    #[error("certificates of this authority are for servers only")]
+    #[error("this CA issues server certificates only")]
     Uses,
     /// Never seen: the builder made what the linter does not know. Nothing is signed then.
-    #[error("the certificate would not be within the profile: {0}")]
+    #[error("the certificate would violate the profile: {0}")]
     Lint(#[from] lint::LintError),
 }
 

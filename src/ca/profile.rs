@@ -31,15 +31,15 @@ const SERIAL_DOMAIN: &str = "torrens v1 certificate serial";
 pub enum BadTime {
     #[error("the title expires within the hour: renew it first")]
     TitleExpires,
-    #[error("the certificate of the authority is not valid at this time: its operators must deal a new one")]
+    #[error("the CA certificate is not valid at this time: the operators must replace it")]
     AuthorityExpired,
-    #[error("a time that no certificate can hold")]
+    #[error("the validity period cannot be encoded in a certificate")]
     OutOfRange,
-    #[error("a certificate holds 1 to {MAX_CERTIFICATE_DAYS} days, and not {0}")]
+    #[error("the validity must be 1 to {MAX_CERTIFICATE_DAYS} days, not {0}")]
     Days(u8),
     #[error(
-        "certificates that hold longer than 7 days say where the list of revoked ones is, and this network began without a \
-         place for it: ask for 7 days at most"
+        "a certificate that is valid for more than 7 days needs a CRL distribution point, and this cluster was founded \
+         without one: request at most 7 days"
     )]
     NoList,
 }

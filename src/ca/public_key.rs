@@ -14,6 +14,7 @@ use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier, UintRef};
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 use x509_cert::spki::{AlgorithmIdentifierRef, SubjectPublicKeyInfoRef};
 
+use super::frozen_text::details;
 use crate::limits::{FERMAT_ROUNDS, MAX_RSA_BITS, MAX_SMALL_PRIME, MAX_SPKI, MIN_RSA_BITS};
 
 pub const RSA_ENCRYPTION: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.1");
@@ -50,19 +51,19 @@ impl<'a> CheckedKey<'a> {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BadKey {
-    #[error("the public key is not a SubjectPublicKeyInfo in DER")]
+    #[error("the public key is not a DER-encoded SubjectPublicKeyInfo")]
     Malformed,
-    #[error("Ed25519 keys are refused by browsers: make a P-256 key for the certificate")]
+    #[error("browsers reject Ed25519 certificates: generate a P-256 key")]
     Ed25519,
-    #[error("no certificates for this kind of key: make a P-256, P-384 or RSA key")]
+    #[error("unsupported key algorithm: generate a P-256, P-384 or RSA key")]
     Algorithm,
     #[error(
-        "an RSA key must have {MIN_RSA_BITS} to {MAX_RSA_BITS} bits, in a multiple of 8; this one has {0}: make a new key"
+        "an RSA key must have {MIN_RSA_BITS} to {MAX_RSA_BITS} bits, in a multiple of 8; this one has {0}: generate a new key"
     )]
     RsaSize(u32),
-    #[error("the public exponent of an RSA key must be 65537: make a new key")]
+    #[error("the public exponent of an RSA key must be 65537: generate a new key")]
     RsaExponent,
-    #[error("the RSA modulus is easily factored ({0}): make a new key with another program")]
+    #[error("the RSA modulus is easily factored ({0}): generate a new key with different software")]
     RsaWeak(&'static str),
     #[error("the elliptic-curve key is not an uncompressed point on its curve")]
     Point,
@@ -131,13 +132,13 @@ fn check_rsa(spki: &[u8], key: &[u8]) -> Result<KeyType, BadKey> {
     padded[U4224::BYTES - modulus.len()..].copy_from_slice(modulus);
     let modulus = U4224::from_be_slice(&padded);
     if has_small_factor(&modulus) {
-        return Err(BadKey::RsaWeak("a small prime divides it"));
+        return Err(BadKey::RsaWeak(details::SMALL_FACTOR));
     }
     if is_roca(&modulus) {
-        return Err(BadKey::RsaWeak("CVE-2017-15361"));
+        return Err(BadKey::RsaWeak(details::ROCA));
     }
     if has_close_primes(&modulus) {
-        return Err(BadKey::RsaWeak("its primes are too close together"));
+        return Err(BadKey::RsaWeak(details::CLOSE_PRIMES));
     }
     Ok(KeyType::Rsa)
 }

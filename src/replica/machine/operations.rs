@@ -340,7 +340,7 @@ impl Machine {
         let usual = (rules >= WITH_WHOLE_WEEKS).then_some(CERTIFICATE_DAYS);
         let request = ca::Request { days: request.days.or(usual), ..*request };
         let issued = ca::issue(&self.authority, &request, &place);
-        issued.map_err(|error| Refusal::NotIssued { reason: error.to_string() })
+        issued.map_err(|error| Refusal::NotIssued { reason: error.frozen_text() })
     }
 
     /// Opens the task that signs it.
