@@ -1,14 +1,15 @@
-//! Submitting: carry a signed operation to enough replicas, then wait until enough of them report the same outcome.
+//! Submits a signed operation and waits for f + 1 matching replies.
 //!
-//! First to f + 1 replicas, so that a correct one has it; which ones follows from its title, so that load spreads and
-//! what an owner does in succession meets at one replica ([`crate::replica::pool`]). If one of them fails or has no
-//! room, or there is no confirmation within a second, to all the others as well. Every replica is asked for the outcome
-//! from the start, by long polls: whoever ordered it can tell.
+//! The client first sends the operation to f + 1 replicas, so that at least one correct replica has it. The title
+//! determines which ones: this spreads load and sends an owner's consecutive operations to the same proposer. If one of
+//! them fails or rejects it, or no confirmation arrives within a second, the client sends it to all other replicas. It
+//! long-polls every replica for the outcome from the start.
 //!
-//! A sealed operation goes the same way and is asked for by the digest of its envelope, so that no replica learns
-//! anything of what is inside, not even a digest to try guesses against, before its place in the order is fixed.
+//! The client polls for a sealed operation by the digest of its ciphertext, so that no replica learns even a digest to
+//! test guesses against before the operation is ordered.
 
-use std::collections::BTreeMap;
+mod tally;
+
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -19,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use self::tally::Tally;
 use super::cluster::Replica;
 use super::transport::{Backoff, Response, Transport};
 use super::{Client, NotConfirmed};
@@ -26,7 +28,7 @@ use crate::committee::{Committee, ReplicaId, ReplicaSet};
 use crate::crypto::digest::Digest;
 use crate::directory::operation::SignedOperation;
 use crate::directory::terms::change::ApprovedTerms;
-use crate::http::report::{OperationResult, OutcomeReport, Received};
+use crate::http::report::{OutcomeReport, Received};
 use crate::limits;
 use crate::replica::envelope;
 use crate::replica::pool::{rank, turn_of};
@@ -121,6 +123,7 @@ impl Client {
         }
         let mut rest = Some(rest);
         let mut tally = Tally::new(self.cluster.committee.clone());
+        let mut until = deadline;
         loop {
             tokio::select! {
                 Some((id, event)) = events.recv() => {
@@ -128,9 +131,13 @@ impl Client {
                         escalate_at = Instant::now();
                     }
                     tally.count(id, event);
-                    if let Some(done) = tally.done() {
-                        self.note_lies(&tally, &done);
-                        return Ok(self.with_memory(done).await);
+                    match tally.done() {
+                        Some(done) if tally.has_message(&done) => {
+                            self.note_lies(&tally, &done);
+                            return Ok(self.with_memory(done).await);
+                        }
+                        Some(_) => until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS)),
+                        None => {}
                     }
                 }
                 () = sleep_until(escalate_at), if rest.is_some() => {
@@ -138,8 +145,8 @@ impl Client {
                         tasks.spawn(carrier(id).deliver(bytes.clone()));
                     }
                 }
-                () = sleep_until(deadline) => {
-                    return match tally.confirmed(false).map(Submission::Confirmed) {
+                () = sleep_until(until) => {
+                    return match tally.done().or_else(|| tally.confirmed(false).map(Submission::Confirmed)) {
                         Some(done) => Ok(self.with_memory(done).await),
                         None => Err(self.not_confirmed(tally.why_not())),
                     };
@@ -159,7 +166,7 @@ impl Client {
         let Submission::Confirmed(confirmed) = done else { return };
         for (id, report) in tally.contradicting(&confirmed.outcome) {
             let evidence = serde_json::to_vec(report).expect("reports always encode");
-            self.liars.note(id, "reporting another outcome than f + 1 others", &evidence);
+            self.liars.note(id, "reporting an outcome that f + 1 other replicas contradict", &evidence);
         }
     }
 
@@ -274,121 +281,12 @@ impl Carrier {
     }
 }
 
-/// What the replicas said, each counted once, by its last word.
-struct Tally {
-    committee: Committee,
-    acknowledged: ReplicaSet,
-    postponed: ReplicaSet,
-    refused: BTreeMap<ReplicaId, Refused>,
-    outcomes: BTreeMap<ReplicaId, OutcomeReport>,
-}
-
-impl Tally {
-    fn new(committee: Committee) -> Self {
-        let (refused, outcomes) = (BTreeMap::new(), BTreeMap::new());
-        Self { committee, acknowledged: ReplicaSet::EMPTY, postponed: ReplicaSet::EMPTY, refused, outcomes }
-    }
-
-    fn count(&mut self, id: ReplicaId, event: Event) {
-        match event {
-            Event::Acknowledged => _ = self.acknowledged.insert(id),
-            Event::Undelivered => {}
-            Event::Postponed => _ = self.postponed.insert(id),
-            Event::Refused(refusal) => _ = self.refused.insert(id, refusal),
-            Event::Outcome(report) => _ = self.outcomes.insert(id, report),
-        }
-    }
-
-    fn done(&self) -> Option<Submission> {
-        if let Some(confirmed) = self.confirmed(true) {
-            return Some(Submission::Confirmed(confirmed));
-        }
-        let is_final = |refused: &&Refused| {
-            let alike = self.refused.iter().filter(|(_, other)| other == refused).map(|(&id, _)| id).collect();
-            // Each replica speaks for its own share of the room: another may have some left.
-            if refused.code == GROWS_TOO_FAST {
-                self.acknowledged.is_empty() && self.committee.is_quorum(alike)
-            } else {
-                self.committee.is_kernel(alike)
-            }
-        };
-        self.refused.values().find(is_final).cloned().map(Submission::Refused)
-    }
-
-    /// The outcome that f + 1 replicas report; with `visible`, only once as many serve it or it was refused.
-    fn confirmed(&self, visible: bool) -> Option<Confirmed> {
-        self.outcomes.values().find_map(|report| {
-            let agreed = report.agreed();
-            let same = self.outcomes.iter().filter(|(_, other)| other.agreed() == agreed);
-            let all: ReplicaSet = same.clone().map(|(&id, _)| id).collect();
-            let serving: ReplicaSet = same.filter(|(_, other)| other.visible).map(|(&id, _)| id).collect();
-            let refused = matches!(agreed.result, OperationResult::Refused { .. });
-            let seen = refused || self.committee.is_kernel(serving);
-            let enough = self.committee.is_kernel(all) && (seen || !visible);
-            let by = serving.iter().chain(all.iter()).next()?;
-            enough.then_some(Confirmed {
-                digest: agreed.digest,
-                position: agreed.position,
-                outcome: agreed,
-                visible: seen,
-                by,
-            })
-        })
-    }
-
-    /// Who says of the operation what cannot be true beside this. Releases may put a refusal in other words.
-    fn contradicting(&self, outcome: &OutcomeReport) -> impl Iterator<Item = (ReplicaId, &OutcomeReport)> {
-        let fact = |report: &OutcomeReport| {
-            let accepted = matches!(report.result, OperationResult::Accepted { .. });
-            (report.position, report.height, report.agreed_time, accepted)
-        };
-        let known = fact(outcome);
-        let others = self.outcomes.iter().filter(move |(_, report)| fact(report) != known);
-        others.map(|(&id, report)| (id, report))
-    }
-
-    fn why_not(&self) -> String {
-        let replicas = self.committee.len();
-        let mut why = format!(
-            "{} of {replicas} replicas took the operation in, {} refused it, {} reported an outcome, and no {} said the same",
-            self.acknowledged.len(),
-            self.refused.len(),
-            self.outcomes.len(),
-            self.committee.kernel_in_words(),
-        );
-        if !self.postponed.is_empty() {
-            why += "; your network has submitted more than its share: try again in a minute";
-        }
-        why
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Timestamp;
-
-    fn outcome(position: u64, visible: bool) -> OutcomeReport {
-        OutcomeReport {
-            digest: Digest([9; 32]),
-            position,
-            height: 3,
-            agreed_time: Timestamp(4),
-            result: OperationResult::Accepted { zone: crate::zone::name::Name::root(), serial: 1, certificate: None },
-            visible,
-        }
-    }
-
-    fn refused(code: &str) -> Refused {
-        Refused { code: code.into(), message: format!("because of {code}") }
-    }
-
-    fn tally() -> Tally {
-        Tally::new(Committee::new(4).unwrap())
-    }
 
     #[test]
-    fn whoever_lied_is_asked_last() {
+    fn faulty_replicas_are_asked_last() {
         let cluster = crate::client::cluster::tests::cluster_of(&["a:1", "b:1", "c:1", "d:1"].map(String::from));
         let client = Client::new(cluster, crate::client::seen::Seen::in_memory());
         let turn = Digest([7; 32]);
@@ -397,57 +295,6 @@ mod tests {
         let after = client.ranked(&turn);
         assert_eq!(after, [&before[1..], &before[..1]].concat());
         assert_eq!(first_carriers(&client.cluster.committee, &after), 2, "f + 1 others");
-    }
-
-    #[test]
-    fn an_outcome_counts_when_f_plus_1_report_it_at_the_same_position() {
-        let mut tally = tally();
-        tally.count(ReplicaId(0), Event::Outcome(outcome(1, true)));
-        tally.count(ReplicaId(0), Event::Outcome(outcome(1, true)));
-        tally.count(ReplicaId(1), Event::Outcome(outcome(2, true)));
-        assert_eq!(tally.done(), None);
-        tally.count(ReplicaId(2), Event::Outcome(outcome(2, true)));
-        let Some(Submission::Confirmed(confirmed)) = tally.done() else { panic!("f + 1 agree") };
-        assert_eq!((confirmed.position, confirmed.visible), (2, true));
-        let liars: Vec<ReplicaId> = tally.contradicting(&confirmed.outcome).map(|(id, _)| id).collect();
-        assert_eq!(liars, [ReplicaId(0)]);
-    }
-
-    #[test]
-    fn replicas_without_room_do_not_speak_for_one_that_has_some() {
-        for has_room in [false, true] {
-            let mut tally = tally();
-            (0..2).for_each(|id| tally.count(ReplicaId(id), Event::Refused(refused(GROWS_TOO_FAST))));
-            assert_eq!(tally.done(), None);
-            if has_room {
-                tally.count(ReplicaId(3), Event::Acknowledged);
-            }
-            tally.count(ReplicaId(2), Event::Refused(refused(GROWS_TOO_FAST)));
-            let done = Submission::Refused(refused(GROWS_TOO_FAST));
-            assert_eq!(tally.done(), (!has_room).then_some(done));
-        }
-    }
-
-    #[test]
-    fn one_replica_alone_does_not_make_an_outcome_visible() {
-        let mut tally = tally();
-        tally.count(ReplicaId(0), Event::Outcome(outcome(1, true)));
-        tally.count(ReplicaId(1), Event::Outcome(outcome(1, false)));
-        tally.count(ReplicaId(2), Event::Outcome(outcome(1, false)));
-        assert_eq!(tally.done(), None);
-        assert!(!tally.confirmed(false).unwrap().visible);
-        tally.count(ReplicaId(1), Event::Outcome(outcome(1, true)));
-        assert!(tally.done().is_some());
-    }
-
-    #[test]
-    fn one_refusal_on_admission_is_not_a_refusal() {
-        let mut tally = tally();
-        tally.count(ReplicaId(0), Event::Refused(refused("bad-signature")));
-        tally.count(ReplicaId(1), Event::Refused(refused("malformed")));
-        assert_eq!(tally.done(), None);
-        tally.count(ReplicaId(2), Event::Refused(refused("malformed")));
-        assert_eq!(tally.done(), Some(Submission::Refused(refused("malformed"))));
     }
 
     #[test]
