@@ -40,6 +40,7 @@ pub(super) fn verify(backup: &Path) -> anyhow::Result<bool> {
         text => text.with_context(|| format!("cannot read {}", list.display()))?,
     };
     ensure!(!text.is_empty(), "{} is empty", list.display());
+    let mut changed = Vec::new();
     for (line, number) in text.lines().zip(1..) {
         let is_inside = |name: &str| Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
         let Some((expected, name)) = line.split_once("  ").filter(|(sum, name)| sum.len() == 64 && is_inside(name))
@@ -48,8 +49,11 @@ pub(super) fn verify(backup: &Path) -> anyhow::Result<bool> {
         };
         let path = backup.join(name);
         let found = checksum(&path).with_context(|| format!("cannot read {}", path.display()))?;
-        ensure!(found == expected, "{} has changed since the backup was made", path.display());
+        if found != expected {
+            changed.push(path.display().to_string());
+        }
     }
+    ensure!(changed.is_empty(), "changed since the backup was made: {}", changed.join(", "));
     Ok(true)
 }
 
