@@ -219,7 +219,7 @@ fn a_testbed_makes_its_keys_as_operators_do() {
 fn members_whose_plans_differ_say_so_and_do_nothing() {
     let operators = Operators::with_plan();
     let text = fs::read_to_string(operators.folder.path().join("plan.toml")).unwrap();
-    fs::write(operators.folder.path().join("other.toml"), format!("{text}\n")).unwrap();
+    fs::write(operators.folder.path().join("other.toml"), format!("{text}# edited\n")).unwrap();
     let (_right, mut wrong) = (operators.join(1, "plan.toml"), operators.join(2, "other.toml"));
     for (id, other) in [(1, "Exchange point"), (2, "University")] {
         let said = || operators.said(id).contains(&format!("{other} has another plan")).then_some(());
