@@ -43,7 +43,7 @@ impl Args {
         match self {
             Self { verify: Some(backup), .. } => verify(&backup, &bar),
             Self { dir: Some(dir), out: Some(out), .. } => create(&dir, &out, &bar),
-            _ => Err(Failure::Usage("give --dir and --out, or --verify".into())),
+            _ => Err(Failure::Usage("specify --dir and --out, or --verify".into())),
         }
     }
 }

@@ -32,33 +32,36 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Get a certificate for your name and names beneath it
+    /// Issue a certificate for a name that you own and its subdomains
     Issue(IssueArgs),
-    /// List all certificates for a name and names beneath it, whoever ordered them
+    /// List the certificates for a name and its subdomains, including those ordered through ACME
     List(list::Args),
-    /// Tell of every new certificate for a name, until Ctrl-C
+    /// Print each new certificate for a name until interrupted
     Watch(list::WatchArgs),
-    /// Revoke a certificate for your name, whoever ordered it
+    /// Revoke any certificate for a name that you own
     Revoke(revoke::Args),
-    /// Fetch the list of revoked certificates, for servers that check their clients' against it
+    /// Download the certificate revocation list (CRL)
     Crl(crl::Args),
-    /// Let one account order from a public authority, and nobody else
+    /// Publish a CAA record that restricts issuance by public CAs to one ACME account
+    #[command(name = "caa", alias = "public")]
     Public(public::Args),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Of the request only the public key is used; the names are NAME and those given with --san. A warning lists any
-other name in the request.
+Only the CSR's public key is used. The certificate covers NAME and each --san name; a warning lists
+any other name in the CSR.
 
-A certificate holds 7 days. That is for whatever renews by itself, as the timer below does. For printers and the like, whose
-certificates somebody has to put there, ask for up to 47 days: --days 47. Such a certificate says where the list of revoked
-ones is, since it can be misused for longer; but most programs do not look.
+Certificates are valid for 7 days by default, which assumes automatic renewal. For devices that need
+manual installation, such as printers, request up to 47 days with --days. Longer-lived certificates
+include a CRL distribution point, but most TLS clients do not check it.
 
-It is good for servers and clients. For one of them ask by --for: whoever steals a server's key cannot log in elsewhere with it then.
+By default a certificate is valid for both server and client authentication. Restrict it with
+--purpose, so that a stolen server key cannot be used to log in to other services.
 
-With --if-due nothing is done while the certificate in --out is for this key and these names, has at least a third of its
-time left, and is not revoked. The package's torrens-certificate@NAME.timer runs that every hour.
+With --if-due, nothing is issued if the certificate in --out matches the key and names, has at least
+a third of its lifetime left and is not revoked. The packaged torrens-certificate@NAME.timer runs
+this command every hour.
 
 Examples:
   openssl req -new -newkey rsa:2048 -nodes -keyout tls.key -subj / -out alice.csr
@@ -71,22 +74,23 @@ Examples:
 pub struct IssueArgs {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// The certificate signing request: PKCS#10, PEM or DER
+    /// Certificate signing request (PKCS#10, PEM or DER)
     #[arg(long, value_name = "FILE")]
     csr: PathBuf,
-    /// Where to write the certificate and the authority's
+    /// Output file for the certificate and its issuer's certificate (PEM)
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    /// A name beneath NAME that the certificate is also for; may be given several times
+    /// Subdomain of NAME to add as a subject alternative name; repeat for several
     #[arg(long, value_name = "NAME", value_parser = absolute_name)]
     san: Vec<Name>,
-    /// How long it is to hold, from 1 to 47 days [default: 7]
+    /// Validity in days, from 1 to 47 [default: 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_CERTIFICATE_DAYS)))]
     days: Option<u8>,
-    /// Who is to show it: `server`, `client`, or `both`
-    #[arg(long = "for", value_name = "SIDE", value_enum, default_value_t = For::Both, hide_possible_values = true)]
+    /// Extended key usage: `server`, `client` or `both`
+    #[arg(long = "purpose", alias = "for", value_name = "PURPOSE")]
+    #[arg(value_enum, default_value_t = For::Both, hide_possible_values = true)]
     sides: For,
-    /// Only if the certificate in --out does not fit or has less than a third of its time left
+    /// Issue only if the certificate in --out is missing, mismatched, revoked or in the last third of its lifetime
     #[arg(long)]
     if_due: bool,
 }
@@ -127,9 +131,7 @@ impl IssueArgs {
         let mut names = vec![owner.name.clone()];
         for name in &self.san {
             if let Some(label) = name.false_a_label() {
-                return Err(Failure::Usage(format!(
-                    "{name}: {label} stands for no label in Unicode, as those with xn-- have to"
-                )));
+                return Err(Failure::Usage(format!("{name}: {label} starts with xn-- but is not a valid IDNA label")));
             }
             if !names.contains(name) {
                 names.push(name.clone());
@@ -151,8 +153,8 @@ impl IssueArgs {
                 Ok(still_good) if !is_revoked(&owner.client, &owner.name, &self.out).await => {
                     return Ok(not_due(&self.out, still_good));
                 }
-                Ok(_) => tracing::info!("a certificate is due: it was revoked"),
-                Err(why) => tracing::info!(why, "a certificate is due"),
+                Ok(_) => tracing::info!("renewal is due: the certificate was revoked"),
+                Err(why) => tracing::info!(why, "renewal is due"),
             }
         }
         // Found out now rather than after the certificate was issued.
@@ -169,12 +171,12 @@ impl IssueArgs {
             Done::Told(report) => return Ok(report),
             Done::Accepted(accepted) => accepted,
         };
-        let position = accepted.certificate.ok_or_else(|| not_ready(&accepted, "no certificate came of it"))?;
+        let position = accepted.certificate.ok_or_else(|| not_ready(&accepted, "no certificate was issued"))?;
         let signed = owner.client.certificate(position).await;
         let certificate = signed.map_err(|error| not_ready(&accepted, &error.to_string()))?.body.der;
         authority
             .check(&certificate, &public_key, &names, accepted.confirmed.outcome.agreed_time)
-            .map_err(|what| InputError::new(&authority.file, None, format!("the certificate issued {what}")))?;
+            .map_err(|what| InputError::new(&authority.file, None, format!("the issued certificate {what}")))?;
         new.finish(&authority.chain(&certificate))?;
         Ok(report(&accepted, &self.out, &authority, &names))
     }
@@ -191,7 +193,7 @@ async fn is_revoked(client: &Client, title: &Name, chain: &Path) -> bool {
 fn not_due(chain: &Path, still_good: due::StillGood) -> Report {
     let due::StillGood { until, due } = still_good;
     let (file, until_date, due_date) = (chain.display(), date(until), date(due));
-    let text = format!("The certificate in {file} holds until {until_date}. It is due from {due_date} on.\n");
+    let text = format!("The certificate in {file} is valid until {until_date}. Renewal is due at {due_date}.\n");
     let json = json!({
         "result": "not-due",
         "chain": file.to_string(),
@@ -211,7 +213,7 @@ fn report(accepted: &Accepted, out: &Path, authority: &TrustAnchor, names: &[Nam
     let (out, authority) = (out.display(), authority.file.display());
     let host = names[0].trim_end_matches('.');
     let next = format!(
-        "The certificate for {} is in {out}. Check it:\n  openssl verify -x509_strict -purpose {purpose} -verify_hostname {host} -CAfile {authority} \\\n    -untrusted {out} {out}\n",
+        "Wrote the certificate for {} to {out}. To verify it:\n  openssl verify -x509_strict -purpose {purpose} -verify_hostname {host} -CAfile {authority} \\\n    -untrusted {out} {out}\n",
         names.join(", ")
     );
     let mut json = accepted.json();
@@ -237,7 +239,7 @@ impl TrustAnchor {
         let certificate = CertificateDer::from(cluster.ca.clone());
         let issuer = cluster.issuer.as_ref().map(|issuer| CertificateDer::from(issuer.certificate.clone()));
         anchor_from_trusted_cert(&certificate)
-            .map_err(|error| Failure::Usage(format!("the cluster's file has no certificate to trust: {error}")))?;
+            .map_err(|error| Failure::Usage(format!("invalid CA certificate in the cluster file: {error}")))?;
         let uses = uses.or_else(|| Uses::of_certificate(&certificate));
         Ok(Self { file, certificate, issuer, uses })
     }
@@ -253,21 +255,21 @@ impl TrustAnchor {
         let is_for_clients = self.uses == Some(Uses::Clients);
         let usage = if is_for_clients { KeyUsage::client_auth() } else { KeyUsage::server_auth() };
         leaf.verify_for_usage(algorithms, &[anchor], self.issuer.as_slice(), time, usage, None, None)
-            .map_err(|error| format!("does not chain to this authority: {error}"))?;
+            .map_err(|error| format!("does not chain to this CA: {error}"))?;
         if self.uses.is_some() && Uses::of_certificate(certificate) != self.uses {
-            return Err("is not for what was asked for: servers, clients, or both".to_owned());
+            return Err("does not have the requested purpose (server, client or both)".to_owned());
         }
         for name in names.iter().filter(|name| !name.is_wildcard()) {
             let host = name.to_string();
             let host = host.trim_end_matches('.');
-            let subject = ServerName::try_from(host).map_err(|_| format!("cannot be for {host}: not a host name"))?;
-            leaf.verify_is_valid_for_subject_name(&subject).map_err(|_| format!("is not for {host}"))?;
+            let subject = ServerName::try_from(host).map_err(|_| format!("cannot cover {host}: invalid host name"))?;
+            leaf.verify_is_valid_for_subject_name(&subject).map_err(|_| format!("does not cover {host}"))?;
         }
         let parsed =
             x509_cert::Certificate::from_der(certificate).map_err(|error| format!("cannot be read: {error}"))?;
         let key = parsed.tbs_certificate().subject_public_key_info().to_der();
         if key.as_deref() != Ok(public_key) {
-            return Err("is for another key than the request's".to_owned());
+            return Err("does not match the CSR's public key".to_owned());
         }
         Ok(())
     }
@@ -287,7 +289,7 @@ pub(super) struct Replacement {
 impl Replacement {
     pub(super) fn open(place: &Path) -> Result<Self, Failure> {
         if place.is_dir() {
-            return Err(InputError::new(place, None, "is a folder").into());
+            return Err(InputError::new(place, None, "is a directory").into());
         }
         let mut new = place.as_os_str().to_owned();
         new.push(".new");

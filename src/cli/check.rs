@@ -37,10 +37,10 @@ Verdicts and exit codes (the worst verdict counts):
   8 divergent    two signed state roots conflict; keep the --json output as evidence
 Exit code 2 means invalid arguments or an invalid cluster file.")]
 pub struct Args {
-    /// A zone of the cluster
+    /// Zone to check
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Name,
-    /// The cluster file, with replica addresses and trust anchors
+    /// Cluster file with replica addresses and trust anchors [default: the one saved by `torrens trust add`]
     #[arg(long, value_name = "FILE", alias = "cluster", env = CLUSTER_FILE)]
     trust: Option<PathBuf>,
     /// Another server of the zone to compare; repeat for several

@@ -14,14 +14,15 @@ pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
 
 #[derive(Debug, clap::Args)]
 pub struct ClusterArgs {
-    /// The cluster's file: its replicas and public keys [default: what `torrens trust add` took up]
+    /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`]
     #[arg(long, value_name = "FILE", env = CLUSTER_FILE)]
     cluster: Option<PathBuf>,
-    /// Seconds to wait for enough replicas to agree, at each step
+    /// Timeout in seconds for each request to be confirmed by enough replicas
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
     pub timeout: Duration,
-    /// Where to remember how far the cluster had come [default: $XDG_STATE_HOME/torrens or ~/.local/state/torrens]
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory for client state, used to reject stale replies [default: $XDG_STATE_HOME/torrens or
+    /// ~/.local/state/torrens]
+    #[arg(long, value_name = "DIR")]
     pub state: Option<PathBuf>,
 }
 
@@ -50,8 +51,7 @@ pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let taken_up = || own_file().filter(|file| file.exists());
     named.map(Path::to_owned).or_else(taken_up).ok_or_else(|| {
         Failure::Usage(
-            "which network? Take one up with `torrens trust add URL --fingerprint …`, or name its file with --cluster"
-                .into(),
+            "no cluster is configured: run `torrens trust add URL --fingerprint …`, or pass --cluster FILE".into(),
         )
     })
 }
@@ -60,9 +60,10 @@ pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
 pub fn trust_file(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let Some(folder) = named.filter(|path| path.is_dir()) else { return file_or_default(named) };
     let places = [folder.join("cluster.toml"), folder.join("../cluster.toml")];
-    places.into_iter().find(|file| file.exists()).ok_or_else(|| {
-        Failure::Usage(format!("{}: no cluster.toml there, which says whose signatures count", folder.display()))
-    })
+    places
+        .into_iter()
+        .find(|file| file.exists())
+        .ok_or_else(|| Failure::Usage(format!("{}: no cluster.toml in this directory or its parent", folder.display())))
 }
 
 /// Where the certificate of a cluster's authority lies for other programs.
@@ -90,9 +91,9 @@ pub fn own_file() -> Option<PathBuf> {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds: f64 = text.parse().map_err(|_| "a number of seconds, such as 30 or 0.5".to_owned())?;
+    let seconds: f64 = text.parse().map_err(|_| "expected a number of seconds, such as 30 or 0.5".to_owned())?;
     if !(0.1..=3600.0).contains(&seconds) {
-        return Err("from 0.1 to 3600 seconds".to_owned());
+        return Err("must be from 0.1 to 3600 seconds".to_owned());
     }
     Ok(Duration::from_secs_f64(seconds))
 }
@@ -103,5 +104,5 @@ pub fn absolute_name(text: &str) -> Result<Name, String> {
 }
 
 pub fn public_key(text: &str) -> Result<PublicKey, String> {
-    PublicKey::parse(text).ok_or_else(|| "write it as `torrens key show` prints it: ed25519:BASE64".to_owned())
+    PublicKey::parse(text).ok_or_else(|| "expected ed25519:BASE64, as printed by `torrens key show`".to_owned())
 }

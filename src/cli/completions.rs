@@ -14,7 +14,7 @@ Examples:
   torrens completions fish > ~/.config/fish/completions/torrens.fish
   torrens completions zsh > /usr/local/share/zsh/site-functions/_torrens")]
 pub struct Args {
-    /// The shell that is to complete the command
+    /// Shell to generate the script for
     shell: Shell,
 }
 

@@ -69,25 +69,25 @@ impl Draft {
         let asks = match action {
             Action::Set { changes } => {
                 let changes: String = changes.iter().map(describe_change).collect();
-                format!("to change these records:\n{changes}")
+                format!("change these records:\n{changes}")
             }
             // All of them: who signs reads nothing else.
             Action::IssueCertificate { names, .. }
             | Action::IssueCertificateFor { names, .. }
             | Action::IssueOneSidedCertificate { names, .. } => {
                 let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-                format!("a certificate for {}", names.join(", "))
+                format!("issue a certificate for {}", names.join(", "))
             }
             action => asked_for(action),
         };
-        format!("{title}: {asks} (until {valid_until})\n")
+        format!("{title}: {asks} (valid until {valid_until})\n")
     }
 
     pub fn report(&self) -> Report {
         let missing = self.signers.iter().filter(|(_, signature)| signature.is_none());
         let missing: Vec<String> = missing.map(|(signer, _)| signer.to_string()).collect();
         let text = format!(
-            "{}Not submitted yet. Still to sign: {}\nEach runs, the next with what the one before printed:\n  torrens title sign {self} --key KEY\n",
+            "{}Not submitted yet. Missing signatures: {}\nSend this command to the next signer:\n  torrens title sign {self} --key KEY\n",
             self.describe(),
             missing.join(", ")
         );
@@ -99,7 +99,7 @@ impl Draft {
 fn describe_change(change: &RecordChange) -> String {
     let (name, rtype) = change.place();
     match change {
-        RecordChange::Delete { .. } => format!("  {name} {rtype}: none\n"),
+        RecordChange::Delete { .. } => format!("  {name} {rtype}: delete\n"),
         RecordChange::Put { rrset, .. } => {
             let line = |data: &Vec<u8>| format!("  {name} {} {rtype} {}\n", rrset.ttl, rdata_to_text(rtype, data));
             rrset.rdatas().iter().map(line).collect()

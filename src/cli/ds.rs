@@ -20,16 +20,16 @@ Examples:
   torrens ds names.example. --cluster cluster.toml >> db.example
   torrens ds names.example. --dnskey --cluster cluster.toml > names.example.key
 
-The DS record goes into the parent zone, beside the NS records of the delegation; the parent may choose another TTL.
-The DNSKEY record is for validators that trust the zone itself, as a trust-anchor-file of unbound.")]
+Publish the DS record in the parent zone, next to the delegation's NS records; the parent may use a
+different TTL. Use the DNSKEY record as a trust anchor, for example in Unbound's trust-anchor-file.")]
 pub struct Args {
-    /// One zone of the cluster; all of them if none is named
+    /// Zone to print [default: all zones of the cluster]
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Option<Name>,
-    /// The cluster's file: its zones and their keys
+    /// Cluster file with the zones' public keys [default: the one saved by `torrens trust add`]
     #[arg(long, value_name = "FILE", env = CLUSTER_FILE)]
     cluster: Option<PathBuf>,
-    /// Print the DNSKEY record instead
+    /// Print the DNSKEY record instead of the DS record
     #[arg(long)]
     dnskey: bool,
 }
@@ -52,7 +52,7 @@ impl Args {
 pub fn named<'a>(cluster: &'a Cluster, name: &Name) -> Result<&'a Zone, Failure> {
     cluster.zones.iter().find(|zone| zone.name == *name).ok_or_else(|| {
         let zones: Vec<String> = cluster.zones.iter().map(|zone| zone.name.to_string()).collect();
-        Failure::Usage(format!("{name} is no zone of this cluster: name one of {}", zones.join(", ")))
+        Failure::Usage(format!("{name} is not a zone of this cluster: expected one of {}", zones.join(", ")))
     })
 }
 

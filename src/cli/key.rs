@@ -16,48 +16,50 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Make a new key
+    /// Generate an Ed25519 owner key
     #[command(after_help = "Example:\n  torrens key generate --out alice.key")]
     Generate {
-        /// The file to write: PKCS#8 PEM, for your eyes only, never over an existing file
+        /// Output file (PKCS#8 PEM, mode 0600); must not exist
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Have your browser make a passkey that can own names
+    /// Create a WebAuthn passkey to use as an owner key
     #[command(after_help = "\
-Your browser or phone keeps the key; the file says where it is and has no secret. Name it where a key file is asked for, and confirm in
-your browser whatever you do.
+Your browser or phone stores the private key. The output file only identifies the passkey and
+contains no secret. Pass it to --key like a key file, then confirm each operation in your browser.
 
 Example:
   torrens key passkey --out me.passkey
   torrens title register alice.names.example. --key me.passkey --cluster cluster.toml")]
     Passkey {
-        /// The file to write, never over an existing one
+        /// Output file; must not exist
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
     },
-    /// Print the public key, as `title transfer --to` takes it
+    /// Print a key's public key, in the format that `title transfer --to` expects
     #[command(after_help = "Example:\n  torrens title transfer alice.names.example. --key alice.key \\\n      \
                             --to \"$(torrens key show bob.key)\" --cluster cluster.toml")]
     Show {
-        /// A key file, or the .pub file of a key that an SSH agent has
+        /// Key file, passkey file, or .pub file of a key in your SSH agent
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Write a key as `nsupdate -k` takes it: to change a name's records with no tool of this network
-    #[command(
-        after_help = "The other way round, every --key here takes a file of `dnssec-keygen -T KEY -a ED25519 -n ENTITY NAME`: \
-                            the one that ends in .private.\n\nExample:\n  torrens key export alice.key --name alice.names.example"
-    )]
+    /// Export a key in BIND format, for SIG(0) updates with `nsupdate -k`
+    #[command(after_help = "\
+No import is needed in the other direction: --key accepts the .private file written by
+`dnssec-keygen -T KEY -a ED25519 -n ENTITY NAME`.
+
+Example:
+  torrens key export alice.key --name alice.names.example")]
     Export {
-        /// A key file
+        /// Key file to export
         #[arg(value_name = "FILE")]
         file: PathBuf,
-        /// The name whose records it is for
+        /// Name that the key will update
         #[arg(long, value_name = "NAME", value_parser = absolute_name)]
         name: Name,
-        /// Where to write the two files
-        #[arg(long, value_name = "FOLDER", default_value = ".")]
+        /// Output directory for the .key and .private files
+        #[arg(long, value_name = "DIR", default_value = ".")]
         dir: PathBuf,
     },
 }
@@ -71,7 +73,7 @@ impl Command {
                 let public = key.public().to_string();
                 let out = out.display().to_string();
                 let text = format!(
-                    "{public}\nThe private key is in {out}. Names belong to whoever has it: keep a copy where nobody finds it.\n"
+                    "{public}\nWrote the private key to {out}. Anyone who has it controls its names, so keep it secret and back it up.\n"
                 );
                 Ok(Report::accepted(text, json!({ "public": public, "file": out })))
             }

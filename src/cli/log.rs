@@ -62,7 +62,7 @@ where
         match left_out {
             None => return Ok(()),
             Some(0) => {}
-            Some(count) => writeln!(writer, "{:>5} and {count} more like this one:", metadata.level())?,
+            Some(count) => writeln!(writer, "{:>5} suppressed {count} messages like the following:", metadata.level())?,
         }
         self.format.format_event(context, writer, event)
     }

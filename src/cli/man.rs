@@ -18,7 +18,7 @@ Examples:
   torrens man | man -l -
   torrens man --out /usr/local/share/man/man1")]
 pub struct Args {
-    /// A folder for the pages of all commands; without it, the first one is printed
+    /// Write the pages of all commands to this directory [default: print torrens(1)]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
@@ -33,7 +33,7 @@ impl Args {
         for (file, page) in &pages {
             write(folder, file, page).map_err(|error| Failure::Usage(format!("{}: {error}", folder.display())))?;
         }
-        let text = format!("{} pages are in {}\n", pages.len(), folder.display());
+        let text = format!("Wrote {} pages to {}\n", pages.len(), folder.display());
         Ok(Report::accepted(text, json!({ "pages": pages.iter().map(|(file, _)| file).collect::<Vec<_>>() })))
     }
 }

@@ -1,8 +1,14 @@
-//! The `torrens` command: one file for each subcommand.
+//! The `torrens` command-line interface, with one module per subcommand.
 //!
-//! Exit codes: 0 done or accepted; 1 refused, with the reason; 2 wrong usage or a broken input file; 3 not confirmed by
-//! enough replicas in time; 4 to 8 what `check` found. Results go to stdout, as text or with `--json` as one JSON
-//! object; everything else to stderr.
+//! Results go to stdout, as text or, with `--json`, as one JSON object. Warnings and errors in text form go to stderr.
+//!
+//! | Exit code | Meaning |
+//! |---|---|
+//! | 0 | The command succeeded, or the operation was accepted. |
+//! | 1 | The operation was refused, or the checked input is invalid. The output gives the reason. |
+//! | 2 | An argument or an input file is invalid. |
+//! | 3 | Too few replicas confirmed the result before the timeout. The operation may still be executed. |
+//! | 4 to 8 | The verdict of `torrens check`. |
 
 mod agent;
 mod backup;
@@ -43,7 +49,7 @@ use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior,
 pub use operation::local_time;
 pub use output::{Exit, Failure, Report};
 
-/// A DNS registry and certificate authority that no single party controls.
+/// A Byzantine-fault-tolerant DNS registry and certificate authority
 #[derive(Debug, Parser)]
 #[command(name = "torrens", version, propagate_version = true, after_help = EXIT_CODES)]
 pub struct Cli {
@@ -55,7 +61,7 @@ pub struct Cli {
 }
 
 const EXIT_CODES: &str = "\
-Exit codes: 0 accepted, 1 refused, 2 wrong usage or input file, 3 not confirmed in time
+Exit codes: 0 success, 1 refused, 2 invalid arguments or input file, 3 not confirmed before the timeout
 
 Examples:
   torrens testbed --dir demo
@@ -64,49 +70,89 @@ Examples:
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Make and show the keys that own names
-    #[command(subcommand)]
+    /// Generate, show and export owner keys
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  torrens key generate --out alice.key\n  torrens key show alice.key"
+    )]
     Key(key::Command),
-    /// Register names, set their records, hand them over, look them up
-    #[command(subcommand)]
+    /// Register, update, transfer and look up names (a title is the ownership record of a name)
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  torrens title register alice.names.example. --key alice.key
+  torrens title set alice.names.example. --key alice.key '@ 300 A 192.0.2.1'
+  torrens title show alice.names.example."
+    )]
     Title(title::Command),
-    /// Get certificates for names
-    #[command(subcommand)]
+    /// Issue, list and revoke X.509 certificates
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  torrens cert issue alice.names.example. --key alice.key --csr alice.csr --out chain.pem
+  torrens cert list alice.names.example."
+    )]
     Cert(cert::Command),
-    /// Check a receipt without asking anybody, and say what it proves
+    /// Verify a receipt offline and print what it proves
     Verify(verify::Args),
-    /// Have a document witnessed, at a time that the replicas agreed on, and get a receipt
+    /// Get an RFC 3161 timestamp for a file
     Notarise(notarise::Args),
     Agent(agent::Args),
-    /// Ask all servers of a zone, and say which lag, withhold, forge or contradict each other
+    /// Check every server of a zone for stale, missing, forged or conflicting data
     Check(check::Args),
-    /// Look at zones' master files
-    #[command(subcommand)]
+    /// Validate and export zone files
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  torrens zone check zones/names.example.zone
+  torrens zone export /var/lib/torrens --out zones"
+    )]
     Zone(zone::Command),
-    /// Print the DS records that parents of the cluster's zones publish
+    /// Print the DS records to publish in the parent zones
     Ds(ds::Args),
-    /// Choose the network that commands ask, and check whose it is
-    #[command(subcommand)]
+    /// Set or show the default cluster and its fingerprint
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  torrens trust add cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
+  torrens trust show"
+    )]
     Trust(trust::Command),
     Backup(backup::Args),
-    /// Show the state of a cluster, what is wrong with it, and what to do
+    /// Show the cluster's health, any problems and how to fix them
     Status(status::Args),
-    /// Put load on a cluster, or on the DNS server alone, and measure
-    #[command(subcommand)]
+    /// Benchmark a cluster or the DNS server
+    #[command(subcommand, after_help = "Example:\n  torrens bench update --cluster demo/cluster.toml")]
     Bench(bench::Command),
     Simulate(simulate::Args),
     Testbed(testbed::TestbedArgs),
-    /// Make a machine's own keys, for a network of several operators
-    #[command(subcommand)]
+    /// Manage an operator's keys and approvals in a multi-operator cluster
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  torrens operator new --name \"Example Org\" --address torrens.example.org --dir /var/lib/torrens
+  torrens operator approve draft --dir /var/lib/torrens"
+    )]
     Operator(operator::Command),
-    /// Invite people to register names in a zone
-    #[command(subcommand)]
+    /// Create invitations to register names in a zone
+    #[command(subcommand, after_help = "Example:\n  torrens registry invite names.example. --key registry.key")]
     Registry(registry::Command),
-    /// Plan such a network, read its plan, join it; change its rules and its terms
-    #[command(subcommand)]
+    /// Plan or join a multi-operator cluster, and change its protocol version or zone policy
+    #[command(
+        subcommand,
+        after_help = "\
+Examples:
+  torrens network show plan.toml
+  torrens network propose names.example. 'heartbeat = \"1m\"' > draft"
+    )]
     Network(network::Command),
     Replica(replica::ReplicaArgs),
-    /// Print a script with which a shell completes this command
+    /// Print a shell completion script
     Completions(completions::Args),
     /// Print or write the manual pages
     Man(man::Args),
@@ -152,7 +198,7 @@ fn forbid_core_dumps() -> rustix::io::Result<()> {
 pub fn main() -> ExitCode {
     let cli = Cli::try_parse().unwrap_or_else(|error| output::redact_usage_error(error).exit());
     if let Err(error) = forbid_core_dumps() {
-        eprintln!("warning: should this process crash, its keys may be in a core dump: {error}");
+        eprintln!("warning: cannot disable core dumps, so a crash may write keys to disk: {error}");
     }
     let command = match cli.command {
         // It logs as its configuration says.
@@ -171,7 +217,9 @@ pub fn main() -> ExitCode {
 pub fn run(command: impl Future<Output = Result<Report, Failure>>, as_json: bool) -> ExitCode {
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
-        Err(error) => return output::print(Err(Failure::Usage(format!("no threads to run on: {error}"))), as_json),
+        Err(error) => {
+            return output::print(Err(Failure::Usage(format!("cannot start the async runtime: {error}"))), as_json);
+        }
     };
     let result = runtime.block_on(command);
     // Whatever still waits for a replica is not worth waiting for.

@@ -14,19 +14,20 @@ use crate::time::Timestamp;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Only the file's SHA-256 digest leaves this machine. It gets a place in the order of all that the network does, at a time that the
-replicas agreed on, and a receipt that proves it: a time-stamp (RFC 3161), which OpenSSL and others check. Keep it beside the
-document; replicas forget it.
+Sends only the file's SHA-256 digest. The cluster assigns the digest a log position and a consensus
+time, and returns an RFC 3161 timestamp that OpenSSL and other tools can verify. Keep the timestamp
+with the file: replicas do not store it.
 
-It takes neither a key nor a name. To have it in the history of a name of yours, for good: torrens title notarise
+No key or name is required. To record the digest permanently in the history of a name that you own,
+use `torrens title notarise`.
 
 Example:
   torrens notarise will.pdf")]
 pub struct Args {
-    /// The document
+    /// File to timestamp
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Where to write the receipt [default: FILE.tsr]
+    /// Output file for the timestamp response [default: FILE.tsr]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -57,7 +58,7 @@ impl Args {
         let (file, out, authority) =
             (self.file.display(), out.display(), authority_file(&self.cluster.file()?).display().to_string());
         let text = format!(
-            "{file} was there at {}, place {position} in the order.\nThe receipt is in {out}. Anybody can check it:\n  \
+            "Timestamped {file} at {}, log position {position}.\nWrote the timestamp to {out}. To verify it:\n  \
              openssl ts -verify -data {file} -in {out} -CAfile {authority}\n",
             date(time)
         );

@@ -28,20 +28,20 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 pub struct OwnerArgs {
-    /// The name, with or without the last dot
+    /// Domain name; the trailing dot is optional
     #[arg(value_parser = absolute_name)]
     pub name: Name,
-    /// Your key file; several, if more than one key has to sign. Or the .pub file of a key that your SSH agent has
+    /// Key file, passkey file, or .pub file of a key in your SSH agent; repeat if several keys must sign
     #[arg(long = "key", value_name = "FILE", required = true)]
     pub keys: Vec<PathBuf>,
-    /// Public key of somebody who has to sign as well, elsewhere: prints what to pass on, and submits nothing
-    #[arg(long = "cosigner", value_name = "PUBLIC", value_parser = public_key)]
+    /// Public key of a co-signer on another machine; prints the operation for `torrens title sign` instead of
+    /// submitting it
+    #[arg(long = "cosigner", value_name = "PUBKEY", value_parser = public_key)]
     pub cosigners: Vec<PublicKey>,
-    /// Keep secret what you ask for until its place in the order is fixed, so that nobody can get ahead of you; takes a
-    /// little longer
+    /// Encrypt the operation until it is ordered, to prevent front-running (adds some latency)
     #[arg(long)]
     pub sealed: bool,
-    /// Write a receipt there: what was asked for and what became of it, for anybody to check with `torrens verify`
+    /// Write a receipt for the operation and its outcome, which anyone can check with `torrens verify`
     #[arg(long, value_name = "FILE")]
     pub receipt: Option<PathBuf>,
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub struct OwnerArgs {
 impl OwnerArgs {
     pub fn open(&self) -> Result<Owner, Failure> {
         let mut keys = self.keys.iter().map(|path| Signer::load(path)).collect::<Result<Vec<_>, _>>()?.into_iter();
-        let key = keys.next().ok_or_else(|| Failure::Usage("no key: name its file with --key".into()))?;
+        let key = keys.next().ok_or_else(|| Failure::Usage("no signing key: pass --key FILE".into()))?;
         Ok(Owner {
             key,
             others: keys.collect(),
@@ -123,7 +123,11 @@ impl Owner {
         let cluster = self.client.cluster();
         let Some(zone) = cluster.zone_for(&self.name).map(|zone| zone.name.clone()) else {
             let zones: Vec<String> = cluster.zones.iter().map(|zone| zone.name.to_string()).collect();
-            return Err(Failure::Usage(format!("{} lies in no zone of this cluster: {}", self.name, zones.join(" "))));
+            return Err(Failure::Usage(format!(
+                "{} is not in any of this cluster's zones: {}",
+                self.name,
+                zones.join(" ")
+            )));
         };
         let mut operation = if action == Action::Register {
             self.registration(&zone).await?
@@ -157,7 +161,7 @@ impl Owner {
         let Some(title) = self.client.title(&self.name).await?.body else { return Ok(None) };
         let Some(told) = &title.protection else { return Ok(Some(Protection::none(title.owner))) };
         let unknown =
-            || Failure::Usage("the title's protection is newer than this command: install a later release".into());
+            || Failure::Usage("this release does not support the title's protection settings: upgrade torrens".into());
         told.meant().map(Some).ok_or_else(unknown)
     }
 }
@@ -192,7 +196,7 @@ async fn write_receipt(
             OperationResult::Refused { .. } => "refused",
         };
         Failure::NotConfirmed(format!(
-            "{word} at position {}, but there is no receipt: {error}\nFor ten minutes you can get it with\n  \
+            "{word} at position {}, but the receipt could not be fetched: {error}\nTo fetch it within the next ten minutes:\n  \
              torrens title prove --operation {digest} --out FILE",
             done.position
         ))
@@ -204,7 +208,7 @@ async fn write_receipt(
 fn receipt_line(file: Option<&Path>) -> String {
     file.map_or_else(String::new, |file| {
         let file = file.display();
-        format!("The receipt is in {file}. Anybody can check it:\n  torrens verify {file}\n")
+        format!("Wrote the receipt to {file}. To verify it:\n  torrens verify {file}\n")
     })
 }
 
@@ -226,7 +230,7 @@ pub async fn submit(
     let submission = submission.map_err(|error| {
         let digest = SignedOperation::digest_of_bytes(&bytes);
         Failure::NotConfirmed(format!(
-            "{error}\nOperation {digest} may still be executed until {}; `torrens title history {}` tells.",
+            "{error}\nOperation {digest} may still be executed until {}; check with `torrens title history {}`.",
             date(signed.operation.valid_until),
             signed.operation.title
         ))
@@ -235,7 +239,7 @@ pub async fn submit(
         Submission::Confirmed(confirmed) => confirmed,
         Submission::Refused(Refused { code, message }) => {
             if file.is_some() {
-                tracing::warn!("no receipt: it was refused before it had a place in the order");
+                tracing::warn!("no receipt was written: the operation was refused before it was ordered");
             }
             return Ok(Done::Told(Report::refused(&code, &message)));
         }
@@ -261,7 +265,7 @@ impl Accepted {
         let Self { confirmed, zone, serial, .. } = self;
         let mut text = format!("accepted at position {}, zone {zone} serial {serial}\n", confirmed.position);
         if !confirmed.visible {
-            let _ = writeln!(text, "Not served yet: serial {serial} was still being signed when time ran out.");
+            let _ = writeln!(text, "Not served yet: serial {serial} was still being signed at the timeout.");
         }
         text += &receipt_line(self.receipt.as_deref());
         text += next;
@@ -284,7 +288,7 @@ fn refused_at(confirmed: &Confirmed, code: &str, message: &str) -> Report {
 pub fn no_such_title(cluster: &Cluster, name: &Name) -> Report {
     let refusal = match cluster.title_of(name) {
         Ok(title) if title == *name => {
-            let message = format!("nobody holds {name}; `torrens title register {name}` takes it");
+            let message = format!("{name} is not registered; register it with `torrens title register {name}`");
             return Report::refused("no-such-title", &message);
         }
         Ok(title) => {

@@ -105,7 +105,7 @@ pub(super) fn redact_usage_error(error: clap::Error) -> clap::Error {
     }
     clap::Error::raw(
         error.kind(),
-        "invalid argument (possible secret, not shown): give a file's name, not its contents\n",
+        "invalid argument (possible secret, not shown): pass the file name, not the file's contents\n",
     )
 }
 
@@ -143,7 +143,7 @@ pub fn print(result: Result<Report, Failure>, as_json: bool) -> ExitCode {
     };
     match written {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            let _ = writeln!(io::stderr(), "torrens: printing the result: {error}");
+            let _ = writeln!(io::stderr(), "torrens: cannot print the result: {error}");
         }
         _ => {}
     }

@@ -17,30 +17,31 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Make codes, each good for one name
+    /// Create invitation codes, each valid for one registration
     Invite(Invite),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Asks nobody: it can run on the machine that has the registry's key, and is off otherwise. Whoever has a code can register one
-name with it, whichever is free, also where others pay a price.
+Works offline, so the registry key can stay on a disconnected machine. The holder of a code can
+register any one available name, without the proof of work that the zone may otherwise require.
 
 Example:
   torrens registry invite names.example. --key registry.key --count 10 > codes
   torrens title register alice.names.example. --key alice.key --invitation torrens-invitation:…")]
 pub struct Invite {
-    /// The zone
+    /// Zone in which the codes are valid
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Name,
-    /// Key file of the registry, which owns the names that the zone began with
+    /// Registry key file (the key that owns the zone's initial names)
     #[arg(long, value_name = "FILE")]
     key: PathBuf,
-    /// How many
+    /// Number of codes to create
     #[arg(long, value_name = "N", default_value_t = 1)]
     count: usize,
-    /// How long they are good, such as 30d
-    #[arg(long, value_name = "TIME", default_value = "30d", value_parser = |text: &str| parse_seconds(text).ok_or("write a time such as 30d"))]
+    /// Validity period of the codes, such as 30d or 12h
+    #[arg(long = "valid-for", alias = "valid", value_name = "DURATION", default_value = "30d")]
+    #[arg(value_parser = |text: &str| parse_seconds(text).ok_or("expected a duration such as 30d"))]
     valid: u32,
     #[command(flatten)]
     cluster: ClusterArgs,

@@ -436,7 +436,7 @@ async fn a_name_from_registration_to_transfer_while_the_first_replica_lies() {
     let shown = scene.run("title show alice.names.example.").await.unwrap();
     assert_eq!(shown.json["title"]["owner"], bob.trim());
     assert_eq!(shown.json["height"], 4);
-    assert!(shown.text.contains("height 4, agreed time 2033-05-18T03:33:20Z"), "{}", shown.text);
+    assert!(shown.text.contains("height 4, consensus time 2033-05-18T03:33:20Z"), "{}", shown.text);
     let history = scene.run("title history alice.names.example.").await.unwrap();
     assert_eq!(history.json["history"]["entries"].as_array().unwrap().len(), 4);
     assert!(history.text.contains("transferred from"), "{}", history.text);
@@ -538,7 +538,7 @@ async fn a_certificate_is_written_with_its_chain() {
     assert_eq!((&if_due.json["result"], if_due.exit), (&"accepted".into(), Exit::Accepted), "{}", if_due.text);
     fs::remove_file(scene.folder.path().join("chain.pem")).unwrap();
     let failure = scene.run(&format!("{issue} --san mail.alice.names.example.")).await.unwrap_err();
-    assert!(matches!(&failure, Failure::Usage(what) if what.contains("is not for mail")), "{failure:?}");
+    assert!(matches!(&failure, Failure::Usage(what) if what.contains("does not cover mail")), "{failure:?}");
     assert!(!scene.folder.path().join("chain.pem").exists() && !scene.folder.path().join("chain.pem.new").exists());
 }
 

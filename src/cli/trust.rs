@@ -14,34 +14,35 @@ use crate::config::rollback::Rollback;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Take up a network: get its members' keys from anybody, check them by their fingerprint, and keep them for later
-    /// commands
+    /// Download a cluster file, verify its fingerprint and save it as the default cluster
     Add(Add),
-    /// Show the network that commands ask, and its fingerprint
+    /// Show the default cluster and its fingerprint
     Show(Show),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The fingerprint is what the members of the network publish, each in its own way: compare those of several. Whoever hands
-out the file can change nothing in it.
+Each operator publishes the cluster's fingerprint independently; compare it across several of them.
+The source of the file does not need to be trusted, because the fingerprint and the operators'
+signatures authenticate its contents.
 
 Example:
   torrens trust add http://torrens.example.org:5304 --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
   torrens status")]
 pub struct Add {
-    /// Address of any replica, or a cluster.toml
+    /// HTTP URL of any replica, or path to a cluster.toml
     #[arg(value_name = "URL|FILE")]
     source: String,
-    /// The network's fingerprint, as its members publish it
+    /// Expected cluster fingerprint, as published by the operators
     #[arg(long, value_name = "FINGERPRINT")]
     fingerprint: Option<String>,
-    /// Write the file there, for --cluster, and leave what later commands ask as it is
+    /// Write the cluster file here, for use with --cluster, and leave the default cluster unchanged
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  torrens trust show\n  torrens trust show --cluster cluster.toml")]
 pub struct Show {
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -67,19 +68,19 @@ impl Add {
         };
         let (cluster, text) = Cluster::restore(&text, Path::new(&self.source))?;
         if cluster.signers != cluster.committee.everybody() {
-            return Err(Failure::Usage(format!("{}: not signed by all members of the network", self.source)));
+            return Err(Failure::Usage(format!("{}: not signed by all operators of the cluster", self.source)));
         }
         let found = cluster.fingerprint();
         match &self.fingerprint {
             None => {
                 return Err(Failure::Usage(format!(
-                    "this is the network {found}, it says. See whether its members publish the same, and add --fingerprint \
+                    "the cluster's fingerprint is {found}. Compare it with the one that the operators publish, then add --fingerprint \
                      \"{found}\""
                 )));
             }
             Some(expected) if digits(expected) != digits(&found) => {
                 return Err(Failure::Usage(format!(
-                    "{}: this is the network {found}, not {expected}. Nothing was changed",
+                    "{}: the cluster's fingerprint is {found}, not {expected}. Nothing was changed",
                     self.source
                 )));
             }
@@ -100,8 +101,8 @@ impl Add {
         let before = file.exists().then(|| Cluster::load(&file)).transpose()?;
         if let Some(before) = before.filter(|before| before.fingerprint() != cluster.fingerprint()) {
             return Err(Failure::Usage(format!(
-                "commands ask the network {} already. Keep this one in a file of its own, with --out FILE, and name that with \
-                 --cluster; or remove {}",
+                "the default cluster is already {}. Save this one with --out FILE and select it with --cluster, or \
+                 remove {}",
                 before.fingerprint(),
                 file.display()
             )));
@@ -141,7 +142,7 @@ fn report(cluster: &Cluster, file: &Path, result: &str) -> Report {
         cluster.replicas.iter().map(|replica| [replica.id.0.to_string(), replica.api.clone(), replica.dns.to_string()]);
     let zones: Vec<String> = cluster.zones.iter().map(|zone| zone.name.to_string()).collect();
     let text = format!(
-        "network {}, in {}\n\n{}\nzones: {}\nMay fail or lie without harm: {}\n",
+        "cluster {}, in {}\n\n{}\nzones: {}\nByzantine faults tolerated: {}\n",
         cluster.fingerprint(),
         file.display(),
         table(["replica", "API", "DNS"], rows),

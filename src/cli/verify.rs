@@ -18,22 +18,22 @@ use crate::time::Timestamp;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Nothing is asked of the network, and neither the file nor whoever it comes from is believed: what it says follows from what a
-quorum of the replicas signed, or it is refused.
+Verification is offline and does not trust the receipt's source. A receipt is valid only if its
+contents follow from a state root signed by a quorum of replicas.
 
-Owners get receipts with `--receipt FILE` for what they do, everybody with `torrens title prove`, or from any replica:
+To get a receipt, add `--receipt FILE` to an operation, run `torrens title prove`, or query any replica:
   curl http://HOST:5304/v1/titles/alice.names.example/receipt
 
 Examples:
   torrens verify alice.receipt --trust demo/trust
   torrens verify alice.receipt --not-transferred 2026-01-01 2026-06-30T12:00:00Z")]
 pub struct Args {
-    /// The receipt
+    /// Receipt to verify
     file: PathBuf,
-    /// Whom to trust: the network's cluster.toml, or a folder with it [default: what `torrens trust add` took up]
+    /// Trusted cluster file, or a directory that contains it [default: the one saved by `torrens trust add`]
     #[arg(long, value_name = "FILE|DIR", env = CLUSTER_FILE, alias = "cluster")]
     trust: Option<PathBuf>,
-    /// Ask whether it shows that the title had one owner from the one day or moment to the other
+    /// Also require proof that the owner did not change between two dates or UTC times
     #[arg(long, num_args = 2, value_names = ["FROM", "TO"], value_parser = moment)]
     not_transferred: Option<Vec<Moment>>,
 }
@@ -48,7 +48,9 @@ fn moment(text: &str) -> Result<Moment, String> {
         true => (text.to_owned(), 1_000),
         false => (format!("{text}T00:00:00Z"), 86_400_000),
     };
-    let parsed: DateTime = whole.parse().map_err(|_| "write it as 2026-06-30 or 2026-06-30T12:00:00Z".to_owned())?;
+    let parsed: DateTime = whole
+        .parse()
+        .map_err(|_| "expected a date or UTC time, such as 2026-06-30 or 2026-06-30T12:00:00Z".to_owned())?;
     let start = parsed.unix_duration().as_secs() * 1000;
     Ok(Moment(Timestamp(start), Timestamp(start + length - 1)))
 }
@@ -61,7 +63,7 @@ impl Args {
         let file = self.file.display();
         let proven = match verify_copy(&text, &cluster) {
             Ok(proven) => proven,
-            Err(error) => return Ok(Report::refused("unproven", &format!("{file} proves nothing: {error}"))),
+            Err(error) => return Ok(Report::refused("unproven", &format!("cannot verify {file}: {error}"))),
         };
         let mut report = report(&proven, &cluster);
         if let Some([Moment(from, _), Moment(_, to)]) = self.not_transferred.as_deref() {
@@ -71,8 +73,11 @@ impl Args {
                     return Err(Failure::Usage(format!("--not-transferred: {why}")));
                 }
                 Err(why) => {
-                    let message =
-                        format!("{file} does not show one owner from {} to {}: {why}", date(*from), date(*to));
+                    let message = format!(
+                        "{file} does not prove unchanged ownership from {} to {}: {why}",
+                        date(*from),
+                        date(*to)
+                    );
                     return Ok(Report::refused("not-shown", &message));
                 }
             }
@@ -88,10 +93,10 @@ pub fn report(proven: &Proven, cluster: &Cluster) -> Report {
     let Proven { head, tells_end, fact } = proven;
     let (what, mut json, not) = describe(fact);
     let is_held = matches!(fact, Fact::Title(_) | Fact::History(..));
-    let end = if is_held && !tells_end { ", nor when its term ends, or whether it has" } else { "" };
+    let end = if is_held && !tells_end { ", or the registration's expiry" } else { "" };
     let (time, fingerprint) = (date(head.agreed_time), cluster.fingerprint());
     let text = format!(
-        "{what}\nProven for {time}, agreed time, height {}: a quorum of the replicas of network {fingerprint} signed it.\nNot \
+        "{what}\nProven as of consensus time {time}, height {}: signed by a quorum of cluster {fingerprint}.\nNot \
          proven: {not}{end}.\n",
         head.height
     );
@@ -107,7 +112,7 @@ fn describe(fact: &Fact) -> (String, Value, &'static str) {
     match fact {
         Fact::Free(name) => {
             let json = json!({ "of": "title", "name": name.to_string(), "title": null });
-            (format!("Nobody held {name}\n"), json, "that nobody took it since")
+            (format!("{name} was not registered\n"), json, "that the name is still unregistered")
         }
         Fact::Title(title) => {
             let title = TitleReport::from(&**title);
@@ -116,7 +121,7 @@ fn describe(fact: &Fact) -> (String, Value, &'static str) {
         Fact::History(title, entries) => {
             let (title, lines) = (TitleReport::from(&**title), entries.iter().map(HistoryLine::from));
             let lines: Vec<HistoryLine> = lines.collect();
-            let text = format!("{}\nAll that was ever done with it:\n{}", card(&title), history_lines(&lines));
+            let text = format!("{}\nComplete history:\n{}", card(&title), history_lines(&lines));
             let name = title.name.to_string();
             (text, json!({ "of": "history", "name": name, "title": title, "history": lines }), SINCE)
         }
@@ -128,7 +133,7 @@ fn describe(fact: &Fact) -> (String, Value, &'static str) {
             };
             let asked = operation.as_ref().map(|signed| {
                 let SignedOperation { operation, signer, .. } = &**signed;
-                let by = if signed.clone().verify().is_some() { "signed by" } else { "with a false signature of" };
+                let by = if signed.clone().verify().is_some() { "signed by" } else { "with an invalid signature for" };
                 format!("{}: {}, {by} {signer}\n", operation.title, asked_for(&operation.action))
             });
             let text = format!(
@@ -145,12 +150,12 @@ fn describe(fact: &Fact) -> (String, Value, &'static str) {
                 "accepted": result.is_ok(),
                 "code": code,
             });
-            (text, json, "that what followed from it still stands")
+            (text, json, "that the operation's effect is still current")
         }
     }
 }
 
-const SINCE: &str = "what was done with it since";
+const SINCE: &str = "later changes to the title";
 
 #[cfg(test)]
 mod tests;

@@ -17,39 +17,40 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Say all that is wrong or odd in a zone's file, before keys are dealt for it
+    /// Validate a zone file and list all errors and warnings
     Check(Args),
-    /// Write a replica's zones as master files that say who owns each name, to start a new network from
+    /// Export a replica's zones, including each name's owner, as zone files for a new cluster
     Export(ExportArgs),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Owners keep their names, records and keys in a network that is started from these files. Histories, certificates and the
-zones' own keys stay behind: give the parent zone the new DS records. Any one replica's directory will do, of any
-release, or a backup.
+In a cluster created from these files, owners keep their names, records and keys. Histories,
+certificates and DNSSEC keys are not exported, so publish new DS records in the parent zone. The
+source can be any replica's directory or a backup, from any release.
 
 Example:
   torrens zone export /var/lib/torrens --out zones
   torrens network plan --zone zones/names.example.zone …")]
 pub struct ExportArgs {
-    /// The replica's directory, or its data directory
+    /// Replica directory, or its data directory
     #[arg(value_name = "DIR")]
     replica: PathBuf,
-    /// Where the files are to go, one for each zone
+    /// Output directory; one file is written per zone
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A warning says what will be left out or changed; with an error there is no zone.
+A warning describes data that would be dropped or changed on import. An error prevents the import and
+sets the exit code to 1.
 
 Examples:
   torrens zone check zones/names.example.zone
   torrens zone check names.example=zones/names.example.zone")]
 pub struct Args {
-    /// The master file, with the zone's name if it does not say that itself
+    /// Zone file; prefix it with NAME= if the file does not specify its origin
     #[arg(value_name = "[NAME=]FILE")]
     file: Source,
 }
@@ -81,12 +82,14 @@ impl ExportArgs {
             write_new(&path, &file.to_text(), &mut rollback)
                 .map_err(|error| Failure::Usage(format!("cannot write {}: {error}", path.display())))?;
             let records: usize = file.records.values().map(|rrset| rrset.rdatas().len()).sum();
-            let _ = writeln!(text, "{}: {records} records, {owned} names with an owner's key", path.display());
+            let _ = writeln!(text, "{}: {records} records, {owned} names with an owner key", path.display());
             let names: Vec<String> = protected.iter().map(Name::to_string).collect();
             if !names.is_empty() {
                 let names = names.join(" ");
-                let _ =
-                    writeln!(text, "The registry gets these, which several keys protect, to hand them back: {names}");
+                let _ = writeln!(
+                    text,
+                    "These names are protected by several keys and are assigned to the registry, which must transfer them back: {names}"
+                );
             }
             json.push(
                 json!({ "zone": file.apex, "file": path, "records": records, "owned": owned, "protected": names }),
@@ -115,7 +118,7 @@ fn report(checked: &Checked) -> Report {
             let _ = writeln!(text, "{}:{}: {kind}: {}", found.file, found.line, found.message);
         }
         if findings.omitted() > 0 {
-            let _ = writeln!(text, "and {} more of kind {kind}", findings.omitted());
+            let _ = writeln!(text, "and {} more {kind}s", findings.omitted());
         }
     }
     let records = |zone: &crate::zone::master::ZoneFile| -> usize {

@@ -1,20 +1,19 @@
-//! Whether the servers of a zone show what the cluster agreed on, lately: all are asked, nobody is believed.
+//! Checks that every server of a zone serves authentic, current data. No server is trusted.
 //!
-//! Of each server the SOA record and the heartbeat ([`crate::signing::heartbeat`]) are asked for over DNS, and verified
-//! under the zone's key; of a replica also its newest signed head ([`super::head`]), which names the root over its
-//! whole state, and how far it has come by its own word, over HTTP. The newest proven version and head are the measure
-//! for the others: what was signed once cannot be taken back, and no server can make it up. So a server is found
+//! The client queries each server over DNS for the SOA record and the heartbeat ([`crate::signing::heartbeat`]), and
+//! validates both against the zone's DNSSEC key. From each replica it also fetches, over HTTP, the latest signed state
+//! root ([`super::head`]) and the self-reported height. The newest validly signed serial and state root are the
+//! reference for all servers, because no single server can forge them. A server that is not healthy gets one verdict:
 //!
-//! * **divergent**: its signed head and another's are of no one order: the cluster signed two states;
-//! * **forging**: it shows what was not signed, or denies what others prove;
-//! * **withholding**: it answers, and knows more by its own word than it shows; or serves nothing of the zone;
-//! * **lagging**: what it shows is proven, and old: another shows a newer version or head, or the next heartbeat is
-//!   overdue, or a signature is outside its validity period by the local clock;
-//! * **silent**: no answer at all.
+//! * **divergent**: its signed state root conflicts with another replica's, so the cluster signed two histories;
+//! * **forging**: it serves data without a valid signature, or denies records that other servers prove to exist;
+//! * **withholding**: it reports newer data than it serves, or responds but does not serve the zone;
+//! * **lagging**: its data is authentic, but another server has a newer serial or state root, the heartbeat is overdue,
+//!   or a signature is outside its validity period according to the local clock;
+//! * **silent**: it does not respond.
 //!
-//! Versions and heads reach the replicas within milliseconds of each other; whoever is behind is asked once more a
-//! moment later before anything is said of it. Who shows no signed head of its own accord, though it answers, is behind
-//! as well.
+//! Replicas receive updates at slightly different times, so a server that is behind is queried again after a short
+//! delay before it gets a verdict. A replica that responds but has no signed state root also counts as behind.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -208,7 +208,7 @@ impl Cluster {
             toml::from_str(text).map_err(|error| (error.span(), error.message().trim().to_owned()))?;
         let committee = file.committee()?;
         let network = value(&file.network, "64 hexadecimal digits", Digest::parse)?;
-        let point = "base64 of a point of BLS12-381 in 48 bytes";
+        let point = "a base64-encoded 48-byte BLS12-381 point";
         let sealing = value(&file.sealing, point, |text| SealingKey::from_bytes(&base64(text)?))?;
         let heads = value(&file.heads, point, |text| HeadKey::from_bytes(&base64(text)?))?;
         let mut replicas: Vec<Replica> = Vec::with_capacity(file.replica.len());
@@ -223,22 +223,22 @@ impl Cluster {
         }
         let zones: Vec<Zone> = file.zone.into_iter().map(ZoneTable::meant).collect::<Result<_, _>>()?;
         if zones.is_empty() {
-            return Err((None, "no [[zone]]: a cluster serves at least one".to_owned()));
+            return Err((None, "missing [[zone]]: a cluster must have at least one zone".to_owned()));
         }
         let der =
             |text: &Spanned<String>, what| value(text, what, |text| data_encoding::BASE64.decode(text.as_bytes()).ok());
-        let ca = der(&file.ca, "base64 of a certificate")?;
+        let ca = der(&file.ca, "a base64-encoded certificate")?;
         let issuer = match (&file.issuer, &file.ca_crl) {
             (Some(issuer), Some(list)) => Some(Issuer {
-                certificate: der(issuer, "base64 of a certificate")?,
-                root_list: der(list, "base64 of a list of revoked certificates")?,
+                certificate: der(issuer, "a base64-encoded certificate")?,
+                root_list: der(list, "a base64-encoded CRL")?,
             }),
             (None, None) => None,
-            _ => return Err((None, "issuer and ca-crl go together".to_owned())),
+            _ => return Err((None, "issuer and ca-crl must be set together".to_owned())),
         };
         let mut signatures = Vec::new();
         for SignatureTable { value: text_of, .. } in &file.signature {
-            signatures.push(value(text_of, "base64 of 64 bytes", base64).map(Signature::from_bytes)?);
+            signatures.push(value(text_of, "a base64-encoded 64-byte signature", base64).map(Signature::from_bytes)?);
         }
         let (digest, mut signers) = (Self::digest_of(text), ReplicaSet::EMPTY);
         for (replica, signature) in replicas.iter().zip(&signatures) {
@@ -257,8 +257,8 @@ impl Cluster {
 
 /// Where the first signature begins.
 const SIGNATURES: &str = "\n[[signature]]";
-const CHANGED: &str = "the file was changed after its members signed it. Get it anew, or, if you changed it yourself, remove \
-                       the signatures";
+const CHANGED: &str = "the file was changed after the operators signed it. Download it again, or remove the \
+                       signatures if you edited it on purpose";
 
 /// Where, in bytes from the start of the file, and what.
 type Complaint = (Option<Range<usize>>, String);
@@ -318,7 +318,7 @@ impl ClusterFile {
                 let most = Committee::new(replicas).map_err(|error| (None, error.to_string()))?.faults();
                 let faults = (usize::from(*faults.get_ref()), faults.span());
                 Committee::threshold(replicas, faults.0).map_err(|_| {
-                    (Some(faults.1), format!("faults must be {most} with {replicas} replicas, or less (n ≥ 3f + 1)"))
+                    (Some(faults.1), format!("faults must be at most {most} with {replicas} replicas (n ≥ 3f + 1)"))
                 })
             }
             (Some(faults), Some(weights), None) if weights.get_ref().len() == replicas => {
@@ -330,10 +330,11 @@ impl ClusterFile {
                 let family = FailProne::parse(text.get_ref(), &|_| None).map_err(wrong)?;
                 Committee::general(replicas, family).map_err(|error| wrong(error.to_string()))
             }
-            (_, Some(weights), _) => {
-                Err((Some(weights.span()), format!("weights go with faults, one for each of the {replicas} replicas")))
-            }
-            _ => Err((None, "either faults or fail-prone says what may fail together".to_owned())),
+            (_, Some(weights), _) => Err((
+                Some(weights.span()),
+                format!("weights requires faults and one entry for each of the {replicas} replicas"),
+            )),
+            _ => Err((None, "set either faults or fail-prone to define the fault model".to_owned())),
         }
     }
 }
@@ -341,7 +342,7 @@ impl ClusterFile {
 impl ReplicaTable {
     fn meant(self, at: usize) -> Result<Replica, Complaint> {
         if *self.id.get_ref() != at {
-            return Err((Some(self.id.span()), format!("replicas are listed by id: {at} was expected here")));
+            return Err((Some(self.id.span()), format!("replicas must be listed in id order: expected {at}")));
         }
         let host_and_port = |text: &str| {
             let authority: axum::http::uri::Authority = text.parse().ok()?;
@@ -351,8 +352,8 @@ impl ReplicaTable {
             id: ReplicaId(u8::try_from(at).expect("a committee has at most 64 members")),
             api: value(&self.api, "host:port", host_and_port)?,
             dns: value(&self.dns, "address:port", |text| text.parse().ok())?,
-            identity: value(&self.identity, "ed25519:BASE64 of a public key", PublicKey::parse)?,
-            link: value(&self.link, "ed25519:BASE64 of a public key", PublicKey::parse)?,
+            identity: value(&self.identity, "a public key (ed25519:BASE64)", PublicKey::parse)?,
+            link: value(&self.link, "a public key (ed25519:BASE64)", PublicKey::parse)?,
         })
     }
 }
@@ -361,7 +362,7 @@ impl ZoneTable {
     fn meant(self) -> Result<Zone, Complaint> {
         Ok(Zone {
             name: value(&self.name, "a domain name", |text| Name::parse(text, None).ok())?,
-            dnskey: value(&self.dnskey, "base64 of 32 bytes", base64)?,
+            dnskey: value(&self.dnskey, "a base64-encoded 32-byte key", base64)?,
         })
     }
 }
@@ -440,7 +441,7 @@ pub mod tests {
             assert_eq!(Cluster::parse(&cluster.to_toml()), Ok(cluster));
         }
         let text = Cluster { issuer: Some(issuer), ..four() }.to_toml().replace("ca-crl = \"MAEA\"\n", "");
-        assert!(complaint(&text).contains("issuer and ca-crl go together"));
+        assert!(complaint(&text).contains("issuer and ca-crl must be set together"));
     }
 
     #[test]
@@ -452,12 +453,13 @@ pub mod tests {
         let cluster = Cluster::parse(&signed).unwrap();
         assert_eq!((cluster.signers, cluster.fingerprint()), (cluster.committee.everybody(), four().fingerprint()));
         assert!(
-            complaint(&signed.replace("127.0.0.1:5304", "192.0.2.1:5304")).contains("changed after its members signed")
+            complaint(&signed.replace("127.0.0.1:5304", "192.0.2.1:5304"))
+                .contains("changed after the operators signed")
         );
         // Among the signatures nothing is signed.
         let zone = "\n[[zone]]\nname = \"names.example.\"\ndnskey = \"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\"\n";
-        assert!(complaint(&(signed.clone() + zone)).contains("changed after its members signed"));
-        assert!(complaint(&(signed.clone() + "# note\n")).contains("changed after its members signed"));
+        assert!(complaint(&(signed.clone() + zone)).contains("changed after the operators signed"));
+        assert!(complaint(&(signed.clone() + "# note\n")).contains("changed after the operators signed"));
         let mailed = signed.replace('\n', " \r\n\r\n");
         assert_eq!(Cluster::restore(&mailed, Path::new("mailed")), Ok((cluster, signed)));
         let others = Cluster { network: Digest([0x12; 32]), ..four() };
@@ -483,16 +485,17 @@ pub mod tests {
         );
         assert!(complaint(&text.replace("faults = 1\n", "")).contains("either faults or fail-prone"));
         assert!(
-            complaint(&text.replace("faults = 1", "faults = 1\nweights = [1, 2]")).starts_with("3: weights go with")
+            complaint(&text.replace("faults = 1", "faults = 1\nweights = [1, 2]"))
+                .starts_with("3: weights requires faults")
         );
     }
 
     #[test]
     fn a_broken_file_is_told_by_line() {
         let text = four().to_toml();
-        assert!(complaint(&text.replace("faults = 1", "faults = 2")).starts_with("2: faults must be 1 with 4"));
+        assert!(complaint(&text.replace("faults = 1", "faults = 2")).starts_with("2: faults must be at most 1 with 4"));
         assert!(complaint(&text.replace("network = \"11", "network = \"zz")).starts_with("1: "));
-        assert!(complaint(&text.replace("id = 1", "id = 3")).starts_with("15: replicas are listed by id"));
+        assert!(complaint(&text.replace("id = 1", "id = 3")).starts_with("15: replicas must be listed in id order"));
         assert!(complaint(&text.replace("127.0.0.1:5324", "nowhere")).starts_with("16: \"nowhere\" is not host:port"));
         assert!(complaint(&text.replace("faults = 1", "faults == 1")).starts_with("2: "));
         assert!(complaint(&text.replace("sealing = \"", "sealing = \"A")).starts_with("4: "));

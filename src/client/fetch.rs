@@ -12,25 +12,27 @@ use crate::limits;
 
 /// The text at `url`; at `path` if it names a host alone.
 pub async fn fetch(url: &str, path: &str) -> Result<String, String> {
-    let uri: Uri = url.parse().map_err(|_| format!("{url}: no URL"))?;
+    let uri: Uri = url.parse().map_err(|_| format!("{url}: invalid URL"))?;
     let mut parts = uri.into_parts();
     if parts.scheme != Some(uri::Scheme::HTTP) {
-        return Err(format!("{url}: fetch it with a program that speaks this, and give the file"));
+        return Err(format!(
+            "{url}: only http:// URLs are supported; download the file with another tool and pass its path"
+        ));
     }
     if parts.path_and_query.as_ref().is_none_or(|path| path.as_str() == "/") {
         parts.path_and_query = path.parse().ok();
     }
-    let uri = Uri::from_parts(parts).map_err(|_| format!("{url}: no URL"))?;
+    let uri = Uri::from_parts(parts).map_err(|_| format!("{url}: invalid URL"))?;
     let client: Client<_, Empty<Bytes>> = Client::builder(TokioExecutor::new()).build_http();
     let answer = async {
-        let response = client.get(uri.clone()).await.map_err(|error| format!("{uri} does not answer: {error}"))?;
+        let response = client.get(uri.clone()).await.map_err(|error| format!("cannot connect to {uri}: {error}"))?;
         if response.status() != StatusCode::OK {
             return Err(format!("{uri}: {}", response.status()));
         }
         let body = Limited::new(response.into_body(), limits::MAX_CLUSTER_FILE).collect().await;
         let body = body.map_err(|error| format!("{uri}: {error}"))?;
-        String::from_utf8(body.to_bytes().into()).map_err(|_| format!("{uri}: no text"))
+        String::from_utf8(body.to_bytes().into()).map_err(|_| format!("{uri}: the response is not UTF-8 text"))
     };
     let within = Duration::from_millis(limits::CLIENT_TIMEOUT_MS);
-    tokio::time::timeout(within, answer).await.map_err(|_| format!("{url}: no answer in time"))?
+    tokio::time::timeout(within, answer).await.map_err(|_| format!("{url}: request timed out"))?
 }

@@ -1,9 +1,9 @@
-//! The newest signed head of a replica, and whether several can be of one order.
+//! Fetches signed state roots from replicas and detects conflicts between them.
 //!
-//! A head ([`crate::replica::heads`]) names a height and the root over all rows there. The cluster's threshold key
-//! signs it: correct replicas sign one for each height. Two signed heads that no single order can have are proof that
-//! the cluster diverged: more replicas than may fail signed both, or the key is known to somebody. Any client can show
-//! that to anybody.
+//! A head ([`crate::replica::heads`]) contains a height and the Merkle root of the state at that height. The cluster
+//! signs it with its threshold key, and a correct replica signs at most one head per height. Two signed heads that
+//! cannot belong to the same log prove a safety violation: either more replicas are Byzantine than the cluster
+//! tolerates, or the threshold key is compromised. Any third party can verify this evidence.
 
 use std::time::Duration;
 

@@ -33,7 +33,7 @@ pub(super) fn from_text(path: &Path, text: &str) -> Result<SecretKey, InputError
     if let Ok(metadata) = std::fs::metadata(path)
         && metadata.permissions().mode() & 0o077 != 0
     {
-        tracing::warn!("{}: others can read this key; chmod 600 it", path.display());
+        tracing::warn!("{}: this key file is accessible to other users; run `chmod 600` on it", path.display());
     }
     Ok(key)
 }
@@ -61,7 +61,7 @@ fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), InputError> {
 fn open_new(path: &Path, mode: u32) -> Result<File, InputError> {
     OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(|error| {
         let what = match error.kind() {
-            ErrorKind::AlreadyExists => "exists already; a key file is never overwritten".to_owned(),
+            ErrorKind::AlreadyExists => "already exists; a key file is never overwritten".to_owned(),
             _ => format!("cannot be written: {error}"),
         };
         InputError::new(path, None, what)
@@ -88,14 +88,14 @@ fn parse(text: &str) -> Result<SecretKey, Complaint> {
 }
 
 const NOT_ED25519: &str =
-    "not an Ed25519 key: make one with `torrens key generate` or `openssl genpkey -algorithm ed25519`";
+    "not an Ed25519 key: create one with `torrens key generate` or `openssl genpkey -algorithm ed25519`";
 
 /// Explains what to do with a key that has another PEM label.
 fn advice(label: &str) -> Option<&'static str> {
     Some(match label {
         "ENCRYPTED PRIVATE KEY" => "the key is encrypted: decrypt it with `openssl pkey -in FILE -out PLAIN`",
-        "PUBLIC KEY" => "this is a public key; signing needs the private one",
-        "OPENSSH PRIVATE KEY" => "an OpenSSH key: load it with `ssh-add` and pass its .pub file instead",
+        "PUBLIC KEY" => "this is a public key; signing requires the private key",
+        "OPENSSH PRIVATE KEY" => "this is an OpenSSH key: load it with `ssh-add` and pass its .pub file instead",
         "RSA PRIVATE KEY" | "EC PRIVATE KEY" => NOT_ED25519,
         _ => return None,
     })
@@ -110,7 +110,7 @@ fn decode(der: &[u8]) -> Result<SecretKey, String> {
     let seed = <&OctetStringRef>::from_der(info.private_key.as_bytes()).map_err(|_| DAMAGED)?;
     let key = SecretKey::from_seed(seed.as_bytes().try_into().map_err(|_| DAMAGED)?);
     if info.public_key.is_some_and(|public| public.as_bytes() != Some(&key.public().0[..])) {
-        return Err("the public key in the file does not belong to the private one".to_owned());
+        return Err("the public key in the file does not match the private key".to_owned());
     }
     Ok(key)
 }
@@ -148,7 +148,7 @@ mod tests {
             pem::encode(LABEL, &der)
         };
         assert_eq!(parse(&pem(&key.public().0)).unwrap().public(), key.public());
-        assert!(complaint(&pem(&[1; 32])).1.contains("does not belong"));
+        assert!(complaint(&pem(&[1; 32])).1.contains("does not match"));
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl Liars {
 
     /// Remembers a lie, also for later commands if that is possible.
     pub fn note(&self, id: ReplicaId, what: &str, evidence: &[u8]) {
-        tracing::warn!(%id, "lied: {what}");
+        tracing::warn!(%id, "replica sent an invalid reply: {what}");
         let evidence = String::from_utf8_lossy(&evidence[..evidence.len().min(MAX_EVIDENCE)]).into_owned();
         let mut known = self.known();
         known.insert(id, Lie { replica: id.0, what: what.into(), evidence });
@@ -69,7 +69,7 @@ impl Liars {
         let written =
             fs::create_dir_all(folder).and_then(|()| fs::write(&new, text)).and_then(|()| fs::rename(new, file));
         if let Err(error) = written {
-            tracing::warn!("{}: {error}; the lie will not be remembered", file.display());
+            tracing::warn!("{}: {error}; the evidence was not saved", file.display());
         }
     }
 

@@ -1,23 +1,23 @@
-//! For owners and applications: submit operations, read titles, believe no single replica.
+//! Client library: submits operations and reads titles without trusting any single replica.
 //!
-//! A [`Client`] speaks HTTPS to all replicas of a [`Cluster`], each of which proves the key that `cluster.toml` gives
-//! it ([`transport`]), and believes what f + 1 of them say alike, so at least one correct replica; under another
-//! failure structure, a kernel of it ([`crate::committee`]). Nothing that fewer say is ever returned, and no replica
-//! that is dead, slow or lying holds an answer up: every replica is followed by a task of its own, and bounded in bytes
-//! and time.
+//! A [`Client`] connects over HTTPS to every replica of a [`Cluster`] and authenticates each one by its public key in
+//! `cluster.toml`. It accepts a reply only when f + 1 replicas agree on it, where f is the number of Byzantine replicas
+//! that the cluster tolerates, so at least one of them is correct. Weighted and general fault models use the equivalent
+//! set of replicas, called a kernel in [`crate::committee`]. Each replica is queried by its own task with size and time
+//! limits, so a crashed, slow or Byzantine replica cannot block a result.
 //!
-//! - [`Client::submit`] carries a signed operation to enough replicas and waits for its outcome;
-//!   [`Client::submit_sealed`] does so without anybody knowing what it is before it is ordered.
-//! - [`Client::title`], [`Client::history`], [`Client::certificate`], [`Client::status`] read, and so does
-//!   [`Client::revocation_list`], which need not be believed.
-//! - [`Client::receipt`] gets a file that proves something to anybody who trusts the network: [`receipt`].
-//! - [`Client::look_up`] asks their DNS servers, and believes what the zone's key signed.
-//! - [`Client::check`] asks each server of a zone over DNS and each replica for its signed head, and tells which lag,
-//!   withhold, forge or contradict each other.
-//! - [`Client::progress`] says where a change is, [`liars::Liars`] who lied, with the evidence: those are asked last.
-//! - [`seen::Seen`] remembers how far the directory had come, so that no later read goes back behind it.
+//! - [`Client::submit`] sends a signed operation and waits for its outcome. [`Client::submit_sealed`] also keeps the
+//!   operation encrypted until it is ordered, which prevents front-running.
+//! - [`Client::title`], [`Client::history`], [`Client::certificate`] and [`Client::status`] read replicated state.
+//! - [`Client::revocation_list`] downloads the CRL and verifies its signature.
+//! - [`Client::receipt`] fetches a proof that third parties can verify offline; see [`receipt`].
+//! - [`Client::look_up`] queries the replicas over DNS and validates the answer against the zone's DNSSEC key.
+//! - [`Client::check`] compares a zone's servers and reports stale, missing, forged or conflicting data.
+//! - [`Client::progress`] reports which replicas have ordered, signed and served a change.
+//! - [`liars::Liars`] records replicas that sent provably invalid replies, with evidence. They are queried last.
+//! - [`seen::Seen`] stores the greatest height observed, so that later reads never return older state.
 //!
-//! Who holds a name, and a proof of it for somebody else:
+//! This example looks up a name's owner and saves a receipt that proves it:
 //!
 //! ```no_run
 //! use torrens::client::{Client, Cluster, seen::Seen};
@@ -31,7 +31,7 @@
 //! let name = Name::parse("alice.names.example.", None)?;
 //! match client.title(&name).await?.body {
 //!     Some(title) => println!("{name} belongs to {}", title.owner),
-//!     None => println!("nobody holds {name}"),
+//!     None => println!("{name} is not registered"),
 //! }
 //! let (receipt, _) = client.receipt(&Subject::Title(name)).await?;
 //! std::fs::write("alice.receipt", receipt.to_text())?;
@@ -39,9 +39,9 @@
 //! # }
 //! ```
 //!
-//! Deviations: heights and times are not part of what is compared, since replicas are asked at different moments; what
-//! is returned as height is the greatest that f + 1 replicas claim to have reached with that very answer. A time limit
-//! ends waiting and is the only use of the local clock, besides the validity of new operations.
+//! Replies are compared without their height and consensus time, because replicas answer at different moments. The
+//! returned height is the greatest that f + 1 replicas report for the accepted reply. Agreement does not depend on the
+//! local clock, which is used for timeouts, the expiry of new operations, and validity checks on signatures and CRLs.
 
 pub mod check;
 pub mod cluster;

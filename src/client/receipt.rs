@@ -1,22 +1,20 @@
-//! Receipts, checked: what is proven by a file ([`crate::http::report::receipt`] has its format), whoever it comes
-//! from.
+//! Offline verification of receipts. [`crate::http::report::receipt`] defines the file format.
 //!
-//! Trusted is the file that describes the network, and nothing else: neither the replica that gave the receipt nor what
-//! the receipt says of itself. What leads from the rows to the head's root is computed, and the network's key, of which
-//! a quorum of the replicas has to give shares, must have signed the head.
+//! The cluster file is the only trusted input. The verifier recomputes the state root from the receipt's rows and
+//! Merkle proofs, and compares it with the signed state root ([`Head`]). That root must carry a valid signature from
+//! the cluster's threshold key, which requires shares from a quorum of replicas.
 //!
 //! # Histories
 //!
-//! A title names its last operation and how many there were. Of each the state has one entry, and the digest of a page
-//! of entries is a chain: each link covers all before it. So a history that leaves out an operation, or ends too early,
-//! or begins too late, is found out by its numbers; one that is numbered anew, by its digests. What followed from the
-//! title's term ([`crate::directory::expiry`]) has its entry there too: nobody signed it, and every correct replica did
-//! it.
+//! A title stores the digest and sequence number of its last operation. The state has one history entry per operation,
+//! and the entries of each page form a hash chain. Sequence numbers reveal a history with missing entries at its start,
+//! middle or end, and the hash chain reveals one that was renumbered. Expiry events ([`crate::directory::expiry`]) also
+//! have entries. They carry no owner signature, because every correct replica derives them from the consensus time.
 //!
 //! # What is not proven
 //!
-//! Anything after the head. An old receipt stays true, and may not be what one wants to know: its time is a part of
-//! what it says.
+//! A receipt describes the state at one height and says nothing about later changes. An old receipt remains valid, so
+//! callers that need current information must check its consensus time.
 
 mod ask;
 
@@ -62,56 +60,54 @@ pub enum Fact {
 /// Why a file proves nothing.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Unproven {
-    #[error("this is no receipt ({0})")]
+    #[error("not a valid receipt ({0})")]
     Unreadable(String),
-    #[error("it is a receipt of version {0}, and this release reads those up to {VERSION}: take a later release")]
+    #[error("the receipt has format version {0}, but this release supports up to {VERSION}: upgrade torrens")]
     Version(u32),
-    #[error("it is not written as replicas write receipts: it was changed afterwards")]
+    #[error("the receipt is not in canonical form: it was modified after it was issued")]
     Rewritten,
-    #[error("it is of the network {found}, and the network that is trusted here is {expected}")]
+    #[error("the receipt is from cluster {found}, but the trusted cluster is {expected}")]
     OtherNetwork { found: Digest, expected: Digest },
-    #[error("the replicas of this network did not sign its head")]
+    #[error("the receipt's state root is not signed by this cluster")]
     NotSigned,
-    #[error("it says {what} {said}, and the head that the replicas signed says {signed}")]
+    #[error("the receipt states {what} {said}, but the signed state root has {signed}")]
     Says { what: &'static str, said: String, signed: String },
-    #[error("{0} is not what is under the root that the replicas signed")]
+    #[error("{0} does not match the signed state root")]
     NotUnderRoot(&'static str),
-    #[error("the operation in it is not the one that its outcome is of")]
+    #[error("the receipt's operation does not match its outcome")]
     OtherOperation,
-    #[error("{0} cannot be read by this release: take a later one")]
+    #[error("this release cannot decode {0}: upgrade torrens")]
     LaterRelease(&'static str),
-    #[error("operation {0} of the title is missing in its history")]
+    #[error("operation {0} is missing from the title's history")]
     Missing(u64),
-    #[error("the history ends with {found} of the {expected} operations that there were")]
+    #[error("the history contains {found} of {expected} operations")]
     CutShort { found: u64, expected: u64 },
-    #[error("the history ends with another operation than the title's last")]
+    #[error("the history does not end with the title's last operation")]
     OtherEnd,
-    #[error("it holds more than belongs there")]
+    #[error("the receipt contains unexpected extra data")]
     TooMuch,
-    #[error("nobody can hold {0}: a name of its own lies one label below a zone of the network")]
+    #[error("{0} cannot be registered: a title must be exactly one label below a zone of the cluster")]
     NoTitle(Name),
 }
 
 /// Why a receipt does not show that a title was not transferred within a time.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotShown {
-    #[error("{from} comes after {to}: name the earlier time first")]
+    #[error("{from} is after {to}: specify the earlier time first")]
     Backwards { from: Timestamp, to: Timestamp },
-    #[error("the receipt has no history: make one with `torrens title prove NAME --history`")]
+    #[error("the receipt has no history: create one with `torrens title prove NAME --history`")]
     NoHistory,
-    #[error("the receipt is of {0}, and says nothing of what came after")]
+    #[error("the receipt only covers the time up to {0}")]
     EndsBefore(Timestamp),
-    #[error("nobody held the name before {0}")]
+    #[error("the name was not registered before {0}")]
     BeginsLater(Timestamp),
-    #[error("it was transferred at {0}, or registered anew")]
+    #[error("the name was transferred or re-registered at {0}")]
     Transferred(Timestamp),
-    #[error("its owners' keys were changed at {0}")]
+    #[error("the owner keys were changed at {0}")]
     OtherKeys(Timestamp),
-    #[error(
-        "its keys or protection changed at {0}, and the history does not say which: the network's rules were earlier ones"
-    )]
+    #[error("the keys or protection changed at {0}; the protocol version active then did not record which")]
     KeysOrProtection(Timestamp),
-    #[error("it was given back at {0}, or its term was over, and nobody held the name then")]
+    #[error("the name was released or expired at {0} and had no owner")]
     GivenBack(Timestamp),
 }
 
@@ -173,7 +169,7 @@ pub fn verify(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
     match version.and_then(|version| u32::try_from(version).ok()) {
         Some(1..=VERSION) => {}
         Some(later) => return Err(Unproven::Version(later)),
-        None => return Err(Unproven::Unreadable("it does not begin as one".into())),
+        None => return Err(Unproven::Unreadable("missing or invalid `torrens-receipt` field".into())),
     }
     let receipt: Receipt = serde_json::from_str(text).map_err(unreadable)?;
     if receipt.to_text() != text {
@@ -222,7 +218,7 @@ fn check_head(receipt: &Receipt, cluster: &Cluster) -> Result<Head, Unproven> {
     let head = signed.ok_or(Unproven::NotSigned)?.head;
     let says = [
         ("height", receipt.height.to_string(), head.height.to_string()),
-        ("agreed time", receipt.agreed_time.clone(), head.agreed_time.to_string()),
+        ("consensus time", receipt.agreed_time.clone(), head.agreed_time.to_string()),
     ];
     match says.into_iter().find(|(_, said, signed)| said != signed) {
         Some((what, said, signed)) => Err(Unproven::Says { what, said, signed }),
@@ -265,7 +261,7 @@ fn operation(receipt: &Receipt, head: &Head, digest: Digest) -> Result<Fact, Unp
 fn title(receipt: &Receipt, head: &Head, name: &Name) -> Result<Option<Title>, Unproven> {
     const WHAT: &str = "the title";
     const PROTECTION: &str = "the title's protection";
-    const END: &str = "the title's end";
+    const END: &str = "the title's expiry";
     let row = rows(receipt, head, 0, None, WHAT)?.first();
     let protection = rows(receipt, head, 1, None, PROTECTION)?.first();
     let end = if receipt.version == 1 { None } else { rows(receipt, head, 2, None, END)?.first() };

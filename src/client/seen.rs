@@ -43,7 +43,7 @@ impl Seen {
     /// the next one starts from nothing.
     pub fn of_user(cluster: &Cluster) -> Self {
         let Some(folder) = folder_of_user() else {
-            tracing::warn!("neither XDG_STATE_HOME nor HOME is set: the height seen will not be remembered");
+            tracing::warn!("neither XDG_STATE_HOME nor HOME is set: the last observed height will not be saved");
             return Self::in_memory();
         };
         Self::in_folder(&folder, cluster)
@@ -53,7 +53,7 @@ impl Seen {
         let file = folder.join(format!("{}.head", cluster.network));
         let kept = Kept { file, network: cluster.network, key: cluster.heads, proven: AtomicU64::new(0) };
         let height = kept.read().unwrap_or_else(|error| {
-            tracing::warn!("{}: {error}; going on as if nothing had been seen", kept.file.display());
+            tracing::warn!("{}: {error}; ignoring the saved height", kept.file.display());
             0
         });
         kept.proven.store(height, Ordering::SeqCst);
@@ -96,7 +96,7 @@ impl Seen {
         if kept.proven.fetch_max(height, Ordering::SeqCst) < height
             && let Err(error) = kept.write(height, signed)
         {
-            tracing::warn!("{}: {error}; the height seen will not be remembered", kept.file.display());
+            tracing::warn!("{}: {error}; the last observed height will not be saved", kept.file.display());
         }
     }
 }
@@ -109,9 +109,8 @@ impl Kept {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(0),
             Err(error) => return Err(error),
         };
-        self.proven_by(&text).ok_or_else(|| {
-            io::Error::new(ErrorKind::InvalidData, "not a height that the key in the cluster's file has signed")
-        })
+        self.proven_by(&text)
+            .ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "the saved height is not signed by this cluster"))
     }
 
     fn proven_by(&self, text: &str) -> Option<u64> {

@@ -66,7 +66,7 @@ impl Signer {
 
 /// Tells whoever is at the terminal to go to their browser.
 pub fn ask_to_open(url: &str) {
-    eprintln!("Confirm it in your browser: {url}");
+    eprintln!("Confirm in your browser: {url}");
 }
 
 /// What an operation asks for, for whoever is to sign it.

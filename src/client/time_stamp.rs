@@ -20,7 +20,7 @@ impl Client {
         let content = Content { hash: Hash::Sha256, has_null: true, digest: digest.into(), nonce: None };
         let query = Bytes::from(Query { content: content.clone(), wants_certificate: true }.to_der());
         let authority = self.cluster.signing_authority();
-        let authority = authority.map_err(|error| self.not_confirmed(format!("the cluster's file: {error}")))?;
+        let authority = authority.map_err(|error| self.not_confirmed(format!("invalid CA chain: {error}")))?;
         let above: Vec<Vec<u8>> = self.cluster.issuer.iter().map(|issuer| issuer.certificate.clone()).collect();
         let (deadline, mut next_at) = (Instant::now() + self.timeout, Instant::now());
         let mut replicas: Vec<_> = self.cluster.replicas.iter().collect();
@@ -39,14 +39,14 @@ impl Client {
                     next_at = Instant::now();
                     let Ok((id, answer)) = answer else { continue };
                     let Some(answer) = answer else {
-                        why += &format!("; {id} does not answer");
+                        why += &format!("; {id} did not respond");
                         continue;
                     };
                     match read(&answer.body, &content, &authority, &above) {
                         Ok(stamped) => return Ok((answer.body, stamped)),
                         Err(error) => {
                             if error == NotStamped::Forged && answer.status.is_success() {
-                                self.liars.note(id, "giving a time-stamp that proves nothing", &answer.body);
+                                self.liars.note(id, "invalid timestamp", &answer.body);
                             }
                             why += &format!("; {id} {error}");
                         }
@@ -55,6 +55,6 @@ impl Client {
                 () = sleep_until(deadline) => break,
             }
         }
-        Err(self.not_confirmed(format!("no replica gave a time-stamp that holds{why}")))
+        Err(self.not_confirmed(format!("no replica returned a valid timestamp{why}")))
     }
 }

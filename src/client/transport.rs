@@ -93,11 +93,11 @@ impl Transport {
         match tokio::time::timeout(within, exchange).await {
             Ok(Ok(answer)) => Some(answer),
             Ok(Err(error)) => {
-                tracing::debug!(%uri, error, "no answer");
+                tracing::debug!(%uri, error, "request failed");
                 None
             }
             Err(_) => {
-                tracing::debug!(%uri, "no answer in time");
+                tracing::debug!(%uri, "request timed out");
                 None
             }
         }
@@ -132,7 +132,7 @@ impl Service<Uri> for Connector {
         let tls = self.replicas.get(&host).cloned();
         let connecting = self.tcp.call(uri);
         Box::pin(async move {
-            let tls = tls.ok_or_else(|| io::Error::other("no replica of the cluster"))?;
+            let tls = tls.ok_or_else(|| io::Error::other("the host is not a replica of this cluster"))?;
             let tcp = connecting.await.map_err(|error| io::Error::other(in_full(&error)))?;
             Ok(Link(TokioIo::new(tls.connect(server_name(), tcp.into_inner()).await?)))
         })

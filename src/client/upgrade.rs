@@ -26,7 +26,7 @@ impl Client {
                 return Ok(Err(refused));
             }
             if Instant::now() > deadline {
-                return Err(self.not_confirmed(format!("rules of version {in_force} are still in force")));
+                return Err(self.not_confirmed(format!("protocol version {in_force} is still active")));
             }
             sleep(Duration::from_millis(RETRY_MS.1)).await;
         }

@@ -1,4 +1,9 @@
-//! When an answer is believed: f + 1 replicas gave it, at heights not below one seen before. Pure.
+//! Counts matching replies from replicas. This module performs no I/O.
+//!
+//! A reply is accepted once f + 1 replicas have returned the same body, so at least one correct replica returned it.
+//! Replies below a height that the client has already observed are ignored, which keeps reads monotonic. The accepted
+//! reply gets the greatest height and consensus time that f + 1 of its senders report, so Byzantine replicas cannot
+//! inflate either value.
 
 use std::collections::BTreeMap;
 
@@ -96,11 +101,15 @@ impl<T: PartialEq> Votes<T> {
     pub fn why_not(&self) -> String {
         let replicas = self.committee.len();
         let need = self.committee.kernel_in_words();
-        let mut why =
-            format!("{} of {replicas} replicas answered, and no {need} of them said the same", self.answered.len());
+        let mut why = format!(
+            "{} of {replicas} replicas answered, but too few replies matched (required: {need})",
+            self.answered.len()
+        );
         if let Some(height) = self.too_old {
-            why +=
-                &format!("; answers up to height {height} were left out, since height {} was seen before", self.floor);
+            why += &format!(
+                "; replies up to height {height} were ignored as stale, because height {} was seen before",
+                self.floor
+            );
         }
         why
     }

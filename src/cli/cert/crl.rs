@@ -17,15 +17,15 @@ const LABEL: &str = "X509 CRL";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The newest list of f + 1 replicas, its signature checked. It holds two days: have a timer fetch it every hour. Replicas
-serve it to other programs at /ca.crl. The root's own list is in the file as well, for programs that want one of every
-authority in a chain, as nginx does.
+Downloads the newest CRL from f + 1 replicas and verifies its signature. A CRL is valid for two days;
+run this command hourly from a timer. Replicas also serve the CRL at /ca.crl. The output includes the
+root CA's CRL, because some servers, such as nginx, require one for every CA in the chain.
 
 Examples:
   torrens cert crl --out /etc/nginx/ca.crl && nginx -s reload      # ssl_crl /etc/nginx/ca.crl;
   openssl verify -crl_check -CRLfile ca.crl -CAfile ca.pem -untrusted chain.pem chain.pem")]
 pub struct Args {
-    /// Where to write it, in PEM
+    /// Output file (PEM)
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
@@ -41,14 +41,15 @@ impl Args {
             .and_then(|before| edition(&before))
             .is_some_and(|(number, _)| Some(number) > edition(&list).map(|it| it.0))
         {
-            let why = format!("the replicas that answered have an older list than {}: it stays", self.out.display());
+            let why =
+                format!("the replicas returned an older CRL than {}; the file was not changed", self.out.display());
             return Err(Failure::NotConfirmed(why));
         }
         let new = Replacement::open(&self.out)?;
         let of_root = client.cluster().issuer.as_ref().map(|issuer| labelled(LABEL, &issuer.root_list));
         new.finish(&(labelled(LABEL, &list) + &of_root.unwrap_or_default()))?;
         let file = self.out.display();
-        let text = format!("The list of revoked certificates is in {file}:\n  openssl crl -noout -text -in {file}\n");
+        let text = format!("Wrote the CRL to {file}. To inspect it:\n  openssl crl -noout -text -in {file}\n");
         Ok(Report::accepted(text, json!({ "crl": file.to_string() })))
     }
 }

@@ -40,14 +40,14 @@ pub fn still_good(
     let parsed = x509_cert::Certificate::from_der(&leaf).map_err(|error| of(format!("cannot be read: {error}")))?;
     let wanted: BTreeSet<String> = names.iter().map(|name| name.to_string().trim_end_matches('.').to_owned()).collect();
     if held(&parsed) != Some(wanted) {
-        return Err(of("is for other names".to_owned()));
+        return Err(of("covers a different set of names".to_owned()));
     }
     let validity = parsed.tbs_certificate().validity();
     let first = validity.not_before.to_unix_duration().as_secs();
     let last = validity.not_after.to_unix_duration().as_secs();
     let due = last.saturating_sub(last.saturating_sub(first) / 3);
     if now.seconds() >= due {
-        return Err(of("has less than a third of its time left".to_owned()));
+        return Err(of("has less than a third of its lifetime left".to_owned()));
     }
     let at = |seconds: u64| Timestamp(seconds.saturating_mul(1000));
     Ok(StillGood { until: at(last), due: at(due) })
@@ -95,12 +95,12 @@ mod tests {
 
         let now = Timestamp(FIRST * 1000);
         let why = |key: &[u8], names: &[Name]| still_good(&chain, &authority, key, names, now).unwrap_err();
-        assert!(why(&key[1..], &names).contains("for another key"));
-        assert!(why(&key, &names[..1]).contains("for other names"), "one more than is asked for");
+        assert!(why(&key[1..], &names).contains("does not match the CSR's public key"));
+        assert!(why(&key, &names[..1]).contains("covers a different set of names"), "one more than is asked for");
         let mail = [names[0].clone(), Name::parse("mail.alice.names.example.", None).unwrap()];
-        assert!(why(&key, &mail).contains("is not for mail"));
+        assert!(why(&key, &mail).contains("does not cover mail"));
         let wildcard = [names[0].clone(), names[1].clone(), Name::parse("*.alice.names.example.", None).unwrap()];
-        assert!(why(&key, &wildcard).contains("for other names"));
+        assert!(why(&key, &wildcard).contains("covers a different set of names"));
         fs::write(&chain, trusted).unwrap();
         assert!(why(&key, &names).contains("chain.pem: the certificate"));
         fs::write(&chain, "nonsense").unwrap();

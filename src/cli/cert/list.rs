@@ -16,13 +16,13 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Certificates that hold, as f + 1 replicas say: nobody can hide one. Those by an ACME account were ordered as the owner allowed with
-`torrens title allow-acme`.
+Lists unexpired certificates. The list is confirmed by f + 1 replicas, so a Byzantine replica cannot
+hide an entry. ACME accounts appear if the owner authorized them with `torrens title allow-acme`.
 
 Example:
   torrens cert list alice.names.example")]
 pub struct Args {
-    /// Your name, or one beneath it
+    /// Registered name, or one of its subdomains
     #[arg(value_parser = absolute_name)]
     name: Name,
     #[command(flatten)]
@@ -36,8 +36,9 @@ pub struct Args {
 pub struct WatchArgs {
     #[command(flatten)]
     what: Args,
-    /// Seconds between two looks
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Polling interval in seconds
+    #[arg(long = "interval", alias = "every", value_name = "SECONDS")]
+    #[arg(default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     every: u64,
 }
 
@@ -109,10 +110,10 @@ impl Args {
         all.retain(|listed| listed.is_for(&self.name));
         let json = json!({ "certificates": all.iter().map(Listed::json).collect::<Vec<_>>() });
         if all.is_empty() {
-            return Ok(Report::accepted(format!("No certificate for {} holds.\n", self.name), json));
+            return Ok(Report::accepted(format!("No unexpired certificates for {}.\n", self.name), json));
         }
         let rows = all.iter().map(Listed::row);
-        Ok(Report::accepted(table(["position", "until", "names", "ordered by", "serial"], rows), json))
+        Ok(Report::accepted(table(["position", "expires", "names", "ordered by", "serial"], rows), json))
     }
 }
 
@@ -140,7 +141,7 @@ impl WatchArgs {
                         }
                     }
                 }
-                Err(error) => tracing::warn!(%error, "no answer"),
+                Err(error) => tracing::warn!(%error, "poll failed; retrying"),
             }
             tokio::time::sleep(Duration::from_secs(self.every)).await;
         }

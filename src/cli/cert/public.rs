@@ -1,4 +1,4 @@
-//! `torrens cert public`: which public authority may issue for a name, and to which account (RFC 8659, RFC 8657).
+//! `torrens cert caa`: which public CA may issue for a name, and to which account (RFC 8659, RFC 8657).
 
 use crate::cli::operation::{Done, OwnerArgs, no_such_title};
 use crate::cli::output::{Failure, Report};
@@ -7,26 +7,28 @@ use crate::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-For names that the public web knows, in zones that are delegated from the root. Public authorities have to look for CAA
-records before they issue, and to validate them: whoever controls a server, a network or another account gets none then. Your
-own account orders as before, with any challenge. CAA records with other tags stay as they are.
+Applies to names in zones that are delegated from the public DNS root. Public CAs must look up and
+validate CAA records before they issue, so an attacker who controls a server, a network path or
+another ACME account cannot get a certificate. Your own account can still use any challenge type.
+Existing issue and issuewild records are replaced; CAA records with other tags are kept.
 
-The account's URI is what `certbot show_account` prints, or the file accounts/…/account.json of lego.
+To find the account URI, run `certbot show_account`, or read lego's accounts/…/account.json.
 
 Examples:
-  torrens cert public alice.example --key alice.key --account https://acme-v02.api.letsencrypt.org/acme/acct/1234
-  torrens cert public alice.example --key alice.key --nobody")]
+  torrens cert caa alice.example --key alice.key --account https://acme-v02.api.letsencrypt.org/acme/acct/1234
+  torrens cert caa alice.example --key alice.key --deny-all")]
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// Your ACME account with the authority
+    /// URI of your ACME account at the public CA
     #[arg(long, value_name = "URI", value_parser = uri, required_unless_present = "nobody")]
     account: Option<String>,
-    /// The authority, as its CAA documentation names it
-    #[arg(long, value_name = "DOMAIN", default_value = "letsencrypt.org", value_parser = domain)]
+    /// Issuer domain name of the public CA, from its CAA documentation
+    #[arg(long = "issuer", alias = "authority", value_name = "DOMAIN")]
+    #[arg(default_value = "letsencrypt.org", value_parser = domain)]
     authority: String,
-    /// No public authority may issue for the name or names beneath it
-    #[arg(long, conflicts_with = "account")]
+    /// Forbid all public CAs from issuing for the name and its subdomains
+    #[arg(long = "deny-all", alias = "nobody", conflicts_with = "account")]
     nobody: bool,
 }
 
@@ -37,17 +39,13 @@ fn uri(text: &str) -> Result<String, String> {
     if is_sound {
         Ok(text.to_owned())
     } else {
-        Err("an account's URI begins with https:// and has no blanks".to_owned())
+        Err("expected an https:// URI without spaces, quotes, backslashes or semicolons".to_owned())
     }
 }
 
 fn domain(text: &str) -> Result<String, String> {
     let is_sound = text.contains('.') && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-".contains(&byte));
-    if is_sound {
-        Ok(text.to_owned())
-    } else {
-        Err("an authority is named by its domain, as letsencrypt.org".to_owned())
-    }
+    if is_sound { Ok(text.to_owned()) } else { Err("expected a domain name, such as letsencrypt.org".to_owned()) }
 }
 
 impl Args {
@@ -79,7 +77,7 @@ impl Args {
             Done::Accepted(accepted) => {
                 let who = match &self.account {
                     Some(_) => format!("{} may issue for {}, to this account only", self.authority, owner.name),
-                    None => format!("No public authority may issue for {}", owner.name),
+                    None => format!("No public CA may issue for {}", owner.name),
                 };
                 accepted.report(&format!("{who}:\n  {record}\n"))
             }

@@ -10,8 +10,8 @@ use crate::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Whoever checks certificates against the list of revoked ones refuses it from then on, which is up to two days later;
-everybody else when it ends. `torrens cert list NAME` shows serial numbers.
+Clients that check the CRL reject the certificate once they fetch a new CRL, which can take up to two
+days. Other clients accept it until it expires. `torrens cert list NAME` shows serial numbers.
 
 Examples:
   torrens cert revoke alice.names.example. --key alice.key --cert chain.pem --reason keyCompromise
@@ -19,24 +19,24 @@ Examples:
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// The certificate: PEM or DER
+    /// Certificate to revoke (PEM or DER)
     #[arg(long, value_name = "FILE", required_unless_present = "serial", conflicts_with = "serial")]
     cert: Option<PathBuf>,
-    /// Its serial number, in hexadecimal digits
-    #[arg(long, value_name = "DIGITS", value_parser = parse_serial)]
+    /// Serial number of the certificate to revoke, in hexadecimal
+    #[arg(long, value_name = "HEX", value_parser = parse_serial)]
     serial: Option<Serial>,
-    /// unspecified, keyCompromise, affiliationChanged, superseded or cessationOfOperation
+    /// Revocation reason: unspecified, keyCompromise, affiliationChanged, superseded or cessationOfOperation
     #[arg(long, value_name = "REASON", default_value = "unspecified", value_parser = parse_reason)]
     reason: Reason,
 }
 
 fn parse_serial(text: &str) -> Result<Serial, String> {
-    serial_from_text(text).ok_or_else(|| "serial numbers of this authority have 40 hexadecimal digits".to_owned())
+    serial_from_text(text).ok_or_else(|| "expected a serial number of 40 hexadecimal digits".to_owned())
 }
 
 fn parse_reason(text: &str) -> Result<Reason, String> {
     let found = Reason::ALL.into_iter().find(|reason| reason.to_string().eq_ignore_ascii_case(text));
-    found.ok_or_else(|| format!("use one of {}", Reason::ALL.map(|reason| reason.to_string()).join(", ")))
+    found.ok_or_else(|| format!("expected one of {}", Reason::ALL.map(|reason| reason.to_string()).join(", ")))
 }
 
 impl Args {
@@ -46,15 +46,15 @@ impl Args {
             (Some(serial), _) => *serial,
             (None, Some(file)) => {
                 let der = input::read_der(file, &["CERTIFICATE"])?;
-                let none = || InputError::new(file, None, "holds no certificate of this authority");
+                let none = || InputError::new(file, None, "does not contain a certificate issued by this CA");
                 serial_of(&der).ok_or_else(none)?
             }
-            (None, None) => return Err(Failure::Usage("name a certificate by --cert or --serial".to_owned())),
+            (None, None) => return Err(Failure::Usage("specify the certificate with --cert or --serial".to_owned())),
         };
         Ok(match owner.act(Action::RevokeCertificate { serial, reason: self.reason.code() }).await? {
             Done::Told(report) => report,
             Done::Accepted(accepted) => accepted.report(&format!(
-                "The certificate {} is revoked. The list that says so is there within a minute:\n  torrens cert crl --out ca.crl{}\n",
+                "Certificate {} is revoked. An updated CRL will be available within a minute:\n  torrens cert crl --out ca.crl{}\n",
                 serial_text(&serial),
                 self.owner.cluster.option()
             )),

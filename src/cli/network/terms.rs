@@ -27,25 +27,27 @@ const TIME_TO_SIGN: u32 = 7 * 86_400;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Options are written as in policy.toml; all but `source` can change. What is not said stays as it is. What was registered keeps what
-it was registered for. Signatures that there are hold as long as they say, and are renewed in time.
+Options use the syntax of policy.toml. Every option except `source` can be changed; options that you
+omit keep their values. Existing registrations keep their current term. Existing DNSSEC signatures
+stay valid until they expire and are replaced before then.
 
-Whoever runs this decides nothing: each operator reads the draft, and signs it with `torrens operator approve`.
+This command only prints a draft. Each operator reviews the draft and signs it with
+`torrens operator approve`.
 
 Example:
   torrens network propose names.example. 'price = \"on\"' 'heartbeat = \"1m\"' > draft
   torrens operator approve draft --dir /var/lib/torrens > st-marys.approval
   torrens network change st-marys.approval university.approval archive.approval")]
 pub struct ProposeArgs {
-    /// The zone
+    /// Zone whose policy to change
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Name,
-    /// What is to be different: an option, or a file of them
+    /// Policy option to change, or a file of options
     #[arg(value_name = "OPTION|FILE", required = true)]
     options: Vec<String>,
-    /// How long from now they take effect, such as 30d: the time that operators take to sign, and then the notice that
-    /// the zone's terms promise [default: a week more than the notice, which is another by default]
-    #[arg(long, value_name = "TIME", value_parser = |text: &str| parse_seconds(text).ok_or("write a time such as 30d"))]
+    /// Time until the change takes effect, such as 30d; must cover collecting approvals and the zone's notice period
+    /// [default: the notice period plus 7d]
+    #[arg(long, value_name = "DURATION", value_parser = |text: &str| parse_seconds(text).ok_or("expected a duration such as 30d"))]
     after: Option<u32>,
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -53,13 +55,13 @@ pub struct ProposeArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Takes what `torrens operator approve` printed at a quorum of the operators, 2f + 1 of 3f + 1. The change is public from then on:
-`torrens status` tells it, and the history of every name in the zone.
+Submits the output of `torrens operator approve` from a quorum of operators (2f + 1 of 3f + 1). The
+change then appears in `torrens status` and in the history of every name in the zone.
 
 Example:
   torrens network change st-marys.approval university.approval archive.approval")]
 pub struct ChangeArgs {
-    /// An approval, or the file it is in
+    /// Operator approval, or a file that contains one
     #[arg(value_name = "APPROVAL", required = true)]
     approvals: Vec<String>,
     #[command(flatten)]
@@ -107,12 +109,15 @@ impl ProposeArgs {
         let options = Options::read(&self.options)?;
         let status = self.cluster.client()?.status().await?.cluster;
         let Some(zone) = status.body.zones.into_iter().find(|status| status.zone == self.zone) else {
-            return Err(wrong(format!("{} is no zone of this network: `torrens status` lists them", self.zone)));
+            return Err(wrong(format!(
+                "{} is not a zone of this cluster: `torrens status` lists the zones",
+                self.zone
+            )));
         };
         let notice = zone.terms.as_ref().map_or(Policy::default().terms.notice, |terms| terms.now.notice);
         if let Some(after) = self.after.filter(|after| notice > 0 && *after <= notice) {
             return Err(wrong(format!(
-                "--after {}: the terms of {} promise a notice of {}, before which the operators have to sign. Say more, or leave it out",
+                "--after {}: {} has a notice period of {}, which starts after the operators approve. Use a longer duration, or omit --after",
                 in_units(after),
                 self.zone,
                 in_units(notice)
@@ -126,13 +131,13 @@ impl ProposeArgs {
         let policy = (policy != Policy { terms, delays, ..before }).then(|| Box::new(policy));
         let delays = (delays != before.delays).then_some(delays);
         let missing = [
-            (policy.is_some() && !has_policy, "only the terms of registration can be changed", WITH_ORDERED_POLICY),
-            (delays.is_some() && !has_delays, "decisions over titles wait for nobody", WITH_DELAYS),
+            (policy.is_some() && !has_policy, "only the registration policy can be changed", WITH_ORDERED_POLICY),
+            (delays.is_some() && !has_delays, "ownership changes cannot be delayed", WITH_DELAYS),
         ];
         if let Some((_, what, version)) = missing.into_iter().find(|(is_missing, ..)| *is_missing) {
             let rules = status.body.rules;
             return Err(wrong(format!(
-                "by rules of version {rules}, {what}. Go over to version {version} first: `torrens network upgrade`"
+                "in protocol version {rules}, {what}. Activate version {version} first with `torrens network upgrade`"
             )));
         }
         let after = self.after.unwrap_or(notice + TIME_TO_SIGN);
@@ -142,9 +147,9 @@ impl ProposeArgs {
         let mut rest = change.policy.as_ref().map_or_else(String::new, |_| format!("\nbefore: {before}"));
         rest += &change.delays.map_or_else(String::new, |_| format!("\nbefore: {}", before.delays));
         let text = format!(
-            "{change}\n\n{}\nbefore: {}{rest}\n\nEach operator reads this, and signs it, if this is in the file `draft`:\n  \
+            "{change}\n\n{}\nbefore: {}{rest}\n\nSave this output as `draft`. Each operator reviews and signs it:\n  \
              torrens operator approve draft --dir /var/lib/torrens\n\
-             Hand their approvals in with `torrens network change` by {hand_in}: later the notice would be too short.\n",
+             Submit the approvals with `torrens network change` by {hand_in}, or the notice period will be too short.\n",
             change.in_words(),
             before.terms
         );
@@ -158,9 +163,9 @@ impl ProposeArgs {
 
 impl ChangeArgs {
     pub async fn run(self) -> Result<Report, Failure> {
-        let approvals = self.approvals.iter().map(|it| find(it, "approval of terms", TermsApproval::parse));
+        let approvals = self.approvals.iter().map(|it| find(it, "policy approval", TermsApproval::parse));
         let approvals: Vec<TermsApproval> = approvals.collect::<Result<_, _>>()?;
-        let approved = ApprovedTerms::new(&approvals).ok_or_else(|| wrong("the approvals are of different drafts"))?;
+        let approved = ApprovedTerms::new(&approvals).ok_or_else(|| wrong("the approvals are for different drafts"))?;
         let refused = match self.cluster.client()?.change_terms(&approved).await? {
             Submission::Refused(refused) => (refused.code, refused.message),
             Submission::Confirmed(confirmed) => match confirmed.outcome.result {

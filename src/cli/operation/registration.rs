@@ -49,7 +49,7 @@ impl Owner {
                 asked += 1;
                 if asked > MAX_ASKED {
                     return Err(Failure::NotConfirmed(
-                        "the replicas have drawn nothing yet to work for: try again".into(),
+                        "the cluster has not published a proof-of-work challenge yet: try again".into(),
                     ));
                 }
                 tokio::time::sleep(PAUSE).await;
@@ -77,7 +77,7 @@ impl Owner {
         let style = ProgressStyle::with_template("{elapsed:>4} [{bar:30}] {wide_msg}").expect("a sound template");
         let bar = ProgressBar::new(wanted).with_style(style);
         let seconds = wanted / TRIES_PER_SECOND;
-        bar.set_message(format!("working for the name: it costs about {seconds} s of one core, with luck less"));
+        bar.set_message(format!("computing the proof of work (about {seconds} s on one core, on average)"));
         let (tried, owner) = (Arc::new(AtomicU64::new(0)), self.key.public());
         let (counted, until) = (Arc::clone(&tried), Instant::now() + ROUND);
         let mut search = tokio::task::spawn_blocking(move || {
@@ -92,6 +92,6 @@ impl Owner {
             }
         };
         bar.finish_and_clear();
-        found.map_err(|error| Failure::Usage(format!("the work broke off: {error}")))
+        found.map_err(|error| Failure::Usage(format!("the proof-of-work search failed: {error}")))
     }
 }

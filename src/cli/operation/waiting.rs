@@ -17,22 +17,23 @@ impl Accepted {
         };
         let WaitingReport { by, from, owners, .. } = waiting;
         let other = match by.as_str() {
-            "owners" if protection.lock.is_some() => Some(("lock's", "lock.key")),
+            "owners" if protection.lock.is_some() => Some(("lock", "lock.key")),
             "owners" => protection.recovery.as_ref().map(|_| ("recovery", "recovery.key")),
-            _ => Some(("owner's", "owner.key")),
+            _ => Some(("owner", "owner.key")),
         };
         let how = other.map_or_else(
-            || {
-                format!(
-                    "Until then you can take it back, and so can whoever has your key: torrens title cancel {name}\n"
-                )
+            || format!("Until then, anyone with your key can cancel it: torrens title cancel {name}\n"),
+            |(whose, file)| {
+                format!("To apply it immediately, run this command again and add the {whose} key: --key {file}\n")
             },
-            |(whose, file)| format!("To have it now, run this again with the {whose} key beside yours: --key {file}\n"),
         );
-        let end =
-            if owners.is_some() { format!("; then `torrens title complete {name}` ends it") } else { String::new() };
+        let end = if owners.is_some() {
+            format!("; then apply it with `torrens title complete {name}`")
+        } else {
+            String::new()
+        };
         let mut report = self.report(&format!(
-            "Nothing has changed yet: this waits until {}, and others can object{end}.\n{how}{next}",
+            "Nothing has changed yet: the change is pending until {} and can be cancelled{end}.\n{how}{next}",
             date(*from)
         ));
         report.json["waits_until"] = from.0.into();

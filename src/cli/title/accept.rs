@@ -6,15 +6,15 @@ use crate::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The certificates that the last owner had for the name are revoked, unless you keep them: whoever has their keys can go on
-to answer for it until they end.
+Accepting revokes the previous owner's certificates for the name. If you keep them, anyone who has
+their private keys can impersonate the name until they expire.
 
 Example:
   torrens title accept alice.names.example. --key bob.key --cluster cluster.toml")]
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// Keep the name's certificates: for a new key of your own, or a server that moves with the name
+    /// Do not revoke the name's certificates, for example if both keys are yours or the server moves with the name
     #[arg(long)]
     keep_certificates: bool,
 }
@@ -28,7 +28,7 @@ impl Args {
             Done::Accepted(accepted) => {
                 let (name, cluster) = (&owner.name, self.owner.cluster.option());
                 accepted.report(&format!(
-                    "{name} belongs to {}. Its records are as they were:\n  torrens title show {name}{cluster}\n",
+                    "{name} belongs to {}. Its records are unchanged:\n  torrens title show {name}{cluster}\n",
                     owner.key.public()
                 ))
             }

@@ -14,41 +14,45 @@ use crate::zone::rrset::Rtype;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Any ACME client gets certificates then: certbot, lego, Caddy and others. Ask any replica, at http://HOST:5304/acme/directory.
-Which account it is, the client's key file says: certbot has accounts/…/private_key.json in /etc/letsencrypt. From another
-machine, bring the public half: `openssl pkey -in KEY -pubout`.
+An authorized account can order certificates with any ACME client, from any replica's directory at
+http://HOST:5304/acme/directory. Without this authorization, an account must pass a dns-01 challenge
+for each order.
 
-An account that may not order yet has to set a record for each order, by dns-01.
+Identify the account by its key file. certbot stores it as accounts/…/private_key.json under
+/etc/letsencrypt. If the client is on another machine, copy only the public key:
+`openssl pkey -in KEY -pubout`.
 
-The record stands at _validation-persist.NAME, as that of dns-persist-01, and is for NAME, names beneath it and wildcards.
+The authorization is a dns-persist-01 TXT record at _validation-persist.NAME. It covers NAME, its
+subdomains and wildcards.
 
 Examples:
   torrens title allow-acme alice.names.example --key alice.key --account-key private_key.json
-  torrens title allow-acme alice.names.example --key alice.key --account-key private_key.json --no-more")]
+  torrens title allow-acme alice.names.example --key alice.key --account-key private_key.json --remove")]
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// File with the key of the ACME account, as its client keeps it (JWK or PEM); the public half will do
+    /// ACME account key file (JWK or PEM); the public key is sufficient
     #[arg(long, value_name = "FILE", required_unless_present = "account", conflicts_with = "account")]
     account_key: Option<PathBuf>,
-    /// In its place the account's URL, as the client shows it: one replica told it that, and may have lied
+    /// ACME account URL; less safe than --account-key, because the URL came from a single replica
     #[arg(long, value_name = "URL", value_parser = thumbprint_in_url)]
     account: Option<String>,
-    /// It may not any more
-    #[arg(long)]
-    no_more: bool,
+    /// Remove this account's authorization
+    #[arg(long, alias = "no-more")]
+    remove: bool,
 }
 
 /// With the key's thumbprint in its place: what it names stays the same.
 fn thumbprint_in_url(text: &str) -> Result<String, String> {
     let thumbprint = account::thumbprint_of_uri(text);
-    thumbprint.ok_or_else(|| "this is no account's URL: it has /acme/acct/ and what follows, to the end".to_owned())
+    thumbprint
+        .ok_or_else(|| "expected a complete ACME account URL, including /acme/acct/ and the account ID".to_owned())
 }
 
 fn thumbprint_in_file(path: &Path) -> Result<String, InputError> {
     let account = Account::of_key_file(&input::read_text(path)?);
-    let what = "has no account's key that can be read here (RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519): if it is such a \
-                key, give what `openssl pkey -in KEY -pubout` makes of it";
+    let what = "contains no supported account key (RSA 2048 to 4096, P-256, P-384 or Ed25519): if the key has one of \
+                these types, convert it with `openssl pkey -in KEY -pubout`";
     account.map(|account| account.thumbprint()).ok_or_else(|| InputError::new(path, None, what))
 }
 
@@ -68,16 +72,18 @@ impl Args {
             return Ok(account.map_or_else(
                 |_| {
                     // Those of releases before this one have no such answer.
-                    tracing::warn!("replicas do not say whose key this is: it is taken for an account's first one");
+                    tracing::warn!(
+                        "cannot look up the account for this key; assuming it is the account's original key"
+                    );
                     Some(key)
                 },
                 |account| account.body,
             ));
         }
-        if !self.no_more {
+        if !self.remove {
             tracing::warn!(
-                "this URL is one replica's word: if that lied to the client, you let the liar order. `--account-key FILE` in its place \
-                 is looked up at several"
+                "the account URL came from a single replica; a Byzantine replica could have substituted its own account. \
+                 Use `--account-key FILE` to confirm the account with several replicas"
             );
         }
         Ok(Some(self.account.clone().expect("required without a key")))
@@ -86,22 +92,22 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
         let Some(account) = self.account(&owner.client).await? else {
-            let message = "the account that had this key has another one now: give that, or the account's URL";
+            let message = "this account key has been replaced: pass the current key or the account URL";
             return Ok(Report::refused("no-such-account", message));
         };
         let title = owner.client.title(&owner.name).await?;
         let Some(title) = title.body else { return Ok(no_such_title(owner.client.cluster(), &owner.name)) };
-        let place =
-            consent::place(&owner.name).ok_or_else(|| Failure::Usage("no such record fits below this name".into()))?;
+        let place = consent::place(&owner.name)
+            .ok_or_else(|| Failure::Usage("the name is too long for a _validation-persist record".into()))?;
         let beginning = format!("{place} ");
         let is_text = |line: &&String| line.starts_with(&beginning) && line.contains(" IN TXT ");
         let others = title.records.iter().filter(is_text).filter(|line| !names(line, &account)).cloned();
         let mut records: Vec<String> = others.collect();
-        if self.no_more && records.len() == title.records.iter().filter(is_text).count() {
-            let message = format!("no record at {place} lets this account order");
+        if self.remove && records.len() == title.records.iter().filter(is_text).count() {
+            let message = format!("no record at {place} authorizes this account");
             return Ok(Report::refused("not-allowed-before", &message));
         }
-        if !self.no_more {
+        if !self.remove {
             let uri = account::uri(&account, &title.zone);
             records.push(format!("{place} 300 TXT \"{}\"", consent::text(&title.zone, &uri)));
         }
@@ -113,8 +119,8 @@ impl Args {
         Ok(match owner.act(Action::Set { changes }).await? {
             Done::Told(report) => report,
             Done::Accepted(accepted) => {
-                let may = if self.no_more { "may not order any more" } else { "may order certificates" };
-                accepted.report(&format!("The account {account} {may} for {} and names beneath it.\n", owner.name))
+                let may = if self.remove { "may no longer order certificates" } else { "may order certificates" };
+                accepted.report(&format!("The account {account} {may} for {} and its subdomains.\n", owner.name))
             }
         })
     }

@@ -13,7 +13,7 @@ use crate::zone::name::Name;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  torrens title history alice.names.example. --cluster cluster.toml")]
 pub struct Args {
-    /// The name, with or without the last dot
+    /// Domain name; the trailing dot is optional
     #[arg(value_parser = absolute_name)]
     name: Name,
     #[command(flatten)]
@@ -32,7 +32,7 @@ impl Args {
             history.entries.splice(..0, older.entries);
         }
         let mut text = with_zone(&history.entries, &history.zone);
-        let _ = writeln!(text, "; at height {}, agreed time {}", answer.height, date(answer.agreed_time));
+        let _ = writeln!(text, "; at height {}, consensus time {}", answer.height, date(answer.agreed_time));
         let json = json!({ "height": answer.height, "agreed_time": answer.agreed_time, "history": history });
         Ok(Report::accepted(text, json))
     }
@@ -48,7 +48,7 @@ fn with_zone(entries: &[HistoryLine], zone: &[HistoryLine]) -> String {
     all.sort_by_key(|(entry, _)| entry.position);
     let rows =
         all.into_iter().map(|(entry, of)| [of, entry.position.to_string(), date(entry.time), entry.event.clone()]);
-    table(["sequence", "position", "agreed time", "event"], rows)
+    table(["sequence", "position", "consensus time", "event"], rows)
 }
 
 /// What was done, a line each.
@@ -57,5 +57,5 @@ pub fn lines(entries: &[HistoryLine]) -> String {
         let position = if entry.is_signed() { entry.position.to_string() } else { "-".into() };
         [entry.sequence.to_string(), position, date(entry.time), entry.event.clone()]
     });
-    table(["sequence", "position", "agreed time", "event"], rows)
+    table(["sequence", "position", "consensus time", "event"], rows)
 }

@@ -14,7 +14,7 @@ use crate::zone::records::CONSENT_LABEL;
 
 #[derive(Debug, Default, clap::Args)]
 pub struct Keep {
-    /// Keep the name's certificates though its owner's key is another: only if no thief can have got one
+    /// Do not revoke the name's certificates when the owner key changes; use only if the old key was not compromised
     #[arg(long)]
     pub keep_certificates: bool,
 }
@@ -50,7 +50,7 @@ impl Keep {
 async fn lost(client: &Client, before: &TitleReport, at: Timestamp) -> String {
     let name = &before.name;
     let (Ok(certificates), Ok(now)) = (client.certificates(name).await, client.title(name).await) else {
-        return format!("See what became of its certificates:\n  torrens cert list {name}\n");
+        return format!("To check the status of the name's certificates:\n  torrens cert list {name}\n");
     };
     let revoked = certificates.body.iter().filter(|line| line.revoked == Some(at)).count();
     let records = now.body.map(|title| title.records).unwrap_or_default();
@@ -58,13 +58,15 @@ async fn lost(client: &Client, before: &TitleReport, at: Timestamp) -> String {
     let accounts = before.records.iter().filter(is_gone).count();
     let mut text = String::new();
     if revoked > 0 {
-        let _ =
-            writeln!(text, "Certificates revoked with the old key: {revoked}. Servers that have them need new ones.");
+        let _ = writeln!(
+            text,
+            "Certificates revoked with the old key: {revoked}. Servers that use them need new certificates."
+        );
     }
     if accounts > 0 {
         let _ = writeln!(
             text,
-            "ACME accounts that may not order any more: {accounts}. Let yours again by `torrens title allow-acme {name}`."
+            "ACME authorizations removed: {accounts}. Authorize your accounts again with `torrens title allow-acme {name}`."
         );
     }
     text

@@ -24,39 +24,39 @@ use super::output::{Failure, Report};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Take a free name: your key becomes its owner
+    /// Register an available name, with your key as its owner
     Register(register::Args),
-    /// Set or delete records at a name and beneath it
+    /// Set or delete DNS records for a name and its subdomains
     Set(set::Args),
-    /// Let an ACME client, such as certbot, lego or Caddy, get certificates for a name
+    /// Authorize an ACME account (certbot, lego, Caddy) to order certificates for a name
     AllowAcme(allow_acme::Args),
-    /// Offer a name to another key; it stays yours until that key accepts
+    /// Offer a name to another key; you remain the owner until that key accepts
     Transfer(transfer::Args),
-    /// Take a name that was offered to your key
+    /// Accept a name that was offered to your key
     Accept(accept::Args),
-    /// Say who decides over a name: several keys, a lock, keys for a recovery
+    /// Configure multiple owners, a lock key, recovery keys and delegated keys
     Protect(Box<protect::Args>),
-    /// Give a name another key of yours, or a new one after a loss
+    /// Replace a name's owner key, or recover the name after losing the key
     Rekey(rekey::Args),
-    /// Take back an offer, or object to what waits
+    /// Cancel a transfer offer or a pending change
     Cancel(pending::CancelArgs),
-    /// End what has waited long enough
+    /// Apply a pending change after its delay
     Complete(pending::CompleteArgs),
-    /// Have a name last for one more term
+    /// Extend a registration by one term
     Renew(renew::Args),
-    /// Give a name back, for anybody to register
+    /// Delete a registration and make the name available again
     Release(release::ReleaseArgs),
-    /// Have a document's digest witnessed in a name's history
+    /// Record a file's digest in a name's history
     Notarise(release::NotariseArgs),
-    /// Add your signature where several have to sign
+    /// Co-sign an operation that needs several signatures
     Sign(sign::Args),
     /// Show a name's owner and records
     Show(show::Args),
-    /// List what was done with a name
+    /// List all operations on a name
     History(history::Args),
-    /// Tell of everything that is done with a name, until Ctrl-C
+    /// Print each new operation on a name until interrupted
     Watch(watch::Args),
-    /// Get a file that proves who holds a name, or what became of an operation, to anybody
+    /// Get a receipt that proves a name's owner or an operation's outcome
     Prove(prove::Args),
 }
 

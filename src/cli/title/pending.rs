@@ -9,24 +9,26 @@ use crate::http::report::protection::{WaitingReport, of_party};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Owners and lock can cancel whatever waits, recovery keys what they asked for themselves. Where several parties asked for something,
-say whose it is: whoever has stolen a key asks in its owner's name. To object gains time: use it to name other keys, which two sign
-together (`torrens title rekey`).
+The owners and the lock key can cancel any pending change. Recovery keys can cancel only their own
+requests. If several changes are pending, select one with --requested-by; a request made with a stolen
+owner key appears as one by `owners`. Cancelling only delays an attacker, so also replace the stolen
+key with `torrens title rekey`, signed by two parties.
 
 Examples:
   torrens title cancel alice.names.example. --key alice.key
-  torrens title cancel alice.names.example. --key alice.key --asked-by owners")]
+  torrens title cancel alice.names.example. --key alice.key --requested-by owners")]
 pub struct CancelArgs {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// What owners, lock or recovery asked for, and nothing else
-    #[arg(long, value_name = "PARTY", value_parser = party)]
+    /// Cancel only the change requested by this party: `owners`, `lock` or `recovery`
+    #[arg(long = "requested-by", alias = "asked-by", value_name = "PARTY", value_parser = party)]
     asked_by: Option<Party>,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Whoever asked for it can end it, and whoever is to be the owner, who alone can keep the name's certificates.
+The party that requested the change or the new owner can apply it. Only the new owner can use
+--keep-certificates.
 
 Example:
   torrens title complete alice.names.example. --key new.key")]
@@ -39,7 +41,7 @@ pub struct CompleteArgs {
 
 fn party(text: &str) -> Result<Party, String> {
     let all = [Party::Owners, Party::Lock, Party::Recovery];
-    all.into_iter().find(|party| of_party(*party) == text).ok_or_else(|| "owners, lock or recovery".into())
+    all.into_iter().find(|party| of_party(*party) == text).ok_or_else(|| "expected owners, lock or recovery".into())
 }
 
 impl CancelArgs {
@@ -51,7 +53,7 @@ impl CancelArgs {
             None if can_name && asked.len() > 1 => {
                 let what = in_words(&asked);
                 return Err(Failure::Usage(format!(
-                    "several things wait. Say with --asked-by which you mean:\n{what}"
+                    "several changes are pending. Select one with --requested-by:\n{what}"
                 )));
             }
             None => Action::Cancel,
@@ -59,8 +61,8 @@ impl CancelArgs {
         Ok(match owner.act(action).await? {
             Done::Told(report) => report,
             Done::Accepted(accepted) => accepted.report(&match in_words(&waiting(&owner).await?.0).as_str() {
-                "" => "It is cancelled, and nothing else waits\n".to_owned(),
-                rest => format!("It is cancelled. This still waits:\n{rest}"),
+                "" => "Cancelled. No other change is pending.\n".to_owned(),
+                rest => format!("Cancelled. Still pending:\n{rest}"),
             }),
         })
     }
@@ -76,7 +78,7 @@ async fn waiting(owner: &Owner) -> Result<(Vec<WaitingReport>, bool), Failure> {
 fn in_words(waiting: &[WaitingReport]) -> String {
     let line = |WaitingReport { by, from, protection, .. }: &WaitingReport| {
         let what = protection.as_deref().unwrap_or("a transfer");
-        format!("  {by}: {what}, possible from {}\n", date(*from))
+        format!("  {by}: {what}, can be applied from {}\n", date(*from))
     };
     waiting.iter().map(line).collect()
 }
@@ -89,7 +91,9 @@ impl CompleteArgs {
             Done::Told(report) => report,
             Done::Accepted(accepted) => {
                 let (name, cluster) = (&owner.name, self.owner.cluster.option());
-                accepted.report(&format!("{lost}It is done:\n  torrens title show {name}{cluster}\n"))
+                accepted.report(&format!(
+                    "{lost}The change was applied. To see the result:\n  torrens title show {name}{cluster}\n"
+                ))
             }
         })
     }

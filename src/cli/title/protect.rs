@@ -16,52 +16,55 @@ const DEFAULT_DELAY: u32 = 7 * 86_400;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Owners, lock and recovery are three parties with keys of their own. Once there is a lock, two of the three decide over the
-title: its keys, its protection, and who gets it. One alone waits for the delay, and the others can cancel what it asked
-for (`torrens title cancel`). Records and certificates stay the owners' matter, unless they are locked, too.
+A title can have three parties, each with its own keys: owners, lock and recovery. Once a lock is set,
+two of the three must sign to change the title's keys or protection, or to transfer it. A request from
+one party is delayed, and the others can cancel it with `torrens title cancel`. The owners control
+records and certificates on their own, unless you set --lock-records yes.
 
-What is not named stays as it is; but if anybody who owned the name does not afterwards, its certificates are revoked, as by
-`torrens title rekey`. New owners' keys and a new lock's have to sign as well: name their files with --key.
+Settings that you omit are unchanged. Removing an owner revokes the name's certificates, as
+`torrens title rekey` does. New owner keys and a new lock key must also sign: pass them with --key.
 
 Examples:
   torrens title protect alice.names.example. --key alice.key --key lock.key --lock \"$(torrens key show lock.key)\" \\
       --recovery ed25519:… --delay 7d
   torrens title protect alice.names.example. --key alice.key --key lock.key --delegate ed25519:…=_acme-challenge:TXT
-  torrens title protect alice.names.example. --key alice.key --key bob.key --owner ed25519:… --owner ed25519:… --needed 2")]
+  torrens title protect alice.names.example. --key alice.key --key bob.key --owner ed25519:… --owner ed25519:… --threshold 2")]
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// Public key of an owner, in the place of those before; may be given several times
-    #[arg(long = "owner", value_name = "PUBLIC", value_parser = public_key)]
+    /// Public key of an owner; repeat for several. Replaces the current owners
+    #[arg(long = "owner", value_name = "PUBKEY", value_parser = public_key)]
     owners: Vec<PublicKey>,
-    /// Owners that have to sign together
-    #[arg(long, value_name = "N", default_value_t = 1, requires = "owners")]
+    /// Number of owner keys that must sign
+    #[arg(long = "threshold", alias = "needed", value_name = "N", default_value_t = 1, requires = "owners")]
     needed: u8,
-    /// Public key of the lock: keep its file where no thief of the owners' keys finds it
-    #[arg(long, value_name = "PUBLIC", value_parser = public_key, conflicts_with = "no_lock")]
+    /// Public key of the lock; store its private key separately from the owner keys
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key, conflicts_with = "no_lock")]
     lock: Option<PublicKey>,
-    /// Take the lock away
+    /// Remove the lock
     #[arg(long)]
     no_lock: bool,
-    /// Lock records and certificates, too: `yes` or `no`
-    #[arg(long, value_name = "YES", value_parser = yes_or_no)]
+    /// Whether the lock also covers records and certificates
+    #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
     lock_records: Option<bool>,
-    /// Public key that can name new owners once theirs are lost; may be given several times
-    #[arg(long, value_name = "PUBLIC", value_parser = public_key, conflicts_with = "no_recovery")]
+    /// Public key that can replace lost owner keys; repeat for several
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key, conflicts_with = "no_recovery")]
     recovery: Vec<PublicKey>,
-    /// Recovery keys that have to sign together
-    #[arg(long, value_name = "N", default_value_t = 1, requires = "recovery")]
+    /// Number of recovery keys that must sign
+    #[arg(long = "recovery-threshold", alias = "recovery-needed")]
+    #[arg(value_name = "N", default_value_t = 1, requires = "recovery")]
     recovery_needed: u8,
-    /// Take the recovery keys away
+    /// Remove the recovery keys
     #[arg(long)]
     no_recovery: bool,
-    /// How long others can object, such as 7d or 12h; `never`: one party alone never decides
-    #[arg(long, value_name = "TIME", value_parser = delay)]
+    /// Delay for changes requested by one party, such as 7d or 12h; `never` forbids them [default: 7d when a lock or
+    /// recovery key is first set]
+    #[arg(long, value_name = "DURATION", value_parser = delay)]
     delay: Option<Delay>,
-    /// A key that may set records at a name and beneath it, of these types or of all; may be given several times
-    #[arg(long, value_name = "PUBLIC=NAME[:TYPE,…]", conflicts_with = "no_delegates")]
+    /// Allow a key to set records at NAME and its subdomains, optionally only of the given types; repeat for several
+    #[arg(long, value_name = "PUBKEY=NAME[:TYPE,…]", conflicts_with = "no_delegates")]
     delegate: Vec<String>,
-    /// Take back all delegated keys
+    /// Remove all delegated keys
     #[arg(long)]
     no_delegates: bool,
     #[command(flatten)]
@@ -77,14 +80,14 @@ fn delay(text: &str) -> Result<Delay, String> {
     }
     parse_seconds(text)
         .map(|seconds| Delay(Some(seconds)))
-        .ok_or_else(|| "a time such as 7d, 12h or 90s, or never".into())
+        .ok_or_else(|| "expected a duration such as 7d, 12h or 90s, or never".into())
 }
 
 fn yes_or_no(text: &str) -> Result<bool, String> {
     match text {
         "yes" => Ok(true),
         "no" => Ok(false),
-        _ => Err("yes or no".into()),
+        _ => Err("expected yes or no".into()),
     }
 }
 
@@ -103,8 +106,9 @@ impl Args {
             Done::Told(report) => report,
             Done::Accepted(accepted) => {
                 let (name, cluster) = (&owner.name, self.owner.cluster.option());
-                let next =
-                    format!("{lost}See who decides now, and what waits:\n  torrens title show {name}{cluster}\n");
+                let next = format!(
+                    "{lost}To see the current protection and pending changes:\n  torrens title show {name}{cluster}\n"
+                );
                 accepted.decision(&owner.client, name, &next).await
             }
         })
@@ -147,7 +151,7 @@ impl Args {
 }
 
 fn parse_delegate(text: &str, title: &Name) -> Result<Delegate, String> {
-    let wrong = || format!("{text}: write PUBLIC=NAME or PUBLIC=NAME:TYPE,TYPE; @ is the title itself");
+    let wrong = || format!("{text}: expected PUBKEY=NAME or PUBKEY=NAME:TYPE,TYPE; @ is the title itself");
     // Keys end with `=`, too.
     let (key, what) = text.rsplit_once('=').ok_or_else(wrong)?;
     let key = PublicKey::parse(key).ok_or_else(wrong)?;

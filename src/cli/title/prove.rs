@@ -13,27 +13,28 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The file is a receipt: it proves who holds the name, or that nobody does, to everybody who trusts the network, without asking
-it. With --history it proves all that was ever done with the name, so also that it was not transferred within any time.
+The receipt proves who owns the name, or that it is unregistered. Anyone who trusts the cluster can
+verify it offline. With --history it covers every operation on the name, so it can also prove that
+the name was not transferred during a period.
 
-What became of an operation can be proven by its digest for ten minutes at least; if it was accepted, its title's history
-has it for ever.
+A receipt for an operation's outcome is available by digest for at least ten minutes. Accepted
+operations stay in the title's history permanently.
 
 Examples:
   torrens title prove alice.names.example --out alice.receipt
   torrens title prove alice.names.example --history --out alice.receipt
   torrens verify alice.receipt")]
 pub struct Args {
-    /// The name, with or without the last dot
+    /// Domain name; the trailing dot is optional
     #[arg(value_parser = absolute_name, required_unless_present = "operation")]
     name: Option<Name>,
-    /// With all that was ever done with it
+    /// Include the name's complete history
     #[arg(long, requires = "name")]
     history: bool,
-    /// Prove what became of the operation with this digest instead
+    /// Prove the outcome of the operation with this digest, instead of a name's owner
     #[arg(long, value_name = "DIGEST", value_parser = digest, conflicts_with = "name")]
     operation: Option<Digest>,
-    /// Where to write the receipt
+    /// Output file for the receipt
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
@@ -41,7 +42,7 @@ pub struct Args {
 }
 
 fn digest(text: &str) -> Result<Digest, String> {
-    Digest::parse(text).ok_or_else(|| "64 hexadecimal digits".to_owned())
+    Digest::parse(text).ok_or_else(|| "expected 64 hexadecimal digits".to_owned())
 }
 
 impl Args {
@@ -51,7 +52,7 @@ impl Args {
             (Some(name), _) if self.history => Subject::History(name),
             (Some(name), _) => Subject::Title(name),
             (None, Some(digest)) => Subject::Operation(digest),
-            (None, None) => return Err(Failure::Usage("name a title or an operation".into())),
+            (None, None) => return Err(Failure::Usage("specify a name or --operation".into())),
         };
         if let Subject::Title(name) | Subject::History(name) = &subject {
             check_name(name, client.cluster()).map_err(|error| Failure::Usage(error.to_string()))?;
@@ -61,7 +62,7 @@ impl Args {
         file.finish(&receipt.to_text())?;
         let mut report = verify::report(&proven, client.cluster());
         let out = self.out.display();
-        report.text += &format!("The receipt is in {out}. Anybody can check it:\n  torrens verify {out}\n");
+        report.text += &format!("Wrote the receipt to {out}. To verify it:\n  torrens verify {out}\n");
         report.json["receipt"] = out.to_string().into();
         Ok(report)
     }

@@ -12,10 +12,10 @@ use crate::limits::MAX_PROTECTION_DELAY;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-With --sealed nobody, not even a replica, learns which name you want before your place in the order is fixed: nobody can get \
-ahead of you. You are refused only if somebody else asked earlier.
+With --sealed, the request stays encrypted until it is ordered, so not even a replica can see the name
+and register it first. You lose the name only to a request that was ordered earlier.
 
-Where a name costs work, this machine does it first, on all cores.
+If the zone requires proof of work, this command computes it first, using all CPU cores.
 
 Examples:
   torrens title register alice.names.example. --key alice.key --cluster cluster.toml
@@ -23,7 +23,7 @@ Examples:
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// An invitation of the zone's registry, or the file it is in
+    /// Invitation code from the zone's registry, or a file that contains one
     #[arg(long, value_name = "CODE")]
     invitation: Option<String>,
 }
@@ -46,7 +46,7 @@ impl Args {
                     false => (end_of_term(&owner).await, second_key(&owner, &repeated).await),
                 };
                 accepted.report(&format!(
-                    "{ends}{name} belongs to {}. Now give it records:\n  torrens title set {name}{repeated} '@ 300 A 192.0.2.1'\n{second}",
+                    "{ends}{name} belongs to {}. To add records:\n  torrens title set {name}{repeated} '@ 300 A 192.0.2.1'\n{second}",
                     owner.key.public()
                 ))
             }
@@ -60,8 +60,8 @@ async fn second_key(owner: &Owner, repeated: &str) -> String {
     let Some((delay, from)) = title.and_then(|title| title.wait_of_one_key()) else { return String::new() };
     let later = Period(delay.unwrap_or(MAX_PROTECTION_DELAY));
     format!(
-        "And name a second key, which gets the name back if the first is stolen. Until {} that is done at once, later it waits {later}:\n  \
-         torrens title protect {}{repeated} --recovery PUBLIC\n",
+        "Add a recovery key in case the owner key is stolen. Until {} this takes effect immediately; after that it is delayed by {later}:\n  \
+         torrens title protect {}{repeated} --recovery PUBKEY\n",
         date(from),
         owner.name
     )

@@ -11,14 +11,16 @@ use crate::directory::protection::{KeySet, Protection};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A thief of the old key may have got certificates, and let ACME accounts order more. So they are revoked, and no account may
-order until you let it again. If nothing was stolen, keep the certificates with --keep-certificates.
+An attacker with the old key could have obtained certificates and authorized ACME accounts, so this
+command revokes the name's certificates and removes its ACME authorizations. If the old key was not
+compromised, use --keep-certificates.
 
-Delegated keys and the rest of the protection stay as they are: `torrens title show` tells whether a thief added any.
+Delegated keys and other protection settings are unchanged. Check `torrens title show` for keys that
+an attacker may have added.
 
-Who has lost the owner's key signs with the recovery keys instead. That waits, so that the owner can object if there was no
-loss; `torrens title complete` ends it. With the lock's key as well it need not wait. Nor need the owner's key, if a recovery key signs
-beside it.
+If the owner key is lost, sign with the recovery keys. The change is then delayed so that the owner
+can cancel it; apply it afterwards with `torrens title complete`. There is no delay if the recovery
+keys sign together with the lock key or the owner key.
 
 Examples:
   torrens title rekey alice.names.example. --key alice.key --new-key new.key
@@ -26,8 +28,7 @@ Examples:
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// The key file that is to own the name: `torrens key generate` makes one; or the .pub file of a key
-    /// that your SSH agent has
+    /// New owner key: a file from `torrens key generate`, or the .pub file of a key in your SSH agent
     #[arg(long, value_name = "FILE")]
     new_key: PathBuf,
     #[command(flatten)]
@@ -55,7 +56,7 @@ impl Args {
                 } else {
                     let (key, keep) = (self.new_key.display(), self.keep.option());
                     format!(
-                        "{name} will belong to {public} if nobody objects. When that is, and how to end it:\n  \
+                        "{name} will belong to {public} unless the change is cancelled. To see when the delay ends, and then apply it:\n  \
                          torrens title show {name}{cluster}\n  torrens title complete {name} --key {key}{keep}{cluster}\n"
                     )
                 })

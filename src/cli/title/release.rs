@@ -9,8 +9,9 @@ use crate::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Its records go, its certificates are revoked, and whoever registers it next has it. Nobody can undo this. Where the zone has one key \
-alone wait, that comes after the delay, with `torrens title complete`, and `torrens title cancel` takes it back until then.
+Deletes the name's records, revokes its certificates and lets anyone register it. This cannot be
+undone. If the zone's policy delays changes signed by a single key, apply the release after the delay
+with `torrens title complete`, or cancel it before then with `torrens title cancel`.
 
 Example:
   torrens title release alice.names.example. --key alice.key")]
@@ -21,17 +22,17 @@ pub struct ReleaseArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Only the file's SHA-256 digest leaves this machine. It gets a place in the name's history, between what was before and what
-comes after, with the time that the replicas agreed on. `torrens title history` shows it.
+Sends only the file's SHA-256 digest. The cluster appends the digest to the name's history with the
+consensus time. `torrens title history` shows the entry.
 
-Without a name `torrens notarise contract.pdf` has it witnessed, for programs that check time-stamps (RFC 3161).
+To get an RFC 3161 timestamp instead, which needs no name, use `torrens notarise`.
 
 Example:
   torrens title notarise alice.names.example. contract.pdf --key alice.key")]
 pub struct NotariseArgs {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// The document
+    /// File whose digest to record
     #[arg(value_name = "FILE")]
     file: PathBuf,
 }
@@ -45,9 +46,9 @@ impl ReleaseArgs {
                 let name = &owner.name;
                 let title = owner.client.title(name).await.ok().and_then(|answer| answer.body);
                 accepted.report(&match title.and_then(|title| title.protection) {
-                    None => format!("{name} is free\n"),
+                    None => format!("{name} is released and available for registration\n"),
                     Some(_) => format!(
-                        "{name} will be free if nobody objects. When that is, and how to end it:\n  torrens title show {name}{}\n  \
+                        "The release of {name} is pending and can be cancelled. To see when the delay ends, and then apply it:\n  torrens title show {name}{}\n  \
                          torrens title complete {name}{}\n",
                         self.owner.cluster.option(),
                         self.owner.repeated()
@@ -67,7 +68,10 @@ impl NotariseArgs {
             Done::Accepted(accepted) => {
                 let (digest, file) = (data_encoding::HEXLOWER.encode(&digest), self.file.display());
                 let time = accepted.confirmed.outcome.agreed_time;
-                accepted.report(&format!("{} was witness to {file} at {time}:\n  {digest}\n", owner.name))
+                accepted.report(&format!(
+                    "Recorded the digest of {file} in the history of {} at {time}:\n  {digest}\n",
+                    owner.name
+                ))
             }
         })
     }

@@ -9,8 +9,8 @@ use crate::time::Timestamp;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Adds a term, as long as the zone's policy says, up to ten ahead. The owner's key will do, and so will that of the lock or those \
-for a recovery.
+Adds one term, whose length is set by the zone's policy. A name can be renewed up to ten terms ahead.
+The owner key, the lock key or the recovery keys can sign.
 
 Example:
   torrens title renew alice.names.example. --key alice.key")]
@@ -34,7 +34,7 @@ pub async fn end_of_term(owner: &Owner) -> String {
     let title = owner.client.title(&owner.name).await.ok().and_then(|answer| answer.body);
     let ends = title.and_then(|title| title.expiry).map(|expiry| date(expiry.ends));
     ends.map_or_else(String::new, |ends| {
-        format!("{} is yours until {ends}; `torrens title renew` adds a term\n", owner.name)
+        format!("{} is registered until {ends}; extend it with `torrens title renew`\n", owner.name)
     })
 }
 
@@ -44,13 +44,16 @@ pub fn reminder(title: &TitleReport, now: Timestamp) -> Option<String> {
     let ends = date(expiry.ends);
     let what = match expiry.standing(title.since, now) {
         Standing::Registered => return None,
-        Standing::Ending => format!("its term ends {ends}"),
+        Standing::Ending => format!("the registration expires at {ends}"),
         Standing::Grace => {
             let until = expiry.published_until.unwrap_or(expiry.ends);
-            format!("its term ended {ends}, and it leaves the zone {}", date(until))
+            format!("the registration expired at {ends}, and its records will be removed at {}", date(until))
         }
         Standing::Redemption => {
-            format!("nothing of it is published, and anybody can have it from {} on", date(expiry.renewable_until))
+            format!(
+                "the registration has expired and is not published; anyone can register the name from {}",
+                date(expiry.renewable_until)
+            )
         }
     };
     Some(format!("{what}: renew it with `torrens title renew {}`", title.name))

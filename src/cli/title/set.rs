@@ -16,8 +16,9 @@ const DEFAULT_TTL: u32 = 3600;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Records are written as in a zone file; names without a last dot are relative to NAME, and @ is NAME itself. The records \
-given replace all others of the same name and type; what is not named stays as it is. Nothing in them is a comment.
+Records use zone file syntax, except that `;` does not start a comment. Names without a trailing dot
+are relative to NAME, and @ is NAME itself. The default TTL is 3600. The given records replace the
+RRset of the same name and type; other RRsets are unchanged.
 
 Examples:
   torrens title set alice.names.example. --key alice.key --cluster cluster.toml \\
@@ -27,10 +28,10 @@ Examples:
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// A record, such as 'www 300 A 192.0.2.1'
+    /// Record to set, such as 'www 300 A 192.0.2.1'
     #[arg(value_name = "RECORD", required_unless_present = "delete")]
     records: Vec<String>,
-    /// Delete the records of this name and type; may be given several times
+    /// Delete the RRset with this name and type; repeat for several
     #[arg(long, num_args = 2, value_names = ["NAME", "TYPE"], action = clap::ArgAction::Append)]
     delete: Vec<String>,
 }
@@ -75,7 +76,7 @@ pub(in crate::cli) fn changes(
     for pair in delete.chunks_exact(2) {
         let name = Name::parse(&pair[0], Some(title)).map_err(|error| format!("{}: {error}", pair[0]))?;
         let rtype = seams::rtype_from_text(&pair[1])
-            .ok_or_else(|| format!("{}: not a record type; write A, MX or TYPE65280", pair[1]))?;
+            .ok_or_else(|| format!("{}: unknown record type; expected a type such as A, MX or TYPE65280", pair[1]))?;
         changes.push(RecordChange::Delete { name, rtype });
     }
     Ok((changes, warnings))
@@ -88,7 +89,7 @@ fn published(title: &TitleReport, names: &BTreeSet<Name>) -> String {
         let records = title.records.iter().filter(|line| line.starts_with(&beginning));
         let lines: String = records.map(|line| format!("  {line}\n")).collect();
         match (lines.is_empty(), title.omitted) {
-            (true, 0) if *name == title.name => format!("Published at {name} now: the owner's key alone\n"),
+            (true, 0) if *name == title.name => format!("Published at {name} now: only the owner's KEY record\n"),
             (true, 0) => format!("Published at {name} now: nothing\n"),
             _ => format!("Published at {name} now:\n{lines}"),
         }
@@ -118,7 +119,7 @@ fn look_up(change: &RecordChange, server: SocketAddr) -> String {
         RecordChange::Delete { name, rtype } => (name, *rtype),
     };
     let (address, port) = (server.ip(), server.port());
-    format!("See it, signed:\n  dig @{address} -p {port} +dnssec {name} {rtype}\n")
+    format!("To query the signed records:\n  dig @{address} -p {port} +dnssec {name} {rtype}\n")
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::zone::name::Name;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  torrens title show alice.names.example. --cluster cluster.toml")]
 pub struct Args {
-    /// The name, with or without the last dot
+    /// Domain name; the trailing dot is optional
     #[arg(value_parser = absolute_name)]
     name: Name,
     #[command(flatten)]
@@ -33,7 +33,7 @@ impl Args {
         let (name, certificates) = (&self.name, client.certificates(&self.name).await?.body);
         let trust = anchors_file(&self.cluster.file()?);
         let text = format!(
-            "{}\n{}{}\n{}; at height {}, agreed time {}\n",
+            "{}\n{}{}\n{}; at height {}, consensus time {}\n",
             card(title),
             reminder(title, answer.agreed_time).map_or_else(String::new, |what| format!("{name}: {what}\n\n")),
             in_words(&certificates),
@@ -56,7 +56,7 @@ pub fn card(title: &TitleReport) -> String {
     let TitleReport { name, since, sequence, head, records, .. } = title;
     let mut text = format!("{name}\n  belongs to  {}\n  since       {}\n", owners(title), date(*since));
     if let Some(to) = title.offered_to {
-        let _ = writeln!(text, "  offered to  {to}, and not accepted yet");
+        let _ = writeln!(text, "  offered to  {to} (not accepted yet)");
     }
     if let Some(expiry) = title.expiry {
         let word = if expiry.published_until.is_some() { "ends " } else { "ended" };
@@ -68,27 +68,27 @@ pub fn card(title: &TitleReport) -> String {
     }
     if let Some((seconds, from)) = title.wait_of_one_key() {
         let rule = match seconds {
-            Some(seconds) => format!("waits {} if it alone transfers the name or changes its keys", Period(seconds)),
-            None => "never transfers the name or changes its keys alone".into(),
+            Some(seconds) => format!("transfers and key changes signed by one key are delayed by {}", Period(seconds)),
+            None => "cannot transfer the name or change its keys".into(),
         };
-        let _ = writeln!(text, "  one key     {rule}; from {} on", date(from));
+        let _ = writeln!(text, "  single key  {rule}, starting {}", date(from));
     }
     for line in title.terms.iter().flat_map(|terms| terms.lines()) {
-        let _ = writeln!(text, "  terms       {line}");
+        let _ = writeln!(text, "  policy      {line}");
     }
-    let _ = writeln!(text, "  operations  {}, the last one {head}", sequence + 1);
+    let _ = writeln!(text, "  operations  {}, latest {head}", sequence + 1);
     if title.expiry.is_some_and(|expiry| expiry.published_until.is_none()) {
-        text += "\nPublished: nothing, until somebody renews it\n";
+        text += "\nPublished: nothing, until the name is renewed\n";
     } else if records.is_empty() {
-        text += "\nPublished: the owner's key alone\n";
+        text += "\nPublished: only the owner's KEY record\n";
     } else {
-        text += "\nPublished, beside the owner's key:\n";
+        text += "\nPublished, in addition to the owner's KEY record:\n";
     }
     for record in records {
         let _ = writeln!(text, "  {record}");
     }
     if title.omitted > 0 {
-        let _ = writeln!(text, "  and {} more RRsets: ask the zone's servers", title.omitted);
+        let _ = writeln!(text, "  and {} more RRsets: query the zone's name servers for them", title.omitted);
     }
     text
 }
@@ -111,8 +111,8 @@ fn in_words(certificates: &[CertificateLine]) -> String {
         let CertificateLine { serial, expires, revoked, issued, .. } = certificate;
         match revoked {
             Some(at) => format!("  {serial}, revoked {}\n", date(*at)),
-            None if *issued => format!("  {serial}, until {}\n", date(*expires)),
-            None => "  one that is being signed\n".to_owned(),
+            None if *issued => format!("  {serial}, expires {}\n", date(*expires)),
+            None => "  (being signed)\n".to_owned(),
         }
     };
     let lines: String = certificates.iter().map(line).collect();
@@ -128,7 +128,7 @@ fn without_this_tool(title: &TitleReport, server: SocketAddr, trust: &Path) -> S
     // With a DS record in the parent zone, the root's key does.
     let anchor = if trust.exists() { format!("-a {} +root={zone} ", trust.display()) } else { String::new() };
     format!(
-        "Check it without this tool:\n  dig @{address} -p {port} +dnssec {name} KEY\n  \
+        "To verify with standard DNS tools:\n  dig @{address} -p {port} +dnssec {name} KEY\n  \
          delv @{address} -p {port} {anchor}{owner} {rtype}\n"
     )
 }
@@ -147,27 +147,27 @@ fn protection_rows(protection: &ProtectionReport, waits: bool) -> Vec<[String; 2
     }
     rows.extend(protection.recovery.iter().map(|recovery| ["recovery".into(), keys(recovery)]));
     let parties = match (&protection.lock, &protection.recovery) {
-        (Some(_), Some(_)) => Some("two of owner, lock and recovery at once; one alone"),
-        (Some(_), None) => Some("owner and lock together at once; one alone"),
-        (None, Some(_)) if waits => Some("owner and recovery together at once; recovery keys alone"),
-        (None, Some(_)) => Some("the owner at once; recovery keys alone"),
+        (Some(_), Some(_)) => Some("any two of owner, lock and recovery: immediately; one party:"),
+        (Some(_), None) => Some("owner and lock together: immediately; one party:"),
+        (None, Some(_)) if waits => Some("owner and recovery together: immediately; recovery keys only:"),
+        (None, Some(_)) => Some("owner: immediately; recovery keys only:"),
         (None, None) => None,
     };
     rows.extend(parties.map(|parties| {
         let delay =
-            protection.delay.map_or("never".into(), |delay| format!("after {}, if nobody objects", in_units(delay)));
-        ["decided by".into(), format!("{parties} {delay}")]
+            protection.delay.map_or("never".into(), |delay| format!("after {} unless cancelled", in_units(delay)));
+        ["changes by".into(), format!("{parties} {delay}")]
     }));
     for DelegateReport { key, name, types } in &protection.delegates {
         let types = if types.is_empty() { "all records".into() } else { types.join(", ") };
-        rows.push(["delegated".into(), format!("{types} at {name} and beneath it, to {key}")]);
+        rows.push(["delegated".into(), format!("{types} at {name} and its subdomains, to {key}")]);
     }
     for WaitingReport { by, from, owners, protection } in &protection.waiting {
         let owners = owners.as_ref().map(|owners| format!("owner {}", keys(owners)));
         let what = protection.clone().or(owners).unwrap_or_else(|| "offer to the key above".into());
         rows.push([
-            "waits".into(),
-            format!("until {}: {what}, asked for by {by}; `torrens title cancel` objects", date(*from)),
+            "pending".into(),
+            format!("until {}: {what}, requested by {by}; cancel with `torrens title cancel`", date(*from)),
         ]);
     }
     rows
@@ -192,7 +192,7 @@ mod tests {
         let protected = Protected { waiting: vec![waiting], ..Protected::new(before, 0) };
         let rows = protection_rows(&ProtectionReport::from(&protected), false);
         let [term, waits] = rows.last().unwrap();
-        assert!(term == "waits" && waits.contains(&format!("recovery 1 of {thief}")), "{waits}");
+        assert!(term == "pending" && waits.contains(&format!("recovery 1 of {thief}")), "{waits}");
     }
 
     #[test]
@@ -230,6 +230,6 @@ mod tests {
         assert!(what.contains("1970-01-01T00:01:00Z") && what.contains("title renew alice.example."), "{what}");
         assert_eq!(reminder(&title, Timestamp(1000)), None);
         let empty = TitleReport { records: Vec::new(), offered_to: None, ..title };
-        assert!(card(&empty).contains("the owner's key alone") && !card(&empty).contains("offered"));
+        assert!(card(&empty).contains("only the owner's KEY record") && !card(&empty).contains("offered"));
     }
 }

@@ -13,26 +13,27 @@ use crate::client::signer::Signer;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Where several have to sign, the first names the others with --cosigner and passes on the line that is printed. Each sees what it asks for
-before signing, and says yes. The last to sign submits it. All of it has to happen within 50 minutes.
+The first signer lists the other signers with --cosigner and sends them the printed operation. Each
+signer reviews the operation, confirms it and passes on the new output. The last signer submits it.
+All signatures must be collected within 50 minutes.
 
 Example:
   torrens title transfer alice.names.example. --key alice.key --cosigner ed25519:… --to ed25519:…
   torrens title sign torrens-operation:… --key bob.key")]
 pub struct Args {
-    /// The operation as the previous signer printed it, or a file that contains it
+    /// Operation printed by the previous signer, or a file that contains it
     #[arg(value_name = "OPERATION")]
     draft: String,
-    /// Your key file, or the .pub file of a key that your SSH agent has
+    /// Key file, passkey file, or .pub file of a key in your SSH agent
     #[arg(long, value_name = "FILE")]
     key: PathBuf,
-    /// Only say what the operation asks for
+    /// Describe the operation without signing it
     #[arg(long, conflicts_with = "yes")]
     show: bool,
-    /// Sign without asking: for scripts that know what they sign
+    /// Sign without prompting for confirmation
     #[arg(long)]
     yes: bool,
-    /// Write a receipt there, if all have signed
+    /// Write a receipt to this file, if yours is the last signature
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
     #[command(flatten)]
@@ -43,13 +44,13 @@ pub struct Args {
 fn confirm(about: &str) -> Result<bool, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::Usage(format!(
-            "{about}Nobody is here to say yes to that, and nothing was signed. If it is what you want, add --yes"
+            "{about}Cannot prompt because stdin is not a terminal; nothing was signed. To sign this operation, add --yes"
         )));
     }
     eprint!("{about}Sign this? [y/N] ");
     let mut answer = String::new();
     let read = std::io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer);
-    read.map_err(|error| Failure::Usage(format!("the terminal cannot be asked: {error}")))?;
+    read.map_err(|error| Failure::Usage(format!("cannot read from the terminal: {error}")))?;
     Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
 
@@ -59,7 +60,7 @@ const MAX_ANSWER: u64 = 64;
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let Self { draft, key, show, yes, receipt, cluster } = self;
-        let mut draft = find(&draft, "operation of `torrens title … --cosigner`", Draft::parse)?;
+        let mut draft = find(&draft, "operation from `torrens title … --cosigner`", Draft::parse)?;
         let about = draft.describe();
         if show {
             return Ok(Report::accepted(about.clone(), json!({ "result": "shown", "operation": about })));
@@ -68,11 +69,11 @@ impl Args {
         if !draft.is_for(&signer.public()) {
             return Ok(Report::refused(
                 "no-cosigner",
-                &format!("{} is not among those who are to sign this", key.display()),
+                &format!("{} is not one of this operation's signers", key.display()),
             ));
         }
         if !yes && !confirm(&about)? {
-            return Ok(Report::refused("not-signed", "you did not say yes: nothing was signed"));
+            return Ok(Report::refused("not-signed", "cancelled at the prompt: nothing was signed"));
         }
         draft.sign(&signer)?;
         let client = cluster.client()?;

@@ -12,8 +12,8 @@ use crate::directory::operation::Action;
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// The new owner's public key, as `torrens key show` prints it
-    #[arg(long, value_name = "PUBLIC", value_parser = public_key)]
+    /// New owner's public key, as printed by `torrens key show`
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key)]
     to: PublicKey,
 }
 
@@ -25,7 +25,7 @@ impl Args {
             Done::Accepted(accepted) => {
                 let (name, cluster) = (&owner.name, self.owner.cluster.option());
                 let next = format!(
-                    "{name} is offered to {}, and yours until it is accepted there:\n  torrens title accept {name} --key NEW{cluster}\n",
+                    "{name} is offered to {}. You remain the owner until the recipient runs:\n  torrens title accept {name} --key NEW{cluster}\n",
                     self.to
                 );
                 accepted.decision(&owner.client, name, &next).await

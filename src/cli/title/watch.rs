@@ -12,17 +12,19 @@ use crate::zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A line for each operation, as f + 1 replicas say: nobody can hide one. So you hear of what operators change in the zone's policy,
-of a name that nobody holds when it is taken, and of one whose term ends when it is time to renew it.
+Prints one line per operation. Each is confirmed by f + 1 replicas, so a Byzantine replica cannot hide
+one. Also reports changes to the zone's policy, the registration of a name that was available, and
+when renewal is due.
 
 Example:
   torrens title watch alice.names.example | while read line; do notify-send \"$line\"; done")]
 pub struct Args {
-    /// The name, with or without the last dot
+    /// Domain name; the trailing dot is optional
     #[arg(value_parser = absolute_name)]
     name: Name,
-    /// Seconds between two looks
-    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    /// Polling interval in seconds
+    #[arg(long = "interval", alias = "every", value_name = "SECONDS")]
+    #[arg(default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
     every: u64,
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -48,7 +50,7 @@ impl Args {
             // Whoever watches wants to go on when the network does not answer for a while.
             match self.look(&client, &mut seen).await {
                 Ok(news) => news.iter().for_each(|(at, what)| println!("{}  {what}", date(*at))),
-                Err(error) => tracing::warn!(%error, "no answer"),
+                Err(error) => tracing::warn!(%error, "poll failed; retrying"),
             }
             tokio::time::sleep(Duration::from_secs(self.every)).await;
         }
@@ -79,7 +81,7 @@ impl Args {
         entries.sort_by_key(|entry| entry.time);
         let mut news: Vec<_> = entries.into_iter().map(|entry| (entry.time, entry.event)).collect();
         if std::mem::replace(&mut last.is_held, title.is_some()) && title.is_none() {
-            news.push((now, "nobody holds it any more, and anybody can register it".into()));
+            news.push((now, "no longer registered; anyone can register the name".into()));
         }
         let reminder = title.and_then(|title| Some((title.expiry?.ends, reminder(&title, now)?)));
         if let Some((ends, what)) = reminder.filter(|(ends, _)| last.reminded != Some(*ends)) {

@@ -152,7 +152,7 @@ fn the_format_of_receipts_is_frozen() {
         "alice.names.example.: to register it, signed by ed25519:",
         "refused (name-taken)",
         "ordered at position 5",
-        "Not proven: that what followed",
+        "Not proven: that the operation's effect",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
@@ -322,7 +322,7 @@ fn a_receipt_tells_when_a_title_ends_and_those_of_earlier_releases_say_nothing_o
     assert_eq!(verify(&earlier.to_text(), &cluster()), Err(Unproven::TooMuch));
     earlier.parts.pop();
     assert!(!said(&earlier).contains("term ends  "));
-    assert!(said(&earlier).contains("Not proven: what was done with it since, nor when its term ends"));
+    assert!(said(&earlier).contains("Not proven: later changes to the title, or the registration's expiry"));
 
     let now = Timestamp(START + 400 * DAY);
     let ended = world.directory.end_next(&name("names.example."), now, 1).unwrap();

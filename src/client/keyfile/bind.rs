@@ -36,21 +36,18 @@ pub(super) fn parse(text: &str) -> Result<SecretKey, Complaint> {
         lines.find_map(|(at, line)| Some((at + 1, line.split_once(name)?.1.split_whitespace().next()?)))
     };
     if field(FORMAT).is_none() {
-        return Err((
-            None,
-            "this is the public half of a key: name the file beside it that ends in .private".to_owned(),
-        ));
+        return Err((None, "this is a public key; use the matching .private file".to_owned()));
     }
     let (line, algorithm) = field(ALGORITHM).unwrap_or((1, "none"));
     if algorithm != "15" {
-        let what = "the algorithm is not 15 (ED25519): make a key with `dnssec-keygen -T KEY -a ED25519 -n ENTITY`";
+        let what = "the algorithm is not 15 (ED25519): create a key with `dnssec-keygen -T KEY -a ED25519 -n ENTITY`";
         return Err((Some(line), what.to_owned()));
     }
-    let (line, key) = field(KEY).ok_or_else(|| (None, format!("no line {KEY}")))?;
+    let (line, key) = field(KEY).ok_or_else(|| (None, format!("missing `{}` line", KEY.trim_end())))?;
     let seed = BASE64.decode(key.as_bytes()).map(Zeroizing::new).ok();
     let seed = seed.and_then(|seed| Some(Zeroizing::new(<[u8; 32]>::try_from(seed.as_slice()).ok()?)));
     seed.map(|seed| SecretKey::from_seed(&seed))
-        .ok_or_else(|| (Some(line), "this is no key of 32 bytes in base64".into()))
+        .ok_or_else(|| (Some(line), "expected a base64-encoded 32-byte key".into()))
 }
 
 /// Writes the two files into a folder, neither over another, and gives the path of the private one.

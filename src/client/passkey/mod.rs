@@ -60,13 +60,13 @@ pub struct Passkey {
 
 #[derive(Debug, thiserror::Error)]
 pub enum PasskeyError {
-    #[error("no page for the browser can be served here: {0}")]
+    #[error("cannot serve the passkey page on localhost: {0}")]
     Unserved(io::Error),
-    #[error("nobody confirmed it in the browser within {} minutes", PASSKEY_WAIT_MS / 60_000)]
+    #[error("the request was not confirmed in the browser within {} minutes", PASSKEY_WAIT_MS / 60_000)]
     TooLate,
-    #[error("the browser says: {0}")]
+    #[error("the browser reported an error: {0}")]
     Refused(String),
-    #[error("what the browser gave is no signature of this passkey")]
+    #[error("the browser returned an invalid passkey response")]
     BadAnswer,
 }
 
@@ -122,7 +122,7 @@ impl Passkey {
 
     /// Has the user's browser make one. `tell` is given the page's address.
     pub fn make(tell: impl FnOnce(&str)) -> Result<Self, PasskeyError> {
-        let about = "Make a passkey that can own names".to_owned();
+        let about = "Create a passkey for your Torrens names".to_owned();
         let mut challenge = vec![0; 32];
         OsRng.fill_bytes(&mut challenge);
         match ask(Request { about, challenge, credential: Vec::new() }, tell)? {

@@ -10,7 +10,7 @@ async function make({ challenge }) {
     publicKey: {
       challenge: toBytes(challenge),
       rp: { id: "localhost", name: "Torrens" },
-      user: { id: crypto.getRandomValues(new Uint8Array(16)), name: "owner of names", displayName: "Owner of names" },
+      user: { id: crypto.getRandomValues(new Uint8Array(16)), name: "Torrens owner key", displayName: "Torrens owner key" },
       // ES256: P-256 with SHA-256.
       pubKeyCredParams: [{ type: "public-key", alg: -7 }],
       authenticatorSelection: { residentKey: "preferred", userVerification: "preferred" },
@@ -35,7 +35,7 @@ async function sign({ challenge, credential }) {
 
 async function answer(request) {
   confirm.disabled = true;
-  outcome.textContent = "Your browser asks you now.";
+  outcome.textContent = "Follow your browser's prompt.";
   const answered = await (request.credential ? sign : make)(request).catch((error) => ({ refused: error.message }));
   const taken = await fetch("answer", {
     method: "POST",
@@ -45,7 +45,7 @@ async function answer(request) {
   if (answered.refused) {
     outcome.textContent = `Not confirmed: ${answered.refused} Run the command again.`;
   } else {
-    outcome.textContent = taken ? "Done. Go back to the command; you can close this page." : "The command does not wait any more. Run it again.";
+    outcome.textContent = taken ? "Done. You can close this page and return to the terminal." : "The command is no longer waiting. Run it again.";
   }
 }
 

@@ -56,7 +56,7 @@ impl Client {
                         Ok((_, Ok(found))) => return Ok(found),
                         Ok((id, Err(problem))) => {
                             if let Problem::Lie { what, text } = &problem {
-                                self.liars.note(id, &format!("giving a receipt that proves nothing ({what})"), text);
+                                self.liars.note(id, &format!("invalid receipt: {what}"), text);
                             }
                             why.insert(id, problem);
                         }
@@ -67,18 +67,18 @@ impl Client {
             }
         }
         let why: String = why.into_iter().map(|(id, problem)| format!("; {id} {problem}")).collect();
-        Err(self.not_confirmed(format!("no replica gave a receipt that holds{why}")))
+        Err(self.not_confirmed(format!("no replica returned a valid receipt{why}")))
     }
 }
 
 /// Why a replica's answer is of no use.
 #[derive(Debug, thiserror::Error)]
 enum Problem {
-    #[error("does not answer")]
+    #[error("did not respond")]
     Silent,
-    #[error("says: {0}")]
+    #[error("reported: {0}")]
     Says(String),
-    #[error("gave one that proves nothing: {what}")]
+    #[error("returned an invalid receipt: {what}")]
     Lie { what: String, text: Bytes },
 }
 
@@ -149,7 +149,7 @@ impl Question {
         let proven = verify(text, &self.cluster)?;
         let receipt: Receipt = serde_json::from_str(text).map_err(|error| Unproven::Unreadable(error.to_string()))?;
         if receipt.subject != self.subject {
-            return Err(Unproven::Unreadable("it is of something else".into()));
+            return Err(Unproven::Unreadable("it is for a different name or operation".into()));
         }
         Ok((!self.known.is_before(&proven)).then_some((receipt, proven)))
     }
