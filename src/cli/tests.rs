@@ -387,6 +387,25 @@ fn the_command_line_is_well_formed() {
 }
 
 #[test]
+fn former_names_of_commands_and_flags_still_work() {
+    let parse = |line: String| format!("{:?}", Cli::try_parse_from(line.split_whitespace()).expect(&line));
+    let key = SecretKey::from_seed(&[1; 32]).public();
+    for (command, old, new) in [
+        ("title allow-acme a. --key k --account-key f", "--no-more", "--remove"),
+        ("title cancel a. --key k", "--asked-by lock", "--requested-by lock"),
+        (&format!("title protect a. --key k --owner {key}"), "--needed 2", "--threshold 2"),
+        (&format!("title protect a. --key k --recovery {key}"), "--recovery-needed 2", "--recovery-threshold 2"),
+        ("title watch a.", "--every 1", "--interval 1"),
+        ("cert watch a.", "--every 1", "--interval 1"),
+        ("cert issue a. --key k --csr r --out o", "--for client", "--purpose client"),
+        ("cert", "public a. --key k --nobody --authority a.b", "caa a. --key k --deny-all --issuer a.b"),
+        ("registry invite a. --key k", "--valid 1d", "--valid-for 1d"),
+    ] {
+        assert_eq!(parse(format!("torrens {command} {old}")), parse(format!("torrens {command} {new}")));
+    }
+}
+
+#[test]
 fn wrong_usage_exits_with_2() {
     for line in [
         "title set alice. --key k --cluster c",
