@@ -9,11 +9,11 @@ use serde::de::DeserializeOwned;
 
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum CodecError {
-    #[error("{length} bytes, of which at most {limit} are allowed")]
+    #[error("{length} bytes exceeds the limit of {limit}")]
     TooLong { length: usize, limit: usize },
-    #[error("not the encoding of such a value")]
+    #[error("malformed encoding")]
     Malformed,
-    #[error("a second encoding of the same value")]
+    #[error("non-canonical encoding")]
     NotCanonical,
 }
 

@@ -14,7 +14,7 @@
 //! `scenario`; not all mutants can be found there.
 
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
-compile_error!("the feature `mutants` plants bugs; it is for tests and never part of a release build");
+compile_error!("the feature `mutants` injects bugs for testing and must not be enabled in a release build");
 
 macro_rules! mutants {
     ($($(#[doc = $doc:literal])+ $name:ident,)+) => {

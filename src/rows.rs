@@ -35,7 +35,7 @@ pub enum Table {
     Backlog = 11,
     /// Misbehaviour that this replica saw, with proofs: see `order::evidence`. No part of the agreed state.
     Evidence = 12,
-    /// (zone, serial as u32 big-endian) → what the version of this serial changed: see `directory::differences`.
+    /// (zone, serial as u32 big-endian) → what the version of this serial changed: see `zone::differences`.
     Difference = 13,
     /// Task number as u64 big-endian → signing task with many messages.
     Bulk = 14,

@@ -43,7 +43,7 @@ impl FailProne {
             return Err(CommitteeError::NothingFails);
         }
         if maximal.len() > MAX_FAIL_PRONE_SETS {
-            return Err(CommitteeError::TooMany { limit: MAX_FAIL_PRONE_SETS, what: "sets that may fail together" });
+            return Err(CommitteeError::TooMany { limit: MAX_FAIL_PRONE_SETS, what: "fail-prone sets" });
         }
         Ok(maximal)
     }
@@ -162,7 +162,7 @@ fn unions(term: &[Part], everybody: ReplicaSet) -> Result<BTreeSet<ReplicaSet>, 
 }
 
 fn too_many_unions() -> CommitteeError {
-    CommitteeError::TooMany { limit: MAX_FAIL_PRONE_UNIONS, what: "ways in which replicas may fail together" }
+    CommitteeError::TooMany { limit: MAX_FAIL_PRONE_UNIONS, what: "unions of fail-prone sets" }
 }
 
 fn are_disjoint(classes: &[ReplicaSet]) -> bool {

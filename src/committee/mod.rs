@@ -188,39 +188,45 @@ impl TryFrom<Encoded> for Committee {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum CommitteeError {
     #[error(
-        "{0} replicas: at least 4 are needed to stand one fault (n = 3f + 1), and at most {MAX_REPLICAS} are possible"
+        "{0} replicas: at least 4 are needed to tolerate one fault (n = 3f + 1), and the maximum is \
+         {MAX_REPLICAS}"
     )]
     Size(usize),
-    #[error("nothing may fail: let at least one replica, else there is no need for several")]
+    #[error("the structure tolerates no faults: allow at least one replica to fail")]
     NothingFails,
     #[error(
-        "three sets that may fail together cover every replica (Q3 of Cachin, §4.1, is violated): {0:?}, {1:?} and \
-         {2:?}. Add replicas, or let less fail at a time"
+        "three fail-prone sets cover every replica (violating Q3 of Cachin, §4.1): {0:?}, {1:?} and {2:?}. Add \
+         replicas, or tolerate fewer simultaneous faults"
     )]
     NotQ3(ReplicaSet, ReplicaSet, ReplicaSet),
-    #[error("weights of {total} in all stand less than a third of it failing: {faults} is too much (3f < total)")]
+    #[error(
+        "a total weight of {total} cannot tolerate a faulty weight of {faults}: it must be less than a third (3f \
+         < total)"
+    )]
     WeightOfFaults { total: u32, faults: u16 },
-    #[error("a weight is from 1 to {MAX_WEIGHT}: {0} is not")]
+    #[error("a weight must be from 1 to {MAX_WEIGHT}, not {0}")]
     Weight(u8),
-    #[error("{0} is named as a replica that may fail, of replicas 0 to {1}")]
+    #[error("a fail-prone set names {0}, but the replicas are numbered 0 to {1}")]
     Stranger(ReplicaId, usize),
-    #[error("a class without replicas")]
+    #[error("a class has no replicas")]
     EmptyClass,
     #[error("more than {limit} {what}: name fewer or larger classes")]
     TooMany { limit: usize, what: &'static str },
     #[error(
-        "the order may stop for good: when {failed:?} are corrupt, a network that holds back messages at will can keep every \
-         leader from being committed ({argument}). Add a replica to a class, or let less fail at a time",
-        argument = "no correct replica's block is sure to be in the history of all votes; see the liveness condition of the order"
+        "consensus could stall permanently: if {failed:?} are Byzantine, an attacker who can delay messages can \
+         prevent every leader from being committed ({argument}). Add a replica to a class, or tolerate fewer \
+         simultaneous faults",
+        argument = "no correct replica's block is guaranteed to be in the history of all votes; see the liveness \
+             condition of consensus"
     )]
     NoCore { failed: ReplicaSet },
     #[error(
-        "whether the order makes progress on this structure was not decided in {0} steps: use fewer or larger classes, \
+        "the liveness check for this structure did not finish in {0} steps: use fewer or larger classes, \
          weights, or a threshold"
     )]
     Undecided(u64),
     #[error(
-        "{largest:?} may fail together, so signing keys need {needed} shares, but only {left} replicas are left when they do: \
+        "{largest:?} may fail together, so signing needs {needed} shares, but only {left} replicas would remain: \
          add replicas outside that set"
     )]
     Signing { largest: ReplicaSet, needed: usize, left: usize },
@@ -282,7 +288,7 @@ impl Committee {
         if everybody.iter().any(|id| leaves.iter().filter(|&&leaf| leaf == id).count() > MAX_SHARES_PER_REPLICA) {
             return Err(CommitteeError::TooMany {
                 limit: MAX_SHARES_PER_REPLICA,
-                what: "shares of one key at one replica",
+                what: "shares of one key per replica",
             });
         }
         let general = General { written: fail_prone, maximal, kernels };

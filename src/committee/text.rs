@@ -39,9 +39,10 @@ fn parse_part(words: &[&str], classes: &dyn Fn(&str) -> Option<Vec<ReplicaSet>>)
     let form = "write \"any 2 replicas\", \"any 1 site\" or \"any 1 of [0 1, 2 3]\", joined by \"and\" or \"or\"";
     let (count, what) = match words {
         ["any", count, what @ ..] | ["all", "of", count, what @ ..] if !what.is_empty() => (*count, what),
-        _ => return Err(format!("\"{}\" names nothing that may fail: {form}", words.join(" "))),
+        _ => return Err(format!("\"{}\" does not describe a fail-prone set: {form}", words.join(" "))),
     };
-    let count = number(count).ok_or_else(|| format!("\"{count}\" is no number of {}: {form}", what.join(" ")))?;
+    let count =
+        number(count).ok_or_else(|| format!("\"{count}\" is not a valid count of {}: {form}", what.join(" ")))?;
     match what {
         ["replica" | "replicas"] => Ok(Part::Replicas(count)),
         ["of", "[", listed @ .., "]"] => {
@@ -54,7 +55,7 @@ fn parse_part(words: &[&str], classes: &dyn Fn(&str) -> Option<Vec<ReplicaSet>>)
             let classes = found.ok_or_else(|| format!("no replica has an attribute \"{attribute}\""))?;
             Ok(Part::Classes { count, classes })
         }
-        _ => Err(format!("\"{}\" is no class: {form}", what.join(" "))),
+        _ => Err(format!("\"{}\" is not a class: {form}", what.join(" "))),
     }
 }
 
@@ -66,7 +67,7 @@ fn number(word: &str) -> Option<u8> {
 fn listed_class(ids: &[&str]) -> Result<ReplicaSet, String> {
     let id = |word: &&str| {
         let id = word.parse::<u8>().ok().filter(|&id| usize::from(id) < MAX_REPLICAS);
-        id.map(ReplicaId).ok_or_else(|| format!("\"{word}\" is no number of a replica"))
+        id.map(ReplicaId).ok_or_else(|| format!("\"{word}\" is not a replica number"))
     };
     ids.iter().map(id).collect()
 }

@@ -34,16 +34,18 @@ pub fn read(path: &Path) -> Result<Vec<CookieSecret>, ConfigError> {
         let fits = HEXLOWER_PERMISSIVE.decode_len(line.len()) == Ok(secret.len());
         if !fits || HEXLOWER_PERMISSIVE.decode_mut(line.as_bytes(), &mut *secret).is_err() {
             return Err(wrong(
-                "is no secret: write 32 hexadecimal digits, as `openssl rand -hex 16` makes them".into(),
+                "is not a valid secret: write 32 hexadecimal digits, such as the output of `openssl rand -hex \
+                 16`"
+                .into(),
             ));
         }
         if secrets.len() == MAX_COOKIE_SECRETS {
-            return Err(wrong(format!("more than {MAX_COOKIE_SECRETS} secrets: remove those not in use any more")));
+            return Err(wrong(format!("more than {MAX_COOKIE_SECRETS} secrets: remove those no longer in use")));
         }
         secrets.push(secret);
     }
     if secrets.is_empty() {
-        return Err(ConfigError::new(path, None, "has no secret: `openssl rand -hex 16` makes one"));
+        return Err(ConfigError::new(path, None, "contains no secret: generate one with `openssl rand -hex 16`"));
     }
     Ok(secrets)
 }
@@ -76,10 +78,10 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said_with_its_line_and_no_secret() {
         for (text, expected) in [
-            (format!("\n{SECRET}0"), ":2: is no secret"),
-            (format!("{}x", &SECRET[1..]), ":1: is no secret"),
+            (format!("\n{SECRET}0"), ":2: is not a valid secret"),
+            (format!("{}x", &SECRET[1..]), ":1: is not a valid secret"),
             (format!("{SECRET}\n").repeat(MAX_COOKIE_SECRETS + 1), "more than"),
-            ("# none\n".into(), "has no secret"),
+            ("# none\n".into(), "contains no secret"),
         ] {
             let error = read_text(&text, 0o600).unwrap_err();
             assert!(error.contains(expected) && !error.contains("0405"), "{error}");

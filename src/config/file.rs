@@ -36,7 +36,7 @@ fn read_hidden(path: &Path, from: u32) -> Result<Zeroizing<String>, ConfigError>
         }
         let shown = path.display();
         Err(format!(
-            "others may read this secret (mode {:04o}): run `chmod 600 {shown}` and start again",
+            "other users can read this secret (mode {:04o}): run `chmod 600 {shown}` and try again",
             mode & 0o7777
         ))
     })
@@ -64,7 +64,7 @@ pub(super) fn read_bytes(
     }
     check_mode(metadata.permissions().mode()).map_err(wrong)?;
     if metadata.len() > most {
-        return Err(wrong(format!("has {} bytes, of which at most {most} are allowed", metadata.len())));
+        return Err(wrong(format!("is {} bytes long, which exceeds the limit of {most}", metadata.len())));
     }
     // With room for all at once, no copy is left behind by growing.
     let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len() as usize + 1));
@@ -105,7 +105,7 @@ pub fn line_of(text: &str, span: &Range<usize>) -> usize {
 pub fn write_new(path: &Path, text: &[u8], mode: u32) -> Result<(), ConfigError> {
     let wrong = |error: io::Error| match error.kind() {
         io::ErrorKind::AlreadyExists => {
-            ConfigError::new(path, None, "exists already and is not overwritten: choose another name")
+            ConfigError::new(path, None, "already exists and will not be overwritten: choose another name")
         }
         _ => ConfigError::new(path, None, format!("cannot be written: {error}")),
     };

@@ -47,14 +47,14 @@ impl Labels {
         // Earlier releases treated the byte order mark of a passphrase file as part of the passphrase.
         let with_bom = || Zeroizing::new([BOM.to_string().as_str(), passphrase.as_str()].concat());
         let opened = open(&bytes, &passphrase).or_else(|| open(&bytes, &with_bom()));
-        opened.ok_or_else(|| wrong("another passphrase locked it, or it is damaged".into()))
+        opened.ok_or_else(|| wrong("wrong passphrase, or the file is damaged".into()))
     }
 
     /// Replaces a file by one that only `passphrase` opens.
     pub fn lock(&self, path: &Path, passphrase: &str, rng: &mut impl CryptoRngCore) -> Result<(), ConfigError> {
         let text = file::read_secret(path)?;
         if self.are_locked(&text) {
-            return Err(ConfigError::new(path, None, "locked already: unlock it first, to change its passphrase"));
+            return Err(ConfigError::new(path, None, "already locked: to change its passphrase, unlock it first"));
         }
         let secret = self.read(path, &text, &|| Err("not locked".into()))?;
         file::replace(path, pem::encode(self.locked, &lock(&secret, passphrase, rng)).as_bytes(), 0o600)

@@ -36,7 +36,7 @@ pub struct Policies {
 /// Why policies and zones do not go together.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AssignError {
-    #[error("the policy has a table for {0}, which is none of the zones: correct its name, or remove it")]
+    #[error("the policy has a table for {0}, which is not one of the zones: correct its name, or remove it")]
     NoSuchZone(Name),
     #[error("zone {zone}: {error}")]
     TitleTooLarge { zone: Name, error: TitleTooLarge },
@@ -153,7 +153,7 @@ impl Written {
             let span = options.span();
             let name = Name::parse(&text, None).map_err(|error| (Some(span.clone()), format!("{text}: {error}")))?;
             if zones.insert(name.clone(), meant(options, default)?).is_some() {
-                return Err((Some(span), format!("a second table for {name}: remove one")));
+                return Err((Some(span), format!("duplicate table for {name}: remove one")));
             }
         }
         Ok(Policies { default, zones })
@@ -239,9 +239,12 @@ fn seconds(time: Option<Spanned<Time>>, otherwise: u32) -> Result<u32, Fault> {
     let Some(time) = time else { return Ok(otherwise) };
     match time.get_ref() {
         Time::Seconds(seconds) => Ok(*seconds),
-        Time::Text(text) => parse_seconds(text)
-            .filter(|_| !text.is_empty())
-            .ok_or_else(|| (Some(time.span()), format!("{text:?} is no time: write seconds, or a time such as 1h30m"))),
+        Time::Text(text) => parse_seconds(text).filter(|_| !text.is_empty()).ok_or_else(|| {
+            (
+                Some(time.span()),
+                format!("{text:?} is not a duration: write a number of seconds, or a duration such as 1h30m"),
+            )
+        }),
     }
 }
 
@@ -304,9 +307,9 @@ mod tests {
     #[test]
     fn what_cannot_be_kept_is_refused_with_its_line() {
         for (text, expected) in [
-            ("[default]\nvalidity = \"soon\"", "policy.toml:2: \"soon\" is no time"),
-            ("[default]\nvalidity = \"\"", "policy.toml:2: \"\" is no time"),
-            ("[default]\nmax-ttl = \"off\"", "policy.toml:2: \"off\" is no time"),
+            ("[default]\nvalidity = \"soon\"", "policy.toml:2: \"soon\" is not a duration"),
+            ("[default]\nvalidity = \"\"", "policy.toml:2: \"\" is not a duration"),
+            ("[default]\nmax-ttl = \"off\"", "policy.toml:2: \"off\" is not a duration"),
             ("\n[default]\nmax-ttl = \"1w\"", "policy.toml:2: TTLs of up to 604800 s"),
             ("[zone.\"a..b\"]\nvalidity = 1", "policy.toml:1: a..b: "),
             ("[zone.a]\nvalidity = \"1d\"", "policy.toml:1: signatures valid for 86400 s and renewed after 86400 s"),
@@ -314,7 +317,7 @@ mod tests {
             ("[default]\nopen-to = \"friends\"", "policy.toml:2: unknown variant `friends`"),
             ("[default]\nprice = \"2h\"", "policy.toml:1: a price of 7200 s"),
             ("[default]\nprice = \"on\"\nnames-per-day = 0", "policy.toml:1: a price without a number"),
-            ("[default]\ndecision-delay = \"1y\"", "policy.toml:2: \"1y\" is no time"),
+            ("[default]\ndecision-delay = \"1y\"", "policy.toml:2: \"1y\" is not a duration"),
             ("[default]\ndecision-delay = \"100d\"", "policy.toml:1: a delay of 8640000 s"),
             ("[default]\nleast-delay = \"2d\"\nlongest-delay = \"1d\"", "policy.toml:1: owners could choose no delay"),
             ("[zone.a]\n[zone.\"A.\"]", "policy.toml:"),

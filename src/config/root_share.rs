@@ -72,7 +72,7 @@ impl RootShare {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
-        const DAMAGED: &str = "damaged: its checksum does not match. Take another copy of it";
+        const DAMAGED: &str = "damaged: its checksum does not match. Use another copy of the file";
         let (bytes, stored) = bytes.split_last_chunk::<8>().ok_or(DAMAGED)?;
         if checksum(bytes) != *stored {
             return Err(DAMAGED);
@@ -83,7 +83,7 @@ impl RootShare {
             let is_sound = RsaSecret::from_bytes(share).is_ok_and(|secret| secret.belongs_to(&key));
             is_sound.then(|| Self { key, certificate, share: Zeroizing::new(share.to_vec()) })
         };
-        fields().ok_or("of a later release, or its share does not belong to its key")
+        fields().ok_or("written by a later release, or its share does not match its public key")
     }
 }
 
@@ -139,7 +139,7 @@ mod tests {
         let (p, q) = shoup::fixture_primes_of(1);
         let (other, _) = shoup::deal(&Committee::new(4).unwrap(), p, q, &mut OsRng).unwrap();
         let foreign = RootShare { key: other, ..own };
-        assert!(RootShare::decode(&foreign.encode()).unwrap_err().contains("does not belong"));
+        assert!(RootShare::decode(&foreign.encode()).unwrap_err().contains("does not match its public key"));
         assert_eq!(format!("{foreign:?}"), "RootShare([redacted])");
     }
 }

@@ -126,10 +126,10 @@ impl SecretBundle {
         }
         match bytes.first() {
             Some(&VERSION) => {}
-            Some(other) => return Err(format!("has version {other}, this program reads version {VERSION}")),
+            Some(other) => return Err(format!("has format version {other}, but this program reads version {VERSION}")),
             None => return Err(damaged()),
         }
-        Reader(&bytes[1..]).bundle().ok_or_else(|| "its checksum matches, but its fields do not fit together".into())
+        Reader(&bytes[1..]).bundle().ok_or_else(|| "its checksum matches, but its fields are inconsistent".into())
     }
 }
 
@@ -249,7 +249,7 @@ mod tests {
         fs::set_permissions(&passed, fs::Permissions::from_mode(0o440)).unwrap();
         assert_eq!(read().unwrap().id, ReplicaId(1), "as systemd shows that one user more may read them");
         fs::set_permissions(&passed, fs::Permissions::from_mode(0o444)).unwrap();
-        assert!(read().unwrap_err().to_string().contains("others may read this secret (mode 0444)"));
+        assert!(read().unwrap_err().to_string().contains("other users can read this secret (mode 0444)"));
     }
 
     #[test]
@@ -258,7 +258,7 @@ mod tests {
         let path = directory.path().join("secrets.key");
         sample().write(&path).unwrap();
         let other = SecretBundle { id: ReplicaId(1), ..sample() };
-        assert!(other.write(&path).unwrap_err().to_string().contains("not overwritten"));
+        assert!(other.write(&path).unwrap_err().to_string().contains("will not be overwritten"));
         assert_eq!(SecretBundle::read(&path).unwrap().id, ReplicaId(3));
     }
 
@@ -278,10 +278,10 @@ mod tests {
             bytes.extend_from_slice(&checksum);
             SecretBundle::decode(&bytes).unwrap_err()
         };
-        assert!(resealed(&|bytes| bytes[0] = 2).contains("has version 2"));
-        assert!(resealed(&|bytes| bytes[1] = 64).contains("do not fit"));
-        assert!(resealed(&|bytes| bytes.push(0)).contains("do not fit"));
-        assert!(resealed(&|bytes| bytes.truncate(70)).contains("do not fit"));
+        assert!(resealed(&|bytes| bytes[0] = 2).contains("has format version 2"));
+        assert!(resealed(&|bytes| bytes[1] = 64).contains("fields are inconsistent"));
+        assert!(resealed(&|bytes| bytes.push(0)).contains("fields are inconsistent"));
+        assert!(resealed(&|bytes| bytes.truncate(70)).contains("fields are inconsistent"));
     }
 
     #[test]

@@ -77,8 +77,8 @@ type Fault = (Option<Range<usize>>, String);
 
 impl Written {
     fn meant(self) -> Result<Committee, Fault> {
-        let forms = "say what may fail together in one way: threshold = { n = 7, f = 2 }, weights = { of = [2, 1, 1, 1], \
-                     f = 1 }, or fail-prone = \"any one site\" with a [[replica]] for each";
+        let forms = "specify the fault model in exactly one way: threshold = { n = 7, f = 2 }, weights = { of = [2, 1, \
+             1, 1], f = 1 }, or fail-prone = \"any one site\" with a [[replica]] table for each replica";
         if let (Some(first), true) = (self.replica.first(), self.fail_prone.is_none()) {
             return Err((Some(first.span()), forms.into()));
         }
@@ -110,7 +110,7 @@ fn check_attributes(replicas: &[Spanned<Attributes>]) -> Result<(), Fault> {
     let Some(first) = replicas.first() else { return Ok(()) };
     for (at, replica) in replicas.iter().enumerate() {
         if !replica.get_ref().keys().eq(first.get_ref().keys()) {
-            return Err((Some(replica.span()), format!("replica {at} has not the same attributes as replica 0")));
+            return Err((Some(replica.span()), format!("replica {at} does not have the same attributes as replica 0")));
         }
     }
     Ok(())
@@ -179,7 +179,7 @@ mod tests {
     #[test]
     fn what_violates_q3_is_refused_with_three_sets_that_cover_everyone() {
         let refused = read_text("threshold = { n = 6, f = 2 }").unwrap_err();
-        assert!(refused.starts_with("1: three sets that may fail together cover every replica"), "{refused}");
+        assert!(refused.starts_with("1: three fail-prone sets cover every replica"), "{refused}");
         assert!(refused.contains("{r0, r1}, {r2, r3} and {r4, r5}"), "{refused}");
         let sites = "fail-prone = \"any one site\"\n".to_owned()
             + &["a", "a", "b", "b", "c"].map(|site| format!("[[replica]]\nsite = \"{site}\"\n")).concat();
@@ -190,12 +190,12 @@ mod tests {
     #[test]
     fn a_broken_file_is_told_by_line() {
         let refused = |text: &str| read_text(text).unwrap_err();
-        assert!(refused("").contains("in one way"));
-        assert!(refused("threshold = { n = 7, f = 2 }\nweights = { of = [1], f = 1 }").contains("in one way"));
+        assert!(refused("").contains("in exactly one way"));
+        assert!(refused("threshold = { n = 7, f = 2 }\nweights = { of = [1], f = 1 }").contains("in exactly one way"));
         assert!(refused("\nthreshold = { n = 3, f = 1 }").starts_with("2: 3 replicas"));
         assert!(refused("fail-prone = \"any one planet\"\n[[replica]]\nsite = \"a\"").contains("attribute \"planet\""));
-        assert!(refused("fail-prone = \"most sites\"").contains("names nothing that may fail"));
+        assert!(refused("fail-prone = \"most sites\"").contains("does not describe a fail-prone set"));
         let uneven = "fail-prone = \"any one site\"\n[[replica]]\nsite = \"a\"\n[[replica]]\nos = \"b\"\n";
-        assert!(refused(uneven).contains("replica 1 has not the same attributes"));
+        assert!(refused(uneven).contains("replica 1 does not have the same attributes"));
     }
 }

@@ -23,7 +23,7 @@ pub fn read(path: &Path) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
         }
         let key = TsigKey::parse(line).map_err(wrong)?;
         if keys.iter().any(|other| other.name == key.name) {
-            return Err(wrong(format!("there is a key {} already", key.name)));
+            return Err(wrong(format!("duplicate key {}", key.name)));
         }
         if keys.len() == MAX_TSIG_KEYS {
             return Err(wrong(format!("more than {MAX_TSIG_KEYS} keys")));
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn what_is_wrong_is_said_with_its_line_and_no_secret() {
         for (text, expected) in
-            [(format!("{KEY}\n{KEY}"), ":2: there is a key a. already"), (format!("\nx{KEY}"), ":2: the algorithm")]
+            [(format!("{KEY}\n{KEY}"), ":2: duplicate key a."), (format!("\nx{KEY}"), ":2: the algorithm")]
         {
             let error = read_text(&text, 0o600).unwrap_err();
             assert!(error.contains(expected) && !error.contains("MDE"), "{error}");

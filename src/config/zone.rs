@@ -37,7 +37,7 @@ impl Source {
         let mut files = ZoneFiles::default();
         let text = files
             .read(&self.path)
-            .map_err(|error| ConfigError::new(&self.path, None, format!("cannot read it: {error}")))?;
+            .map_err(|error| ConfigError::new(&self.path, None, format!("cannot be read: {error}")))?;
         let mut load = |path: &str| files.read(Path::new(path));
         let checked = check_zone(&text, &self.path.display().to_string(), self.origin.clone(), &mut load);
         Ok(Checked { errors: files.redact(checked.errors), ..checked })
@@ -88,7 +88,7 @@ mod tests {
         let tried = format!("cannot read {}: No such file", relative.join("part.inc").display());
         assert!(errors.contains(&tried), "{errors}");
         let missing = Source { origin: None, path: "no/such.zone".into() }.check().unwrap_err().to_string();
-        assert!(missing.starts_with("no/such.zone: cannot read it: No such file"), "{missing}");
+        assert!(missing.starts_with("no/such.zone: cannot be read: No such file"), "{missing}");
     }
 
     #[test]

@@ -76,11 +76,11 @@ struct Proof {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum DealingError {
-    #[error("{found} commitments and {shares} shares, where the structure has {expected} and {rows}")]
+    #[error("{found} commitments and {shares} shares, but the structure requires {expected} and {rows}")]
     Size { found: usize, expected: usize, shares: usize, rows: usize },
-    #[error("a commitment that is no point of the group")]
+    #[error("a commitment is not a point in the group")]
     BadPoint,
-    #[error("no proof that its dealer knows its secrets")]
+    #[error("the dealer's proof of knowledge is invalid")]
     BadProof,
 }
 

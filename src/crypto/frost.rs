@@ -111,15 +111,15 @@ struct PublicBytes {
 
 #[derive(Clone, Copy, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum FrostError {
-    #[error("not a point, one of small order, or not its canonical encoding")]
+    #[error("invalid, small-order or non-canonical point")]
     BadPoint,
     #[error("not a canonical scalar")]
     BadScalar,
-    #[error("the number of shares or the threshold is impossible")]
+    #[error("invalid number of shares or threshold")]
     BadThreshold,
-    #[error("this secret share does not belong to that replica under that key")]
+    #[error("the secret share does not match this replica and public key")]
     WrongSecret,
-    #[error("the package does not hold this signer's commitment, or too few of them")]
+    #[error("the signing package lacks this signer's commitment, or has too few commitments")]
     BadPackage,
 }
 

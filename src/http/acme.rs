@@ -172,7 +172,7 @@ async fn directory<B: Issuer>(
     let base = base(&headers, encrypted)?;
     let (rules, now) = server.backend.state();
     if rules < WITH_ACME {
-        let detail = format!("orders come with rules of version {WITH_ACME}, and the network still keeps to {rules}");
+        let detail = format!("ACME orders require protocol version {WITH_ACME}, but the cluster runs version {rules}");
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "serverInternal", detail));
     }
     let profiles: BTreeMap<_, _> = server.profiles().map(|profile| (profile.name, profile.description)).collect();
@@ -243,9 +243,9 @@ impl<B: Issuer> Server<B> {
         let (base, uri) = (base(request.headers(), encrypted)?, request.uri().clone());
         let body = read_body(request, MAX_ACME_REQUEST).await.map_err(|unread| match unread {
             Unread::TooLong(_) => {
-                Problem::malformed(format!("more than {MAX_ACME_REQUEST} bytes: no request needs them"))
+                Problem::malformed(format!("the request exceeds the limit of {MAX_ACME_REQUEST} bytes"))
             }
-            Unread::TooSlow | Unread::Broken => Problem::malformed("the request did not come whole"),
+            Unread::TooSlow | Unread::Broken => Problem::malformed("the request body is incomplete"),
         })?;
         // Orders for many names take as much more to answer. What is only announced counts for nothing: it would be his
         // neighbours' share.
@@ -256,11 +256,14 @@ impl<B: Issuer> Server<B> {
             ["new-account"] => self.new_account(&signed),
             ["revoke-cert"] => self.revoke(&signed).await,
             ["key-change"] => Err(Problem::malformed(
-                "an account is its key: register the new one, and let it order with `torrens title allow-acme`",
+                "an account is identified by its key: register the new key, and authorize it with `torrens title \
+                 allow-acme`",
             )),
             ["key-change", _] => self.change_key(&signed).await,
             ["acct", id] if id == signed.account.id() => self.account(&signed),
-            ["acct", _] => Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "this is another client's account")),
+            ["acct", _] => {
+                Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "this account belongs to another client"))
+            }
             ["new-order"] => self.new_order(&signed),
             ["order", id] => Ok(self.describe(&signed, &find_order(id)?, None)),
             ["order", id, "finalize"] => self.finalize(&signed, &find_order(id)?, client).await,
@@ -271,10 +274,10 @@ impl<B: Issuer> Server<B> {
             ["authz", name, "wildcard"] => self.authorization_of_name(&signed, name, true),
             ["challenge", id, kind] => match self.find_authorization(id) {
                 Some(authorization) => self.respond(&signed, &authorization, kind).await,
-                None => Err(Problem::not_found("there is no such challenge here")),
+                None => Err(Problem::not_found("no such challenge")),
             },
             ["cert", position] => self.certificate(position).await,
-            _ => Err(Problem::not_found("there is no such thing here: see the directory")),
+            _ => Err(Problem::not_found("no such resource: see the ACME directory")),
         }
     }
 }

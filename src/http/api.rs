@@ -55,9 +55,15 @@ pub fn router<B: Backend>(backend: Arc<B>, rates: impl Into<Arc<Rates>>, reads: 
         .route("/metrics", get(metrics::<B>))
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(ready::<B>))
-        .fallback(|| async { Problem::new(StatusCode::NOT_FOUND, "no-such-endpoint", "see /v1/status, /metrics") })
+        .fallback(|| async {
+            Problem::new(StatusCode::NOT_FOUND, "no-such-endpoint", "no such endpoint: see /v1/status, /metrics")
+        })
         .method_not_allowed_fallback(|| async {
-            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", "this endpoint has another method")
+            Problem::new(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "method-not-allowed",
+                "this endpoint does not support that method",
+            )
         })
         .with_state(state)
 }
@@ -66,9 +72,8 @@ pub fn router<B: Backend>(backend: Arc<B>, rates: impl Into<Arc<Rates>>, reads: 
 pub fn clients_file(text: Option<String>) -> Router {
     let text: Option<Bytes> = text.map(Bytes::from);
     let answer = move || async move {
-        let none = || {
-            Problem::new(StatusCode::NOT_FOUND, "no-clients-file", "the operator of this replica has no cluster.toml")
-        };
+        let none =
+            || Problem::new(StatusCode::NOT_FOUND, "no-clients-file", "this replica has no cluster.toml to serve");
         text.map(|text| ([(header::CONTENT_TYPE, "application/toml")], text)).ok_or_else(none)
     };
     Router::new().route("/cluster.toml", get(answer))
@@ -125,13 +130,13 @@ async fn read_operation(request: Request, limit: usize) -> Result<Vec<u8>, Probl
     if let Some(kind) = request.headers().get(header::CONTENT_TYPE)
         && kind != "application/octet-stream"
     {
-        let detail = "an operation is sent as application/octet-stream";
+        let detail = "send the operation as application/octet-stream";
         return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported-media-type", detail));
     }
     read_body(request, limit).await.map_err(|unread| match unread {
-        Unread::TooSlow => Problem::new(StatusCode::REQUEST_TIMEOUT, "too-slow", "the body did not come in time"),
+        Unread::TooSlow => Problem::new(StatusCode::REQUEST_TIMEOUT, "too-slow", "timed out reading the request body"),
         Unread::TooLong(bytes) => AdmissionError::Refused(Refusal::TooLarge { bytes }).into(),
-        Unread::Broken => Problem::bad_request("broken-body", "the body broke off"),
+        Unread::Broken => Problem::bad_request("broken-body", "the request body is incomplete"),
     })
 }
 
@@ -173,7 +178,11 @@ async fn outcome<B: Backend>(
     let query = query.map_err(|_| bad_query())?;
     let outcome = wait_for(&*shared.backend, digest, &query).await;
     outcome.map(Json).ok_or_else(|| {
-        Problem::new(StatusCode::NOT_FOUND, "no-such-operation", "no operation with this digest was executed here")
+        Problem::new(
+            StatusCode::NOT_FOUND,
+            "no-such-operation",
+            "this replica has not executed an operation with this digest",
+        )
     })
 }
 
@@ -183,12 +192,12 @@ async fn wait_for<B: Backend>(backend: &B, digest: Digest, query: &OutcomeQuery)
 }
 
 fn bad_query() -> Problem {
-    Problem::bad_request("bad-query", "wait_ms is a number of milliseconds, until is ordered or visible")
+    Problem::bad_request("bad-query", "wait_ms must be a number of milliseconds, and until must be ordered or visible")
 }
 
 async fn title<B: Backend>(State(shared): State<Shared<B>>, Path(name): Path<String>) -> Response {
     match parse_name(&name) {
-        Ok(name) => found(shared.backend.title(&name), "no-such-title", || format!("nobody holds {name}")),
+        Ok(name) => found(shared.backend.title(&name), "no-such-title", || format!("{name} is not registered")),
         Err(problem) => problem.into_response(),
     }
 }
@@ -213,11 +222,11 @@ async fn history<B: Backend>(
 ) -> Result<Response, Problem> {
     let name = parse_name(&name)?;
     let Query(HistoryQuery { before }) =
-        query.map_err(|_| Problem::bad_request("bad-query", "before is a sequence number"))?;
+        query.map_err(|_| Problem::bad_request("bad-query", "before must be a sequence number"))?;
     // Read from the disk, which costs as much as an operation.
     shared.rates.take(client, 1)?;
     let answer = shared.backend.history(client, &name, before).await?;
-    Ok(found(answer, "no-such-title", || format!("nobody holds {name}")))
+    Ok(found(answer, "no-such-title", || format!("{name} is not registered")))
 }
 
 async fn operation_receipt<B: Backend>(
@@ -257,15 +266,15 @@ async fn receipt<B: Backend>(
         Err(NoReceipt::UnknownOperation) => Err(Problem::new(
             StatusCode::NOT_FOUND,
             "no-such-operation",
-            "no operation with this digest was executed here, or its outcome is forgotten: that of an accepted one is in the \
-             history of its title",
+            "this replica has not executed an operation with this digest, or no longer stores its outcome: \
+             accepted operations remain in the title's history",
         )),
         Err(NoReceipt::NotSigned) => {
-            let detail = "the state with the last change is about to be signed: ask again in a moment";
+            let detail = "the state that includes the latest change is not signed yet: retry shortly";
             Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-signed-yet", detail))
         }
         Err(NoReceipt::TooLong) => {
-            let detail = format!("it would have more than {} bytes", limits::MAX_RECEIPT);
+            let detail = format!("the receipt would exceed {} bytes", limits::MAX_RECEIPT);
             Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "too-long", detail))
         }
         Err(NoReceipt::Unreadable(why)) => Err(why.into()),
@@ -275,9 +284,9 @@ async fn receipt<B: Backend>(
 async fn certificate<B: Backend>(State(shared): State<Shared<B>>, Path(position): Path<String>) -> Response {
     match position.parse::<u64>() {
         Ok(position) => found(shared.backend.certificate(position), "no-such-certificate", || {
-            format!("no certificate was signed for the operation at position {position}, or not yet")
+            format!("no certificate has been signed for the operation at position {position}")
         }),
-        Err(_) => Problem::bad_request("bad-position", "a position is a number").into_response(),
+        Err(_) => Problem::bad_request("bad-position", "the position must be a number").into_response(),
     }
 }
 
@@ -285,14 +294,14 @@ async fn acme_account<B: Backend>(State(shared): State<Shared<B>>, Path(key): Pa
     // A SHA-256 digest in base64url (RFC 7638).
     if BASE64URL_NOPAD.decode(key.as_bytes()).is_ok_and(|digest| digest.len() == 32) {
         return found(shared.backend.acme_account(&key), "no-such-account", || {
-            "the account that had this key has another one now".to_owned()
+            "the account that used this key has changed to another key".to_owned()
         });
     }
-    Problem::bad_request("bad-thumbprint", "the thumbprint of a key has 43 letters").into_response()
+    Problem::bad_request("bad-thumbprint", "a key thumbprint must be 43 base64url characters").into_response()
 }
 
 fn parse_digest(text: &str) -> Result<Digest, Problem> {
-    let wrong = || Problem::bad_request("bad-digest", "the digest of an operation is 64 hexadecimal digits");
+    let wrong = || Problem::bad_request("bad-digest", "an operation digest must be 64 hexadecimal digits");
     Digest::parse(text).ok_or_else(wrong)
 }
 
@@ -309,7 +318,7 @@ fn found<T: Serialize>(answer: Answer<Option<T>>, code: &'static str, detail: im
 }
 
 async fn head<B: Backend>(State(shared): State<Shared<B>>) -> Result<Json<HeadReport>, Problem> {
-    let detail = "no head was signed yet: one is, soon after the first change";
+    let detail = "no state root has been signed yet: the first is signed soon after the first change";
     shared.backend.head().map(Json).ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no-such-head", detail))
 }
 
@@ -322,11 +331,11 @@ async fn evidence<B: Backend>(
     Path((culprit, round)): Path<(String, String)>,
 ) -> Result<Json<Vec<Proof>>, Problem> {
     let (Ok(culprit), Ok(round)) = (culprit.parse(), round.parse()) else {
-        return Err(Problem::bad_request("bad-evidence", "evidence is named by the number of a replica and a round"));
+        return Err(Problem::bad_request("bad-evidence", "evidence is identified by a replica number and a round"));
     };
     let proofs = shared.backend.evidence(ReplicaId(culprit), round);
     if proofs.is_empty() {
-        let detail = format!("no proof is kept here against replica {culprit} in round {round}");
+        let detail = format!("this replica has no evidence against replica {culprit} in round {round}");
         return Err(Problem::new(StatusCode::NOT_FOUND, "no-such-evidence", detail));
     }
     Ok(Json(proofs))

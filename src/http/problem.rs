@@ -44,8 +44,8 @@ impl Problem {
 impl From<ComeLater> for Problem {
     fn from(ComeLater(seconds): ComeLater) -> Self {
         let detail = format!(
-            "your network has asked for more than its share: come again in {seconds} s. Who submits for many can ask the \
-             replica's operator for an exemption"
+            "rate limit exceeded for your client prefix: retry in {seconds} s. If you submit for many users, ask \
+             the replica's operator for an exemption"
         );
         Self { retry_after: Some(seconds), ..Self::new(StatusCode::TOO_MANY_REQUESTS, "too-many", detail) }
     }
@@ -55,7 +55,8 @@ impl From<Unreadable> for Problem {
     fn from(why: Unreadable) -> Self {
         match why {
             Unreadable::Damaged => {
-                let detail = "this is damaged here, and is being copied from other replicas: ask one of them";
+                let detail = "this replica's copy of the data is damaged and is being restored by state sync: query \
+                     another replica";
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, "damaged", detail)
             }
             Unreadable::Busy => ComeLater(1).into(),

@@ -50,7 +50,9 @@ pub fn router<E: Explorer>(backend: Arc<E>, rates: Rates) -> Router {
         .route("/rdap/help", get(|| async { help() }))
         .route(
             "/rdap/{*other}",
-            get(|| async { not_supported("this server knows domain, nameserver and entity: see /rdap/help") }),
+            get(|| async {
+                not_supported("this server supports domain, nameserver and entity queries: see /rdap/help")
+            }),
         )
         .route_layer(middleware::from_fn_with_state(state.clone(), admit::<E>))
         .with_state(state)
@@ -104,7 +106,7 @@ async fn domain<E: Explorer>(
     }
     match enclosing(backend, &name) {
         Some(title) => Redirect::to(&format!("/rdap/domain/{}", ldh(&title.name))).into_response(),
-        None => not_found(&format!("nobody holds {}", ldh(&name))),
+        None => not_found(&format!("{} is not registered", ldh(&name))),
     }
 }
 
@@ -120,7 +122,7 @@ async fn nameserver<E: Explorer>(
     let holders = [&title, &zone].into_iter().flatten();
     let is_server = holders.clone().any(|holder| of_type(holder, "NS").any(|(_, target)| target == name.to_string()));
     if !is_server {
-        return not_found(&format!("no name here is served by {}", ldh(&name)));
+        return not_found(&format!("no registered name uses the name server {}", ldh(&name)));
     }
     found(Site::new(backend.address(), &headers).nameserver(&name.to_string(), title.as_ref()))
 }
@@ -133,7 +135,7 @@ async fn entity<E: Explorer>(
 ) -> Response {
     let key = HEX.decode(handle.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok()).map(PublicKey);
     let Some(key) = key else {
-        return error(StatusCode::BAD_REQUEST, "an owner's handle is the key: 64 hexadecimal digits");
+        return error(StatusCode::BAD_REQUEST, "an entity handle must be the owner's key as 64 hexadecimal digits");
     };
     if let Err(later) = server.rates.take(client, COST_OF_HOLDER_LOOKUP) {
         return too_many(&later);
@@ -144,7 +146,7 @@ async fn entity<E: Explorer>(
             entity["events"] = json!([event("registration", since), updated(agreed_time)]);
             found(entity)
         }
-        Ok(_) => not_found("this key holds no name"),
+        Ok(_) => not_found("this key owns no name"),
         Err(why) => unreadable(why),
     }
 }
@@ -168,13 +170,13 @@ async fn domains<E: Explorer>(
     let name = match query {
         Ok(Query(Pattern { name: Some(name), .. })) => name,
         Ok(Query(Pattern { server, address, .. })) if server.is_some() || address.is_some() => {
-            return not_supported("domains are searched by name only: ?name=al*");
+            return not_supported("domains can only be searched by name: ?name=al*");
         }
-        _ => return error(StatusCode::BAD_REQUEST, "say what to search for: ?name=al*"),
+        _ => return error(StatusCode::BAD_REQUEST, "missing search pattern: ?name=al*"),
     };
     let (start, rest) = name.split_once('*').unwrap_or((&name, ""));
     if start.is_empty() || rest.contains('*') || (name.contains('*') && start.contains('.')) {
-        return error(StatusCode::UNPROCESSABLE_ENTITY, "a pattern is the beginning of a name and an asterisk: al*");
+        return error(StatusCode::UNPROCESSABLE_ENTITY, "a pattern must be a name prefix followed by an asterisk: al*");
     }
     let Answer { agreed_time, body: names, .. } = server.backend.names(&format!("{start}{rest}"));
     // Each is a title to read, and the first is paid for.
@@ -192,7 +194,7 @@ async fn domains<E: Explorer>(
         let notice = json!({
             "title": "Search Policy",
             "type": "result set truncated due to unexplainable reasons",
-            "description": [format!("A search gives {MAX_NAMES_FOUND} names at most: say more of the name.")],
+            "description": [format!("A search returns at most {MAX_NAMES_FOUND} names. Use a longer prefix.")],
         });
         results["notices"].as_array_mut().expect("just made").push(notice);
     }
@@ -204,7 +206,7 @@ fn help() -> Response {
     common(&mut help);
     let description = [
         "/rdap/domain/NAME, /rdap/nameserver/NAME, /rdap/entity/KEY (64 hexadecimal digits), /rdap/domains?name=al*",
-        "Owners are keys. Nothing else is known of them.",
+        "Owners are identified by public key only. The registry stores no contact data.",
     ];
     help["notices"].as_array_mut().expect("just made").push(json!({ "title": "Help", "description": description }));
     answer(StatusCode::OK, &help)
@@ -392,10 +394,11 @@ const MEDIA_TYPE: &str = "application/rdap+json";
 fn common(object: &mut Value) {
     object["rdapConformance"] = json!(["rdap_level_0"]);
     object["notices"] = json!([{
-        "title": "Told by one replica",
+        "title": "Unverified response",
         "description": [
-            "This is the word of one replica, which could be lying. `torrens title show NAME` believes what more replicas say \
-             than can be corrupt, and the zone's signatures nobody can forge.",
+            "This response comes from a single replica, which could be compromised. `torrens title show NAME` \
+             requires matching replies from more replicas than can be faulty, and no single replica can forge the \
+             zone's DNSSEC signatures.",
         ],
     }]);
 }
@@ -426,20 +429,21 @@ fn not_supported(description: &str) -> Response {
 }
 
 fn bad_name(text: &str) -> Response {
-    error(StatusCode::BAD_REQUEST, &format!("`{text}` is no name"))
+    error(StatusCode::BAD_REQUEST, &format!("`{text}` is not a valid domain name"))
 }
 
 fn unreadable(why: Unreadable) -> Response {
     match why {
-        Unreadable::Damaged => {
-            error(StatusCode::SERVICE_UNAVAILABLE, "this is damaged here, and is being copied: ask another replica")
-        }
+        Unreadable::Damaged => error(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "this replica's copy of the data is damaged and is being restored: query another replica",
+        ),
         Unreadable::Busy => too_many(&ComeLater(1)),
     }
 }
 
 fn too_many(ComeLater(seconds): &ComeLater) -> Response {
-    let mut response = error(StatusCode::TOO_MANY_REQUESTS, &format!("come again in {seconds} s"));
+    let mut response = error(StatusCode::TOO_MANY_REQUESTS, &format!("rate limit exceeded: retry in {seconds} s"));
     response.headers_mut().insert(header::RETRY_AFTER, (*seconds).into());
     response
 }

@@ -41,7 +41,7 @@ async fn admit(
         _ => &None,
     };
     if allowed.as_ref().is_some_and(|networks| !networks.iter().any(|network| network.contains(client))) {
-        let detail = "the operator of this replica shows this to some networks only";
+        let detail = "the operator of this replica restricts this endpoint to certain client networks";
         return Problem::new(StatusCode::FORBIDDEN, "not-allowed", detail).into_response();
     }
     next.run(request).await

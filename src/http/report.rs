@@ -282,7 +282,7 @@ fn describe(event: &Event) -> String {
         Event::RecordsSet { changed } => {
             format!("records set: {}", some_of(&places(changed), changed.len()))
         }
-        Event::RecordsChanged { count: 0, .. } => "records set as they were".into(),
+        Event::RecordsChanged { count: 0, .. } => "records set, unchanged".into(),
         Event::RecordsChanged { first, count } => format!("records set: {}", some_of(&places(first), *count as usize)),
         Event::Offered { to } => format!("offered to {to}"),
         Event::Accepted { from, to } => format!("{TRANSFERRED} from {from} to {to}"),
@@ -291,29 +291,29 @@ fn describe(event: &Event) -> String {
         }
         Event::CertificateRevoked { serial } => format!("{CERTIFICATE} {} revoked", serial_text(serial)),
         Event::Protected { owner } => format!("keys and protection set, owner {owner}"),
-        Event::ProtectionSet { owner, has_other_owners: true } => format!("other owners' keys set, owner {owner}"),
-        Event::ProtectionSet { owner, .. } => format!("protection set, owner {owner} as before"),
-        Event::AskedToProtect { owner: NOBODY, from } => format!("to be given back, possible from {from}"),
+        Event::ProtectionSet { owner, has_other_owners: true } => format!("owner keys changed, owner {owner}"),
+        Event::ProtectionSet { owner, .. } => format!("protection set, owner {owner} unchanged"),
+        Event::AskedToProtect { owner: NOBODY, from } => format!("release requested, possible from {from}"),
         Event::AskedToProtect { owner, from } => {
-            format!("other keys or protection asked for, owner {owner}, possible from {from}")
+            format!("key or protection change requested, owner {owner}, possible from {from}")
         }
         Event::OfferedFrom { to, from } => format!("offered to {to}, from {from}"),
-        Event::Cancelled => "what waited was cancelled".into(),
-        Event::Released => "given back".into(),
+        Event::Cancelled => "pending change cancelled".into(),
+        Event::Released => "released".into(),
         Event::Notarised { digest } => {
             format!("{WITNESSED} the SHA-256 digest {}", data_encoding::HEXLOWER.encode(digest))
         }
         Event::Renewed { ends: Some(ends) } => format!("renewed until {ends}"),
-        Event::Renewed { ends: None } => "renewed for ever".into(),
+        Event::Renewed { ends: None } => "renewed with no expiry".into(),
         Event::TermEnded { until } => {
-            format!("its term is over: nothing of it is published, and it can be renewed until {until}")
+            format!("expired: its records are no longer published, and it can be renewed until {until}")
         }
-        Event::Expired => "not renewed, and free since".into(),
-        Event::TermsChanged { from, terms } => format!("other terms of registration from {from} on: {terms}"),
-        Event::PolicyChanged { from, terms, policy } => format!("another policy from {from} on: {terms}; {policy}"),
+        Event::Expired => "not renewed, now available for registration".into(),
+        Event::TermsChanged { from, terms } => format!("registration policy changes at {from}: {terms}"),
+        Event::PolicyChanged { from, terms, policy } => format!("zone policy changes at {from}: {terms}; {policy}"),
         Event::DelaysChanged { from, terms, policy, delays } => {
             let policy = policy.as_ref().map_or_else(String::new, |policy| format!("; {policy}"));
-            format!("decisions over titles wait otherwise from {from} on: {delays}; {terms}{policy}")
+            format!("delays for title changes are updated at {from}: {delays}; {terms}{policy}")
         }
         Event::CertificateRequested { names } => {
             let names: Vec<String> = names.iter().map(Name::to_string).collect();
@@ -332,8 +332,8 @@ pub fn asked_for(action: &Action) -> String {
             format!("to set records: {}", some_of(&places, places.len()))
         }
         Action::Transfer { to } => format!("to offer it to {to}"),
-        Action::Accept => "to take it over".into(),
-        Action::AcceptWithCertificates => "to take it over with its certificates".into(),
+        Action::Accept => "to accept its transfer".into(),
+        Action::AcceptWithCertificates => "to accept its transfer with its certificates".into(),
         Action::IssueCertificate { names, .. }
         | Action::IssueCertificateFor { names, .. }
         | Action::IssueOneSidedCertificate { names, .. } => {
@@ -341,18 +341,18 @@ pub fn asked_for(action: &Action) -> String {
             format!("a certificate for {}", some_of(&names, names.len()))
         }
         Action::RevokeCertificate { serial, .. } => format!("to revoke certificate {}", serial_text(serial)),
-        Action::Protect { protection } => format!("to have it decided over by {}", protection::in_words(protection)),
+        Action::Protect { protection } => format!("to set its protection to {}", protection::in_words(protection)),
         Action::ProtectWithCertificates { protection } => {
-            format!("to have it decided over by {}, and to keep its certificates", protection::in_words(protection))
+            format!("to set its protection to {}, and to keep its certificates", protection::in_words(protection))
         }
-        Action::Cancel => "to cancel what waits".into(),
-        Action::CancelOf { party } => format!("to cancel what {} asked for", protection::of_party(*party)),
-        Action::Complete => "to complete what waits".into(),
-        Action::CompleteWithCertificates => "to complete what waits, and to keep its certificates".into(),
-        Action::Release => "to give it back".into(),
-        Action::Renew => "to renew it for a term".into(),
+        Action::Cancel => "to cancel the pending change".into(),
+        Action::CancelOf { party } => format!("to cancel the change requested by {}", protection::of_party(*party)),
+        Action::Complete => "to apply the pending change".into(),
+        Action::CompleteWithCertificates => "to apply the pending change, and to keep its certificates".into(),
+        Action::Release => "to release it".into(),
+        Action::Renew => "to renew it for one term".into(),
         Action::Notarise { digest } => {
-            format!("to witness the SHA-256 digest {}", data_encoding::HEXLOWER.encode(digest))
+            format!("to timestamp the SHA-256 digest {}", data_encoding::HEXLOWER.encode(digest))
         }
     }
 }
@@ -443,7 +443,7 @@ pub(super) mod as_text {
 
     pub fn deserialize<'de, T: TextForm, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
         let text = String::deserialize(deserializer)?;
-        T::parse_text(&text).ok_or_else(|| D::Error::custom("not the text form of such a value"))
+        T::parse_text(&text).ok_or_else(|| D::Error::custom("invalid text form for this value"))
     }
 }
 
@@ -458,7 +458,7 @@ mod as_optional_text {
 
     pub fn deserialize<'de, T: TextForm, D: Deserializer<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
         let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(None) };
-        T::parse_text(&text).map(Some).ok_or_else(|| D::Error::custom("not the text form of such a value"))
+        T::parse_text(&text).map(Some).ok_or_else(|| D::Error::custom("invalid text form for this value"))
     }
 }
 

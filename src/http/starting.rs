@@ -39,7 +39,7 @@ fn answer(path: &str, jobs: Vec<Job>) -> Response {
         "/livez" => "ok\n".into_response(),
         "/metrics" => openmetrics(jobs::metrics(&jobs)),
         _ => {
-            let detail = "this replica has just started and reads its disk: ask another one";
+            let detail = "this replica is starting and loading its database: query another replica";
             Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail).with_jobs(jobs).into_response()
         }
     }

@@ -56,16 +56,16 @@ async fn answer<B: Stamper>(
     request: Request,
 ) -> Response {
     if let Err(later) = server.rates.take(client, COST_OF_TIME_STAMP) {
-        let text = format!("your network has asked for more than its share: come again in {} s", later.0);
+        let text = format!("rate limit exceeded for your client prefix: retry in {} s", later.0);
         let after = [(header::RETRY_AFTER, later.0.to_string())];
         return (after, reply(StatusCode::TOO_MANY_REQUESTS, rejected(&Failure::SystemFailure(text)))).into_response();
     }
     let query = match read_body(request, MAX_TIME_STAMP_QUERY).await {
         Ok(body) => Query::parse(&body),
         Err(Unread::TooLong(_)) => {
-            Err(Failure::BadDataFormat("no query is that long: send a document's digest, not the document"))
+            Err(Failure::BadDataFormat("the request is too large: send the document's digest, not the document"))
         }
-        Err(Unread::TooSlow | Unread::Broken) => Err(Failure::BadDataFormat("the query did not come whole")),
+        Err(Unread::TooSlow | Unread::Broken) => Err(Failure::BadDataFormat("the request body is incomplete")),
     };
     let answered = match query {
         Ok(query) => server.backend.time_stamp(client, query).await,
@@ -84,8 +84,8 @@ fn reply(status: StatusCode, response: Vec<u8>) -> Response {
 
 async fn certificate<B: Stamper>(State(server): State<Arc<Server<B>>>) -> Result<Response, Problem> {
     let certificates = server.backend.time_stamping_certificates().ok_or_else(|| {
-        let detail =
-            "the first time-stamp brings the certificate: ask for one at /tsa, by rules of version 11 and later";
+        let detail = "the timestamping certificate is created with the first timestamp: request one at /tsa (protocol \
+             version 11 or later)";
         Problem::new(StatusCode::NOT_FOUND, "no-such-certificate", detail)
     })?;
     let chain: String = certificates.iter().map(|certificate| to_pem(certificate)).collect();

@@ -170,7 +170,7 @@ impl Api {
 
     fn kept(&self, prefix: &[u8], limit: usize) -> TableRows {
         self.reader.load().page(Table::Evidence, prefix, None, limit).unwrap_or_else(|error| {
-            tracing::error!(%error, "evidence cannot be read");
+            tracing::error!(%error, "cannot read evidence");
             Vec::new()
         })
     }
@@ -186,7 +186,7 @@ impl Api {
         let (reader, history) = (self.reader.load_full(), history.to_vec());
         let read = turn.work(move || entries(&reader, &history, sequences)).await;
         read.ok_or(Unreadable::Damaged)?.map_err(|error| {
-            tracing::error!(%error, "history cannot be read");
+            tracing::error!(%error, "cannot read history");
             // If the core has no time to hear it now, the scrubber will say it again.
             let _ = self.inputs.try_send(Input::Damaged(error));
             Unreadable::Damaged
@@ -316,7 +316,7 @@ impl Backend for Api {
 
     fn head(&self) -> Option<HeadReport> {
         let stored = self.reader.load().local(Local::Head).unwrap_or_else(|error| {
-            tracing::error!(%error, "the signed head cannot be read");
+            tracing::error!(%error, "cannot read the signed state root");
             None
         });
         stored.map(|head| HeadReport { head })
@@ -372,8 +372,7 @@ impl Backend for Api {
 
     fn withheld(&self) -> Option<String> {
         let withheld = self.view.load().withheld;
-        withheld
-            .then(|| "the state of this replica was lost, and is being copied from the others: ask one of them".into())
+        withheld.then(|| "this replica lost its state and is restoring it by state sync: query another replica".into())
     }
 
     fn ready(&self) -> Result<(), String> {
@@ -387,7 +386,7 @@ impl Backend for Api {
         let snapshot = self.snapshot();
         match snapshot.serials.iter().find(|(_, serial)| serial.is_none()) {
             Some((zone, _)) => {
-                Err(format!("zone {zone} is being signed, {} signatures are due", self.jobs.executed().pending))
+                Err(format!("zone {zone} is being signed, {} signatures are pending", self.jobs.executed().pending))
             }
             None => Ok(()),
         }

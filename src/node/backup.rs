@@ -46,7 +46,7 @@ pub fn run(home: &Path, out: &Path) -> anyhow::Result<Backup> {
 pub(crate) fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Result<Backup> {
     let config = ReplicaConfig::read(&home.join("replica.toml"))?;
     if out.exists() {
-        bail!("{} exists already: each backup needs a new directory", out.display());
+        bail!("{} already exists: each backup needs a new directory", out.display());
     }
     let database = PinnedDatabase::open(&config.data)?;
     let cannot_create = || format!("cannot create {}", out.display());

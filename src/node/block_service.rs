@@ -53,10 +53,10 @@ fn read(to: ReplicaId, answer: BlocksAnswer, reader: &ArcSwap<RocksReader>, mesh
     match answer.read(&**reader.load()) {
         Ok(answer) => {
             if let Err(error) = mesh.send(to, &answer) {
-                tracing::error!(%to, %error, "own message is over its limits");
+                tracing::error!(%to, %error, "outgoing message exceeds its size limits");
             }
         }
         // Others have these blocks too.
-        Err(error) => tracing::error!(%error, "blocks cannot be served"),
+        Err(error) => tracing::error!(%error, "cannot serve blocks"),
     }
 }

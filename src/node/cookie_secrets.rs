@@ -30,12 +30,12 @@ pub async fn watch(file: PathBuf, settings: Arc<Settings>) {
                 wrong = None;
                 if **settings.cookies.load() != secrets {
                     settings.cookies.store(Arc::new(secrets));
-                    tracing::info!("new secrets of DNS cookies");
+                    tracing::info!("loaded new DNS cookie secrets");
                 }
             }
             Err(error) => {
                 if wrong.as_ref() != Some(&error) {
-                    tracing::error!(%error, "secrets of DNS cookies: those before stay");
+                    tracing::error!(%error, "cannot reload the DNS cookie secrets; keeping the previous ones");
                 }
                 wrong = Some(error);
             }

@@ -45,7 +45,7 @@ use crate::throttle::Limit;
 use crate::zone::master::ZoneFile;
 
 /// What the log says of damage.
-pub const DAMAGED: &str = "the stored state is damaged, and is copied from the others. Check the disk";
+pub const DAMAGED: &str = "the stored state is damaged; restoring it by state sync. Check the disk";
 
 /// What reaches the core.
 pub enum Input {
@@ -78,17 +78,18 @@ pub struct Published {
 #[derive(Debug, thiserror::Error)]
 pub enum CoreError {
     // What caused it is told after it.
-    #[error("the replica stops")]
+    #[error("the replica is stopping")]
     Store(#[from] StoreError),
     #[error(
-        "the replica stops: its state is not the cluster's. At height {} its root is {}, and the others signed {}. \
-         Keep a copy of the data directory, report it, and start this replica once with --lost-disk",
+        "the replica is stopping: its state has diverged from the cluster's. At height {} its state root is {}, \
+         but the other replicas signed {}. Keep a copy of the data directory, report the problem, and start this \
+         replica once with --lost-disk",
         ours.height, ours.root, theirs.root
     )]
     Diverged { ours: Box<Head>, theirs: Box<Head> },
-    #[error("the replica stops")]
+    #[error("the replica is stopping")]
     Outdated(#[from] Outdated),
-    #[error("the replica stops: it cannot start from the state it copied: {0:#}")]
+    #[error("the replica is stopping: it cannot start from the synced state: {0:#}")]
     Restart(anyhow::Error),
 }
 
@@ -287,11 +288,11 @@ impl Core {
     fn stop_diverged(&mut self, ours: Head, theirs: Head) -> Result<(), CoreError> {
         let diverged = CoreError::Diverged { ours: Box::new(ours), theirs: Box::new(theirs) };
         if let Some(prepared) = self.adopting.take().and_then(Preparing::wait) {
-            tracing::error!(%diverged, "but for the copy that takes its place now");
+            tracing::error!(%diverged, "replacing the diverged state with the synced state");
             return self.go_on_with(prepared);
         }
         if let Err(error) = self.sync() {
-            tracing::error!(%error, "the next start will not know that this replica diverged");
+            tracing::error!(%error, "cannot record the divergence for the next start");
         }
         Err(diverged)
     }
@@ -303,7 +304,8 @@ impl Core {
         match prepared {
             Ok(prepared) => self.go_on_with(prepared),
             Err(error) if error.downcast_ref().is_some_and(RecoverError::is_damage) => {
-                tracing::error!(%error, "the copied state is not what was written: its disk may be failing. Copying again");
+                tracing::error!(%error, "the synced state differs from what was written; the disk may be failing. Restarting state \
+                     sync");
                 let effects = self.replica.copy_again();
                 self.perform(effects)
             }
@@ -315,7 +317,11 @@ impl Core {
         let started = prepared.install(&mut self.store)?;
         self.go_on_as(started)?;
         let progress = self.replica.machine().progress();
-        tracing::info!(height = progress.height, position = progress.position, "joined at a signed head");
+        tracing::info!(
+            height = progress.height,
+            position = progress.position,
+            "state sync completed at a signed state root"
+        );
         Ok(())
     }
 
@@ -386,7 +392,7 @@ impl Shell for Core {
     fn next_effect(&mut self) -> Option<Effect> {
         let effect = self.todo.effects.pop_front();
         if let Some(Effect::BeginStaging) = effect {
-            tracing::info!("far behind: copying the state at a signed head");
+            tracing::info!("far behind the cluster: starting state sync from a signed state root");
         }
         effect
     }
@@ -397,7 +403,7 @@ impl Shell for Core {
             return Ok(());
         }
         if let Err(error) = self.mesh.send(to, &message) {
-            tracing::error!(%to, %error, "own message is over its limits");
+            tracing::error!(%to, %error, "outgoing message exceeds its size limits");
         }
         Ok(())
     }
@@ -408,7 +414,7 @@ impl Shell for Core {
             return Ok(());
         }
         if let Err(error) = self.mesh.broadcast(&message) {
-            tracing::error!(%error, "own message is over its limits");
+            tracing::error!(%error, "outgoing message exceeds its size limits");
         }
         Ok(())
     }
@@ -489,7 +495,7 @@ impl Shell for Core {
 
     fn not_voted_for(&mut self, error: NotVotedFor) -> Result<(), CoreError> {
         self.published.jobs.monitor().dropped(&error);
-        tracing::warn!("not voted for any more: {error}");
+        tracing::warn!("no longer voting for the transferred zone version: {error}");
         Ok(())
     }
 }
@@ -507,14 +513,14 @@ fn compute(share: CertificateShare, core: SyncSender<Input>) -> Receiver<Option<
     let (done, computed) = sync_channel(1);
     let compute = move || {
         if let Err(error) = setpriority_process(None, NICE_OF_CERTIFICATES) {
-            tracing::debug!(%error, "a share of a certificate is computed with the priority of all else");
+            tracing::debug!(%error, "cannot lower the priority of the certificate signing thread");
         }
         // Nobody waits for it if another replica has taken over.
         let _ = done.send(share.compute());
         let _ = core.send(Input::Computed);
     };
     if let Err(error) = std::thread::Builder::new().name("certificate".into()).spawn(compute) {
-        tracing::error!(%error, "no thread for a share of a certificate: others have to give theirs");
+        tracing::error!(%error, "cannot start a thread for a certificate signature share; other replicas must supply theirs");
     }
     computed
 }

@@ -114,7 +114,7 @@ impl State {
         if logged > began {
             let (kind, zone) = id.clone();
             let what = Job { kind, zone, done, total }.what();
-            tracing::info!("ended {what} after {} s", began.elapsed().as_secs());
+            tracing::info!("finished {what} after {} s", began.elapsed().as_secs());
         }
     }
 }

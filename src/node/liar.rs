@@ -42,7 +42,7 @@ impl Liar {
             self.name = wanted.trim().to_owned();
             self.conduct = adversary::burden(&self.name);
             self.lied |= self.conduct.is_some();
-            tracing::warn!(strategy = self.name, lies = self.conduct.is_some(), "another conduct");
+            tracing::warn!(strategy = self.name, lies = self.conduct.is_some(), "switching Byzantine strategy");
         }
         if let Some(conduct) = &mut self.conduct {
             conduct.tick(&mut self.mind);

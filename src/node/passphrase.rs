@@ -19,12 +19,12 @@ pub fn find(named: Option<&Path>, credentials: Option<&Path>) -> Result<Zeroizin
     }
     if !std::io::stdin().is_terminal() {
         return Err(
-            "locked, and nobody is here to ask for its passphrase: name a file with --passphrase-file, or give the \
-                    service a credential `passphrase`"
+            "locked, and there is no terminal to prompt for its passphrase: use --passphrase-file, or give the \
+             service a credential named `passphrase`"
                 .into(),
         );
     }
-    ask().map_err(|error| format!("the terminal cannot be asked for the passphrase: {error}"))
+    ask().map_err(|error| format!("cannot read the passphrase from the terminal: {error}"))
 }
 
 fn first_line(from: &mut dyn BufRead) -> std::io::Result<Zeroizing<String>> {

@@ -62,7 +62,7 @@ impl Api {
         let made = turn.work(move || receipt(&reader, subject, &keys, &signed, &proofs)).await;
         let damaged = NoReceipt::Unreadable(Unreadable::Damaged);
         made.ok_or(damaged)?.unwrap_or_else(|error| {
-            tracing::error!(%error, "what a receipt is asked for cannot be read");
+            tracing::error!(%error, "cannot read the data for a receipt");
             let _ = self.inputs.try_send(Input::Damaged(error));
             Err(damaged)
         })

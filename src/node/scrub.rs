@@ -20,7 +20,7 @@ pub fn run(reader: &ArcSwap<RocksReader>, inputs: &SyncSender<Input>, stop: &Rec
                 // The core may have ended.
                 let _ = inputs.send(Input::Damaged(error));
             }
-            Err(error) => tracing::error!(%error, "the scrubber cannot read"),
+            Err(error) => tracing::error!(%error, "the scrubber cannot read the database"),
         }
     }
 }

@@ -37,7 +37,8 @@ impl ServiceManager {
         let watchdog = watchdog(variable("WATCHDOG_USEC"), variable("WATCHDOG_PID"));
         let manager = Self::at(&name, watchdog);
         let manager = manager.inspect_err(|error| {
-            tracing::warn!(?name, %error, "NOTIFY_SOCKET: the service manager will not hear that the replica runs");
+            tracing::warn!(?name, %error, "NOTIFY_SOCKET is unusable: the service manager will not be notified that the replica is \
+                 running");
         });
         manager.ok().map(Arc::new)
     }
@@ -46,7 +47,12 @@ impl ServiceManager {
         let address = match name.as_bytes() {
             [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
             [b'/', ..] => SocketAddr::from_pathname(name)?,
-            _ => return Err(io::Error::new(io::ErrorKind::Unsupported, "neither a path from / nor an abstract name")),
+            _ => {
+                return Err(io::Error::new(
+                    io::ErrorKind::Unsupported,
+                    "neither an absolute path nor an abstract socket name",
+                ));
+            }
         };
         let socket = UnixDatagram::unbound()?;
         socket.set_write_timeout(Some(SERVICE_MANAGER_TIMEOUT))?;
@@ -102,7 +108,7 @@ impl ServiceManager {
     /// To the address anew each time: the socket behind it may be another by now.
     fn say(&self, lines: &str) {
         if let Err(error) = self.socket.send_to_addr(lines.as_bytes(), &self.address) {
-            tracing::warn!(%error, lines, "the service manager did not hear this");
+            tracing::warn!(%error, lines, "cannot notify the service manager");
         }
     }
 }
@@ -118,7 +124,7 @@ fn watchdog(microseconds: Option<String>, pid: Option<String>) -> Option<Duratio
 fn status(ready: Result<(), String>, height: u64, jobs: &[Job]) -> String {
     let jobs = jobs.iter().take(MAX_JOBS_SHOWN).map(ToString::to_string);
     let parts: Vec<String> = match ready {
-        Ok(()) => [format!("takes part, height {height}")].into_iter().chain(jobs).collect(),
+        Ok(()) => [format!("participating, height {height}")].into_iter().chain(jobs).collect(),
         Err(why) if jobs.len() == 0 => vec![why],
         Err(_) => jobs.collect(),
     };
@@ -186,10 +192,10 @@ mod tests {
         };
         let telling = tokio::spawn(manager.say_how_it_goes(status));
         sleep(10 * SERVICE_STATUS_INTERVAL).await;
-        assert_eq!(heard(), ["STATUS=takes part, height 1"]);
+        assert_eq!(heard(), ["STATUS=participating, height 1"]);
         height.store(2, Ordering::Relaxed);
         sleep(2 * SERVICE_STATUS_INTERVAL).await;
-        assert_eq!(heard(), ["STATUS=takes part, height 2"]);
+        assert_eq!(heard(), ["STATUS=participating, height 2"]);
         telling.abort();
     }
 
@@ -200,7 +206,10 @@ mod tests {
         let absent = || Err("too few have answered".to_string());
         assert_eq!(status(absent(), 9, &[]), "too few have answered");
         assert_eq!(status(absent(), 9, copying), "copying the state: 2.00 MiB of 5.00 MiB, 40 %");
-        assert_eq!(status(Ok(()), 9, copying), "takes part, height 9; copying the state: 2.00 MiB of 5.00 MiB, 40 %");
+        assert_eq!(
+            status(Ok(()), 9, copying),
+            "participating, height 9; copying the state: 2.00 MiB of 5.00 MiB, 40 %"
+        );
     }
 
     #[test]

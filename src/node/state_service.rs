@@ -90,18 +90,18 @@ impl Server {
             // Before it is looked for, so that the core does not release it meanwhile.
             in_use.fetch_min(height, Ordering::Relaxed);
             let Some(copy) = open_copy(home, height)? else { return Ok(None) };
-            tracing::info!(height, "a replica copies the state");
+            tracing::info!(height, "serving state sync to a replica");
             StateServer::new(copy).map(Some)
         };
         let server = self.copies.asked(to, height, Instant::now(), open);
         let answer = server.and_then(|server| sync::answer(server, height, part)).unwrap_or_else(|error| {
-            tracing::error!(height, %error, "a copy of the state cannot be served");
+            tracing::error!(height, %error, "cannot serve state sync");
             self.close();
             PeerMessage::StateRefusal { height }
         });
         self.in_use.store(self.copies.lowest(Instant::now()), Ordering::Relaxed);
         if let Err(error) = self.mesh.send(to, &answer) {
-            tracing::error!(%to, %error, "own message is over its limits");
+            tracing::error!(%to, %error, "outgoing message exceeds its size limits");
         }
     }
 }

@@ -23,7 +23,7 @@ const WAIT: Duration = Duration::from_millis(TIME_STAMP_WAIT_MS);
 
 impl Stamper for Api {
     async fn time_stamp(&self, client: IpAddr, query: Query) -> Result<Vec<u8>, Failure> {
-        let late = || Failure::SystemFailure("the replicas have much to do: ask again in a moment".into());
+        let late = || Failure::SystemFailure("the cluster is busy: retry shortly".into());
         let stamped = timeout(WAIT, self.have_stamped(client, query)).await.map_err(|_| late())?;
         stamped.map_err(|error| Failure::SystemFailure(error.to_string()))
     }

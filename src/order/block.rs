@@ -80,33 +80,33 @@ impl<'de: 'a, 'a> Deserialize<'de> for RawBytes<'a> {
 /// Why bytes are not a valid block. Whoever sent them misbehaves.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum BlockFault {
-    #[error("{0} bytes, more than any block has")]
+    #[error("{0} bytes exceeds the maximum block size")]
     TooLong(usize),
-    #[error("not the one encoding of a block")]
+    #[error("malformed or non-canonical block")]
     Encoding,
-    #[error("of epoch {0}, not of this one")]
+    #[error("the block belongs to another epoch ({0})")]
     Epoch(u64),
     #[error("{0} is not a replica of this committee")]
     Author(ReplicaId),
-    #[error("no block has round {0}")]
+    #[error("invalid round {0}")]
     Round(u64),
-    #[error("a payload of {0} bytes")]
+    #[error("the payload is too large ({0} bytes)")]
     Payload(usize),
-    #[error("{0} parents")]
+    #[error("too many parents ({0})")]
     ParentCount(usize),
-    #[error("parent {0:?} is out of order, of an unknown author, or of a round that no parent may have")]
+    #[error("parent {0:?} is out of order, or has an unknown author or an invalid round")]
     Parent(BlockRef),
-    #[error("no quorum of authors among the parents of the round before")]
+    #[error("the parents from the previous round do not form a quorum")]
     NoQuorum,
     #[error("the author's previous block is not among the parents, and no gap is declared")]
     OwnParent,
-    #[error("a gap in the first round")]
+    #[error("a gap is declared in the first round")]
     Gap,
-    #[error("a coin share where none belongs, or none where one belongs")]
+    #[error("the coin share is missing or unexpected")]
     CoinPresence,
-    #[error("the signature is not {0}'s")]
+    #[error("invalid signature for {0}")]
     Signature(ReplicaId),
-    #[error("stored bytes whose digest is not the one they are stored under")]
+    #[error("the stored block does not match its digest")]
     Stored,
 }
 

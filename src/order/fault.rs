@@ -32,9 +32,13 @@ impl std::fmt::Display for Fault {
             Self::Equivocation { round, blocks: [one, other], .. } => {
                 write!(f, "two blocks for round {round}: {:?} and {:?}", one.reference(), other.reference())
             }
-            Self::CoinShare { block } => write!(f, "a coin share that is not its own in {:?}", block.reference()),
+            Self::CoinShare { block } => write!(f, "an invalid coin share in {:?}", block.reference()),
             Self::TrustBroken { round, .. } => {
-                write!(f, "certified twins in round {round}: more replicas are corrupt than allowed, the order stops")
+                write!(
+                    f,
+                    "conflicting blocks were certified in round {round}: more replicas are Byzantine than the \
+                     cluster tolerates, so consensus has stopped"
+                )
             }
         }
     }

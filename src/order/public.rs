@@ -69,7 +69,7 @@ pub struct OrderPublic {
 pub enum OrderPublicError {
     #[error("{found} identity keys for {expected} replicas")]
     Identities { found: usize, expected: usize },
-    #[error("the coin key is dealt to another committee")]
+    #[error("the coin key was generated for another committee")]
     Coin,
 }
 

@@ -96,13 +96,13 @@ pub fn settled_block(key: &[u8], value: &[u8]) -> Option<BlockRef> {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum RecoveryError {
-    #[error("the stored cursor of the order is damaged")]
+    #[error("the stored consensus cursor is damaged")]
     Cursor,
     #[error("stored evidence is damaged")]
     Evidence,
     #[error("a stored row of ordered slots is damaged (key {})", data_encoding::HEXLOWER.encode(.0))]
     Emitted(Vec<u8>),
-    #[error("the ordered block {0:?} is not stored, and the time of the next commit follows from it")]
+    #[error("the ordered block {0:?} is missing from the store, and the time of the next commit depends on it")]
     Missing(BlockRef),
 }
 

@@ -122,15 +122,15 @@ pub enum Outcome {
 /// Why an answer does not count; the answerer misbehaves, or the answer is to an earlier question.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AnswerFault {
-    #[error("an answer to another question")]
+    #[error("the reply is for a different request")]
     Question,
     #[error("{0} is not another replica of this committee")]
     Answerer(ReplicaId),
-    #[error("no block has round {0}")]
+    #[error("invalid round {0}")]
     Round(u64),
-    #[error("the signature is not {0}'s")]
+    #[error("invalid signature for {0}")]
     Signature(ReplicaId),
-    #[error("what is held of the asker is no block of the asker")]
+    #[error("the block in the reply is not a valid block of the requester")]
     Held,
 }
 

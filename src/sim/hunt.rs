@@ -272,5 +272,5 @@ fn no_planted_bug_survives() {
     std::thread::scope(|scope| (0..2).for_each(|_| drop(scope.spawn(work))));
     let _ = std::panic::take_hook();
     let wrong = wrong.into_inner().unwrap();
-    assert!(wrong.is_empty(), "{wrong:?}: a planted bug that survives, or something found where none is planted");
+    assert!(wrong.is_empty(), "{wrong:?}: an injected bug survived, or a violation was found in the unmodified code");
 }

@@ -339,7 +339,7 @@ impl Family {
         for other in correct {
             if let Some(at) = (0..other.log.len()).find(|&at| first.log[at] != other.log[at]) {
                 let (this, that) = (first.log[at], other.log[at]);
-                return Err(format!("{} and {} differ at place {at}: {this:?}, {that:?}", first.id, other.id));
+                return Err(format!("{} and {} differ at position {at}: {this:?}, {that:?}", first.id, other.id));
             }
         }
         let rounds = self.scenario.first_round..self.scenario.first_round + ROUNDS as u64;

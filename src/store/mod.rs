@@ -150,38 +150,39 @@ pub struct StoredBlock {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum StoreError {
     #[error(
-        "{path}: no database here. If this replica's disk was lost, start it once with --lost-disk: a replica that \
-         forgot what it said is not a new one. If it never ran, the dealing ceremony creates the database"
+        "{path}: no database found. If this replica's disk was lost, start it once with --lost-disk, so that it \
+         does not contradict its earlier messages. If it has never run, the key ceremony creates the database"
     )]
     Missing { path: PathBuf },
-    #[error("{path}: holds a database already; a second ceremony would destroy it. Choose an empty directory")]
+    #[error("{path}: already contains a database, which a second ceremony would destroy. Choose an empty directory")]
     Exists { path: PathBuf },
     #[error(
-        "{path}: another process runs on this data directory. Stop it first, or start this one on its own directory"
+        "{path}: another process is using this data directory. Stop it first, or give this replica its own \
+         directory"
     )]
     Locked { path: PathBuf },
     #[error(
-        "{path}: the database is damaged: {what}. Nothing of it is served. Keep a copy, check the disk, and start this \
-         replica once with --lost-disk"
+        "{path}: the database is damaged: {what}. None of its data is served. Keep a copy, check the disk, and \
+         start this replica once with --lost-disk"
     )]
     Corrupt { path: PathBuf, what: String },
-    #[error("{path}: the disk is full. Make room, {} MiB at least, and start again: nothing that was confirmed is lost", STORE_ROOM >> 20)]
+    #[error("{path}: the disk is full. Free at least {} MiB and restart: no confirmed data is lost", STORE_ROOM >> 20)]
     Full { path: PathBuf },
-    #[error("{path}: the database belongs to network {found}, not to {expected}: check the data directory's path")]
+    #[error("{path}: the database belongs to cluster {found}, not to {expected}: check the data directory's path")]
     WrongNetwork { path: PathBuf, found: Digest, expected: Digest },
     #[error(
-        "{path}: this database has layout {}, and this release reads layout {}: open it with the release that wrote it, or \
-         take its names with their owners into a new network (`torrens zone export`)",
+        "{path}: this database has layout {}, but this release reads layout {}: open it with the release that \
+         wrote it, or move its names and owners to a new cluster (`torrens zone export`)",
         .found >> 16, .expected >> 16
     )]
     WrongSchema { path: PathBuf, found: u32, expected: u32 },
-    #[error("own round {given} does not follow own round {last}: to speak twice in a round is to equivocate")]
+    #[error("own round {given} does not follow own round {last}: a second block in one round would be equivocation")]
     OwnRound { last: u64, given: u64 },
     #[error("boot number {given} does not follow boot number {last}")]
     Boot { last: u64, given: u64 },
     #[error("{path}: nothing is staged")]
     NothingStaged { path: PathBuf },
-    #[error("an earlier write failed, so what is on the disk is unknown: restart the replica")]
+    #[error("an earlier write failed, so the state on disk is unknown: restart the replica")]
     Failed,
     #[error("{path}: {what}")]
     Io { path: PathBuf, what: String },

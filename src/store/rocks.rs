@@ -150,15 +150,15 @@ impl RocksStore {
         let (reader, aside) = RocksReader::open(path, &database_options())?;
         let (mark, durable) = match Mark::open(&mark_path(path)) {
             Ok(Some(mark)) => mark,
-            Ok(None) => return Err(reader.corrupt("the mark of what is durable is unreadable")),
+            Ok(None) => return Err(reader.corrupt("the durability marker is unreadable")),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(reader.corrupt("it has no mark of what is durable: it was not created to its end"));
+                return Err(reader.corrupt("it has no durability marker, so its creation was interrupted"));
             }
             Err(error) => return Err(io_error(path, &error)),
         };
         let found = reader.database.latest_sequence_number();
         if found < durable {
-            return Err(reader.corrupt(&format!("writes {} to {durable} were durable and are gone", found + 1)));
+            return Err(reader.corrupt(&format!("durable writes {} to {durable} are missing", found + 1)));
         }
         aside.forget().map_err(|error| io_error(path, &error))?;
         let is_present = reader.check_schema()?;

@@ -423,7 +423,7 @@ fn a_log_of_which_nothing_is_sound_is_refused_and_a_copy_kept() {
     fs::write(&log, &bytes).unwrap();
     for _ in 0..2 {
         let error = RocksStore::open(directory.path(), NETWORK).err().unwrap();
-        assert!(error.to_string().contains("were durable and are gone"), "{error}");
+        assert!(["durable writes ", " are missing"].iter().all(|part| error.to_string().contains(part)), "{error}");
         assert_eq!(fs::read(log.with_extension("log.damaged")).unwrap(), bytes);
     }
 }
@@ -435,7 +435,7 @@ fn a_lost_tail_of_durable_writes_is_refused() {
     let length = fs::metadata(&log).unwrap().len();
     fs::File::options().write(true).open(&log).unwrap().set_len(length - 1).unwrap();
     let error = RocksStore::open(directory.path(), NETWORK).err().unwrap();
-    assert!(error.to_string().contains("were durable and are gone"), "{error}");
+    assert!(["durable writes ", " are missing"].iter().all(|part| error.to_string().contains(part)), "{error}");
 }
 
 #[test]
@@ -492,7 +492,7 @@ fn a_second_process_on_the_same_data_is_refused() {
     let _first = RocksStore::open(directory.path(), NETWORK).unwrap();
     let error = RocksStore::open(directory.path(), NETWORK).err().unwrap();
     assert_eq!(error, StoreError::Locked { path: directory.path().into() });
-    assert!(error.to_string().contains("another process runs on this data directory"));
+    assert!(error.to_string().contains("another process is using this data directory"));
 }
 
 #[test]

@@ -50,13 +50,13 @@ impl PublicShares {
         let EncodedPublic { committee, key, shares } = encoded;
         let sharing = Sharing::new(formula(&committee));
         if shares.len() != sharing.rows() {
-            return Err("a threshold key needs a point for each share of it");
+            return Err("a threshold key needs one point per share");
         }
-        let point = |bytes: &G1Bytes| decode(bytes.as_flattened()).ok_or("a threshold key is no point of its group");
+        let point = |bytes: &G1Bytes| decode(bytes.as_flattened()).ok_or("a threshold key is not a point in its group");
         let shares = shares.iter().map(point).collect::<Result<_, _>>()?;
         let public = Self { sharing, key: point(&key)?, shares, committee };
         let whole = value_of(public.sharing.formula(), &mut public.shares.iter().copied());
-        (whole == Some(public.key)).then_some(public).ok_or("the shares of a threshold key do not belong together")
+        (whole == Some(public.key)).then_some(public).ok_or("the shares of a threshold key are inconsistent")
     }
 
     /// The key that members dealt to each other.
@@ -68,7 +68,7 @@ impl PublicShares {
         let point = |bytes: &Vec<u8>| Some(encode_g1(&decode(bytes)?));
         let shares = dealt.rows.iter().map(point).collect::<Option<_>>();
         let (Some(key), Some(shares)) = (point(&dealt.key), shares) else {
-            return Err("a threshold key is no point of its group");
+            return Err("a threshold key is not a point in its group");
         };
         Self::from_encoded(EncodedPublic { committee: committee.clone(), key, shares }, formula)
     }

@@ -40,5 +40,5 @@ pub use sealing::{Ciphertext, DecryptionShare, SealingPublic, SealingSecret, Ver
 // The crate's mock feature swaps the curve for numbers below 2³¹: no build of ours takes it.
 const _: () = assert!(
     threshold_crypto::PK_SIZE == 48 && threshold_crypto::SIG_SIZE == 96,
-    "threshold_crypto was built with its mock feature, which is no cryptography at all"
+    "threshold_crypto was built with its mock feature, which provides no security"
 );

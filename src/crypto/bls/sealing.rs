@@ -57,7 +57,7 @@ const W: usize = 96;
 /// Up to so many bytes of V stand for themselves in the crate's H.
 const HASHED_AS_THEY_ARE: usize = 64;
 
-const _: () = assert!(SEALED_PADDING > HASHED_AS_THEY_ARE, "H would not tell every two V apart");
+const _: () = assert!(SEALED_PADDING > HASHED_AS_THEY_ARE, "H would not distinguish all values of V");
 
 /// One replica's share of the key that opens what is sealed. Wiped when dropped.
 pub struct SealingSecret(Secret);
@@ -102,7 +102,7 @@ pub enum NotOpened {
     #[error("too few shares")]
     TooFew,
     /// These replicas' shares are not theirs of this ciphertext.
-    #[error("bad shares of {0:?}")]
+    #[error("invalid shares from {0:?}")]
     Bad(Vec<ReplicaId>),
 }
 

@@ -167,8 +167,8 @@ pub mod packed {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NonceCommitment>, D::Error> {
         let bytes: Vec<u8> = bytes::deserialize(deserializer)?;
-        let (points, []) = bytes.as_chunks::<32>() else { return Err(de::Error::custom("not whole commitments")) };
-        let (pairs, []) = points.as_chunks::<2>() else { return Err(de::Error::custom("not whole commitments")) };
+        let (points, []) = bytes.as_chunks::<32>() else { return Err(de::Error::custom("truncated commitment list")) };
+        let (pairs, []) = points.as_chunks::<2>() else { return Err(de::Error::custom("truncated commitment list")) };
         Ok(pairs.iter().map(|&[hiding, binding]| NonceCommitment { hiding, binding }).collect())
     }
 }

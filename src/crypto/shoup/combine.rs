@@ -23,7 +23,7 @@ pub struct Combined {
 
 /// Too few of the shares are good.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{usable} good shares where {needed} are needed; bad ones from {culprits:?}")]
+#[error("{usable} valid shares, but {needed} are needed; invalid shares from {culprits:?}")]
 pub struct CombineError {
     /// Replicas whose shares do not verify.
     pub culprits: Vec<ReplicaId>,

@@ -14,11 +14,14 @@ use crate::limits::RSA_PRIME_BITS;
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum DealError {
-    #[error("a prime of {bits} bits; a key takes two of {RSA_PRIME_BITS}, with the two highest bits set")]
+    #[error(
+        "a prime has {bits} bits; a key needs two primes of {RSA_PRIME_BITS} bits, each with its two highest \
+         bits set"
+    )]
     PrimeSize { bits: u32 },
-    #[error("the primes agree in their first hundred bits: their product can be factored")]
+    #[error("the primes share their first hundred bits, so their product can be factored")]
     PrimesTooClose,
-    #[error("the dealt key fails its own check, so a prime is not a safe prime: {0}")]
+    #[error("the generated key failed its self-check, so one prime is not a safe prime: {0}")]
     Key(#[from] KeyError),
 }
 

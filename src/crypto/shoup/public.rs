@@ -29,17 +29,17 @@ pub struct RsaPublic {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum KeyError {
-    #[error("verification keys of {0} replicas: no such committee")]
+    #[error("verification keys for {0} replicas: unsupported cluster size")]
     Committee(usize),
-    #[error("{threshold} shares sign, of {replicas}: from 2 to just over half make sense")]
+    #[error("a threshold of {threshold} of {replicas} shares: it must be from 2 to just over half")]
     Threshold { threshold: usize, replicas: usize },
-    #[error("the modulus is not a product of two safe primes, of 2048 bits together")]
+    #[error("the modulus is not a 2048-bit product of two safe primes")]
     Modulus,
-    #[error("verification keys that are not squares modulo N, or of small order")]
+    #[error("a verification key is not a square modulo N, or has small order")]
     Verification,
-    #[error("the verification keys are not those of shares of one RSA key")]
+    #[error("the verification keys do not belong to shares of a single RSA key")]
     Inconsistent,
-    #[error("not the bytes of a share of an RSA key")]
+    #[error("malformed RSA key share")]
     Secret,
 }
 

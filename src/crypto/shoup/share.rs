@@ -32,8 +32,8 @@ pub struct RsaShare {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ShareError {
-    /// The share must not be released: one wrong bit in its making can tell a bit of the secret (reliability K13).
-    #[error("the share of {0} does not verify: its secret is not of this key, or the computation was faulty")]
+    /// The share must not be released: one wrong bit in its making can tell a bit of the secret.
+    #[error("the share of {0} does not verify: its secret belongs to another key, or the computation was faulty")]
     Fault(ReplicaId),
 }
 

@@ -256,7 +256,7 @@ fn shares_that_are_zero_too_large_or_not_invertible_are_culprits_and_nothing_pan
     assert_eq!(combined.culprits, [4, 64, 255].map(ReplicaId));
 }
 
-/// Reliability K13: a bit flipped in the secret or in the making of a share is never released.
+/// A bit flipped in the secret or in the making of a share is never released.
 #[test]
 fn a_faulty_share_is_not_released() {
     let (public, secrets) = dealt(4);
@@ -321,7 +321,7 @@ fn a_public_key_has_one_encoding_and_a_text_form() {
     }
 }
 
-/// Reliability K8: what no honest dealer makes is refused, on reading or by the check.
+/// What no honest dealer makes is refused, on reading or by the check.
 #[test]
 fn bad_parameters_are_refused() {
     let (good, _) = dealt(4);

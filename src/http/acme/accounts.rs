@@ -40,7 +40,7 @@ impl<B: Issuer> Server<B> {
             Holder::Itself => (signed.account.clone(), wanted.only_return_existing),
             Holder::Account(account) => (account, true),
             Holder::Nobody => {
-                let detail = "the account that had this key has another one now: make a new key";
+                let detail = "the account that used this key has changed to another key: generate a new key";
                 return Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", detail));
             }
         };
@@ -50,7 +50,8 @@ impl<B: Issuer> Server<B> {
 
     pub fn account(&self, signed: &Signed) -> Result<Response, Problem> {
         if !signed.request.payload.is_empty() && signed.payload::<AccountUpdate>()?.status.is_some() {
-            let detail = "an account is its key, and nothing is kept of it: `torrens title allow-acme … --no-more` ends its orders";
+            let detail = "accounts are not stored and cannot be deactivated: remove the account's authorization with \
+                 `torrens title allow-acme … --remove`";
             return Err(Problem::malformed(detail));
         }
         Ok(described())
@@ -76,8 +77,8 @@ impl<B: Issuer> Server<B> {
                 Err(Problem::of_code(&code, message).with_holder(holder))
             }
             None => {
-                let detail =
-                    "it is not ordered yet: look which of the two keys the account has before you throw one away";
+                let detail = "the key change is not committed yet: check which key the account has before you discard \
+                     either";
                 Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "serverInternal", detail))
             }
         }

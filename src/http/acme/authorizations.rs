@@ -108,7 +108,7 @@ impl<B: Issuer> Server<B> {
     ) -> Result<Response, Problem> {
         let challenge = Challenge::ALL.into_iter().find(|challenge| challenge.kind() == kind);
         if challenge.is_none() && kind != PERSISTENT {
-            return Err(Problem::not_found("there is no such challenge here"));
+            return Err(Problem::not_found("no such challenge"));
         }
         let kind = challenge.map_or(PERSISTENT, Challenge::kind);
         let describe = |status| self.challenge(signed, authorization, kind, status);
@@ -141,7 +141,7 @@ impl<B: Issuer> Server<B> {
     ) -> Result<&'static str, Problem> {
         let record = challenge.map(|challenge| {
             let record = challenge.record(authorization, &signed.account_url, signed.key());
-            record.ok_or_else(|| Problem::malformed("the name is too long for such a record"))
+            record.ok_or_else(|| Problem::malformed("the name is too long for a challenge record"))
         });
         let (record, wait) = (record.transpose()?, Duration::from_millis(ACME_RECORD_WAIT_MS));
         self.backend.when_met(&signed.account, authorization, record.as_ref(), wait).await?;

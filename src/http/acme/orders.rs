@@ -43,25 +43,25 @@ const PROFILES: [Profile; 4] = [
         name: "shortlived",
         days: None,
         uses: None,
-        description: "Holds 7 days at most: for whatever renews by itself",
+        description: "Valid for at most 7 days: for automated renewal",
     },
     Profile {
         name: "longlived",
         days: Some(MAX_CERTIFICATE_DAYS),
         uses: None,
-        description: "Holds 47 days: for printers and the like, that somebody gives their certificate",
+        description: "Valid for 47 days: for printers and other devices whose certificates are installed manually",
     },
     Profile {
         name: "tlsserver",
         days: None,
         uses: Some(Uses::Servers),
-        description: "As shortlived, for servers only: whoever steals its key cannot log in elsewhere with it",
+        description: "Like shortlived, for server authentication only: a stolen key cannot authenticate as a client",
     },
     Profile {
         name: "tlsclient",
         days: None,
         uses: Some(Uses::Clients),
-        description: "As shortlived, for clients only: whoever steals its key cannot pretend to be a server",
+        description: "Like shortlived, for client authentication only: a stolen key cannot impersonate a server",
     },
 ];
 
@@ -79,17 +79,17 @@ impl<B: Issuer> Server<B> {
         let wanted: NewOrder = signed.payload()?;
         if wanted.not_before.is_some() || wanted.not_after.is_some() {
             return Err(Problem::malformed(
-                "certificates begin when they are issued, and hold as long as their profile says: leave the times out",
+                "validity starts at issuance and its length is set by the profile: omit notBefore and notAfter",
             ));
         }
         let profile = self.profiles().find(|profile| wanted.profile.as_deref().is_none_or(|name| name == profile.name));
         let profile = profile.ok_or_else(|| {
             let names: Vec<_> = self.profiles().map(|profile| profile.name).collect();
-            let detail = format!("there is no such profile here, but {}", names.join(" and "));
+            let detail = format!("unknown profile: the available profiles are {}", names.join(" and "));
             Problem::new(StatusCode::BAD_REQUEST, "invalidProfile", detail)
         })?;
         if !(1..=MAX_SANS).contains(&wanted.identifiers.len()) {
-            return Err(Problem::malformed(format!("an order is for 1 to {MAX_SANS} names")));
+            return Err(Problem::malformed(format!("an order must have 1 to {MAX_SANS} names")));
         }
         let mut names = Vec::new();
         for identifier in &wanted.identifiers {
@@ -161,7 +161,7 @@ impl<B: Issuer> Server<B> {
         order.names.iter().try_for_each(check_labels)?;
         if self.backend.finalized(&order.digest()).is_none() {
             if order.until < self.backend.state().1 {
-                let detail = "the order has expired: make a new one";
+                let detail = "the order has expired: create a new one";
                 return Err(Problem::new(StatusCode::FORBIDDEN, "orderNotReady", detail));
             }
             if self.backend.unauthorized(&signed.account, &order.names, order.until)?.is_some() {
@@ -207,7 +207,7 @@ impl<B: Issuer> Server<B> {
 
     /// Another replica may have named it to the client, and this one be a little behind.
     pub async fn certificate(&self, position: &str) -> Result<Response, Problem> {
-        let unknown = || Problem::not_found("there is no such certificate, or not yet");
+        let unknown = || Problem::not_found("the certificate does not exist or has not been issued yet");
         let position = position.parse().map_err(|_| unknown())?;
         let wait = Duration::from_millis(ACME_RECORD_WAIT_MS);
         let certificate = self.backend.when_issued(position, wait).await.ok_or_else(unknown)?;
@@ -217,7 +217,7 @@ impl<B: Issuer> Server<B> {
 }
 
 pub fn find_order(id: &str) -> Result<Order, Problem> {
-    Order::of_id(id).ok_or_else(|| Problem::not_found("there is no such order"))
+    Order::of_id(id).ok_or_else(|| Problem::not_found("no such order"))
 }
 
 #[derive(Deserialize)]
@@ -239,7 +239,7 @@ struct Identifier {
 impl Identifier {
     fn name(&self) -> Result<Name, Problem> {
         if self.kind != "dns" {
-            let detail = format!("certificates are for names, not for {}", self.kind.escape_default());
+            let detail = format!("only dns identifiers are supported, not {}", self.kind.escape_default());
             return Err(Problem::new(StatusCode::BAD_REQUEST, "unsupportedIdentifier", detail));
         }
         parse_host(&self.value)
@@ -253,7 +253,7 @@ pub fn parse_host(text: &str) -> Result<Name, Problem> {
         Problem::new(StatusCode::BAD_REQUEST, "rejectedIdentifier", detail)
     };
     if text.ends_with('.') || text.contains('\\') {
-        return Err(wrong("write it without a last dot, and as it is".into()));
+        return Err(wrong("write the name without a trailing dot or escapes".into()));
     }
     let name = Name::parse(text, None).map_err(|error| wrong(error.to_string()))?;
     Hostname::of(&name).map_err(|error| wrong(error.to_string()))?;
@@ -263,6 +263,6 @@ pub fn parse_host(text: &str) -> Result<Name, Problem> {
 
 fn check_labels(name: &Name) -> Result<(), Problem> {
     let Some(label) = name.false_a_label() else { return Ok(()) };
-    let detail = format!("{}: {label} stands for no label in Unicode, as those with xn-- have to", name.to_host());
+    let detail = format!("{}: {label} starts with xn-- but is not valid Punycode", name.to_host());
     Err(Problem::new(StatusCode::BAD_REQUEST, "rejectedIdentifier", detail))
 }

@@ -35,7 +35,7 @@ impl Problem {
 
     /// The client's network has asked for more than its share (§6.6).
     pub fn too_much(ComeLater(seconds): ComeLater) -> Self {
-        let detail = format!("your network has asked for more than its share: come again in {seconds} s");
+        let detail = format!("rate limit exceeded for your client prefix: retry in {seconds} s");
         Self { later: Some(seconds), ..Self::new(StatusCode::TOO_MANY_REQUESTS, "rateLimited", detail) }
     }
 
@@ -70,7 +70,10 @@ impl From<Refusal> for Problem {
         if let Refusal::AccountNotAllowed { name, title, .. } = &refusal
             && !name.is_within(title)
         {
-            let detail = format!("a certificate is for names of one title: order another for {name}, not of {title}");
+            let detail = format!(
+                "all names in a certificate must belong to one title: {name} is not under {title}, so order it \
+                 separately"
+            );
             return Self::new(StatusCode::FORBIDDEN, "rejectedIdentifier", detail);
         }
         Self::of_code(refusal.code(), refusal.to_string())

@@ -25,7 +25,7 @@ pub async fn information<B: Issuer>(
     Path(certificate): Path<String>,
 ) -> Result<Response, Problem> {
     server.shares.reads.take(client, 1).map_err(Problem::too_much)?;
-    let unknown = || Problem::not_found("no certificate of ours that holds is like that");
+    let unknown = || Problem::not_found("no valid certificate from this CA has that identifier");
     let serial = serial_in(&certificate).ok_or_else(unknown)?;
     let (start, end) = window(server.backend.validity(&serial).ok_or_else(unknown)?);
     let document = json!({ "suggestedWindow": { "start": start.to_string(), "end": end.to_string() } });

@@ -14,7 +14,7 @@ use crate::http::serve::Encrypted;
 /// Scheme and host under which the client reached this replica, or whoever passes its requests on.
 pub fn base(headers: &HeaderMap, Encrypted(is_encrypted): Encrypted) -> Result<String, Problem> {
     let of = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let host = of("host").ok_or_else(|| Problem::malformed("the request names no host"))?;
+    let host = of("host").ok_or_else(|| Problem::malformed("the request has no Host header"))?;
     let scheme = if is_encrypted || of("x-forwarded-proto") == Some("https") { "https" } else { "http" };
     Ok(format!("{scheme}://{host}/acme"))
 }
@@ -43,7 +43,7 @@ impl Header {
             }
             _ => {
                 return Err(Problem::malformed(
-                    "a new account names its key, and every other request the account's URL",
+                    "newAccount requests must use `jwk`, and all other requests the account URL as `kid`",
                 ));
             }
         };
@@ -51,7 +51,7 @@ impl Header {
             Problem::new(
                 StatusCode::BAD_REQUEST,
                 kind,
-                "accounts have keys on P-256 or P-384, Ed25519 keys, or RSA keys of 2048 to 4096 bits",
+                "an account key must be P-256, P-384, Ed25519, or RSA with 2048 to 4096 bits",
             )
         })
     }
@@ -70,7 +70,7 @@ pub struct Signed {
 impl Signed {
     pub fn payload<'p, T: Deserialize<'p>>(&'p self) -> Result<T, Problem> {
         serde_json::from_slice(&self.request.payload)
-            .map_err(|error| Problem::malformed(format!("the payload: {error}")))
+            .map_err(|error| Problem::malformed(format!("invalid payload: {error}")))
     }
 
     pub fn url_of(&self, account: &Account) -> String {
@@ -84,37 +84,38 @@ impl Signed {
 }
 
 fn bad_nonce() -> Problem {
-    let detail = "no replica gave this nonce within the hour, or it was used before: take the new one";
+    let detail =
+        "the nonce was already used, or was not issued by a replica in the last hour: retry with the new nonce";
     Problem::new(StatusCode::BAD_REQUEST, "badNonce", detail)
 }
 
 impl<B: Issuer> Server<B> {
     pub fn check(&self, body: &[u8], base: &str, uri: &Uri) -> Result<Signed, Problem> {
         let mut request =
-            SignedRequest::from_json(body).ok_or_else(|| Problem::malformed("this is no flattened JWS"))?;
+            SignedRequest::from_json(body).ok_or_else(|| Problem::malformed("the request is not a flattened JWS"))?;
         let header: Header = serde_json::from_slice(&request.protected)
-            .map_err(|error| Problem::malformed(format!("the protected header: {error}")))?;
+            .map_err(|error| Problem::malformed(format!("invalid protected header: {error}")))?;
         if header.crit.is_some() {
-            return Err(Problem::malformed("the protected header has `crit`: no extensions are known here"));
+            return Err(Problem::malformed("the protected header contains `crit`, but no extensions are supported"));
         }
         // Whoever passes requests on may speak HTTPS where we do not.
         let without_scheme = |url: &str| url.split_once("://").map(|(_, rest)| rest.to_owned());
         let asked = format!("{}{}", base.trim_end_matches("/acme"), uri.path());
         if without_scheme(&header.url) != without_scheme(&asked) {
-            return Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "it is signed for another URL"));
+            return Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "the request is signed for another URL"));
         }
         let account = header.account(uri.path())?;
         let keys = self.backend.account_keys();
         if header.kid.is_some() {
             let key = keys.of(&account).ok_or_else(|| {
-                let detail = "this key is another account's, or was: ask for that one with `newAccount`";
+                let detail = "this key belongs or belonged to another account: look that account up with `newAccount`";
                 Problem::new(StatusCode::BAD_REQUEST, "accountDoesNotExist", detail)
             })?;
             request.key = Some(key).filter(|key| **key != account).cloned();
         }
         let key = request.key.as_ref().unwrap_or(&account);
         if header.alg != key.algorithm() {
-            let detail = format!("such a key signs by {}", key.algorithm());
+            let detail = format!("this key type requires the algorithm {}", key.algorithm());
             return Err(Problem::new(StatusCode::BAD_REQUEST, "badSignatureAlgorithm", detail));
         }
         // Looked at first and used up last, so that a request which is sent again and again costs no signature's check.
@@ -122,7 +123,7 @@ impl<B: Issuer> Server<B> {
         if !request.is_signed_by(key) {
             return Err(match &request.key {
                 Some(_) => Refusal::NotAccountKey.into(),
-                None => Problem::malformed("the signature does not hold"),
+                None => Problem::malformed("invalid signature"),
             });
         }
         if !self.nonces.take(nonce) {

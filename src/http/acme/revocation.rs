@@ -24,7 +24,7 @@ pub async fn list<B: Issuer>(
     server.shares.reads.take(client, 1).map_err(Problem::too_much)?;
     let list = server.backend.revocation_list();
     let list = list.ok_or_else(|| {
-        let detail = "there is no list: the first certificate brings one, by rules of version 9 and later";
+        let detail = "no CRL exists yet: it is created with the first certificate, from protocol version 9 on";
         Problem::not_found(detail)
     })?;
     // One copy for all who read it, however slowly.
@@ -39,7 +39,7 @@ impl<B: Issuer> Server<B> {
             Some(OperationResult::Accepted { .. }) => Ok(StatusCode::OK.into_response()),
             Some(OperationResult::Refused { code, message }) => Err(Problem::of_code(&code, message)),
             None => {
-                let detail = "it is not ordered yet: ask again, which revokes nothing twice";
+                let detail = "the revocation is not committed yet: it is safe to retry";
                 Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "serverInternal", detail))
             }
         }

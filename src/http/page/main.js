@@ -36,7 +36,7 @@ async function route() {
     await shown.refresh(state);
     show(shown.element);
   } catch {
-    if (!shown.element.isConnected) show(el("p.lead", null, "This replica does not answer."));
+    if (!shown.element.isConnected) show(el("p.lead", null, "This replica is not responding."));
   }
 }
 

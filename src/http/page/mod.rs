@@ -127,7 +127,7 @@ pub fn router<E: Explorer>(backend: Arc<E>, reads: Arc<Rates>) -> Router {
 }
 
 async fn files(uri: Uri, headers: HeaderMap) -> Response {
-    let none = || Problem::new(StatusCode::NOT_FOUND, "no-such-file", "the page has no such file").into_response();
+    let none = || Problem::new(StatusCode::NOT_FOUND, "no-such-file", "no such file").into_response();
     file(uri.path(), &headers).unwrap_or_else(none)
 }
 
@@ -165,7 +165,7 @@ async fn network_live<E: Explorer>(State(backend): State<Arc<E>>) -> Response {
 }
 
 fn not_yet() -> Problem {
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", "this replica has just started")
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", "this replica is still starting")
 }
 
 #[derive(Deserialize)]
@@ -178,7 +178,7 @@ async fn names<E: Explorer>(
     query: Result<Query<Start>, QueryRejection>,
 ) -> Result<Response, Problem> {
     shown(&*backend)?;
-    let Query(Start { start }) = query.map_err(|_| Problem::bad_request("bad-query", "start is how a name begins"))?;
+    let Query(Start { start }) = query.map_err(|_| Problem::bad_request("bad-query", "start must be a name prefix"))?;
     let Answer { height, agreed_time, body } = backend.names(&start);
     let body: Vec<String> = body.iter().map(Name::to_string).collect();
     Ok(Json(Answer { height, agreed_time, body }).into_response())
@@ -210,8 +210,9 @@ async fn certificate_pem<E: Explorer>(
 ) -> Result<Response, Problem> {
     shown(&*backend)?;
     let pem = position.parse().ok().and_then(|position| backend.certificate_pem(position));
-    let none =
-        || Problem::new(StatusCode::NOT_FOUND, "no-such-certificate", "none was signed for this operation, or not yet");
+    let none = || {
+        Problem::new(StatusCode::NOT_FOUND, "no-such-certificate", "no certificate has been signed for this operation")
+    };
     Ok(([(header::CONTENT_TYPE, "application/pem-certificate-chain")], pem.ok_or_else(none)?).into_response())
 }
 

@@ -21,11 +21,11 @@ export class Card {
       facts: el("dl.facts"),
       records: section("Records"),
       certificates: section("Certificates"),
-      history: section("Everything that happened to it", this.timeline.element),
-      claim: section("Make it yours"),
-      checks: section("Check it without believing this page"),
+      history: section("History", this.timeline.element),
+      claim: section("Register this name"),
+      checks: section("Verify independently"),
     };
-    this.element = el("article.card", null, el("p.back", null, el("a", { href: "#" }, "The network")), el("h1.name", { tabindex: "-1" }, ...broken(name)), this.news, ...Object.values(this.parts));
+    this.element = el("article.card", null, el("p.back", null, el("a", { href: "#" }, "Cluster overview")), el("h1.name", { tabindex: "-1" }, ...broken(name)), this.news, ...Object.values(this.parts));
   }
 
   /** Looks the name up; `network` is the newest state, for the addresses in commands. */
@@ -67,24 +67,24 @@ function section(heading, content = el("div.content")) {
 
 /** What becomes of a name that is no title: it may be free, lie beneath one, or be of another network. */
 function nobody(name, network) {
-  if (!network) return { lead: ["Nobody holds this name."] };
+  if (!network) return { lead: ["This name is not registered."] };
   const zones = network.body.zones.map(({ zone }) => plain(zone));
   const zone = zones.find((zone) => plain(name).endsWith(`.${zone}`));
   if (!zone) {
     const meant = plain(name).includes(".") ? [] : zones.map((zone) => [" ", nameLink(`${plain(name)}.${zone}`)]);
-    return { lead: ["This network has no such name.", meant.length > 0 && " Do you mean", ...meant.flat(), meant.length > 0 && "?"] };
+    return { lead: ["This name is outside the cluster’s zones.", meant.length > 0 && " Did you mean", ...meant.flat(), meant.length > 0 && "?"] };
   }
   const title = plain(name).split(".").slice(-zone.split(".").length - 1).join(".");
-  if (title !== plain(name)) return { lead: ["This belongs to whoever holds ", nameLink(title), "."] };
+  if (title !== plain(name)) return { lead: ["This is a subdomain of ", nameLink(title), "."] };
   if (!/^[a-z\d-]+$/i.test(title.split(".")[0])) {
-    return { lead: ["Nobody holds this name. Those that can be registered are of letters, digits and hyphens."] };
+    return { lead: ["This name is not registered. Only names made of letters, digits and hyphens can be registered."] };
   }
   const claim = commands([
     ...taken(network),
-    ["A key of your own", "torrens key generate --out my.key"],
-    ["The name, for that key", `torrens title register ${title} --key my.key`],
+    ["Generate a key", "torrens key generate --out my.key"],
+    ["Register the name with that key", `torrens title register ${title} --key my.key`],
   ]);
-  return { lead: ["Nobody holds this name. Whoever registers it first does."], claim };
+  return { lead: ["This name is not registered. Registration is first come, first served."], claim };
 }
 
 /** A zone: what stands at its apex, and the version that is served. */
@@ -92,17 +92,17 @@ function apex(zone, network) {
   const name = quoted(plain(zone.name));
   const seen = network?.body.zones.find((other) => other.zone === zone.name);
   return {
-    lead: ["A zone of this network: people register names beneath it."],
+    lead: ["A zone served by this cluster. Names are registered under it."],
     facts: facts([
       ["Names", seen && digits(seen.names)],
       ["Serial", seen && (seen.serial === null ? "being signed" : String(seen.serial))],
-      ["Signed for", seen?.signed_until && time(seen.signed_until, span(seen.signed_until - Date.now()))],
-      ["Its registry’s key", el("code.whole", null, zone.owner)],
+      ["Signatures expire in", seen?.signed_until && time(seen.signed_until, span(seen.signed_until - Date.now()))],
+      ["Registry key", el("code.whole", null, zone.owner)],
     ]),
     records: records(zone),
     checks: commands([
       ...taken(network),
-      ["Ask every replica which version it serves, and check the signatures", `torrens check ${name}`],
+      ["Query every replica for its zone version and verify the signatures", `torrens check ${name}`],
       validated(zone, "SOA", network),
     ]),
   };
@@ -118,25 +118,25 @@ function holder(title) {
   const kind = hardware === owners.keys.length ? "a P-256 key" : hardware > 0 && `${hardware} of them P-256 keys`;
   return facts([
     [owners.keys.length > 1 ? "Owners’ keys" : "Owner’s key", keys(owners, kind)],
-    ["Held since", time(since)],
+    ["Owned since", time(since)],
     ...term(expiry),
     ["Offered to", to && el("code.whole", null, to)],
     ["Locked by", protection?.lock && keys(protection.lock)],
     ["Recovery by", protection?.recovery && keys(protection.recovery)],
-    ["One of them alone", (protection?.lock || protection?.recovery) && alone(protection.delay)],
-    ...(protection?.waiting ?? []).map(({ by, from, owners, protection: asked }) => [`Asked for by ${by}`, el("span", null, owners ? el("span.whole", null, asked ?? "another owner") : "the transfer", ", possible from ", time(from))]),
+    ["Unilateral changes", (protection?.lock || protection?.recovery) && alone(protection.delay)],
+    ...(protection?.waiting ?? []).map(({ by, from, owners, protection: asked }) => [`Requested by ${by}`, el("span", null, owners ? el("span.whole", null, asked ?? "another owner") : "the transfer", ", possible from ", time(from))]),
   ]);
 }
 
-const alone = (delay) => (delay == null ? "never decides" : `waits ${span(delay * 1000)}, and the others can object`);
+const alone = (delay) => (delay == null ? "not allowed" : `wait ${span(delay * 1000)}, during which the other keys can cancel them`);
 
 const keys = ({ needed, keys }, kind) => el("div.keys", null, keys.length > 1 && `${needed} of these ${keys.length} together`, ...keys.map((key) => el("code.whole", null, key)), kind && el("span", null, kind));
 
 /** When the name is somebody else's to take, if its owner does nothing. */
 function term(told) {
   if (!told) return [];
-  if (told.published_until) return [["Term ends", el("span", null, time(told.ends), told.ends < Date.now() && ", and can still be renewed")]];
-  return [["Term ended", el("span", null, time(told.ends), ". Nothing of it is published; it can be renewed until ", time(told.renewable_until))]];
+  if (told.published_until) return [["Expires", el("span", null, time(told.ends), told.ends < Date.now() && ", and can still be renewed")]];
+  return [["Expired", el("span", null, time(told.ends), ". Its records are no longer published; it can be renewed until ", time(told.renewable_until))]];
 }
 
 function records({ name, records, omitted }) {
@@ -148,20 +148,20 @@ function records({ name, records, omitted }) {
   });
   const head = ["Name", "Type", "TTL", "Data"].map((text) => el("th", { scope: "col" }, text));
   const table = el("table.records", null, el("thead", null, el("tr", null, ...head)), el("tbody", null, ...rows));
-  return [el("div.wide", { tabindex: "0", role: "group", "aria-label": "Records" }, table), omitted > 0 && el("p.none", null, `And ${digits(omitted)} more sets of records.`)];
+  return [el("div.wide", { tabindex: "0", role: "group", "aria-label": "Records" }, table), omitted > 0 && el("p.none", null, `And ${digits(omitted)} more RRsets.`)];
 }
 
 function issued(certificates) {
   if (!certificates.length) return [];
   return [el("ul.certificates", null, ...certificates.map(({ position, expires, issued, revoked }) =>
-    el("li", null, el("span.place", null, digits(position)), el("span.what", null, issued ? el("a", { href: `/v1/certificates/${position}/pem` }, "Certificate") : "Being signed"), el("span.when", null, revoked ? "revoked " : "holds until ", date(revoked ?? expires)))))];
+    el("li", null, el("span.place", null, digits(position)), el("span.what", null, issued ? el("a", { href: `/v1/certificates/${position}/pem` }, "Certificate") : "Being signed"), el("span.when", null, revoked ? "revoked " : "valid until ", date(revoked ?? expires)))))];
 }
 
 /** Newest first, by the page: whoever wants to see older ones asks. */
 class Timeline {
   constructor(name) {
     this.list = el("ol.timeline");
-    this.more = el("button", { type: "button" }, "Show what came before");
+    this.more = el("button", { type: "button" }, "Show older entries");
     this.element = el("div", null, this.list, this.more);
     this.more.addEventListener("click", async () => {
       const older = await get(`${path(name)}/history?before=${this.omitted}`);
@@ -190,7 +190,7 @@ class Timeline {
 }
 
 const lines = (name, entries) => entries.toReversed().map(({ position, time: at, event: what }) =>
-  el("li", null, el("span.place", { title: "Place in the order of all operations" }, position ? digits(position) : "Start"), el("span.what", null, event(what, name)), el("span.when", null, time(at))));
+  el("li", null, el("span.place", { title: "Position in the operation log" }, position ? digits(position) : "Start"), el("span.what", null, event(what, name)), el("span.when", null, time(at))));
 
 /** As one word of a shell, whatever it holds: people will paste it. */
 const quoted = (name) => (/^[\w.-]+$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`);
@@ -201,21 +201,21 @@ const TRUST = "~/.config/torrens/trust";
 /** What the commands after it need. */
 function taken(network) {
   const fingerprint = network?.body.fingerprint;
-  return fingerprint ? [["Once: take up this network, if its operators publish the same fingerprint elsewhere", `torrens trust add ${location.origin} --fingerprint "${fingerprint}"`]] : [];
+  return fingerprint ? [["First, trust this cluster, after comparing the fingerprint with one its operators publish elsewhere", `torrens trust add ${location.origin} --fingerprint "${fingerprint}"`]] : [];
 }
 
 function validated({ name, zone }, type, network) {
   const [host, port] = server(network);
-  return ["Check the signature of the zone, which no single replica can make", `delv @${host} -p ${port} -a ${TRUST}/delv.conf +root=${plain(zone)} ${quoted(plain(name))} ${type}`];
+  return ["Validate the DNSSEC signature, which no single replica can produce", `delv @${host} -p ${port} -a ${TRUST}/delv.conf +root=${plain(zone)} ${quoted(plain(name))} ${type}`];
 }
 
 function checks(title, certificates, network) {
   const certificate = certificates.find(({ issued, revoked }) => issued && !revoked);
   return commands([
     ...taken(network),
-    ["Ask several replicas, and believe what more of them say than can be corrupt", `torrens title show ${quoted(plain(title.name))}`],
+    ["Query several replicas and require more matching replies than there can be faulty replicas", `torrens title show ${quoted(plain(title.name))}`],
     validated(title, type(title), network),
-    certificate && ["Check that the certificate is of the network’s authority", `curl -so chain.pem ${location.origin}/v1/certificates/${certificate.position}/pem && openssl verify -CAfile ${TRUST}/ca.pem -untrusted chain.pem chain.pem`],
+    certificate && ["Verify that the cluster’s CA issued the certificate", `curl -so chain.pem ${location.origin}/v1/certificates/${certificate.position}/pem && openssl verify -CAfile ${TRUST}/ca.pem -untrusted chain.pem chain.pem`],
   ]);
 }
 

@@ -8,17 +8,17 @@ const IN_STEP = 20;
 
 export class Network {
   constructor() {
-    this.headline = el("h1", { id: "state", "aria-live": "polite" }, "Asking this replica…");
+    this.headline = el("h1", { id: "state", "aria-live": "polite" }, "Connecting to this replica…");
     this.promise = el("p.promise");
     this.teller = el("p.teller");
     this.replicas = new Map();
     this.lanes = el("ul.lanes", { "aria-label": "Replicas" });
     this.numbers = {
-      updates: new Measure("Updates", "a second"),
-      queries: new Measure("Queries", "a second"),
+      updates: new Measure("Updates", "per second"),
+      queries: new Measure("Queries", "per second"),
       answer: new Measure("Time to signed answer", "ms"),
     };
-    const head = el("div.head", { "aria-hidden": "true" }, el("span", null, "Replica"), el("span", null, "Heard from it, second by second"), el("span", null, "Height, in steps of the common order"));
+    const head = el("div.head", { "aria-hidden": "true" }, el("span", null, "Replica"), el("span", null, "Activity per second"), el("span", null, "Commit height"));
     this.axis = el("ol");
     const axis = el("div.axis", { "aria-hidden": "true" }, this.axis, el("span", null, "now"));
     this.events = el("ol.events");
@@ -26,12 +26,12 @@ export class Network {
     this.evidence = el("div");
     this.element = el("div.network", null,
       el("section.state", { "aria-labelledby": "state" }, this.headline, this.promise, this.teller),
-      el("section.recorder", { "aria-label": "The last minutes" }, head, this.lanes, el("ul.numbers", { "aria-label": "Numbers over time" }, ...Object.values(this.numbers).map((measure) => measure.element)), axis),
+      el("section.recorder", { "aria-label": "Recent activity" }, head, this.lanes, el("ul.numbers", { "aria-label": "Metrics over time" }, ...Object.values(this.numbers).map((measure) => measure.element)), axis),
       el("div.columns", null,
-        el("section", { "aria-labelledby": "lately" }, el("h2", { id: "lately" }, "What happened last"), this.events),
+        el("section", { "aria-labelledby": "lately" }, el("h2", { id: "lately" }, "Recent events"), this.events),
         el("div", null,
           el("section", { "aria-labelledby": "zones" }, el("h2", { id: "zones" }, "Zones"), this.zones),
-          el("section", { "aria-labelledby": "evidence" }, el("h2", { id: "evidence" }, "Caught contradicting itself"), this.evidence))));
+          el("section", { "aria-labelledby": "evidence" }, el("h2", { id: "evidence" }, "Protocol violations"), this.evidence))));
   }
 
   show({ height, body, series }) {
@@ -39,7 +39,7 @@ export class Network {
     this.element.classList.remove("old");
     const answering = replicas.filter((replica) => replica.answers).length;
     say(this.headline, headline(answering, replicas.length, body.quorum));
-    say(this.promise, `${upper(body.may_fail)} may fail, lie or be seized, and still no name changes without its owner’s key.`);
+    say(this.promise, `${upper(body.may_fail)} can fail or be compromised, and changing a name still requires its owner’s key.`);
     redraw(this.teller, [replicas.map(({ id, operator, page, answers }) => [id, operator, page, answers]), body.me], () => told(replicas, body.me));
     replicas.forEach((replica, at) => this.lane(replica).show(replica, series.heard[at], { height, me: body.me }));
     redraw(this.axis, reach(series.updates), (seconds) => [5, 4, 3, 2, 1].map((fifth) => el("li", null, since((seconds * fifth) / 5, seconds))));
@@ -56,8 +56,8 @@ export class Network {
   /** The replica has fallen silent, or refuses to tell: what is shown is old. */
   lost(since, refusal) {
     this.element.classList.add("old");
-    say(this.headline, refusal ? "This replica tells nothing of the network." : "This replica does not answer any more.");
-    const age = since && ["What stands below is of ", time(since), ". Ask one of the others."];
+    say(this.headline, refusal ? "This replica does not provide the cluster status." : "This replica has stopped responding.");
+    const age = since && ["The data below is from ", time(since), ". Try another replica."];
     this.promise.replaceChildren(...(refusal ? [upper(refusal), "."] : (age ?? [])));
   }
 
@@ -76,17 +76,17 @@ const named = ({ id, operator }) => operator || `Replica ${id}`;
 /** Whose word all this is, and whom else to ask. */
 function told(replicas, me) {
   const links = replicas.filter(({ id, page, answers }) => id !== me && answers && isAddress(page)).map((other) => el("a", { href: other.page }, named(other)));
-  const others = links.flatMap((link, at) => [at === 0 ? " Compare what others say: " : at === links.length - 1 ? " and " : ", ", link]);
-  return el("span", null, "All this is the word of one replica, ", el("b", null, named(replicas.find(({ id }) => id === me))), ", and it could be lying.", ...others, links.length > 0 && ".");
+  const others = links.flatMap((link, at) => [at === 0 ? " Compare with other replicas: " : at === links.length - 1 ? " and " : ", ", link]);
+  return el("span", null, "This page is an unverified report from one replica, ", el("b", null, named(replicas.find(({ id }) => id === me))), ", which could be compromised.", ...others, links.length > 0 && ".");
 }
 
 /** In minutes, if all marks of the axis are whole ones. */
 const since = (seconds, reach) => (reach % 300 ? `−${seconds} s` : `−${seconds / 60} min`);
 
 function headline(answering, all, quorum) {
-  if (answering === all) return `All ${count(all)} replicas answer.`;
-  const some = `${upper(count(answering))} of ${count(all)} replicas answer.`;
-  return quorum ? `${some} Everything goes on.` : `${some} Names resolve; updates wait for the others.`;
+  if (answering === all) return `All ${count(all)} replicas are online.`;
+  const some = `${upper(count(answering))} of ${count(all)} replicas are online.`;
+  return quorum ? `${some} The cluster is operating normally.` : `${some} Names still resolve, but updates are paused until a quorum is online.`;
 }
 
 /** One replica: its name, its trace, how far it is. */
@@ -104,11 +104,11 @@ class Lane {
     const isMe = id === network.me;
     const name = named({ id, operator });
     this.page = !isMe && isAddress(page) ? page : null;
-    redraw(this.name, [name, this.page], () => (this.page ? el("a", { href: this.page, title: "Its own page" }, name) : name));
-    const what = [operator && `replica ${id}`, version, isMe && "tells this"];
+    redraw(this.name, [name, this.page], () => (this.page ? el("a", { href: this.page, title: "This replica’s page" }, name) : name));
+    const what = [operator && `replica ${id}`, version, isMe && "serves this page"];
     say(this.about, what.filter(Boolean).join(" · "));
     say(this.height, height === null ? "–" : digits(height));
-    say(this.state, !answers ? "does not answer" : behind > IN_STEP ? `${digits(behind)} behind` : "in step");
+    say(this.state, !answers ? "offline" : behind > IN_STEP ? `${digits(behind)} behind` : "in sync");
     this.element.className = `lane ${!answers ? "silent" : behind > IN_STEP ? "behind" : "well"}`;
     trace(this.strip, heard);
   }
@@ -147,7 +147,7 @@ const MOST_LINES = 10;
 
 /** The newest first. What is done again and again to one name is one line. */
 function happened(events, replicas) {
-  if (!events.length) return el("li.none", null, "Nothing yet. Register a name, and it stands here: ", el("code", null, "torrens title register NAME --key my.key"));
+  if (!events.length) return el("li.none", null, "No events yet. Register a name to see it here: ", el("code", null, "torrens title register NAME --key my.key"));
   const isSame = (a, b) => a?.kind === "operation" && a.title === b.title && a.event === b.event;
   const lines = [];
   for (const event of events) {
@@ -159,26 +159,26 @@ function happened(events, replicas) {
 
 function line({ kind, position, title, event: what, times, replica, answers }, replicas) {
   if (kind === "operation") {
-    return [el("span.place", { title: "Place in the order of all operations" }, digits(position)), el("span.what", null, nameLink(title), " ", event(what, title), times > 1 && el("span.times", { title: `${times} times` }, ` ×${times}`))];
+    return [el("span.place", { title: "Position in the operation log" }, digits(position)), el("span.what", null, nameLink(title), " ", event(what, title), times > 1 && el("span.times", { title: `${times} times` }, ` ×${times}`))];
   }
   const name = named(replicas.find(({ id }) => id === replica));
-  return [el(`span.place.${answers ? "well" : "silent"}`, { "aria-hidden": "true" }, answers ? "●" : "○"), el("span.what", null, el("b", null, name), answers ? " answers" : " does not answer")];
+  return [el(`span.place.${answers ? "well" : "silent"}`, { "aria-hidden": "true" }, answers ? "●" : "○"), el("span.what", null, el("b", null, name), answers ? " is online" : " is offline")];
 }
 
 function zonesTable(zones) {
   const rows = zones.map(({ zone, serial, names, signed_until: until }) =>
     el("tr", null, el("th", { scope: "row" }, nameLink(zone)), el("td", null, serial === null ? "being signed" : String(serial)), el("td", null, digits(names)), el("td", null, until ? time(until, span(until - Date.now())) : "–")));
-  const head = ["Zone", "Serial", "Names", "Signed for"].map((text) => el("th", { scope: "col" }, text));
+  const head = ["Zone", "Serial", "Names", "Signatures expire in"].map((text) => el("th", { scope: "col" }, text));
   return el("div.wide", { tabindex: "0", role: "group", "aria-labelledby": "zones" }, el("table", null, el("thead", null, el("tr", null, ...head)), el("tbody", null, ...rows)));
 }
 
-const MISBEHAVIOUR = { equivocation: "signed two blocks", "coin-share": "signed a false share of the coin" };
+const MISBEHAVIOUR = { equivocation: "signed two blocks", "coin-share": "signed an invalid coin share" };
 
 function proofs(evidence, replicas) {
-  if (!evidence.length) return el("p.none", null, "No replica, as far as this one has seen.");
+  if (!evidence.length) return el("p.none", null, "None observed by this replica.");
   return el("ul.proofs", null, ...evidence.map(({ culprit, round, what, proven }) => {
     const name = named(replicas.find(({ id }) => id === culprit));
-    const proof = proven && el("a", { href: `/v1/evidence/${culprit}/${round}` }, "the proof");
+    const proof = proven && el("a", { href: `/v1/evidence/${culprit}/${round}` }, "evidence");
     return el("li", null, el("b", null, name), ` ${MISBEHAVIOUR[what] ?? what} for round ${digits(round)}`, proof && [": ", proof]);
   }));
 }

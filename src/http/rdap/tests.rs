@@ -113,7 +113,7 @@ fn events_are_of_this_registration_and_of_the_name_itself() {
         let shown = |event: &Value| format!("{} {}", event["eventAction"], event["eventDate"]).replace('"', "");
         events.map(shown).filter(|event| !event.contains("database") && !event.starts_with("registration")).collect()
     };
-    let former = ["registered by x", "transferred from x to y", "given back", "registered by z"];
+    let former = ["registered by x", "transferred from x to y", "released", "registered by z"];
     assert_eq!(actions(&former), Vec::<String>::new());
     let certified = ["registered by x", "records set: A", "certificate for a.example.", "certificate 07 revoked"];
     assert_eq!(actions(&certified), ["last changed 1970-01-01T00:01:00Z"]);

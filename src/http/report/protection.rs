@@ -64,7 +64,7 @@ pub fn in_words(protection: &Protection) -> String {
     parts(protection).into_iter().map(|(_, said)| said).collect::<Vec<_>>().join("; ")
 }
 
-const GIVEN_BACK: &str = "given back, for anybody to register";
+const GIVEN_BACK: &str = "released, available for registration";
 
 /// What another one would change, for those who can object to it.
 fn changes(before: &Protection, next: &Protection) -> String {
@@ -73,10 +73,10 @@ fn changes(before: &Protection, next: &Protection) -> String {
     }
     let (before, next) = (parts(before), parts(next));
     let stays = |subject: &String| next.iter().any(|(other, _)| other == subject);
-    let gone = before.iter().filter(|(subject, _)| !stays(subject)).map(|(_, said)| format!("no longer {said}"));
+    let gone = before.iter().filter(|(subject, _)| !stays(subject)).map(|(_, said)| format!("removed: {said}"));
     let new = next.iter().filter(|part| !before.contains(part)).map(|(_, said)| said.clone());
     let changes: Vec<String> = new.chain(gone).collect();
-    if changes.is_empty() { "all as it is".into() } else { changes.join("; ") }
+    if changes.is_empty() { "no change".into() } else { changes.join("; ") }
 }
 
 /// What a protection says, each with what it is about.
@@ -90,7 +90,8 @@ fn parts(protection: &Protection) -> Vec<(String, String)> {
     said.extend(lock.iter().map(|lock| keys("lock", lock)));
     said.extend(recovery.iter().map(|recovery| keys("recovery", recovery)));
     said.extend(locks_records.then(|| ("records".into(), "records and certificates locked".into())));
-    let waits = delay.map_or("one alone never decides".into(), |delay| format!("one alone waits {}", in_units(delay)));
+    let waits =
+        delay.map_or("no unilateral changes".into(), |delay| format!("unilateral changes wait {}", in_units(delay)));
     said.push(("delay".into(), waits));
     said.extend(delegates.iter().map(|Delegate { key, name, types }| {
         let types: Vec<String> = types.iter().map(ToString::to_string).collect();
@@ -198,8 +199,8 @@ mod tests {
         assert_eq!(changes(&now, &next), format!("recovery 1 of {thief}"));
         let unlocked = Protection { lock: None, delay: Some(3600), ..now.clone() };
         let lock = now.lock.as_ref().unwrap().keys()[0];
-        assert_eq!(changes(&now, &unlocked), format!("one alone waits 1 hour; no longer lock 1 of {lock}"));
-        assert_eq!(changes(&now, &now), "all as it is");
+        assert_eq!(changes(&now, &unlocked), format!("unilateral changes wait 1 hour; removed: lock 1 of {lock}"));
+        assert_eq!(changes(&now, &now), "no change");
     }
 
     #[test]

@@ -50,9 +50,9 @@ impl Checker for Agreement {
 /// Height and agreed time, if these rows are those of a commit.
 fn cursor(rows: &[Row]) -> Result<Option<(u64, Timestamp)>, String> {
     let Some(row) = rows.iter().find(|row| row.table == Table::Meta && row.key == CURSOR_KEY) else { return Ok(None) };
-    let value = row.value.as_deref().ok_or("the order's cursor is deleted")?;
+    let value = row.value.as_deref().ok_or("the consensus cursor was deleted")?;
     let (height, _, _, time): (u64, u64, u8, Timestamp) =
-        codec::decode(value, 64).map_err(|error| format!("the order's cursor: {error}"))?;
+        codec::decode(value, 64).map_err(|error| format!("the consensus cursor: {error}"))?;
     Ok(Some((height, time)))
 }
 
@@ -75,7 +75,7 @@ impl Agreement {
         if let Some((_, before)) = self.commits.range(..height).next_back()
             && before.time > time
         {
-            return Err(format!("agreed time goes back at height {height}"));
+            return Err(format!("consensus time goes backwards at height {height}"));
         }
         self.commits.insert(height, First { by, time, rows: shared().cloned().collect() });
         self.slots(height, rows)

@@ -24,7 +24,7 @@ impl Checker for Bounds {
     fn see(&mut self, sight: &Sight<'_>) -> Result<(), String> {
         let Sight::Holds { by, usage } = sight else { return Ok(()) };
         let within = |what: &str, held: usize, limit: usize| {
-            if held > limit { Err(format!("{by} holds {held} {what}, of {limit} allowed")) } else { Ok(()) }
+            if held > limit { Err(format!("{by} holds {held} {what}, over the limit of {limit}")) } else { Ok(()) }
         };
         within("suspended blocks", usage.suspended_blocks, self.replicas * MAX_SUSPENDED_BLOCKS)?;
         within("bytes of operations", usage.pool_bytes, MAX_POOL_BYTES)?;

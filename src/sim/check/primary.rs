@@ -60,7 +60,7 @@ impl Primary {
 
 fn says(by: ReplicaId, zone: &SignedZone, what: &str) -> String {
     let names: Vec<String> = zone.nodes().map(|node| node.owner().to_name().to_string()).collect();
-    format!("{by} shows {names:?} under serial {:?}, which is not what the registry's primary {what}", zone.serial())
+    format!("{by} serves {names:?} under serial {:?}, which is not what the registry's primary {what}", zone.serial())
 }
 
 /// A digest of names, types and data, whatever their TTLs.

@@ -31,7 +31,7 @@ impl Checker for Secrecy {
                 if self.ordered.values().any(holds) {
                     return Ok(());
                 }
-                Err("what is in an envelope was read before anybody had ordered it".into())
+                Err("a sealed operation was decrypted before any replica had ordered it".into())
             }
             _ => Ok(()),
         }

@@ -67,18 +67,20 @@ struct Title {
 impl Served {
     fn zones(&mut self, by: ReplicaId, view: &View) -> Result<(), String> {
         for (apex, zone) in &view.zones {
-            let Some(serial) = zone.serial() else { return Err(format!("{by} shows {apex} without a serial")) };
+            let Some(serial) = zone.serial() else { return Err(format!("{by} serves {apex} without a serial")) };
             let nodes: Vec<&[u8]> = zone.nodes().map(NodeRef::as_bytes).collect();
             let digest = hash("torrens simulated zone", &nodes);
             let (first, expected) = *self.zones.entry((apex.clone(), serial)).or_insert((by, digest));
             if expected != digest {
-                return Err(format!("{by} and {first} show different zones {apex} of serial {serial}"));
+                return Err(format!("{by} and {first} serve different zones {apex} with serial {serial}"));
             }
             self.contents(by, apex, serial, zone)?;
         }
         for (apex, zone) in &view.early {
             let published = view.zones.get(apex).and_then(|zone| zone.serial());
-            let serial = published.filter(|_| zone.serial() == published).ok_or("early answers of another serial")?;
+            let serial = published
+                .filter(|_| zone.serial() == published)
+                .ok_or("precomputed answers have a different serial")?;
             self.contents(by, apex, serial.wrapping_add(1), zone)?;
         }
         Ok(())
@@ -97,23 +99,25 @@ impl Served {
         let digest = hash("torrens simulated content", &records);
         let (first, expected) = *self.contents.entry((apex.clone(), serial)).or_insert((by, digest));
         if expected != digest {
-            return Err(format!("{by} and {first} show different records of version {serial} of {apex}"));
+            return Err(format!("{by} and {first} serve different records for version {serial} of {apex}"));
         }
         Ok(())
     }
 
     fn outcomes(&mut self, by: ReplicaId, snapshot: &Snapshot) -> Result<(), String> {
         for digest in snapshot.outcomes.digests() {
-            let outcome = snapshot.outcomes.get(&digest).ok_or("an outcome without itself")?;
+            let outcome = snapshot.outcomes.get(&digest).ok_or("a listed outcome is missing")?;
             if let Some(inside) = self.envelopes.get(&digest) {
                 if snapshot.outcomes.get(inside) != Some(outcome) {
-                    return Err(format!("{by} has another outcome for envelope {digest} than for what was in it"));
+                    return Err(format!(
+                        "{by} has different outcomes for sealed operation {digest} and for its plaintext"
+                    ));
                 }
                 continue;
             }
             // Corrupt replicas make operations too: they may cost a place in the order, and change nothing.
             if !self.submitted.contains_key(&digest) && outcome.result.is_ok() {
-                return Err(format!("{by} executed operation {digest}, which nobody submitted"));
+                return Err(format!("{by} executed operation {digest}, which no client submitted"));
             }
             let first = self.outcomes.entry(digest).or_insert_with(|| outcome.clone());
             if first != outcome {
@@ -143,7 +147,7 @@ impl Served {
         for (name, title) in titles {
             let shown = address(view, name);
             if shown != title.www {
-                return Err(format!("{by} shows www.{name} {shown:?}, ordered is {:?}", title.www));
+                return Err(format!("{by} serves www.{name} {shown:?}, but the ordered value is {:?}", title.www));
             }
         }
         Ok(())

@@ -32,7 +32,7 @@ impl Checker for Speech {
             Sight::Started { by, remembers: false } => drop(self.set_back.insert(*by)),
             Sight::Spoke { by, block, durable } => {
                 if block.author() != *by {
-                    return Err(format!("{by} speaks for {}", block.author()));
+                    return Err(format!("{by} sends a block authored by {}", block.author()));
                 }
                 let mut is_new = false;
                 let digest = block.reference().digest;
@@ -42,14 +42,17 @@ impl Checker for Speech {
                 });
                 // What was said before may be said again by one who forgot it and had it back from others.
                 if is_new && *durable < block.round() {
-                    return Err(format!("{by} says round {} while {durable} is durable", block.round()));
+                    return Err(format!(
+                        "{by} sends a block for round {} while only round {durable} is durable",
+                        block.round()
+                    ));
                 }
                 if first != digest {
                     // A disk set back so little that nobody holds more passes for intact.
                     return if self.set_back.contains(by) {
                         Ok(())
                     } else {
-                        Err(format!("{by} says {first} and {digest} in round {}", block.round()))
+                        Err(format!("{by} sends both {first} and {digest} in round {}", block.round()))
                     };
                 }
                 self.payload(*by, block.round(), block.payload())?;

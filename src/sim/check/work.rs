@@ -46,17 +46,15 @@ impl Checker for Work {
                 if done <= limit {
                     return Ok(());
                 }
-                Err(format!(
-                    "{by} was made by replica-{peer} to do this in vain: {what}, {done} times, of {limit} allowed"
-                ))
+                Err(format!("replica-{peer} made {by} waste work: {what}, {done} times, over the limit of {limit}"))
             };
             // Whoever is heard may leave some shares behind, and then has to wait ever longer.
             let times = 2 + u64::from(ticks.ilog2()) / 4 + ticks / 128;
-            within("check a signature of a head", work.false_heads, (HEADS_PER_PEER as u64 + 1) * times)?;
+            within("verify a state root signature", work.false_heads, (HEADS_PER_PEER as u64 + 1) * times)?;
             let operations = (MAX_OPERATIONS_PER_BLOCK as u64) + ticks + MAX_DOUBTFUL_OPERATIONS as u64 * rounds;
-            within("look at an operation", work.refused, operations)?;
+            within("validate an operation", work.refused, operations)?;
             let lookups = u64::from(MAX_FETCH_COST + 1) * LOOKUPS_PER_FETCH_COST as u64 * ticks;
-            within("look for a block on the disk", work.lookups, lookups)?;
+            within("look up a block on disk", work.lookups, lookups)?;
             // Each correct replica may take some that the others need then.
             let bytes = self.replicas * (MAX_IDLE_BYTES + MAX_PAYLOAD);
             within("store a byte", work.idle_bytes as u64, bytes as u64)?;

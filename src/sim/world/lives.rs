@@ -103,7 +103,7 @@ impl World {
     fn may_be_damaged(&mut self, process: usize) -> bool {
         let may = self.plan.forgetful == Some(self.processes[process].id);
         if !may {
-            self.violate("simulator", format!("the disk of process {process} is damaged, and nobody did it"));
+            self.violate("simulator", format!("the disk of process {process} is damaged, but no fault was injected"));
         }
         may
     }

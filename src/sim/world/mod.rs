@@ -292,7 +292,7 @@ impl World {
 
     fn step(&mut self) {
         let Some(((at, number), event)) = self.queue.pop_first() else {
-            return self.violate("simulator", "nothing is scheduled any more".into());
+            return self.violate("simulator", "no further events are scheduled".into());
         };
         self.now = at;
         self.steps += 1;

@@ -56,7 +56,7 @@ impl World {
     pub(super) fn encode(&mut self, message: &PeerMessage) -> Option<Arc<[u8]>> {
         let encoded = message.encode();
         if let Err(error) = &encoded {
-            self.violate("bounds", format!("an own message is over its limits: {error}"));
+            self.violate("bounds", format!("an outgoing message exceeds its size limits: {error}"));
         }
         encoded.ok().map(Arc::from)
     }

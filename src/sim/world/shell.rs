@@ -132,7 +132,7 @@ impl World {
         let me = self.processes[process].id;
         if let PeerMessage::Block(bytes) = message {
             let Ok(block) = self.verifier.verify(&self.public, bytes) else {
-                return self.violate("speech", format!("{me} broadcasts what is no valid block"));
+                return self.violate("speech", format!("{me} broadcasts an invalid block"));
             };
             if self.is_correct(process) {
                 self.spoke(process, &block);
@@ -322,7 +322,7 @@ impl Shell for At<'_> {
     }
 
     fn outdated(&mut self, rules: u16) -> Result<(), StoreError> {
-        panic!("nobody approved of rules of version {rules}");
+        panic!("protocol version {rules} was never approved");
     }
 
     fn fault(&mut self, culprit: ReplicaId, what: &str) -> Result<(), StoreError> {

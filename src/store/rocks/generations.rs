@@ -82,7 +82,7 @@ pub(super) fn current_generation(path: &Path) -> Result<u64, StoreError> {
     match fs::read_to_string(current_path(path)) {
         Ok(text) => text.trim().parse().map_err(|_| StoreError::Corrupt {
             path: current_path(path),
-            what: "it holds no number of a generation".into(),
+            what: "it does not contain a generation number".into(),
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
         Err(error) => Err(io_error(path, &error)),

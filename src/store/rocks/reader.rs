@@ -148,7 +148,7 @@ impl RocksReader {
     pub(super) fn unseal<'a>(&self, family: &str, key: &[u8], stored: &'a [u8]) -> Result<&'a [u8], StoreError> {
         schema::unseal(family, key, stored).ok_or_else(|| {
             let key = data_encoding::HEXLOWER.encode(key);
-            self.corrupt(&format!("the value of {family} {key} is not what was written"))
+            self.corrupt(&format!("the value of {family} {key} fails its checksum"))
         })
     }
 
@@ -310,7 +310,7 @@ fn prepare(folder: &Path, path: &Path) -> Result<SetAside, StoreError> {
 fn refuse_damage(folder: &Path, path: &Path, logs_too: bool) -> Result<(), StoreError> {
     let damaged = log::damaged_file(folder, logs_too).map_err(|error| io_error(path, &error))?;
     damaged.map_or(Ok(()), |file| {
-        let what = format!("a record of {} is not what was written", file.display());
+        let what = format!("a record of {} fails its checksum", file.display());
         Err(StoreError::Corrupt { path: path.into(), what })
     })
 }

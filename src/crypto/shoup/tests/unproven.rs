@@ -94,7 +94,7 @@ fn liars_whose_errors_cancel_out_bring_nobody_else_into_disrepute() {
     );
 }
 
-/// Reliability K13, for shares that nobody proves.
+/// The fault check also covers shares without a proof.
 #[test]
 fn a_secret_with_a_flipped_bit_makes_no_share() {
     let (public, mut secrets) = dealt(4);
