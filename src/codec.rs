@@ -1,7 +1,7 @@
-//! Canonical, bounded bytes: one encoding for each value.
+//! Canonical, size-limited serialization: every value has exactly one encoding.
 //!
-//! The encoding is postcard's. A value is accepted only if encoding it again gives the bytes it came from, so that a
-//! digest of the bytes is a digest of the value: `accept(b)` implies `encode(decode(b)) = b`.
+//! The format is postcard. Input is accepted only if re-encoding the decoded value reproduces the same bytes, so a
+//! digest of the bytes identifies the value: `accept(b)` implies `encode(decode(b)) = b`.
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;

@@ -1,17 +1,18 @@
-//! Planted bugs: one-line mistakes at the true places of the code, to see that the simulators notice them.
+//! Mutation testing: one-line bugs injected into the production code, to check that the simulators detect them.
 //!
-//! With the feature `mutants`, which a release build refuses, a thread can choose one of them (`plant`); all code on
-//! that thread then makes that mistake. Without the feature [`planted`] is a constant `false`, and nothing of a mutant
-//! is compiled in.
+//! With the feature `mutants`, which release builds reject, a thread can enable one mutant (`plant`), and all code on
+//! that thread then has that bug. Without the feature, [`planted`] is the constant `false` and no mutant code is
+//! compiled.
 //!
-//! `make mutants` looks for each of them with the ordinary simulators and their ordinary checkers, and before that for
-//! nothing in the correct code. It prints a line for each: which checker found it, in what kind of run, after how many,
-//! in how many seconds; and it fails if one survives. After the build it takes some twenty minutes on two cores, a
-//! quarter of them for the correct code.
+//! `make mutants` first checks that the unmodified code shows no violation, then searches for each mutant with the
+//! regular simulators and checkers. For each one it prints the checker that detected it, the kind of run, the number of
+//! runs and the time taken. It fails if any mutant survives. After the build it takes about twenty minutes on two
+//! cores, a quarter of that for the unmodified code.
 //!
-//! `TORRENS_MUTANT=FenceSkipped,CoinUnchecked make mutants` hunts for some only, and says what the checkers said;
-//! `None` is the correct code. `TORRENS_RUNS=universe` looks in universes alone, likewise `cluster`, `races` and
-//! `scenario`; not all mutants can be found there.
+//! `TORRENS_MUTANT=FenceSkipped,CoinUnchecked make mutants` tests only the named mutants and prints the checkers'
+//! messages; `None` selects the unmodified code. `TORRENS_RUNS=universe` restricts the search to full-replica
+//! simulations, and `cluster`, `races` and `scenario` select the other kinds of run. Not every mutant is detectable in
+//! every kind.
 
 #[cfg(all(feature = "mutants", not(debug_assertions)))]
 compile_error!("the feature `mutants` injects bugs for testing and must not be enabled in a release build");

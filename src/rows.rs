@@ -1,7 +1,7 @@
-//! What the state machine writes down: rows of tables, as values.
+//! The state machine's persistent state, represented as rows of tables.
 //!
-//! The functional core never touches a disk. After each commit it hands over the rows that changed; the shell writes
-//! them in one batch together with the height they belong to, and gives all of them back when the process starts.
+//! The core performs no disk I/O. After each commit it returns the rows that changed. The runtime writes them in one
+//! batch together with their height, and passes all rows back to the core when the process starts.
 
 use serde::{Deserialize, Serialize};
 

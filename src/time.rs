@@ -1,4 +1,4 @@
-//! Agreed time, as replicas and operations write it.
+//! Consensus time: the timestamp type that replicas and operations use.
 
 use std::fmt;
 

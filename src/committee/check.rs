@@ -1,45 +1,48 @@
-//! Whether a structure carries the order: Q3 for its safety, a common core for its liveness.
+//! Checks that consensus can run on an adversary structure: Q3 for safety, and a common core for liveness.
 //!
-//! **Q3** (Cachin, §4.1): no three sets that may fail cover everybody. It is what the commit rule's safety rests on:
-//! two quorums share a member outside any set that may fail.
+//! **Q3** (Cachin, §4.1): no three fail-prone sets cover all replicas. The safety of the commit rule depends on it: any
+//! two quorums share a member outside any fail-prone set.
 //!
-//! **Core.** The order's liveness argument (module `order`) counts, with thresholds, how many blocks of round r are
-//! sure to be in the history of every vote. Counting does not carry over to sets (Amores-Sesar, Cachin, Villacis and
-//! Zanolini, arXiv 2505.17891, show how it goes wrong with asymmetric trust), so the argument is made again here and
+//! **Common core.** For thresholds, the liveness argument in `order` counts the blocks of round r that are guaranteed
+//! to be in the history of every vote. Counting does not generalize to sets (Amores-Sesar, Cachin, Villacis and
+//! Zanolini, arXiv 2505.17891, show how it fails under asymmetric trust). The argument is therefore restated here, and
 //! its condition is decided for each structure.
 //!
-//! Let F be corrupt, a maximal set, and C the others. When anybody can know the coin of round r, a quorum released
-//! shares of it, so a correct replica holds blocks of a quorum of round r + 3, thus its past those of quorums of rounds
-//! r + 2 and r + 1. Let U ⊆ C be the correct authors of round r + 2 whose blocks are fixed by then: U ∪ F holds a
-//! quorum. The leader's author is drawn; let L ∈ C be it. Every vote for L's slot, fixed or made later by a scheduler
-//! who knows the coin, is a block of round r + 3 and has a quorum of parents in round r + 2; it meets U in a block with
-//! L in its past unless a quorum is inside F, what is not fixed, and the blocks in U without L in their past. That is:
+//! Let F be the Byzantine replicas, a maximal fail-prone set, and let C be the rest. By the time the coin of round r
+//! can be known, a quorum has released shares of it. So a correct replica has blocks from a quorum in round r + 3, and
+//! their history has quorums in rounds r + 2 and r + 1. Let U ⊆ C be the correct authors whose blocks of round r + 2
+//! are fixed by then; U ∪ F contains a quorum. Suppose the elected leader is L ∈ C. Every vote for L's slot, whether
+//! already fixed or arranged later by a scheduler that knows the coin, is a block of round r + 3 with a quorum of
+//! parents in round r + 2. That quorum includes a block from U that has L as an ancestor, unless some quorum lies
+//! within the union of F, the authors whose blocks are not fixed, and the members of U that lack L. That is:
 //!
-//! - L is *sure* if the u ∈ U with L in their past form a kernel. Then every vote has L's block in its history and,
-//!   since L is correct and has one block, supports it; it is committed directly.
-//! - u has L in its past unless all its correct parents of round r + 1 lack L: these are C without some set G_u that
-//!   may fail, at the least. A correct block of round r + 1 lacks a set F_t that may fail, at the most.
+//! - L is *sure* if the u ∈ U that have L as an ancestor form a kernel. Every vote then has L's block in its history,
+//!   and supports it, because L is correct and has only one block. L is committed directly.
+//! - u has L as an ancestor unless all its correct parents in round r + 1 lack L. These parents include at least C
+//!   minus some fail-prone set G_u. A correct block t of round r + 1 lacks at most one fail-prone set F_t.
 //!
-//! The condition: *for every F, every U, and every choice of G_u and F_t, some L ∈ C is sure.* Each wave then commits a
-//! leader with probability at least 1/n for each slot, against a scheduler who adapts to everything but the coin. Fewer
-//! corrupt replicas, larger U and larger quorums only help, so maximal F and minimal U suffice, and G_u, F_t maximal.
+//! The condition is: *for every F, every U, and every choice of G_u and F_t, some L ∈ C is sure.* Each slot of a wave
+//! then commits a leader with probability at least 1/n, against a scheduler that adapts to everything except the coin.
+//! Fewer Byzantine replicas, a larger U and larger quorums only help, so it suffices to check maximal F, minimal U, and
+//! maximal G_u and F_t.
 //!
-//! The scheduler wins if it can spoil all L at once: for each L choose a set W ⊆ U, minimal with U ∖ W in some set that
-//! may fail (within C), such that all correct parents of members of W lack L. Write A_u for the L with u ∈ W. Then A_u
-//! must be within F_t for each t ∉ G_u; and since two quorums share a correct member, A_u ∪ A_v must be within one set
-//! that may fail for all u, v. The search first distributes the L under this last rule, which hardly ever can be done,
-//! and then tries the G_u. It is exact, and bounded by [`MAX_CORE_STEPS`]; above the bound the structure is refused as
-//! undecided.
+//! The scheduler wins if it can defeat every L at once. For each L it chooses a minimal W ⊆ U with U ∖ W inside some
+//! fail-prone set (restricted to C), such that all correct parents of the members of W lack L. Let A_u be the set of L
+//! for which u ∈ W. Then A_u must lie within F_t for each t ∉ G_u. Since any two quorums share a correct member, A_u ∪
+//! A_v must lie within one fail-prone set for all u, v. The search first assigns the L subject to this last constraint,
+//! which is rarely possible, and then tries the G_u. It is exact, and limited to [`MAX_CORE_STEPS`]; a structure that
+//! needs more steps is rejected as undecided.
 //!
-//! It is not needed where a distribution of weight over C gives less than half of it to each set that may fail. Proof,
-//! already for the stronger demand that the t with L form a kernel: else for each L there is a G_L with L ∈ F_t for all
-//! t ∉ G_L; draw t and L from the distribution; always t ∈ G_L or L ∈ F_t, each less likely than half. So thresholds
-//! and weights with 3f < total need no search: what may fail weighs at most f, and C at least total − f > 2f.
+//! No search is needed if some weight distribution over C gives every fail-prone set less than half of the weight. The
+//! proof covers the stronger condition that the t that have L form a kernel. If that failed, each L would have a G_L
+//! with L ∈ F_t for all t ∉ G_L. Draw t and L from the distribution. Then t ∈ G_L or L ∈ F_t is certain, yet each has
+//! probability below one half, a contradiction. Thresholds and weights with 3f < total therefore need no search: a
+//! fail-prone set weighs at most f, and C weighs at least total − f > 2f.
 //!
-//! Q3 alone does not suffice for the stronger demand: take for C the seven points of the Fano plane, one more replica
-//! that may fail, and the complements of the lines. The condition above holds there. With wave length four there is a
-//! round less and only the stronger demand would do; it fails for 4 sites × 4 operating systems. Structures run with
-//! wave length five.
+//! Q3 alone does not imply the stronger condition. For a counterexample, let C be the seven points of the Fano plane,
+//! and let the fail-prone sets be one further replica and the complements of the lines. The condition above is still
+//! satisfied there. Wave length four has one round fewer and would need the stronger condition, which fails for 4 sites
+//! × 4 operating systems. General structures therefore use wave length five.
 
 use super::fail_prone::maximal;
 use super::{CommitteeError, ReplicaId, ReplicaSet};

@@ -1,17 +1,17 @@
-//! Files as written → configuration as meant. Every refusal says file, line and what is wrong.
+//! Parsing and validation of configuration and key files. Every error gives the file, the line and the problem.
 //!
-//! | file | for | module |
+//! | File | Contents | Module |
 //! |---|---|---|
-//! | `replica.toml` | one replica: addresses, data directory | [`replica`] |
-//! | `policy.toml` | the ceremony: how fresh zones are kept | [`policy`] |
-//! | `tsig.keys` | secrets shared with secondaries | [`tsig_keys`] |
-//! | master files | the ceremony: what is in the zones | [`zone`] |
-//! | `plan.toml` | a network that is to be: its members, zones, structure | [`plan`] |
-//! | `member.key`, `card` | a machine's own keys before there is a network | [`member`] |
-//! | `cookies.key` | secrets shared by servers behind one address | [`cookie_secrets`] |
-//! | `structure.toml` | the ceremony: which replicas may fail together | [`structure`] |
+//! | `replica.toml` | one replica's addresses and data directory | [`replica`] |
+//! | `policy.toml` | zone signing and registration policy, for the key ceremony | [`policy`] |
+//! | `tsig.keys` | TSIG secrets shared with secondaries | [`tsig_keys`] |
+//! | zone files | the initial zone contents, for the key ceremony | [`zone`] |
+//! | `plan.toml` | a planned cluster: its members, zones and fault model | [`plan`] |
+//! | `member.key`, `card` | a member's own keys, created before the cluster exists | [`member`] |
+//! | `cookies.key` | DNS cookie secrets shared by servers behind one address | [`cookie_secrets`] |
+//! | `structure.toml` | which replicas may fail together, for the key ceremony | [`structure`] |
 //!
-//! Secret files are written whole or not at all, readable by their owner only, and never over another file.
+//! Secret files are written atomically, are readable only by their owner, and never overwrite an existing file.
 
 pub mod cookie_secrets;
 mod dns;

@@ -1,21 +1,22 @@
-//! Keys without a dealer whom everybody has to trust: every member deals a secret of its own, and the key is their sum.
+//! Distributed key generation without a trusted dealer: every member deals its own secret, and the key is their sum.
 //!
-//! Pedersen, *A Threshold Cryptosystem without a Trusted Party* (EUROCRYPT '91), with the commitments of Feldman, *A
-//! Practical Scheme for Non-interactive Verifiable Secret Sharing* (FOCS '87), over any structure of threshold gates
-//! ([`super::lsss`]) and in any group that keys here live in ([`Group`]). One *dealing* has
+//! The protocol is that of Pedersen, *A Threshold Cryptosystem without a Trusted Party* (EUROCRYPT '91), with the
+//! commitments of Feldman, *A Practical Scheme for Non-interactive Verifiable Secret Sharing* (FOCS '87). It works over
+//! any structure of threshold gates ([`super::lsss`]) and in any supported group ([`Group`]). A *dealing* contains:
 //!
-//! * the point of the dealer's secret, and the points of all coefficients that it drew. From these follows the point of
-//!   every share. Their number is that of the structure, so nobody can raise a threshold;
-//! * a proof of knowledge of the secret (Schnorr), bound to the ceremony, the key and the dealer: nobody deals the
-//!   difference to what others dealt;
-//! * the shares, each encrypted to its member ([`transport`]).
+//! * commitments to the dealer's secret and to all its random coefficients, from which the commitment to every share
+//!   follows. The structure fixes their number, so a dealer cannot raise a threshold;
+//! * a Schnorr proof of knowledge of the secret, bound to the ceremony, the key and the dealer. This prevents a
+//!   rogue-key attack, in which a dealer cancels out the others' contributions;
+//! * the shares, each encrypted to its recipient ([`transport`]).
 //!
-//! Whoever gets a share that does not fit its point says so by a [`Complaint`], which opens that one encryption to
-//! everybody: then either the dealer is to blame or who complained.
+//! A member whose share does not match its commitment publishes a [`Complaint`], which lets everyone decrypt what that
+//! dealer sent to it. This shows whether the dealer or the complainant is at fault.
 //!
-//! The sum is as random as that of the best dealer only if nobody chose its dealing after it saw others': whoever runs
-//! this has all members commit to their dealings first (Gennaro, Jarecki, Krawczyk and Rabin, *Secure Distributed Key
-//! Generation for Discrete-Log Based Cryptosystems*, EUROCRYPT '99, on what else happens).
+//! The sum is as random as the best dealer's secret only if no dealer chose its dealing after seeing the others. The
+//! caller must therefore have all members commit to their dealings first. Gennaro, Jarecki, Krawczyk and Rabin, *Secure
+//! Distributed Key Generation for Discrete-Log Based Cryptosystems* (EUROCRYPT '99), describe the attack that is
+//! otherwise possible.
 
 mod groups;
 #[cfg(test)]

@@ -1,48 +1,49 @@
-//! FROST Ed25519: threshold signatures that verify as plain Ed25519 (RFC 9591, ciphersuite FROST(Ed25519, SHA-512)).
+//! FROST threshold signatures that verify as plain Ed25519 (RFC 9591, ciphersuite FROST(Ed25519, SHA-512)).
 //!
-//! A dealer shares the key so that any kernel of replicas (f + 1) signs. Each signer commits to a pair of nonces
-//! beforehand ([`commit`], RFC 9591 §5.1), then answers one signing package (commitments of all its signers, and the
-//! message) with one share ([`sign`], §5.2); the shares add up to a signature ([`aggregate`], §5.3).
+//! The key is shared so that any kernel of replicas (f + 1) can sign. Each signer commits to a nonce pair in advance
+//! ([`commit`], RFC 9591 §5.1). It then answers one signing package, which contains the message and all signers'
+//! commitments, with one signature share ([`sign`], §5.2). The shares are aggregated into a signature ([`aggregate`],
+//! §5.3).
 //!
-//! # One pool of nonces for several keys
+//! # One nonce pool for several keys
 //!
-//! A replica holds a share of several group keys (one for each zone) and makes nonces before it is known which key they
-//! will serve. That is safe as long as each pair of nonces answers one package only:
+//! A replica has shares of several group keys, one per zone, and generates nonces before it knows which key they will
+//! be used with. This is safe as long as each nonce pair is used for only one package:
 //!
-//! * A pair of nonces does not depend on the key: (d, e) are uniform scalars, and the commitment (dB, eB) hides them.
-//!   The secret that [`commit`] mixes in hedges against a bad generator (§4.1, `nonce_generate`); it is one share,
-//!   always the same one, and any secret would do. So does the place of the pair: whoever has the same secret and the
-//!   same randomness, as machines started from one image may, makes the same pair at the same place only.
-//! * Whichever key is used, its bytes enter both hashes: the binding factor is H1(group key, message, commitments,
-//!   identifier) and the challenge H2(R, group key, message). Choosing the key when the package is made is therefore no
-//!   more power than choosing the message then, which the proof of FROST grants the adversary (Bellare, Crites, Komlo,
-//!   Maller, Tessaro, Zhu: *Better than Advertised Security for Non-interactive Threshold Signatures*, CRYPTO 2022:
-//!   preprocessed commitments, messages chosen later, sessions concurrent).
-//! * A share z = d + ρe + λsc is one equation with a d that occurs in no other: it tells nothing about s, under
-//!   whichever key. Several keys cost the reduction a factor equal to their number, for the guess which of them is
-//!   forged.
+//! * A nonce pair is independent of the key: (d, e) are uniform scalars, and the commitment (dB, eB) hides them. The
+//!   secret that [`commit`] mixes in is a hedge against a weak random generator (§4.1, `nonce_generate`). It is always
+//!   the same key share, and any secret would do. The pair's position is mixed in too, so two machines with the same
+//!   secret and the same randomness, such as clones of one image, generate the same pair only at the same position.
+//! * The group key is an input to both hashes: the binding factor is H1(group key, message, commitments, identifier),
+//!   and the challenge is H2(R, group key, message). Choosing the key when the package is built therefore gives an
+//!   adversary no more power than choosing the message at that point, which the security proof of FROST allows
+//!   (Bellare, Crites, Komlo, Maller, Tessaro, Zhu: *Better than Advertised Security for Non-interactive Threshold
+//!   Signatures*, CRYPTO 2022: preprocessed commitments, messages chosen later, concurrent sessions).
+//! * A share z = d + ρe + λsc is a single equation whose d occurs in no other, so it reveals nothing about s under any
+//!   key. The reduction loses a factor equal to the number of keys, for guessing which key is attacked.
 //!
-//! What would break it is a second package for the same pair. [`Nonce`] is not `Clone`, has no bytes, and
-//! [`sign`] takes it by value, also when it refuses.
+//! Using a nonce pair for a second package would break the scheme. [`Nonce`] is therefore neither `Clone` nor
+//! serializable, and [`sign`] consumes it even when it returns an error.
 //!
 //! # Deviations
 //!
-//! * The first signer states R, the sum of the commitments, along with its share. Whoever adds up the shares verifies
-//!   the signature R ‖ z and need not make R: that would be more than half of the work. A signature that verifies is
-//!   one, whoever said R. If it does not, R is made, and a statement that differs is a bad share like any other.
-//! * §5.3 verifies each share before or after aggregation; here one verification of the sum comes first, and shares are
-//!   looked at one by one only if it fails. Two colluding signers may thus hand in shares whose errors cancel out;
-//!   what comes out is a valid signature of the message all the same.
-//! * §6.1 has every commitment multiplied by the group's order when it is read, which costs as much as all the rest of
-//!   a signature. Here points of small order are refused then, and a part of small order beside one of prime order is
-//!   found by the sum. The verification of the sum has no cofactor, so it holds of points of prime order only: zB − cA
-//!   is one, and R has to equal it. If it fails, some share fails its own equation, which has no cofactor either. Each
-//!   signer's is over its own commitment: z·B − cλY is of prime order, so a D + ρE that is not never equals it,
-//!   whatever the share, and its author is the one to blame. That of a correct signer always holds. Parts of small
-//!   order that cancel out, of one author or of several, leave a valid signature of the message, as above. Nothing
-//!   secret depends on it: what a correct signer answers has its own nonces and hashes in it, of others' commitments
-//!   only the bytes.
-//! * Identifiers are 1 + index of the replica; 0 is not an identifier in FROST.
+//! * The first signer sends the group commitment R along with its share. The aggregator verifies the signature R ‖ z
+//!   without computing R, which would be more than half of its work. A signature that verifies is valid regardless of
+//!   who supplied R. If verification fails, the aggregator computes R, and treats a different claimed value as an
+//!   invalid share.
+//! * §5.3 verifies each share before or after aggregation. Here the aggregate is verified first, and individual shares
+//!   only if that fails. Two colluding signers can therefore submit shares whose errors cancel, but the result is still
+//!   a valid signature of the message.
+//! * §6.1 multiplies every commitment by the group order on deserialization, which costs as much as the rest of a
+//!   signature. Here deserialization rejects small-order points, and a small-order component in a mixed-order point is
+//!   detected by the aggregate check. That check is cofactorless, so only an R of prime order passes: zB − cA has prime
+//!   order, and R must equal it. If the check fails, some share fails its own equation, which is also cofactorless and
+//!   involves only that signer's commitment. Since z·B − cλY has prime order, it never equals a D + ρE that does not,
+//!   whatever the share, and the author of that commitment is blamed. A correct signer's equation is always satisfied.
+//!   Small-order components that cancel, from one author or several, leave a valid signature of the message, as above.
+//!   No secret depends on them: a correct signer's share is computed from its own nonces and from hashes, and uses
+//!   other signers' commitments only as bytes.
+//! * A replica's identifier is its index plus 1, because 0 is not a valid FROST identifier.
 
 pub mod bulk;
 mod package;

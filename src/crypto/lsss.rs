@@ -1,16 +1,17 @@
-//! Linear secret sharing for structures made of threshold gates.
+//! Linear secret sharing for access structures built from threshold gates.
 //!
-//! Benaloh and Leichter, *Generalized Secret Sharing and Monotone Functions* (CRYPTO '88), with Shamir's scheme at each
-//! gate, as in Cachin, *Distributing Trust on the Internet*, §4.2; linear in the sense of Cramer, Damgård and Maurer
-//! (EUROCRYPT 2000). The secret is the value of the formula's root. A gate that needs k of m inputs draws a polynomial
-//! of degree k − 1 with its own value at 0; its i-th input's value is the polynomial at i + 1. What reaches a leaf is a
-//! *row*: a sub-share of the leaf's replica, which holds as many as the formula names it.
+//! The construction is that of Benaloh and Leichter, *Generalized Secret Sharing and Monotone Functions* (CRYPTO '88),
+//! with Shamir's scheme at each gate, as in Cachin, *Distributing Trust on the Internet*, §4.2. It is linear in the
+//! sense of Cramer, Damgård and Maurer (EUROCRYPT 2000). The secret is the value at the root of the formula. A k-of-m
+//! gate draws a polynomial of degree k − 1 that has the gate's value at 0, and its i-th input receives the polynomial's
+//! value at i + 1. The value at a leaf is a *row*, a sub-share for that leaf's replica. A replica has one row for each
+//! of its occurrences in the formula.
 //!
-//! By induction over the formula: a set that satisfies it recombines the secret with coefficients that depend on the
-//! set alone, products of the gates' Lagrange coefficients; to any other set every secret is equally likely, since some
-//! gate on each path to the root leaves it with at most k − 1 points of a polynomial of degree k − 1.
+//! By induction over the formula, a set that satisfies it can reconstruct the secret, using coefficients that depend
+//! only on the set: products of the gates' Lagrange coefficients. For any other set, all secrets are equally likely,
+//! because on each path to the root some gate leaves it with at most k − 1 points of a polynomial of degree k − 1.
 //!
-//! A plain threshold is one gate, thus exactly Shamir's scheme with abscissa id + 1 and one row for each replica.
+//! A plain threshold is a single gate, which is exactly Shamir's scheme with abscissa id + 1 and one row per replica.
 
 use curve25519_dalek::scalar::Scalar;
 use rand_core::CryptoRngCore;

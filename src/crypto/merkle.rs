@@ -1,8 +1,8 @@
-//! The state root: one digest of all rows, and proofs that a row is under it.
+//! The state root: a Merkle commitment to all rows, with inclusion proofs.
 //!
-//! Rows fall into 2¹⁴ buckets by the first bits of the hash of their table and key. A bucket's digest is over its rows
-//! in the order of these hashes; a binary Merkle tree stands over the buckets. The root is a function of the set of
-//! rows alone, in whatever order they were written.
+//! Rows are assigned to 2¹⁴ buckets by the leading bits of the hash of their table and key, called their *place*. A
+//! bucket's digest covers its rows sorted by place, and the buckets are the leaves of a binary Merkle tree. The root
+//! depends only on the set of rows, not on the order in which they were written.
 //!
 //! ```text
 //! place(row)    = H("torrens v1 state place", table ‖ key)            its first 14 bits are the bucket
@@ -12,19 +12,19 @@
 //! node          = H("torrens v1 state node", left ‖ right)
 //! ```
 //!
-//! The bytes of a bucket are those of its rows as [`write_row`](crate::rows::write_row) writes them: whoever copies a
-//! bucket from others knows beforehand how long it is.
+//! A bucket's size is that of its rows as encoded by [`write_row`](crate::rows::write_row). The leaf commits to the
+//! size, so a replica that fetches a bucket during state sync knows its length in advance.
 //!
-//! Of titles' histories there is a row for each operation ever accepted. So they count in pages: the rows of one, 256
-//! at most, have keys that differ in the last byte alone, and are written in the order of these keys, once. A page has
-//! one place and one content:
+//! Title histories have one row for every accepted operation, so they are committed in pages. The rows of a page, at
+//! most 256, have keys that differ only in the last byte, and are written once, in key order. A page has one place and
+//! one content digest:
 //!
 //! ```text
 //! place(page)   = H("torrens v1 state place", table ‖ key without its last byte)
 //! content(page) = content(row) of the first; with each that follows, H("torrens v1 state page", content(page) ‖ content(row))
 //! ```
 //!
-//! Hence a history's rows have no proofs of their own: each page has one.
+//! History rows therefore have one proof per page rather than one per row.
 
 use std::collections::BTreeMap;
 

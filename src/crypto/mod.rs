@@ -1,8 +1,9 @@
-//! Schemes only: no protocol, no I/O. Randomness is an argument.
+//! Cryptographic schemes, without protocol logic or I/O. Callers supply all randomness.
 //!
-//! One key per purpose, and a type per purpose: DNSSEC and X.509 bytes cannot carry a domain tag, so a key that signs
-//! them signs nothing else. One exception: the authority's signs time-stamps, too; `ca::time_stamp` argues why that is
-//! safe. Every other signed or hashed byte string starts with its domain ([`digest::hash`]).
+//! Each purpose has its own key and its own key type. DNSSEC and X.509 signatures cannot carry a domain separation tag,
+//! so a key that makes them signs nothing else. The one exception is the CA key, which also signs timestamps;
+//! `ca::time_stamp` explains why that is safe. Every other signed or hashed byte string starts with its domain tag
+//! ([`digest::hash`]).
 
 pub mod bls;
 pub mod coin;

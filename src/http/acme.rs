@@ -1,35 +1,37 @@
-//! ACME (RFC 8555) at every replica, for stock clients: certbot, lego, Caddy and others.
+//! The ACME server (RFC 8555), which every replica runs for standard clients such as certbot, lego and Caddy.
 //!
 //! ```text
-//! GET  /acme/directory                    where everything is (§7.1.1)
+//! GET  /acme/directory                    the directory (§7.1.1)
 //! HEAD /acme/new-nonce                    (§7.2)
 //! POST /acme/new-account                  (§7.3)
-//! POST /acme/acct/{key}                   the account, as it is
-//! POST /acme/key-change/{until}           gives it another key (§7.3.5)
+//! POST /acme/acct/{key}                   the account object
+//! POST /acme/key-change/{until}           account key rollover (§7.3.5)
 //! POST /acme/new-order                    (§7.4)
 //! POST /acme/order/{names}[/finalize]
 //! POST /acme/authz/{authorization}        (§7.5)
 //! POST /acme/challenge/{authorization}/{type}
-//! POST /acme/cert/{position}              the chain, in PEM (§7.4.2)
+//! POST /acme/cert/{position}              the certificate chain in PEM (§7.4.2)
 //! POST /acme/revoke-cert                  (§7.6)
-//! GET  /acme/renewal-info/{certificate}   when to renew it (RFC 9773 §4)
-//! GET  /ca.crl                            what is revoked: a CRL in DER (RFC 5280 §5, RFC 2585 §3)
+//! GET  /acme/renewal-info/{certificate}   renewal information (RFC 9773 §4)
+//! GET  /ca.crl                            the CRL in DER (RFC 5280 §5, RFC 2585 §3)
 //! ```
 //!
-//! What replicas have to agree on, and the deviations from the RFC, are in [`crate::ca::acme`]; here is what each
-//! answers for itself. Nothing is kept but which nonces were used and which challenges failed lately, and no replica
-//! minds who gave a nonce: a client can go on at another one at any step. What is ordered for a client is looked at
-//! first, in this replica's state: who may not costs the others nothing.
+//! [`crate::ca::acme`] contains the parts that need consensus, and lists the deviations from the RFC. This module
+//! contains what each replica answers locally. Its only state is the used nonces and the recently failed challenges,
+//! and every replica accepts nonces issued by any other, so a client can switch replicas at any step. A request is
+//! checked against the local state before it is submitted to consensus, so an unauthorized client causes no work at
+//! other replicas.
 //!
-//! Certificates differ in how long they hold and which side of a connection they are for: profiles
-//! (draft-ietf-acme-profiles-00).
+//! Profiles (draft-ietf-acme-profiles-00) select a certificate's lifetime and whether it is for server or client
+//! authentication.
 //!
-//! A signature takes longer to check than to make, so junk would cost us more than whoever sends it. But a network of
-//! clients has few requests of which no certificate comes ([`Shares`]). One over that is refused by its first bytes, and
-//! costs him more than us (`benches/README.md`); over HTTPS he waits for each refusal.
+//! Verifying a signature costs more than creating one, so junk requests would cost the server more than the attacker.
+//! Requests that do not lead to a certificate are therefore rate-limited per client prefix ([`Shares`]). A request over
+//! the limit is rejected after its first bytes, which costs the sender more than the server (`docs/benchmarks.md`).
+//! Over HTTPS, each rejection is also delayed.
 //!
-//! Requests are signed. Answers are as good as the connection: over plain HTTP somebody on the way can keep a
-//! certificate from a client, or give it one that is not for its key; nobody can have one issued.
+//! Requests are signed, but responses are protected only by the transport. Over plain HTTP, an on-path attacker can
+//! withhold a certificate from a client, or substitute one for a different key, but cannot have a certificate issued.
 
 mod accounts;
 mod authorizations;

@@ -1,39 +1,40 @@
-//! The HTTP API of a replica: operations in, what follows from them out.
+//! A replica's HTTP API, for submitting operations and reading their results.
 //!
 //! ```text
-//! POST /v1/operations                        a signed operation (application/octet-stream) → 202 { digest }, or with
-//!                                            ?wait_ms=&until= 200 and its outcome, if there is one by then
-//! POST /v1/sealed                            a sealed operation, likewise; its digest is the envelope's
-//! GET  /v1/operations/{digest}               its outcome; ?wait_ms=&until=ordered|visible holds the answer back
-//! GET  /v1/operations/{digest}/receipt       a receipt of that: a file that anybody checks offline
+//! POST /v1/operations                        submit a signed operation (application/octet-stream) → 202 { digest }; with
+//!                                            ?wait_ms=&until=, 200 and the outcome if it is available in time
+//! POST /v1/sealed                            the same for a sealed operation; the digest is that of the sealed form
+//! GET  /v1/operations/{digest}               the outcome; ?wait_ms=&until=ordered|visible long-polls for it
+//! GET  /v1/operations/{digest}/receipt       a receipt for the outcome, which anyone can verify offline
 //! GET  /v1/titles/{name}                     Answer<TitleReport>
-//! GET  /v1/titles/{name}/receipt             a receipt of the title as it stands, or that nobody holds the name
-//! GET  /v1/titles/{name}/waiting             Answer<[WaitingReport]>: taken in here, and not ordered yet
-//! GET  /v1/titles/{name}/history             Answer<HistoryReport>: the newest; ?before= a sequence number: older ones
-//! GET  /v1/titles/{name}/history/receipt     a receipt of the title with its whole history
+//! GET  /v1/titles/{name}/receipt             a receipt for the current title, or proving that the name is unregistered
+//! GET  /v1/titles/{name}/waiting             Answer<[WaitingReport]>: admitted by this replica, not yet ordered
+//! GET  /v1/titles/{name}/history             Answer<HistoryReport>: the latest entries; ?before=SEQUENCE for older ones
+//! GET  /v1/titles/{name}/history/receipt     a receipt for the title and its whole history
 //! GET  /v1/certificates/{position}           Answer<CertificateReport>
 //! GET  /v1/acme-accounts/{key}               Answer<String>: thumbprint of the account whose key has this thumbprint
-//! GET  /v1/head                              HeadReport: the newest signed head
+//! GET  /v1/head                              HeadReport: the latest signed state root
 //! GET  /v1/status                            Answer<StatusReport>
 //! GET  /v1/health                            stalls, hidden primaries and the TLS certificate, as this replica sees them
-//! GET  /v1/evidence/{culprit}/{round}        [Proof]: signed blocks that show misbehaviour
-//! GET  /cluster.toml                         what clients need to know of the network, signed by its members
+//! GET  /v1/evidence/{culprit}/{round}        [Proof]: signed blocks that prove a protocol violation
+//! GET  /cluster.toml                         the cluster description for clients, signed by its members
 //! GET  /metrics                              OpenMetrics 1.0 text
-//! GET  /livez, /readyz                       200 or 503; with the latter, how far the replica is
+//! GET  /livez, /readyz                       200 or 503; /readyz also reports the replica's progress
 //! ```
 //!
-//! Beside it, for people who look: [`page`], and for their programs [`rdap`]. ACME clients find [`acme`], and whoever
-//! wants a document's time witnessed [`time_stamps`].
+//! The same server provides the web page ([`page`]), RDAP ([`rdap`]), ACME ([`acme`]) and RFC 3161 timestamping
+//! ([`time_stamps`]).
 //!
-//! Everything that fails is a problem document (RFC 9457) with a stable `code`. The values are those of
-//! [`crate::http::report`]. Heads, receipts and evidence are signed; all other answers are a replica's own word, which
-//! owners hear over TLS with that replica's key (`serve.rs` argues it). Clients compare those of several replicas
-//! ([`crate::http::report`] says how).
+//! Every error is a problem document (RFC 9457) with a stable `code`. The response types are in
+//! [`crate::http::report`]. State roots, receipts and evidence are signed. Every other response is one replica's
+//! unverified reply, which clients receive over TLS authenticated with that replica's key (see `serve.rs`). Clients
+//! compare the replies of several replicas, as [`crate::http::report`] describes.
 //!
-//! Strangers are expected: connections are shared fairly between clients, what they submit and how much
-//! they read is counted by network ([`Rates`]), and whoever waits holds no place that a new request needs.
+//! The API is designed for unauthenticated clients. Connections are shared fairly among clients, submissions and
+//! response bytes are rate-limited per client prefix ([`Rates`]), and a long-polling request does not occupy a slot
+//! that a new request needs.
 //!
-//! This module knows nothing of the order or the store: [`Backend`] is what it needs of a replica.
+//! This module does not depend on consensus or storage; it accesses the replica only through [`Backend`].
 
 pub mod acme;
 mod api;

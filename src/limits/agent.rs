@@ -1,4 +1,4 @@
-//! The owner's agent: a server for the tools of one machine.
+//! Limits of `torrens agent`, the local DNS server for an owner's tools.
 
 /// Bytes of a message that is read, over any transport: the longest that there can be (RFC 1035 §4.2.2).
 pub const MAX_AGENT_MESSAGE: usize = 65_535;

@@ -1,4 +1,4 @@
-//! Certificates.
+//! Limits of the CA and its certificates.
 
 use super::{MAX_CERTIFICATES_PER_TITLE, MAX_SANS, MAX_SPKI};
 

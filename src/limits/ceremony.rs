@@ -1,4 +1,4 @@
-//! How a network starts.
+//! Limits of the key ceremony that creates a cluster.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What owners' programs wait for, and read.
+//! Client timeouts and input size limits.
 
 use super::HEAD_INTERVAL_MS;
 

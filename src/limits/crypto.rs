@@ -1,4 +1,4 @@
-//! Threshold schemes and sealing.
+//! Limits of the threshold schemes and of sealed operations.
 
 use super::MAX_OPERATION;
 

@@ -1,4 +1,4 @@
-//! Titles, and the operations that change them.
+//! Limits on titles and the operations that change them.
 
 use super::{MAX_QUERY, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, VERSION_SIGNATURES};
 

@@ -1,4 +1,4 @@
-//! Answers to resolvers and secondaries.
+//! Limits of the DNS service for resolvers and secondaries.
 
 use std::time::Duration;
 

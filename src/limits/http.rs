@@ -1,4 +1,4 @@
-//! The owners' API, the page and RDAP.
+//! Limits of the HTTP API, the web page and RDAP.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Every bound in the system, with its unit and its reason: a file for each subject, all of them to be had as
-//! `limits::NAME`.
+//! Every limit in the system, with its unit and rationale. Each subject has its own file, and all constants are
+//! re-exported as `limits::NAME`.
 
 mod agent;
 mod ca;

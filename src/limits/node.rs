@@ -1,4 +1,4 @@
-//! The process: its files, threads and logs; benchmarks of it.
+//! Limits of the replica process: files, threads, logs and benchmarks.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The committee, and the order that it makes.
+//! Limits of the committee and of consensus.
 
 // --- committee ---
 

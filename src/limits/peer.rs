@@ -1,4 +1,4 @@
-//! Links between replicas.
+//! Limits of the links between replicas.
 
 use super::MAX_PAYLOAD;
 

@@ -1,4 +1,4 @@
-//! Zones that a registry keeps itself: transfers from its primary, votes on versions.
+//! Limits for zones with a hidden primary: inbound transfers and votes on zone versions.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Blocks' payloads: what waits, what is proposed, and what one replica may cost the others.
+//! Limits on block payloads: pending operations, proposals, and the work that one replica can cause the others.
 
 use super::{MAX_BLOCKS_ANSWER, MAX_PAYLOAD};
 

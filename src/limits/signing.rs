@@ -1,4 +1,4 @@
-//! Signatures of zones: who makes them, and how zones change by versions.
+//! Limits of zone signing: signer selection and zone versioning.
 
 use super::MAX_RRSETS_PER_TITLE;
 

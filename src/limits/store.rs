@@ -1,4 +1,4 @@
-//! The database, signed heads, and the copying of state.
+//! Limits of the database, signed state roots and state sync.
 
 use super::ORDER_DEPTH;
 

@@ -1,4 +1,4 @@
-//! Time-stamps (RFC 3161).
+//! Limits of the timestamping service (RFC 3161).
 
 /// Seconds by which the clocks of correct replicas may be wrong: operators are told of a clock that is off by more.
 pub const TIME_STAMP_ACCURACY_S: u8 = 60;

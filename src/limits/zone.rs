@@ -1,4 +1,4 @@
-//! Names, records and master files.
+//! Limits on names, records and zone files.
 
 // --- names and records (RFC 1035 §2.3.4) ---
 

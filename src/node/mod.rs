@@ -1,18 +1,18 @@
-//! The shell: the one place with threads, tasks, sockets, a disk and a clock.
+//! The replica's runtime (the *shell*): threads, tasks, sockets, disk and clock around the I/O-free core.
 //!
-//! | thread or task | does | talks through |
+//! | Thread or task | Responsibility | Communicates through |
 //! |---|---|---|
-//! | core (one OS thread) | owns [`Replica`](crate::replica::Replica) and the store: input → effects → disk, links, views | bounded channel in |
-//! | certificate (OS threads, one at a time) | this replica's share of a certificate's signature | the core, which starts it |
-//! | links (tokio) | one task a link and direction | bounded queues, [`crate::peer`] |
+//! | core (one OS thread) | owns [`Replica`](crate::replica::Replica) and the store: input → effects → disk, links, views | a bounded input channel |
+//! | certificate (OS threads, one at a time) | computes this replica's share of a certificate signature | the core, which starts it |
+//! | links (tokio) | one task per peer link and direction | bounded queues, [`crate::peer`] |
 //! | DNS workers (OS threads) | UDP, one socket each | the published view |
-//! | DNS streams (tokio, of their own) | TCP, TLS, HTTPS, QUIC | the published view |
-//! | state, blocks (OS threads) | read kept copies and old blocks for peers that ask, in turn | short queues in, links out |
+//! | DNS streams (separate tokio runtime) | TCP, TLS, HTTPS, QUIC | the published view |
+//! | state, blocks (OS threads) | serve state sync and old blocks to peers, round-robin | short input queues, peer links |
 //! | HTTP (tokio) | the API | the published view and snapshot, admission |
-//! | service manager (tokio) | tells whoever started the replica how it goes | the API, the core's steps |
+//! | service manager (tokio) | reports readiness and status to the service manager | the API, the core's progress |
 //!
 //! The core is the only writer. Readers see a [`View`](crate::store::view::View) and a
-//! [`Snapshot`](crate::replica::machine::Snapshot), both immutable, exchanged whole.
+//! [`Snapshot`](crate::replica::machine::Snapshot). Both are immutable and are replaced atomically.
 
 mod acme;
 mod api;

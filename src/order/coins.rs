@@ -1,32 +1,37 @@
-//! The coins of the rounds, drawn from the shares in the blocks of four rounds later.
+//! The per-round common coins, computed from the shares in the blocks four rounds later.
 //!
-//! A share is no part of a block's validity (a deviation from Mahi-Mahi and from our own first design, where a block
-//! with a bad share was no block): checked one by one, shares were the dearest part of a round. They are checked when
-//! blocks of a quorum are there, all those that are still needed in one batch, and no more than needed. Only if the
-//! batch fails is each checked alone: a bad one is a fault of its author with its signed block as evidence; the block
-//! stays where it is, and the next share takes its place. What is not needed is not checked, so a bad share may go
-//! unnoticed where it changes nothing. A replica's own shares come from itself; they are not checked.
+//! A coin share is not part of block validity. This deviates from Mahi-Mahi, because verifying shares individually is
+//! the most expensive part of a round. Once blocks from a quorum have arrived, the shares that are still needed, and no
+//! more, are verified in one batch. They are verified individually only if the batch fails. An invalid share is a fault
+//! of its author, with the signed block as evidence; the block stays in the DAG, and the next share is used instead.
+//! Shares that are not needed are not verified, so an invalid share can go undetected where it has no effect. A replica
+//! does not verify its own shares.
 //!
-//! **Replicas agree.** A coin has one value, whichever quorum of valid shares it is drawn from
-//! ([`crate::crypto::coin`]), so what was looked at, when, and who was caught lying changes nothing but when a replica
-//! knows the coin.
+//! **Agreement.** A coin has one value, whichever quorum of valid shares it is computed from ([`crate::crypto::coin`]).
+//! Which shares a replica verified, when it did so, and which invalid ones it detected affect only when it learns the
+//! coin.
 //!
-//! **Every coin comes.** That correct replicas are a quorum is not enough: a slow one jumps over rounds that the others
-//! have finished, and a coin's shares are in the blocks of one round only. With f bad shares among the blocks that
-//! finished the round, its coin would never come. Hence a round counts as finished, for making a block of the next,
-//! only when the coin that it carries is known ([`Coins::finished`]), and a block has as parents those twins whose
-//! shares were good. Then, for a block of round R by a correct replica, there is a quorum of valid shares in its past
-//! at every round below R: at R − 1 among its parents; one of these is by a correct replica, which had them at R − 2,
-//! and so on. Let R be the highest round with a block of a correct replica, and a round due. The block reaches all; so
-//! all know the coins carried below R, none is kept from a block of round R, and all make one. Theirs are a quorum of
-//! valid shares at R, and R + 1 follows: against the choice of R. What a corrupt replica puts on top, with parents
-//! whose shares are bad, holds nobody up: joining goes no further than finished rounds allow
-//! ([`super::Order::next_round`]). A replica that starts again has forgotten which shares were bad in rounds whose
-//! coins it needs no more, and may make a block of such a round with a bad twin as parent. The last coin it has was
-//! drawn from blocks of a round as high or higher; one of them is by a correct replica, and has the quorum in its past
-//! instead.
+//! **Every coin is eventually revealed.** It is not enough that the correct replicas form a quorum: a slow replica
+//! skips rounds that the others have finished, and a coin's shares are carried in one round only. If the blocks that
+//! finished that round contained f invalid shares, its coin would never be revealed. A round therefore counts as
+//! finished, for proposing in the next, only when the coin that it carries is known ([`Coins::finished`]), and a
+//! block's parents are those twins whose shares were valid.
 //!
-//! When a coin may be known does not change: shares are released with the same blocks as before.
+//! It follows that the history of a correct replica's block of round R contains a quorum of valid shares in every round
+//! below R. For R − 1 they are among its parents. One of those parents is from a correct replica, which had such a
+//! quorum for R − 2, and so on. Let R be the highest round with a block from a correct replica, and suppose that
+//! another round is due. That block reaches every replica, so all of them learn the coins carried below R, none is
+//! prevented from proposing in round R, and all do. Their blocks form a quorum of valid shares in R, so round R + 1
+//! follows, contradicting the choice of R.
+//!
+//! Blocks that a Byzantine replica builds on parents with invalid shares delay no one, because a replica joins only as
+//! far as finished rounds allow ([`super::Order::next_round`]). A restarted replica no longer knows which shares were
+//! invalid in rounds whose coins it does not need any more, and may propose in such a round with an invalid twin as a
+//! parent. Its latest coin was computed from blocks of that round or a higher one. One of those is from a correct
+//! replica, and its history contains the required quorum instead.
+//!
+//! Deferred verification does not change when a coin can be known, because it does not change which blocks release the
+//! shares.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,21 +1,25 @@
-//! The graph of blocks above the floor, and for each block the leader slots it votes for.
+//! The DAG of blocks above the garbage-collection floor, and the leader slots that each block votes for.
 //!
-//! A block is inserted once all its parents above the floor are there. What it *supports* is computed then, from its
-//! parents' rows alone, and never again: for each slot (round, author) of the last rounds the one block of the slot
-//! that the block votes for. That is the block of the slot among its parents, or else what its first parent that
-//! supports any supports. Twins do not matter: a block supports at most one of them.
+//! A block is inserted once all its parents above the floor are present. What it *supports* is computed once, on
+//! insertion, from its parents' rows alone: for each slot (round, author) of the recent rounds, the one block of that
+//! slot that it votes for. This is the slot's block among its parents or, failing that, the block supported by its
+//! first parent that supports one. A block therefore supports at most one of several twins.
 //!
-//! It also *finds* the supported block *timely* or not (ours; Mahi-Mahi does not ask): timely, if blocks of the very
-//! next round that have it as parent, by authors that together are a kernel, are in the voter's past (of an author with
-//! twins, among its parents that support the same one). What for: a corrupt replica could keep its slot of an early
-//! round free until it sees a registration that it covets, and then fill it with a rival one. Others still have three
-//! rounds to vote for it, the coin makes it a leader as often as a block made in time, and a leader's history is
-//! ordered before all that is in later rounds: measured at n = 4, such a block won two races of three. For a timely
-//! block a correct replica had it when it made its block of the next round, and what leads an earlier round was there
-//! earlier. A late leader is committed all the same, but orders only what had arrived well before: not itself, for one
-//! ([`super::decide`], [`super::sequence`]). Both follow from a block's past, so all agree on them.
+//! A block also finds each supported block *timely* or late, which is an addition to Mahi-Mahi. The supported block is
+//! timely if the voter's history contains blocks of the immediately following round that have it as a parent, and their
+//! authors form a kernel. (If the author equivocated, only the voter's parents that support the same twin are
+//! considered.)
 //!
-//! Blocks that are ordered and old keep only their digest: they answer "is this parent there" and nothing else.
+//! This prevents front-running. A Byzantine replica could leave its slot in an early round empty until it sees a
+//! registration that it wants, then fill the slot with a competing one. The others still have three rounds to vote for
+//! that block, the coin elects it as often as a timely one, and a leader's history is ordered before everything in
+//! later rounds. Without the timeliness rule, such a block won two races out of three at n = 4. If a block is timely, a
+//! correct replica had it when it proposed in the next round, so a timely leader of an earlier round really did exist
+//! earlier. A late leader is still committed, but orders only blocks that arrived well before it, which excludes the
+//! leader itself ([`super::decide`], [`super::sequence`]). Support and timeliness are functions of a block's history,
+//! so all replicas agree on them.
+//!
+//! Old ordered blocks keep only their digest, which is used only to check that a parent is present.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

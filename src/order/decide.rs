@@ -1,38 +1,45 @@
-//! Which leaders are committed, and how much of its history each of them orders: the decision rule of Mahi-Mahi (arXiv
-//! 2410.08670, §3; the same as Mysticeti's), over quorum predicates.
+//! The commit rule: which leaders are committed, and how much of its history each one orders. This is the decision rule
+//! of Mahi-Mahi (arXiv 2410.08670, §3; the same as Mysticeti's), stated over quorum predicates.
 //!
-//! The slots of round r are the authors drawn by the coin of r, in the order drawn. For a slot:
-//! - *certificate*: a block of the decision round that has, among its parents of the vote round, blocks of a quorum of
-//!   authors that support one and the same block of the slot;
-//! - *direct skip*: a quorum of authors has blocks of the vote round that support no block of the slot;
+//! The leader slots of round r are the authors elected by the coin of r, in election order. For a slot:
+//! - *certificate*: a block of the decision round whose parents in the vote round include blocks from a quorum of
+//!   authors that all support the same block of the slot;
+//! - *direct skip*: a quorum of authors has vote-round blocks that support no block of the slot;
 //! - *direct commit*: a quorum of authors has certificates for one block of the slot;
-//! - *indirect*: otherwise, take the first slot of round r + wave or later that is not skipped, the anchor. If it is
-//!   undecided, so is this slot. If it is committed, the slot's block that has a certificate in the anchor's history is
-//!   committed; without such a certificate the slot is skipped.
+//! - *indirect decision*: otherwise, take the *anchor*, the first slot of round r + wave or later that is not skipped.
+//!   If the anchor is undecided, so is this slot. If it is committed, the slot's block that has a certificate in the
+//!   anchor's history is committed; if there is no such certificate, the slot is skipped.
 //!
-//! Why replicas agree. (1) Certificates for twins of a slot would need two quorums of voters, which share a correct
-//! author, whose one block supports one block of the slot. (2) The same for a quorum of skips and a certificate. (3) A
-//! block of round r + wave or later has a quorum of parents in the decision round; if a quorum there are certificates
-//! (direct commit), the two share a correct author, whose one block of that round is a certificate and in the history
-//! of every anchor: nobody skips the slot, and by (1) nobody commits its twin. (4) Slots are decided in order, so by
-//! induction replicas take the same anchor, whose history is the same everywhere since blocks name their parents by
-//! digest. (5) A decision is never changed by more blocks: quorums only grow, and histories do not change.
+//! # Agreement
 //!
-//! An anchor must be *decided*, not only likely: a rule that passes over undecided slots breaks agreement, because
-//! they may still be committed and then be the anchor elsewhere.
+//! 1. Certificates for two twins would need two quorums of voters. These share a correct author, whose single block
+//!    supports only one block of the slot.
+//! 2. For the same reason, a quorum of skips and a certificate cannot both exist.
+//! 3. A block of round r + wave or later has a quorum of ancestors in the decision round. If a quorum of that round are
+//!    certificates (a direct commit), the two quorums share a correct author. Its single block of that round is a
+//!    certificate and is in the history of every anchor. So no replica skips the slot, and by (1) none commits a twin.
+//! 4. Slots are decided in order, so by induction all replicas choose the same anchor. Its history is the same
+//!    everywhere, because blocks reference their parents by digest.
+//! 5. Further blocks never change a decision: quorums only grow, and histories are immutable.
 //!
-//! *Extent* (ours, for fair order: [`super::sequence`]). A committed leader that came in time orders its whole history,
-//! one that came late only what arrived two rounds before it. A vote says which: it finds the block that it supports
-//! *timely* or not ([`super::dag`]). The rule is the same once more, with timely votes in the place of votes:
+//! The anchor must be *decided*, not merely likely. A rule that skips undecided slots breaks agreement, because such a
+//! slot may still be committed and become the anchor at another replica.
+//!
+//! # Extent
+//!
+//! This is an addition to Mahi-Mahi for order fairness ([`super::sequence`]). A timely committed leader orders its
+//! whole history; a late one orders only the blocks that arrived two rounds before it. Each vote states whether it
+//! finds the block it supports *timely* ([`super::dag`]). The commit rule is then applied again, with timely votes in
+//! place of votes:
 //! - *timely certificate*: a certificate whose quorum of supporting votes all find the block timely;
-//! - whole, directly: a quorum of authors has timely certificates for the block;
-//! - what arrived, directly: a quorum of authors has blocks of the vote round that do not find the block timely;
-//! - otherwise as the anchor has it: whole, if a timely certificate is in the anchor's history.
+//! - directly timely (whole history): a quorum of authors has timely certificates for the block;
+//! - directly late (arrived blocks only): a quorum of authors has vote-round blocks that do not find the block timely;
+//! - otherwise the anchor decides: the leader is timely if the anchor's history contains a timely certificate.
 //!
-//! Replicas agree on it by (2), (3) and (5) above, read with timely certificates. An anchor need only be committed,
-//! whatever its own extent: so lateness holds up no decision, and liveness is that of the rule without it ([`super`]).
-//! A corrupt leader can make votes differ about it; then what it orders waits for its anchor, as for an undecided
-//! slot's.
+//! Replicas agree on the extent by (2), (3) and (5), applied to timely certificates. An anchor only needs to be
+//! committed, whatever its own extent. Lateness therefore blocks no decision, and liveness is that of the rule without
+//! this addition ([`super`]). A Byzantine leader can make votes disagree on its timeliness; ordering then waits for its
+//! anchor, as it does for an undecided slot.
 
 use std::collections::BTreeMap;
 

@@ -1,110 +1,121 @@
-//! The total order: atomic broadcast over an uncertified DAG of signed blocks.
+//! Consensus: asynchronous Byzantine atomic broadcast over an uncertified DAG of signed blocks.
 //!
-//! Jovanovic et al., *Mahi-Mahi: Low-Latency Asynchronous BFT DAG-Based Consensus* (arXiv 2410.08670), in the
-//! asynchronous model of Cachin, *Distributing Trust on the Internet* (DSN 2001), with the coin of Cachin, Kursawe and
-//! Shoup ([`crate::crypto::coin`]).
+//! The protocol is that of Jovanovic et al., *Mahi-Mahi: Low-Latency Asynchronous BFT DAG-Based Consensus* (arXiv
+//! 2410.08670), in the asynchronous model of Cachin, *Distributing Trust on the Internet* (DSN 2001), with the common
+//! coin of Cachin, Kursawe and Shoup ([`crate::crypto::coin`]).
 //!
-//! In each round a replica makes at most one block. It names as parents the blocks it has of a quorum of authors of the
-//! round before, and everything else it has that its own earlier blocks do not lead to. There is no other message: what
-//! a block votes for and whether it certifies is read off the graph ([`dag`], [`decide`]). Leaders of a round are drawn
-//! by a coin whose shares ride in the blocks four rounds later ([`coins`]). A committed leader puts its not yet ordered
-//! history in order ([`sequence`]). Missing parents are pulled by digest ([`suspended`]). A replica that starts asks
-//! before it speaks ([`startup`]) and replays what it stored ([`recovery`]).
+//! A replica proposes at most one block per round. The block's parents are blocks of the previous round from a quorum
+//! of authors, plus every other block the replica has that is not yet an ancestor of its own blocks. There are no
+//! separate vote messages: votes and certificates are derived from the DAG ([`dag`], [`decide`]). The leaders of a
+//! round are elected by a coin whose shares are carried in the blocks four rounds later ([`coins`]). Committing a
+//! leader orders the part of its causal history that is not yet ordered ([`sequence`]). Missing parents are fetched by
+//! digest ([`suspended`]). A starting replica queries its peers before it proposes ([`startup`]) and replays its stored
+//! blocks ([`recovery`]).
 //!
-//! [`Order`] is a value: inputs go in, [`Effect`]s come out, in the order in which they are to be done. It has no
-//! clock, timer, disk or socket. The shell's duties:
-//! - [`Effect::Store`]: write the block, without waiting for the disk. All effects before an [`Effect::Persist`] must
-//!   be written before it.
-//! - [`Effect::Persist`]: write the own block and the own record (its round), sync, then call [`Order::persisted`].
-//!   Nobody may see the block earlier.
-//! - [`Effect::Commit`]: execute, then write `rows` in one batch with the result.
-//! - Call [`Order::retry`] now and then, [`Order::connected`] when a peer (re)connects, and
-//!   [`Order::fetched`] when the answer to a fetch has come in full.
-//! - Propose when [`Order::next_round`] gives a round and there is something to do: something to propose, or
-//!   [`Order::unfinished`]. Nothing else starts a round: a quorum of the round before, with the coin that it carries,
-//!   is the only pace that the order knows. A shell may wait a little under load (`node::pace`): it is a slower replica
-//!   then.
+//! A *quorum* is n − f replicas and a *kernel* is f + 1, or their generalizations in [`crate::committee`]. A *slot* is
+//! a pair (round, author). *Twins* are conflicting blocks for one slot, that is, an equivocation. The *floor* is the
+//! round at and below which blocks are garbage-collected.
 //!
-//! # When the coin may be known
+//! [`Order`] is a pure state machine with no clock, timer, disk or socket. It takes inputs and returns [`Effect`]s,
+//! which the caller (the *shell*) must perform in order:
+//! - [`Effect::Store`]: write the block without waiting for the disk. All effects that precede an [`Effect::Persist`]
+//!   must be written before it.
+//! - [`Effect::Persist`]: write the replica's own block and own record (its round), sync, then call
+//!   [`Order::persisted`]. The block must not be disclosed earlier.
+//! - [`Effect::Commit`]: execute the commit, then write `rows` in one batch with the result.
+//! - Call [`Order::retry`] periodically, [`Order::connected`] when a peer connects or reconnects, and
+//!   [`Order::fetched`] when the reply to a fetch is complete.
+//! - Propose when [`Order::next_round`] returns a round and there is work: a payload to propose, or
+//!   [`Order::unfinished`]. Nothing else starts a round. The protocol is paced only by the arrival of a quorum of the
+//!   previous round and of the coin that it carries. The shell may delay a proposal briefly under load (`node::pace`);
+//!   to the protocol it is then a slower replica.
 //!
-//! The value of the coin of round r needs shares of a quorum, n − f, so of f + 1 correct replicas at least. A correct
-//! replica releases its share of round r with its block of round r + 4, when it holds a quorum of blocks of round r +
-//! 3. With wave length five these are the votes for r: when anybody can know the leaders of r, f + 1 correct replicas
-//! each hold a quorum of votes that cannot change any more. With wave length four the votes are a round further back,
-//! and a replica releases its share when it holds a quorum of certificate blocks, so its quorums of votes are fixed all
-//! the more. Nobody can know a leader before.
+//! # Unpredictability of leaders
 //!
-//! Liveness, with wave length five (a sketch, by counting): when the coin becomes known, f + 1 correct replicas have
-//! each fixed a quorum of votes. Every block of round r + 2 or later leads to a quorum of authors of round r + 1, so a
-//! block of round r that f + 1 authors of round r + 1 have as parent is in the history of every vote, made or yet to be
-//! made, and is committed directly if drawn. Counting parents over the correct blocks of round r + 1 gives at least f +
-//! 2 such blocks of round r, at most f of them by corrupt authors: a slot succeeds with probability at least 2/(3f + 1)
-//! against a scheduler that adapts to everything but the coin, and 2/3 against one that does not adapt. With wave
-//! length four there is one round less to mix in and the count degenerates from f = 3 on, against an adaptive
-//! scheduler: five is the default.
+//! The coin of round r needs shares from a quorum, n − f, and therefore from at least f + 1 correct replicas. A correct
+//! replica releases its share for round r in its block of round r + 4, when it has a quorum of blocks of round r + 3.
+//! With wave length five, these blocks are the votes for r. So by the time anyone can learn the leaders of r, f + 1
+//! correct replicas each have a quorum of votes that can no longer change. With wave length four, the votes are one
+//! round earlier, and a replica releases its share when it has a quorum of certificate blocks, so its quorums of votes
+//! are also fixed. No leader can be known before that point.
 //!
-//! Nothing here asks whether a leader came in time. A scheduler that makes them all late changes what they order, not
-//! that they are committed ([`decide`]): a late leader still orders what arrived two rounds before it, and a block that
-//! all correct replicas had by round ρ has so arrived in the history of every leader from round ρ + 3 on. If votes
-//! differ about the lateness, what is ordered waits for the anchor, which only has to be committed.
+//! # Liveness
 //!
-//! Other failure structures cannot be counted. Safety needs quorums that meet in a correct replica and nothing else;
-//! what liveness needs instead of the count, and how it is decided for a structure, is in [`crate::committee::check`].
+//! This is a sketch of the counting argument for wave length five. When the coin is revealed, f + 1 correct replicas
+//! have each fixed a quorum of votes. Every block of round r + 2 or later has ancestors from a quorum of authors of
+//! round r + 1. A block of round r that f + 1 authors of round r + 1 have as a parent is therefore in the history of
+//! every vote, existing or future, and is committed directly if it is elected. Counting parents over the correct blocks
+//! of round r + 1 gives at least f + 2 such blocks of round r, of which at most f have Byzantine authors. A slot thus
+//! succeeds with probability at least 2/(3f + 1) against a scheduler that adapts to everything except the coin, and 2/3
+//! against a non-adaptive one. Wave length four has one mixing round fewer, and against an adaptive scheduler the count
+//! degenerates for f ≥ 3. The default is therefore five.
+//!
+//! The argument does not depend on leaders being timely. A scheduler that makes every leader late changes which blocks
+//! the leaders order, but not whether they are committed ([`decide`]). A late leader still orders the blocks that
+//! arrived two rounds before it, and a block that all correct replicas had by round ρ meets that condition in the
+//! history of every leader from round ρ + 3 on. If votes disagree on timeliness, ordering waits for the anchor, which
+//! only needs to be committed.
+//!
+//! Counting does not apply to general adversary structures. Safety needs only that any two quorums intersect in a
+//! correct replica. [`crate::committee::check`] gives the liveness condition that replaces the count, and how it is
+//! decided for a structure.
 //!
 //! # Quiescence
 //!
-//! Rounds stop when nobody has anything to order. A replica wants a round while [`Order::unfinished`]: (a) a payload in
-//! its graph is not ordered, or the first block of a replica that forgot what it said, or such a replica waits for a
-//! block of this one ([`startup`]): then it makes the next round; or (b) its own last block is not of the highest round
-//! of its graph: then it joins that round. Below, "payload" stands for all of (a); what is waited for is a round that
-//! there is then, so that ends.
+//! Rounds stop when there is nothing to order. A replica wants a round while [`Order::unfinished`] is true, which has
+//! two cases. (a) Its DAG contains an unordered payload or an unordered gap block (the first block of a replica that
+//! lost its record), or such a replica is waiting for a block from this one ([`startup`]). It then proposes in the next
+//! round. (b) Its last block is not in the highest round of its DAG. It then joins that round. Below, "payload" stands
+//! for all of (a); a recovering replica waits for a specific round, so its wait ends once that round exists.
 //!
-//! Claim: when inputs stop and messages arrive, all correct replicas end with the same payload-bearing commits, and any
-//! of them can begin the next round. Let m be the highest round with a block of a correct replica. That block reaches
-//! everybody with its past. Nobody's graph ends with a higher round, whosever blocks are there, or (b) would have made
-//! a correct block of it; so by (b) every correct replica ends with a block of round m, and everybody has a quorum of
-//! them. If a payload stayed unordered in a correct replica's graph, this replica would make round m + 1 by (a),
-//! against the choice of m. And what one correct replica ordered, another cannot lack: a committed leader has votes of
-//! correct replicas, whose blocks reach everybody with the leader and its history in their past.
+//! Claim: if inputs stop and messages are delivered, all correct replicas end with the same payload-bearing commits,
+//! and any of them can start the next round. Let m be the highest round that has a block from a correct replica. That
+//! block and its history reach every replica. No correct replica's DAG ends with a higher round, whoever authored its
+//! blocks, or (b) would have produced a correct block in that round. By (b), every correct replica therefore ends with
+//! a block of round m, and each has a quorum of them. If a payload remained unordered in a correct replica's DAG, that
+//! replica would propose in round m + 1 by (a), contradicting the choice of m. Nor can one correct replica lack what
+//! another has ordered: a committed leader has votes from correct replicas, and their blocks reach every replica with
+//! the leader and its history as ancestors.
 //!
-//! False coin shares do not change this ([`coins`]): who joins round m or makes m + 1 needs the coin of the round
-//! before, and all come to know it.
+//! Invalid coin shares do not affect this ([`coins`]). A replica that joins round m or proposes in m + 1 needs the coin
+//! carried by the previous round, and all replicas eventually learn it.
 //!
-//! It is not enough to join rounds that have no quorum yet: the quorum that a replica sees may count a block that a
-//! corrupt author shows to nobody else, and the others wait. A replica that has decided need not carry its evidence to
-//! the others: it joins the rounds that they make until they have decided too. Joining starts no round: a block of
-//! round m is made because there is one.
+//! Joining only rounds that still lack a quorum would not be enough: the quorum that one replica sees may include a
+//! block that a Byzantine author showed to no one else, which leaves the others waiting. A replica that has decided
+//! does not need to forward its evidence. It joins the rounds that the others start until they have decided too.
+//! Joining never starts a round: a block of round m is proposed only because one already exists.
 //!
-//! Unordered payloads below the floor can no longer be ordered and do not count; their operations are proposed anew by
-//! whoever still holds them. A corrupt replica can keep rounds going, by beginning them or by sending payloads. It
-//! costs the others what a busy owner costs them: one block each for one of its own, at the pace of the network. This
-//! is not bounded further, since a replica cannot tell it from one whose owners are busy, and memory does not grow by
-//! it.
+//! Unordered payloads below the floor can no longer be ordered and are ignored; any replica that still has their
+//! operations proposes them again. A Byzantine replica can keep rounds running by starting them or by sending payloads.
+//! This costs the others the same as a busy client does: one block each for each of its blocks, at network speed. There
+//! is no further limit, because such a replica is indistinguishable from one with busy clients, and memory use does not
+//! grow.
 //!
-//! # Memory
+//! # Memory bounds
 //!
-//! The graph is bounded by the depth and the window; a second block of a slot enters only if a block that waits has it
-//! as parent, and a further one than there are replicas only if another replica than its author made or sent that
-//! block; blocks without parents have an allowance per author; ordered blocks shrink to a digest. Blocks of past rounds
-//! that an author left out wait outside once it has [`MAX_UNORDERED_BYTES`] in the graph that are not ordered, unless
-//! another author's block leads to them, or one of whoever sent them waits for its past.
+//! The DAG is bounded by the garbage-collection depth and the round window. A second block for a slot is inserted only
+//! if a suspended block has it as a parent. Once a slot has as many blocks as there are replicas, another is inserted
+//! only if a replica other than its author created or sent that suspended block. Blocks with missing parents have a
+//! budget per author. Ordered blocks shrink to a digest. Once an author has [`MAX_UNORDERED_BYTES`] of unordered blocks
+//! in the DAG, its blocks for past rounds that it had skipped stay outside the DAG, unless they are ancestors of
+//! another author's block, or a block of their sender is waiting for its history.
 //!
-//! Dropping makes no two correct replicas differ for good. A block that counts for one correct replica is in the past
-//! of a block of its own, since it names what it has as parents. When that block reaches another replica, what it lacks
-//! of the past is *wanted*: it is asked for by digest until it comes, of everybody in turn, and what another author's
-//! block wants always enters. Of a peer whose blocks were dropped unseen, all that it has is asked for at the next tick
-//! ([`Order::ask_for_rest`]).
+//! Dropping blocks never makes two correct replicas diverge permanently. A block that counts at one correct replica is
+//! an ancestor of a block of that replica, because a replica references the blocks it has as parents. When that block
+//! reaches another replica, the missing ancestors become *wanted*: they are requested by digest from each peer in
+//! rotation until they arrive, and a block wanted by another author's block is always admitted. If a peer's blocks were
+//! dropped unexamined, everything that the peer has is requested at the next tick ([`Order::ask_for_rest`]).
 //!
-//! # Deviations
+//! # Deviations from Mahi-Mahi
 //!
-//! - Quorum predicates instead of stakes; a real coin instead of round-robin leaders; no timer anywhere.
-//! - A coin share is no part of a block's validity: shares are checked in batches, when a coin is drawn ([`coins`]).
-//! - Order inside a commit is by arrival round and coin, not by (round, author). A leader that came late orders only
-//!   what had arrived two rounds before ([`decide`], [`sequence`]).
-//! - One block of a slot is ordered, whatever twins exist. Garbage collection depends on committed leaders only: a
-//!   leader at round r orders nothing of round r − depth or below, whoever holds what.
-//! - Two certified twins (more corrupt replicas than the committee stands) stop the order with evidence, without a
-//!   panic.
+//! - Quorum predicates replace stakes, a real coin replaces round-robin leaders, and there are no timers.
+//! - A coin share is not part of block validity. Shares are verified in batches when a coin is computed ([`coins`]).
+//! - Blocks within a commit are ordered by arrival round and coin, not by (round, author). A late leader orders only
+//!   the blocks that arrived two rounds before it ([`decide`], [`sequence`]).
+//! - One block per slot is ordered, however many twins exist. Garbage collection depends only on committed leaders: a
+//!   leader at round r orders nothing from round r − depth or below, regardless of which blocks a replica has.
+//! - Two certified twins, which imply more Byzantine replicas than the committee tolerates, halt consensus with
+//!   evidence instead of a panic.
 
 mod block;
 mod coins;

@@ -1,9 +1,9 @@
-//! What a replica writes down of the order, and what it starts from again.
+//! Crash recovery: the consensus state that a replica persists, and how it restarts from that state.
 //!
-//! The cursor (height, last leader, agreed time) and the rows of ordered slots are written with each commit, in one
-//! batch with what the state machine made of it. Blocks are written when they enter the graph, before any own block
-//! that has them as parents. Starting again is a replay: the same blocks go in, and the commits above the cursor come
-//! out, the same ones again, because decisions and order are functions of the blocks.
+//! The cursor (height, last leader, consensus time) and the rows of ordered slots are written with each commit, in one
+//! batch with the state machine's result. Blocks are written when they enter the DAG, before any own block that has
+//! them as parents. A restart replays the stored blocks. This reproduces the same commits above the cursor, because
+//! decisions and order are functions of the blocks alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

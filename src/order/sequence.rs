@@ -1,35 +1,47 @@
-//! The order of the blocks inside one committed leader's history, and the time they are executed at. Pure functions of
-//! that history: no block outside it, and nothing about when anything arrived here, is looked at.
+//! The order of the blocks within one committed leader's history, and their execution time. Both are pure functions of
+//! that history: they depend on no block outside it, and not on local arrival times.
 //!
-//! Fair order: who sees a registration and covets it must not get a rival one ordered first by making, timing or dating
-//! blocks as it likes. Let V be the registration's block, of round r, and X the rival's, and let correct replicas get V
-//! before X. (1) Whoever has V has a quorum of blocks of round r − 1 and makes its block of round r at once, if it has
-//! not: that one does not lead to X. So no correct replica leads to X with a block below round r + 1, where V is a
-//! parent, too; whatever round X bears, in a history that holds these blocks it arrives no earlier than V. (2) A leader
-//! whose history is ordered whole was timely ([`super::dag`]): a correct replica led to it with its block of the next
-//! round, so X is no such leader of a round below r. A late leader orders what arrived two rounds before its own or
-//! earlier, nothing else: neither itself nor what only its author's friends had. (3) Between equals the coin decides.
-//! What is left nobody can tell from a slow link: to claim not to have V yet, and to be one of f who vouch for each
-//! other.
+//! # Order fairness
 //!
-//! What this does not exclude: "at once" is after the write to disk of the block before, and X may come in that moment
-//! (the races' world writes in no time, so they do not measure it); and a leader's author picks which n − f blocks of
-//! the round before it leads to, so with luck it finds f + 1 correct ones of which some lack V (raced, and no gain is
-//! seen). A late leader could pick with hindsight: that is why it orders nothing that arrived in its own round or the
-//! one before, since each block that it leads to leads itself to a quorum of those.
+//! An attacker who sees a registration must not be able to front-run it by choosing the content, timing or round of its
+//! own blocks. Let V be the registration's block, of round r, let X be the attacker's block, and assume that correct
+//! replicas receive V before X.
 //!
-//! Known limit: a rival so near to everybody that X comes *before* V can gain a round by dating X one round back, for a
-//! slow replica may still need it for its block of round r, of which V can be no parent. The races of `tests/races.rs`
-//! measure both.
+//! 1. A replica that has V has a quorum of blocks of round r − 1, and proposes in round r immediately if it has not
+//!    already. X is not an ancestor of that block. So no correct block below round r + 1 has X as an ancestor, and in
+//!    round r + 1 V is a parent too. Whatever round X claims, in a history that contains these blocks it arrives no
+//!    earlier than V.
+//! 2. A leader whose whole history is ordered was timely ([`super::dag`]): a correct replica referenced it in the next
+//!    round. So X is not such a leader of a round below r. A late leader orders only blocks that arrived at least two
+//!    rounds before its own round, which excludes the leader itself and blocks that only colluding replicas had.
+//! 3. The coin breaks ties.
 //!
-//! *Arrival round* of a block B: the lowest round ρ such that the authors of those blocks in the history that have B in
-//! their past and a round of at most ρ form a kernel. At least one correct replica had B when it made its block of
-//! round ρ or below, so an author gains nothing by giving a late block an early round. What has none counts as of the
-//! leader's round if the leader orders its whole history; what a late leader does not order waits for a later one. A
-//! block's past arrived no later than itself, so what is ordered is closed under causes, whichever leaders were late.
-//! Blocks are ordered by arrival round. Among equals causes come before effects, and blocks whose causes are all out
-//! are taken by the author's place in a permutation drawn from the leader's coin, which nobody knew when the blocks
-//! were made.
+//! The attacker's remaining options are indistinguishable from a slow link: to claim that it has not received V, and to
+//! be one of f replicas that vouch for each other.
+//!
+//! Two cases are not excluded. First, "immediately" means after the previous block has been written to disk, and X may
+//! arrive during that write. The race simulations have instantaneous writes and do not measure this. Second, a leader's
+//! author chooses which n − f blocks of the previous round to reference, and may find f + 1 correct ones of which some
+//! lack V. The race simulations show no advantage from this. A late leader could choose with hindsight. That is why it
+//! orders nothing that arrived in its own round or the previous one: each block that it references itself references a
+//! quorum of earlier blocks.
+//!
+//! Known limitation: an attacker so close to all replicas that X arrives *before* V can gain a round by backdating X by
+//! one round, because a slow replica may still need X for its block of round r, which cannot have V as a parent. The
+//! simulations in `tests/races.rs` measure both situations.
+//!
+//! # Arrival round
+//!
+//! The *arrival round* of a block B is the lowest round ρ such that the blocks in the history with round at most ρ and
+//! B as an ancestor have authors that form a kernel. At least one correct replica had B when it proposed in round ρ or
+//! below, so an author gains nothing by giving a late block an early round. A block without an arrival round is
+//! assigned the leader's round if the leader orders its whole history. Blocks that a late leader does not order wait
+//! for a later leader. A block's ancestors arrive no later than the block, so the ordered set is causally closed,
+//! whichever leaders were late.
+//!
+//! Blocks are ordered by arrival round. Within one arrival round, ancestors precede descendants. Blocks whose ancestors
+//! have all been emitted are taken by their author's rank in a permutation derived from the leader's coin, which was
+//! unknown when the blocks were created.
 
 use std::collections::{BTreeMap, BTreeSet};
 

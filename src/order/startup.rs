@@ -1,76 +1,82 @@
-//! The start-up rule: how a replica that starts makes sure that it does not contradict what it said before.
+//! The start-up rule: how a starting replica avoids equivocating against blocks that it proposed earlier.
 //!
-//! A replica's own block is durable before anybody sees it, so an intact disk knows the last one. A lost disk or one
-//! that was set back to an older copy does not. Hence at *every* start the replica asks the others, with a fresh nonce,
-//! and proposes nothing until the answers together with itself come from a quorum. Each answer is signed, is bound to
-//! network, epoch, asker and nonce, and gives (a) the round of the answerer's own last block and (b) the asker's
-//! highest block that the answerer has at hand: the block itself, since a mere number would let one liar silence every
-//! replica that starts.
+//! A replica's own block is durable before it is disclosed, so an intact disk has the latest one. A lost disk does not,
+//! nor does one rolled back to an older copy. At *every* start, the replica (the *requester*) therefore queries the
+//! others with a fresh nonce, and proposes nothing until the responders and the requester together form a quorum. Each
+//! reply is signed and bound to the cluster, epoch, requester and nonce. It contains (a) the round of the responder's
+//! latest block and (b) the requester's highest block that the responder has at hand. The block itself is sent, because
+//! a bare round number would let one Byzantine replica silence every replica that starts.
 //!
-//! - Own record there, and nobody holds more of the asker's blocks: go on.
-//! - Own record missing, or behind what somebody holds: resume two rounds above the highest round answered, with a
-//!   block marked as a gap. The others make the rounds up to there, and on until that block is ordered.
+//! - If the requester's own record is present and no responder has a later block of the requester, it continues.
+//! - If the record is missing, or older than a block that a responder has, the requester resumes two rounds above the
+//!   highest reported round, with a block marked as a *gap*. The others advance to that round, and continue until the
+//!   gap block is ordered.
 //!
-//! **A lost record contradicts nothing.** Let the asker have made a block of round x that it no longer knows. That
-//! block has a quorum of parents of round x − 1. Answerers and asker are a quorum too, so the two share a member that
-//! is outside the failing set, which an asker with a lost disk belongs to until its gap block is ordered. This member
-//! is another replica with an intact record, it made a block of round x − 1 before the asker made its own, and its
-//! answer, given to a nonce of this start, comes after: it says at least x − 1. So x is at most one above the highest
-//! answer, and the resumed replica's first round, two above, is fresh.
+//! **A lost record causes no equivocation.** Suppose the requester proposed a block of round x that it has lost. That
+//! block has a quorum of parents in round x − 1. The responders and the requester also form a quorum, so the two share
+//! a member outside the faulty set. A requester with a lost disk counts as faulty until its gap block is ordered, so
+//! this member is another replica with an intact record. It proposed in round x − 1 before the requester proposed in x,
+//! and its reply, bound to a nonce of this start, came later. It therefore reports at least x − 1. So x is at most one
+//! above the highest reply, and the round in which the requester resumes, two above, is unused.
 //!
-//! **Nobody can keep it silent.** For its own last round anybody may claim any number. So an answer counts for the rule
-//! above only when the asker's graph has a quorum of the round before the one that it claims: that is the proof of it,
-//! and no corrupt set can make it up. What a correct replica claims, its last block, reaches the asker with its past.
-//! Any quorum of answers that count will do, since the argument above is about any quorum.
+//! **No replica can silence the requester.** A responder can claim any number as its latest round. A reply therefore
+//! counts for the rule above only once the requester's DAG has a quorum of the round before the claimed one. That
+//! quorum proves the claim, and no faulty set can fabricate it. A correct responder's latest block reaches the
+//! requester together with its history. Any quorum of replies that count is sufficient, since the argument above
+//! applies to every quorum.
 //!
-//! **An intact record contradicts nothing**: nothing is forgotten, and a block that was made durable is sent again.
+//! **An intact record causes no equivocation.** Nothing was lost, and a block that was made durable is sent again.
 //!
-//! **A disk set back to an older copy** has a record, but a forgotten block of round x above it. If a kernel of the
-//! others holds that block, every quorum of answers includes one of them, and the rule resumes as for a lost disk. So
-//! nothing is contradicted that a kernel of others held when they answered, whatever the copy's age. What remains is a
-//! block that was persisted and then reached nobody, which harms nobody, or reached a few who do not answer: then the
-//! replica may make another block of that round. This cannot be closed without a place outside the disk: to the
-//! answerers, a slow replica with an intact disk looks the same, and if it had to wait for more than a quorum then one
-//! dead replica would silence it, and if it had to resume above what others made then all of them, cut at once, would
-//! wait for each other (both are in the model, and are found). Such a replica counts within f like any corrupt one,
-//! since the order stands f equivocators: a block that at most f others held has no certificate. And the rest is kept
-//! small: late answers, and its own blocks when they come back from others, still stop it. An answer that arrives
-//! before its first block is taken into account, and no round at or below an own block that was seen is ever proposed
-//! in.
+//! **A rolled-back disk** has a record, but there is a lost block of a later round x. If a kernel of the other replicas
+//! has that block, every quorum of replies includes one of them, and the requester resumes as for a lost disk. So
+//! whatever the age of the copy, the requester never contradicts a block that a kernel of the others had when they
+//! replied. The remaining case is a block that was persisted and then reached no replica, which is harmless, or reached
+//! only a few that do not reply. The requester may then propose a second block for that round.
 //!
-//! **It does not deadlock.** All replicas cut at once restart with intact records, answer each other while they are
-//! still asking themselves, and all go on; answering needs nothing but the own record. With one dead for good and one
-//! restarting, the n − f − 1 others and the asker are a quorum, and an intact record goes on at once.
+//! This case cannot be eliminated without storage outside the disk, because responders cannot distinguish it from a
+//! slow replica with an intact disk. If the requester waited for more than a quorum, one crashed replica would silence
+//! it. If it always resumed above the others' rounds, replicas that all lost power together would wait for each other.
+//! The model checker finds both failures. A rolled-back replica therefore counts towards f like a Byzantine one.
+//! Consensus tolerates f equivocators, and a block that at most f others had has no certificate. The exposure is also
+//! kept small: a late reply that arrives before the requester's first block is still taken into account, as are its own
+//! blocks when peers send them back, and it never proposes in a round at or below an own block that it has seen.
 //!
-//! **Who forgot does not stay silent** (measured before this was so: a disk is replaced in a quiet cluster, another
-//! replica goes down a day later, and nothing is ordered ever after). A replica that waits for round R says so to all,
-//! at each tick until it has spoken ([`super::Order::awaited_by`]). Whoever hears it makes blocks up to round R − 1,
-//! though there is nothing to order: with lost disks counted within f, these replicas are a quorum. Then the gap block
-//! comes, and a gap block is to be ordered like a payload ([`super`], *Quiescence*). So each loss is over after some
-//! message delays, whether the cluster is busy or quiet, and the next one may come. Who waits knows it, and says it to
-//! its operator (`/readyz`): f at a time is a rule that can be kept to.
+//! **No deadlock.** If all replicas lose power together, they restart with intact records, reply to each other while
+//! their own queries are pending, and all continue; a reply needs only the own record. If one replica is permanently
+//! down and another restarts, the n − f − 1 others and the requester form a quorum, and a requester with an intact
+//! record continues immediately.
 //!
-//! It ends, whatever is claimed: one such word is worth two rounds more than there are, since no correct replica waits
-//! for more, and who repeats it for ever could as well begin these rounds itself.
+//! **A replica that lost its record eventually proposes.** Otherwise, replacing a disk in an idle cluster and losing
+//! another replica a day later would halt consensus permanently. A replica that is waiting for round R announces this
+//! to all peers at every tick until it has proposed ([`super::Order::awaited_by`]). Replicas that receive the
+//! announcement propose up to round R − 1 even if they have nothing to order. With lost disks counted towards f, they
+//! form a quorum. The gap block follows, and must be ordered like a payload ([`super`], *Quiescence*). Recovery from a
+//! loss thus completes within a few message delays, whether the cluster is busy or idle, and the cluster can then
+//! tolerate the next one. A waiting replica reports its state on `/readyz`, so operators can keep to at most f losses
+//! at a time.
 //!
-//! **Beyond f**, safety comes first: with more disks lost or set back at a time than are tolerated, those who forgot
-//! wait for rounds that the others are too few to make. That lasts until an operator says that they may speak *at once*
-//! ([`Startup::speak_at_once`]): in the round after the last own block that a quorum of answers has. What this risks:
-//! the replica may contradict a block of which all these answers know nothing. Nobody who answered executed anything by
-//! it. A replica that was away may have; if its graph has twins by more than f authors in one round, it may come to
-//! another order than the rest, which it learns from the next signed head. So first all replicas are to run that can.
-//! The order's own argument ([`super`]) is by rounds: up to f authors of twins in each round, corrupt ones included,
-//! harm nobody.
+//! This terminates whatever is claimed. One announcement yields at most two rounds beyond the current one, since no
+//! correct replica waits for more, and a replica that repeats it indefinitely could equally start those rounds itself.
 //!
-//! These claims are checked at n = 4 for all schedules of a few rounds (`startup_model`, a test): the asker cut at any
-//! point with its disk intact, lost or set back, messages in flight lost or late, all cut at once, one dead; and disks
-//! lost one after the other, with work between them or none. The same checker finds what is wrong with broken rules.
+//! **Beyond f, safety takes priority.** If more disks are lost or rolled back at once than the cluster tolerates, the
+//! affected replicas wait for rounds that the others are too few to complete. They wait until an operator allows them
+//! to propose *immediately* ([`Startup::speak_at_once`]), in the round after their latest block known to a quorum of
+//! replies. The risk is that a replica contradicts a block that none of these responders has seen. No responder has
+//! executed anything based on that block, but an offline replica may have. If that replica's DAG has twins from more
+//! than f authors in one round, it may derive a different order from the rest, which it detects at the next signed
+//! state root. Operators should therefore first start every replica that can run. The safety argument of consensus
+//! ([`super`]) is per round: up to f equivocating authors in each round, including Byzantine ones, are harmless.
 //!
-//! A replica that never ran has the record "round 0", written by the ceremony that dealt its keys and by nothing else:
-//! a missing record always means a lost disk.
+//! These claims are model-checked at n = 4 for all schedules of a few rounds (the `startup_model` test). The model
+//! covers the requester crashing at any point with its disk intact, lost or rolled back; messages in flight being lost
+//! or delayed; all replicas crashing together; one replica permanently down; and disks lost in succession, with or
+//! without work in between. The same checker finds the failures of deliberately broken rules.
 //!
-//! A corrupt answerer cannot keep a replica with an intact record from going on: the asker's blocks carry the asker's
-//! own signature.
+//! A replica that has never run has the record "round 0", which only the key ceremony writes. A missing record
+//! therefore always means a lost disk.
+//!
+//! A Byzantine responder cannot stop a replica with an intact record from continuing, because the requester's blocks
+//! carry the requester's own signature.
 
 use std::sync::Arc;
 

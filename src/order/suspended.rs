@@ -1,42 +1,46 @@
-//! Valid blocks whose parents are not all here yet, and which parents those are.
+//! Suspended blocks: valid blocks with missing parents, and the parents that they are waiting for.
 //!
-//! Each author has an allowance; when it is used up the blocks farthest in the future go first, since whatever the
-//! author invents there must not push out what the next rounds wait for. Nothing is lost by dropping: a block that
-//! matters is a parent of a correct replica's block and can be pulled by its digest.
+//! Each author has a budget. When it is exhausted, the blocks with the highest rounds are evicted first, so that blocks
+//! fabricated for future rounds cannot displace those that the next rounds need. Eviction loses nothing: a block that
+//! matters is a parent of a correct replica's block, and can be fetched by digest.
 //!
-//! What an author invents must not hide what others need of it either: a corrupt author can show its own chain to one
-//! correct replica, whose block waits here for the chain, and names without blocks behind them to everybody. Two can do
-//! more: the chain is one's, and at its lower end hangs a block of the other, so that the chain comes in one answer and
-//! no block of it can enter. Kept from the top, where the correct replica's block leads to it, a chain longer than the
-//! room beside the inventions is never kept down to its end, and the name that is missing is never learnt. So what
-//! counts is who *sent* a block. A correct replica sends what is in its own graph, with all its past, and the lowest
-//! first ([`super::Order::serve`]). Of each author's waiting blocks the lowest that each other replica sent stay, up to
-//! an equal part of the allowance and at least one; and what is asked for is found from each replica's blocks apart,
-//! those it made and those it sent, through whatever waits below them.
+//! An author's fabricated blocks must also not hide those of its blocks that others need. A Byzantine author can show
+//! its chain to one correct replica, whose block is then suspended here waiting for the chain, while it sends everyone
+//! references to blocks that do not exist. Two colluding authors can do more: the chain is one author's, and its lowest
+//! block depends on a block of the other, so the chain arrives in one reply and none of it can be inserted. If blocks
+//! were kept from the top, where the correct replica's block references the chain, a chain longer than the capacity
+//! left by the fabricated blocks would never be kept down to its end, and the missing reference would never be learned.
 //!
-//! Claim: what a block b of a correct replica leads to comes in the end, whatever corrupt ones invent. Its author s is
-//! asked, in turn with everybody, for what b leads to and is not here. Let m be the lowest of the waiting blocks that s
-//! sent. It stays; what it lacks is among the first names that s's blocks lack, or is held and leads to such names, and
-//! s, asked for them, sends them: each enters, or waits and is lower than m. Rounds do not go down for ever. So blocks
-//! of b's past enter as long as some are missing, and there are finitely many. What s sends and waits here already,
-//! sent by somebody else, counts as sent by s too ([`Suspended::sent_again`]). The graph has room for all of it,
-//! however much its author has there already: what s sends of others counts as wanted as long as b waits
+//! Retention therefore depends on who *sent* a block. A correct replica sends blocks from its own DAG, with their whole
+//! history, lowest first ([`super::Order::serve`]). Of each author's suspended blocks, the lowest ones sent by each
+//! other replica are kept, up to an equal share of the budget and at least one. Fetch requests are computed separately
+//! for each replica, from the blocks that it created or sent, through any suspended blocks below them.
+//!
+//! Claim: every ancestor of a correct replica's block b eventually arrives, whatever Byzantine replicas fabricate. Its
+//! author s is asked, in rotation with all other replicas, for the missing ancestors of b. Let m be the lowest
+//! suspended block that s sent. It is retained. Each block that m lacks is among the first references missing from the
+//! blocks of s, or is present and leads to such references, and s sends these on request. Each is either inserted, or
+//! suspended at a lower round than m. Rounds cannot decrease indefinitely, so ancestors of b are inserted as long as
+//! any are missing, and there are finitely many. A block from s that is already suspended because another replica sent
+//! it counts as sent by s too ([`Suspended::sent_again`]). The DAG has capacity for all of these, however much their
+//! author already has in it: other authors' blocks that s sends count as wanted while b is suspended
 //! ([`Suspended::awaits`]).
 //!
-//! A replica that loses its disk may have shown a block whose parent, another of its own, reached nobody: then no one
-//! has the parent any more. A waiting block that its author has spoken after without leading to it is such a forgotten
-//! one, or a liar's: a correct author's block leads to its last one, unless that is too old to be ordered. What it
-//! lacks is asked for only if another author's block leads to it: otherwise the others would ask each other until the
-//! floor passes it. Nothing is lost by this. A correct replica that has the block in its graph names it as parent in
-//! its next block, and makes one if the payload is not ordered. Until the author speaks again it may just be slow, and
-//! everybody is asked.
+//! A replica that loses its disk may have disclosed a block whose parent, another of its own blocks, reached no one and
+//! no longer exists. If an author has proposed a later block that does not descend from a suspended one, the suspended
+//! block is such an orphan or the author is Byzantine, because a correct author's block descends from its previous one
+//! unless that is too old to be ordered. The orphan's missing parents are requested only if another author's block
+//! descends from it; otherwise replicas would keep asking each other until the floor passes it. This loses nothing. A
+//! correct replica that has the block in its DAG references it in its next block, and proposes one if the payload is
+//! unordered. Until the author proposes again it may only be slow, so all replicas are asked.
 //!
-//! A further block of a slot matters only if another author's block leads to it ([`Suspended::is_wanted`]), or one that
-//! another replica sent ([`Suspended::is_vouched_for`]): until then as many as there are replicas are taken. With one
-//! corrupt replica the others are correct. Each of them takes at most n blocks of a slot before it sees others', so
-//! nobody takes more than n². Two corrupt replicas can vouch for each other's twins, one for each block that they spend
-//! in a round of their own. There is no further bound: what a correct replica took, those behind it have to take too,
-//! and a bound that colluders can use up kept them behind.
+//! An additional block for a slot matters only if it is an ancestor of another author's block
+//! ([`Suspended::is_wanted`]) or of a block that another replica sent ([`Suspended::is_vouched_for`]). Otherwise, at
+//! most as many blocks per slot as there are replicas are accepted. With one Byzantine replica, each of the others
+//! accepts at most n blocks for a slot before it sees other replicas' blocks, so none accepts more than n². Two
+//! Byzantine replicas can vouch for each other's twins, at the cost of one block in a round of their own for each.
+//! There is no further bound: lagging replicas must accept whatever a correct replica accepted, and a bound that
+//! colluders can exhaust would keep them from catching up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

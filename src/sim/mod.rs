@@ -1,41 +1,47 @@
-//! The simulator: whole replicas under virtual time, a virtual network and virtual disks, all of it drawn from one
-//! seed.
+//! The deterministic simulator: complete replicas with virtual time, a virtual network and virtual disks, all derived
+//! from one seed.
 //!
 //! ```text
 //! seed ─▶ plan: committee, delays, incidents, adversaries, clients
 //!           │
 //!           ▼
-//! world: one heap of events ─▶ process: Replica + MemoryStore ─▶ network ─▶ process …
-//!           │                        └─ a corrupt one: honest core + adversary on its links
+//! world: one event queue ─▶ process: Replica + MemoryStore ─▶ network ─▶ process …
+//!           │                    └─ a Byzantine one: correct core + adversary on its links
 //!           ▼
-//! check: what the network and the shells saw ─▶ a violation, with the line that replays it
+//! check: what the network and the shells observed ─▶ a violation, with the command that replays it
 //! ```
 //!
-//! The replicas are those that the node runs ([`crate::replica::Replica`]). What is a pure function and costs much is
-//! done once instead of n times: the check of a block or of an envelope, once for a universe ([`process::CheckOnce`]);
-//! the check of a signature that was made in this process, never ([`crate::crypto::ed25519::SignatureMemory`]); the
-//! check of commitments to nonces and the sum of signature shares, once ([`crate::crypto::frost::FrostMemory`]); coin
-//! shares, made, checked and combined once for all universes, as rounds of one epoch have the same coins everywhere
-//! ([`crate::crypto::coin::CoinMemory`]). Pairings are dear: heads are signed by a stand-in that nobody can forge
-//! either ([`heads`]). One seed in [`plan::REAL_EVERY`] does without all this, as does `--real`. Keys are dealt once
-//! for each committee. Whatever is random comes from a ChaCha stream with a name of its own ([`stream`]), so that a
-//! draw more in one place does not shift all the others. Nothing else enters: equal seeds give equal runs, event for
-//! event, and [`run::Report::trace`] shows it.
+//! The simulated replicas are the production ones ([`crate::replica::Replica`]). Expensive pure functions are memoized
+//! instead of being computed n times:
 //!
-//! Each seed draws which faults are on and how often (swarm testing: Groce et al., ISSTA 2012): a run with everything
-//! on all the time finds less than many runs that each have some of it.
+//! - Blocks and sealed operations are validated once per run ([`process::CheckOnce`]).
+//! - Signatures created in this process are not verified ([`crate::crypto::ed25519::SignatureMemory`]).
+//! - Nonce commitments are validated, and signature shares aggregated, once ([`crate::crypto::frost::FrostMemory`]).
+//! - Coin shares are created, verified and combined once for all runs, because the rounds of one epoch have the same
+//!   coins in every run ([`crate::crypto::coin::CoinMemory`]).
+//! - Pairings are expensive, so state roots are signed with an unforgeable substitute ([`heads`]).
 //!
-//! A run has two parts. Up to [`plan::Plan::heal_at`] delays, losses, partitions, crashes, disks and clocks are as bad
-//! as the plan says; then the network heals and crashed replicas come back, while corrupt ones go on. From then on
-//! everything that was submitted has to be executed everywhere within a bounded number of commits.
+//! One seed in [`plan::REAL_EVERY`] runs without these shortcuts, as does `--real`. Keys are generated once per
+//! committee. All randomness comes from named ChaCha streams ([`stream`]), so an extra draw in one component does not
+//! shift the others. There are no other inputs: the same seed gives the same run, event for event, which
+//! [`run::Report::trace`] demonstrates.
 //!
-//! In one universe of [`plan::REGISTRY_EVERY`] a second zone comes from a registry's primary ([`registry`]): correct
-//! replicas transfer what it serves, corrupt ones are told what they like.
+//! Each seed determines which faults are enabled and how often they occur (swarm testing: Groce et al., ISSTA 2012).
+//! Many runs with different subsets of faults find more bugs than runs with every fault always enabled.
 //!
-//! # What is within f
+//! A run (a *universe* in the code) has two phases. Until [`plan::Plan::heal_at`], delays, message loss, partitions,
+//! crashes, disk faults and clock faults occur as the plan specifies. Then the network heals and crashed replicas
+//! restart, while Byzantine ones continue to misbehave. From that point, every submitted operation must be executed
+//! everywhere within a bounded number of commits.
 //!
-//! Corrupt replicas, and replicas whose disk was lost, damaged or set back, together ([`crate::order::startup`] says
-//! why). Crashes and power cuts of an intact disk are not counted, and may hit everybody.
+//! In one run out of [`plan::REGISTRY_EVERY`], a second zone comes from a registry's hidden primary ([`registry`]).
+//! Correct replicas transfer what it serves, and Byzantine ones may claim any content.
+//!
+//! # What counts towards f
+//!
+//! Byzantine replicas count, together with replicas whose disk was lost, damaged or rolled back
+//! ([`crate::order::startup`] explains why). Crashes and power failures that leave the disk intact do not count, and
+//! may affect every replica.
 
 pub mod adversary;
 pub mod check;

@@ -1,12 +1,12 @@
-//! The mark beside RocksDB's log: how far it is known to be durable.
+//! The durability marker, which records how much of RocksDB's write-ahead log is known to be durable.
 //!
-//! RocksDB's log cannot tell a write that a power cut tore from one that was damaged later: both end the log early,
-//! and the batches behind are silently gone. So after every durable commit its sequence number is noted in a small file
-//! of two slots, written in turn. When the database is opened and ends below the mark, durable batches were lost, and
-//! it is refused.
+//! RocksDB cannot distinguish a write torn by a power failure from one that was corrupted later. Both truncate the log,
+//! and the following batches are silently lost. After every durable commit, its sequence number is therefore written to
+//! a small file with two alternating slots. If the database ends below the marker when it is opened, durable batches
+//! were lost, and the database is rejected.
 //!
-//! The mark itself is not synced: it costs one `pwrite`, not a second wait for the disk. It may therefore lag behind
-//! after a power cut, but is never ahead of what is durable, so that it never accuses a sound database.
+//! The marker itself is not synced, so it costs one `pwrite` rather than a second wait for the disk. It may lag after a
+//! power failure, but it is never ahead of the durable data, so it never causes an intact database to be rejected.
 //!
 //! ```text
 //! slot at 0 and at 512:  sequence number, u64 big-endian ‖ first 8 bytes of its hash

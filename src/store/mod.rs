@@ -1,27 +1,26 @@
-//! What is durable, and what readers see of it.
+//! Durable storage, and the read-only views of it.
 //!
-//! A replica has one writer, the thread that drives its core, and any number of readers. The writer hands over a
-//! [`Batch`] at a time; a batch is written whole or not at all. Durability is a prefix: batches become durable in the
-//! order in which they were committed, so that a [`Durability::Sync`] commit makes everything before it durable too.
+//! A replica has one writer, the thread that drives its core, and any number of readers. The writer commits one
+//! [`Batch`] at a time, and each batch is atomic. Batches become durable in commit order, so a [`Durability::Sync`]
+//! commit also makes all earlier batches durable.
 //!
-//! What the replica relies on:
+//! The replica relies on these guarantees:
 //!
-//! - *Persist, then send*: the batch with the replica's own block ([`Batch::own`]) is durable when [`Store::commit`]
-//!   returns, whatever durability was asked for. Blocks of others and rows of state may be written lazily, because
-//!   they can be pulled or computed again.
-//! - The rows of one commit are written together with the height they belong to, in one batch.
-//! - Every value carries a checksum that binds it to its key; wrong bytes are reported, never returned
-//!   ([`StoreError::Corrupt`]). Durable batches that are missing when the store is opened are reported as well.
-//! - A lost disk is not a first start: [`rocks::RocksStore::open`] refuses a missing database.
+//! - *Persist before sending*: a batch that contains the replica's own block ([`Batch::own`]) is durable when
+//!   [`Store::commit`] returns, whatever durability was requested. Other replicas' blocks and state rows may be written
+//!   lazily, because they can be fetched or computed again.
+//! - The rows of one commit are written in one batch together with their height.
+//! - Every value has a checksum that binds it to its key. Corrupt data is reported, never returned
+//!   ([`StoreError::Corrupt`]). Durable batches that are missing when the store is opened are also reported.
+//! - A lost disk is never mistaken for a first start: [`rocks::RocksStore::open`] rejects a missing database.
+//! - *Copies*: state sync gives a lagging replica the rows as of the height of a signed state root. The store keeps
+//!   such a snapshot beside the live rows ([`Store::keep_copy`]), across restarts, until it is released.
+//! - *Staging*: the lagging replica collects the rows in a separate store ([`Store::stage`]), which never affects the
+//!   one being served. Once complete, it atomically replaces the old store ([`Store::adopt_staged`]). The own record
+//!   and the boot number carry over, so the replica cannot contradict its earlier messages.
 //!
-//! - *Copies*: a replica that is far behind is given the rows as they were at the height of a signed head. The store
-//!   keeps them beside its own ([`Store::keep_copy`]), over restarts, until they are released.
-//! - *Staging*: what such a replica is given gathers in a store of its own ([`Store::stage`]) and never touches the one
-//!   that is served. When it is whole it takes the place of the old one in one step ([`Store::adopt_staged`]), and own
-//!   record and boot number move along: what this replica once said stays said.
-//!
-//! After any error of [`Store::commit`] nobody knows what is on the disk, so the store takes no further batch: the
-//! replica stops and starts again from what it reads back.
+//! After any error from [`Store::commit`], the state on disk is unknown. The store then rejects further batches, and
+//! the replica must stop and restart from what it reads back.
 
 mod journal;
 pub mod memory;

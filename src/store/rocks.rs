@@ -1,24 +1,25 @@
-//! The store on disk: RocksDB.
+//! The on-disk store, built on RocksDB.
 //!
-//! A data directory holds `rocks/`, RocksDB's own, and `durable`, the mark of the `journal` module. Lazy batches go to
-//! the write-ahead log without waiting for the disk. Recovery after a crash is to a point in time: the log counts up to
-//! its first unsound record (the `log` module sees to it that RocksDB finds that one and stops). If that lies below the
-//! mark, what was durable is damaged and the database is refused.
+//! A data directory contains `rocks/`, which belongs to RocksDB, and `durable`, the marker of the `journal` module.
+//! Lazy batches are appended to the write-ahead log without a sync. Crash recovery is point-in-time: the log is
+//! replayed up to its first invalid record (the `log` module ensures that RocksDB finds that record and stops). If that
+//! point is below the marker, durable data is damaged and the database is rejected.
 //!
-//! A database whose state was copied from others takes the place of the one before it as the next *generation*:
+//! A database obtained by state sync replaces the previous one as the next *generation*:
 //!
 //! ```text
-//! rocks/, durable               generation 0, made by the ceremony
-//! generation-N/rocks, …/durable the others
-//! current                       number of the one that counts; generation 0 if the file is not there
-//! staged/rocks, …/durable       what is being copied from others
-//! copies/HEIGHT/                the rows at the height of a signed head, for others to copy: hard links to the same files
+//! rocks/, durable               generation 0, created by the key ceremony
+//! generation-N/rocks, …/durable later generations
+//! current                       number of the active generation; 0 if the file is absent
+//! staged/rocks, …/durable       a state sync in progress
+//! copies/HEIGHT/                hard-linked snapshot at a signed state root, served to other replicas
 //! ```
 //!
-//! The file `current` is replaced by a rename: before it the old generation counts, after it the new one. What does not
-//! count is removed when the store is opened.
+//! The file `current` is replaced by a rename, which switches atomically from the old generation to the new one.
+//! Inactive generations are removed when the store is opened.
 //!
-//! Cloned readers keep the database open: it closes, and its lock is free, when the store and all readers are dropped.
+//! Cloned readers keep the database open. It closes and releases its lock when the store and all readers have been
+//! dropped.
 
 mod ahead;
 mod generations;

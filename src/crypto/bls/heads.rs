@@ -1,10 +1,11 @@
-//! Threshold signatures for heads: a quorum signs.
+//! Threshold BLS signatures on state roots (*heads*), made by a quorum.
 //!
-//! The key is shared by number, any n − m of n, where m replicas may fail together at most; with a threshold these are
-//! the quorums. Under another structure, too, every quorum has so many members, so correct replicas can always sign;
-//! and of n − m signers, more than m since n > 2m, one is correct and keeps what it signed, whichever set failed: what
-//! a head is believed for. One key and one signature do for all structures, where a list of signatures would do as
-//! well.
+//! The key uses a plain threshold of n − m out of n, where m is the size of the largest fail-prone set. With a
+//! threshold structure, these sets are exactly the quorums. Under any other structure every quorum also has at least
+//! n − m members, so the correct replicas can always sign. Since n > 2m, the n − m signers are more than m, so
+//! whichever set is faulty, one signer is correct and retains the state that it signed. That is the guarantee of a
+//! signed state root. One key and one signature thus work for all structures; a list of individual signatures would
+//! give the same guarantee.
 
 use std::cell::Cell;
 use std::fmt;

@@ -1,30 +1,32 @@
-//! Threshold cryptography on BLS12-381: signatures under heads, encryption of sealed operations.
+//! Threshold cryptography on BLS12-381: signatures on state roots (*heads*), and encryption of sealed operations.
 //!
-//! The only module that touches `threshold_crypto` (and the `ff`, `group` and `pairing` that it re-exports). One key
-//! per purpose, and types per purpose: a key that signs heads decrypts nothing.
+//! This is the only module that uses `threshold_crypto`, and the `ff`, `group` and `pairing` crates that it re-exports.
+//! Each purpose has its own key and types, so a key that signs state roots cannot decrypt.
 //!
-//! - [`heads`]: Boneh, Lynn, Shacham, *Short Signatures from the Weil Pairing*, made threshold by Boldyreva (PKC 2003).
-//!   Public keys in G1 (48 bytes), signatures in G2 (96 bytes). A quorum signs; the signature is the same whoever
-//!   signed.
+//! - [`heads`]: Boneh, Lynn, Shacham, *Short Signatures from the Weil Pairing*, in the threshold version of Boldyreva
+//!   (PKC 2003). Public keys are in G1 (48 bytes) and signatures in G2 (96 bytes). A quorum signs, and the signature
+//!   does not depend on which replicas signed.
 //! - [`sealing`]: Baek and Zheng, *Simple and Efficient Threshold Cryptosystem from the Gap Diffie–Hellman Group*
-//!   (GLOBECOM 2003), secure against chosen ciphertexts: a ciphertext shows that its maker knows what is in it, and
-//!   everybody can check that before a share is made. A kernel opens it, whichever sets kernels are: the key is shared
-//!   linearly over them ([`super::lsss`]). Heads are signed by number alone.
+//!   (GLOBECOM 2003), which is secure against chosen-ciphertext attacks. A ciphertext proves that its creator knows the
+//!   plaintext, and anyone can verify this before producing a decryption share. Any kernel can decrypt, under any
+//!   adversary structure, because the key is shared linearly over the kernels ([`super::lsss`]). State roots always use
+//!   a plain threshold.
 //!
-//! # What is the crate's, and what is ours
+//! # Division of work with `threshold_crypto`
 //!
-//! The crate hashes to the curve, encrypts, makes shares and unmasks plaintexts. It has no domain separation: what is
-//! signed here is a digest with a domain of its own. Its hash to the curve is a sampler of its `pairing` dependency fed
-//! by `rand_chacha`, so another version of either would make other signatures: vectors under `tests/golden` are frozen.
-//! Checks are ours, because they need half as many final exponentiations that way, and can be done for many at a time
-//! ([`group::pairings_cancel`]); tests hold them against the crate's. So is interpolation.
+//! The crate hashes to the curve, encrypts, produces shares and unmasks plaintexts. It has no domain separation, so
+//! this module signs only digests that have their own domain. The crate's hash to the curve is a sampler from its
+//! `pairing` dependency driven by `rand_chacha`, so another version of either would change the signatures; the vectors
+//! in `tests/golden` pin them. This module implements verification itself, which halves the number of final
+//! exponentiations and allows batching ([`group::pairings_cancel`]). Tests compare the results with the crate's.
+//! Interpolation is also implemented here.
 //!
-//! Decoding: `pairing` refuses what is no point of the curve, coordinates that are not reduced, stray flag bits, and
-//! points outside the subgroup of prime order (by multiplication with the order). It accepts the identity; [`group`]
-//! refuses it. A committee's key shares must lie on one polynomial of the right degree, or decoding refuses them.
+//! On decoding, `pairing` rejects points that are not on the curve, unreduced coordinates, stray flag bits, and points
+//! outside the prime-order subgroup (by multiplying by the order). It accepts the identity, which [`group`] rejects.
+//! Decoding also rejects a committee's key shares unless they lie on one polynomial of the correct degree.
 //!
-//! Known weakness: the crate's multiplication by a secret takes a time that depends on the secret. Shares are made once
-//! for each message, in the node's own loop, and leave in blocks: nobody can time one.
+//! Known weakness: the crate's multiplication by a secret scalar is not constant-time. Each share is computed once per
+//! message, in the node's own loop, and is sent inside a block, so an attacker cannot time an individual computation.
 
 pub mod dealing;
 mod group;

@@ -1,32 +1,32 @@
-//! Threshold encryption: anybody seals to the cluster's key, a kernel of shares opens.
+//! Threshold encryption: anyone can encrypt to the cluster's key, and decryption needs shares from a kernel.
 //!
-//! A ciphertext of message m under key Y = xG is (U, V, W) = (rG, m ⊕ mask(rY), r·H(U, V)) with r random. It is valid
-//! if e(G, W) = e(U, H(U, V)): only who knows r can make W, so nobody can make another valid ciphertext out of one that
-//! he cannot read. Replica i's share is D_i = x_i U, valid if e(D_i, H(U, V)) = e(Y_i, W). Interpolation gives D = xU =
-//! rY, valid if e(D, H(U, V)) = e(Y, W), which is checked instead of each share; only if it fails are the shares looked
-//! at one by one.
+//! The ciphertext of a message m under the key Y = xG is (U, V, W) = (rG, m ⊕ mask(rY), r·H(U, V)) for a random r. It
+//! is valid if e(G, W) = e(U, H(U, V)). Computing W requires r, so an attacker cannot turn a ciphertext that it cannot
+//! read into another valid one. Replica i's decryption share is D_i = x_i U, which is valid if e(D_i, H(U, V)) = e(Y_i,
+//! W). Interpolation gives D = xU = rY, which is valid if e(D, H(U, V)) = e(Y, W). This combined check runs first, and
+//! shares are verified individually only if it fails.
 //!
-//! On the wire a ciphertext is U ‖ W ‖ V: 144 bytes and as many as the message has.
+//! The wire format is U ‖ W ‖ V: 144 bytes plus the length of the message.
 //!
 //! # One ciphertext for each U
 //!
-//! A share D_i is made of U alone, so it helps to open whatever has this U. What keeps an envelope closed until it is
-//! ordered is thus that nobody but its maker has a second valid ciphertext with its U, which he could have ordered
-//! first:
+//! A share D_i depends only on U, so it helps to decrypt every ciphertext with that U. A sealed operation therefore
+//! stays confidential until it is ordered only if no one but its creator can produce a second valid ciphertext with the
+//! same U, and have that ordered first:
 //!
-//! - To make one takes r, or r·H(U, V') for another V'. So H has to tell every two V apart. The crate's does not: it
-//!   hashes V itself up to 64 bytes, and SHA3-256(V) beyond. With (U, V, W), therefore, (U, SHA3-256(V), W) is valid
-//!   too. Here V is a padded message, whose length is a positive multiple of [`SEALED_PADDING`], and anything else is
-//!   no ciphertext: H always hashes the 80 bytes SHA3-256(V) ‖ U.
-//! - U and W have one encoding each: compressed, reduced, without stray flags, and never the identity. V is all the
-//!   rest.
-//! - Makers do not use an r twice, even if their generator repeats itself, as that of a machine started from an image
-//!   may: r is drawn from fresh randomness, the message and the key together, and an operation ends in a signature that
-//!   nobody else can foresee.
+//! - Producing one requires r, or r·H(U, V') for another V'. So H must distinguish all values of V. The crate's H does
+//!   not: it hashes V itself up to 64 bytes, and SHA3-256(V) above that. If (U, V, W) is valid, then so is (U,
+//!   SHA3-256(V), W). Here V is a padded message whose length is a positive multiple of [`SEALED_PADDING`], and any
+//!   other length is rejected, so H always hashes the 80 bytes SHA3-256(V) ‖ U.
+//! - U and W each have one encoding: compressed, reduced, without stray flags, and never the identity. V is all the
+//!   remaining bytes.
+//! - A sender never reuses r, even if its random generator repeats, as on a machine cloned from an image. The value r
+//!   is derived from fresh randomness, the message and the key, and every operation ends in a signature that no one
+//!   else can predict.
 //!
-//! To give tickets by U, so that of two envelopes with the same U the later one is void, would not help where this
-//! fails: the thief's would be the first, its shares would open the other, and the owner's registration would be void
-//! besides.
+//! Deduplicating by U, so that the later of two sealed operations with the same U is void, would not help if these
+//! properties failed. The attacker's ciphertext would be ordered first, its shares would decrypt the victim's, and the
+//! victim's registration would also be void.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,13 +1,14 @@
-//! Shares on their way to a member, through the hands of all others.
+//! Encryption of dealt shares, which other members relay to their recipient.
 //!
-//! Each member has a key for this on ristretto255. A dealer draws one scalar e for a dealing and publishes E = eB; with
-//! the member whose key is Y = yB it shares the point eY = yE, of which the pad for each share is hashed
-//! (Diffie–Hellman, as in ECIES). Pads need no authentication: a share is checked against its point.
+//! Each member has a transport key on ristretto255. For each dealing, the dealer draws one scalar e and publishes
+//! E = eB. With the member whose key is Y = yB it shares the point eY = yE, and the pad for each share is a hash of
+//! that point (Diffie–Hellman, as in ECIES). The pads need no authentication, because each share is verified against
+//! its commitment.
 //!
-//! Whoever got a bad share shows that point, with a proof that its logarithm to the base E is that of Y to the base B
-//! (Chaum and Pedersen, *Wallet Databases with Observers*, CRYPTO '92). Everybody can then read what the dealer wrote
-//! to it, and nothing else: a dealer proves that it knows e, bound to its dealing, so that it cannot take the E of
-//! another one and have that opened.
+//! A member that receives an invalid share reveals the shared point, with a proof that its discrete logarithm to the
+//! base E equals that of Y to the base B (Chaum and Pedersen, *Wallet Databases with Observers*, CRYPTO '92). Everyone
+//! can then decrypt what that dealer sent to that member, and nothing else. The dealer proves knowledge of e, bound to
+//! its dealing, so it cannot copy another dealer's E and have that dealer's shares revealed.
 
 use std::fmt;
 

@@ -1,20 +1,21 @@
-//! The secret power of a share that nobody proves, checked by its maker (reliability K13).
+//! Fault-attack countermeasures for signature shares that are computed without a proof.
 //!
-//! A share is x to a secret power. If one bit of that power, or of a number on the way to it, is wrong for a moment,
-//! the false share beside the right one, which others can work out later, could tell a bit of the secret. The proof was
-//! the check; without it there are two others, for some 8 % more work instead of four times as much.
+//! A share is x raised to a secret exponent. If a transient fault flips one bit of the exponent or of an intermediate
+//! value, comparing the faulty share with the correct one, which others can compute later, could reveal a bit of the
+//! secret. Verifying the proof detects such faults. Without a proof, two other measures apply, which add about 8 % to
+//! the work instead of four times as much.
 //!
-//! *Shamir's check* (EUROCRYPT 1997, rump session). The power is computed modulo N·r instead of N, with r a prime of
-//! one limb, and must come out modulo r as what a separate computation of one limb gives. That one has its exponent
-//! `s_i` mod r − 1 from the time when the secret was read. It notices a wrong bit in the exponent, at rest or while it
-//! is used, and any wrong step of the exponentiation, but for one error in 2⁶². r = 2q + 1 with q prime, so that nearly
-//! every base has an order of q or more, and no small error in the exponent goes unnoticed.
+//! *Shamir's check* (EUROCRYPT 1997, rump session). The exponentiation is done modulo N·r instead of N, where r is a
+//! one-limb prime, and the result modulo r must match a separate one-limb computation. That computation uses the
+//! exponent `s_i` mod r − 1, derived when the secret was loaded. The check detects a flipped exponent bit, at rest or
+//! in use, and any faulty step of the exponentiation, except with probability 2⁻⁶². Since r = 2q + 1 with q prime,
+//! almost every base has order at least q, and no small error in the exponent goes undetected.
 //!
-//! *Blinding* covers the rest. The base is x·v^t for a fresh secret t, and `v_i^t` takes that out again, which it does
-//! only if everything was right: if v or `v_i` in memory is not what it was, or what this check lets through is wrong,
-//! the share comes out multiplied by a power that nobody can know. After the check there is no secret left but t, which
-//! is used once. Against another N in memory both are of no use, so whoever has the key compares it with what was read,
-//! before a share goes out (`replica::rsa`).
+//! *Blinding* covers the remaining faults. The base is x·v^t for a fresh secret t, and `v_i^t` removes the blinding
+//! only if the whole computation was correct. If v or `v_i` is corrupted in memory, or a wrong value passes Shamir's
+//! check, the share is multiplied by an unpredictable power. After the check, the only secret still involved is t,
+//! which is used once. Neither measure protects against a corrupted N, so the key's holder compares N with the loaded
+//! value before it releases a share (`replica::rsa`).
 
 use crypto_bigint::modular::{FixedMontyForm, FixedMontyParams};
 use crypto_bigint::{Limb, NonZero, Odd, Uint};

@@ -1,21 +1,22 @@
-//! Shares without a proof, and who lied if they make no signature.
+//! Optimistic signing with shares that have no proof, and identification of Byzantine signers when it fails.
 //!
-//! A proof tells whose share is false. Whether any is false, the signature tells: it verifies or it does not. So nobody
-//! makes a proof until a set of shares has failed; then their makers and all others are asked once more, with proofs.
-//! What a share is worth without one:
+//! Proofs identify which share is invalid. Verifying the combined signature already shows whether any is. Proofs are
+//! therefore produced only after a set of shares has failed, when their signers and all other replicas are asked again
+//! for shares with proofs. Omitting the proofs is safe:
 //!
-//! * *It forges nothing.* A share is the same number `x_i`, with less beside it.
-//! * *A liar is found by the next signature.* A kernel of proven shares fixes `x_j²` for every replica j, by
-//!   interpolation in the exponent ([`RsaPublic::liars`]). Whoever gave another number before has lied, whatever it
-//!   says or does not say later. Of shares that failed together one at least is such.
-//! * *Nobody correct is blamed.* A share is a function of key and message: a correct replica gives the same one with a
-//!   proof and without. What it is compared with does not come from liars, since each number of that kernel has its
-//!   proof verified; that the kernel made a signature is not enough, for errors of two liars can cancel out.
+//! * *It enables no forgery.* A share is the same number `x_i`, with less information attached.
+//! * *The next signature identifies a Byzantine signer.* A kernel of proven shares determines `x_j²` for every replica
+//!   j, by interpolation in the exponent ([`RsaPublic::liars`]). A replica that earlier sent a different value is
+//!   Byzantine, whatever it sends or withholds later. Every failed set contains at least one such share.
+//! * *No correct replica is blamed.* A share is a function of the key and the message, so a correct replica sends the
+//!   same value with and without a proof. Byzantine replicas cannot influence the reference value, because the proof of
+//!   every share in the kernel is verified. A valid combined signature would not be enough, since the errors of two
+//!   Byzantine signers can cancel.
 //!
-//! Squares are compared, which is all that a proof speaks of and all that a signature takes in: −`x_i` does no harm,
-//! and is no lie.
+//! Shares are compared by their squares, which are all that the proof covers and all that the signature uses. Sending
+//! −`x_i` is harmless and is not treated as a fault.
 //!
-//! What its maker checks, who has no proof of its own to verify: [`super::guard`].
+//! [`super::guard`] describes what a signer checks when it has no proof of its own to verify.
 
 use std::collections::BTreeMap;
 

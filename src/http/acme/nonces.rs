@@ -1,27 +1,29 @@
-//! Nonces (RFC 8555 §6.5) that count at every replica, whichever gave them: many clients know all replicas by one name,
-//! and each request reaches another one. Small ones give up when a nonce is refused.
+//! ACME nonces (RFC 8555 §6.5) that every replica accepts, whichever replica issued them. Many clients reach all
+//! replicas under one host name, so consecutive requests go to different replicas, and simple clients give up when a
+//! nonce is rejected.
 //!
 //! ```text
-//! nonce = replica, u8 ‖ when it gave it, in ms, u64 ‖ 16 random bytes ‖ for each replica 8 bytes of a MAC over these
+//! nonce = issuing replica, u8 ‖ issue time in ms, u64 ‖ 16 random bytes ‖ an 8-byte MAC over these for each replica
 //! ```
 //!
-//! in base64url. Each two replicas have a key for their MACs from their keys for links, which all know from the genesis. A
-//! signature in their place took as long as all else that a stranger's request costs, and each answer has a nonce.
-//! Whoever guesses a MAC has a nonce that nobody gave him, and has gained nothing.
+//! The nonce is encoded in base64url. Each pair of replicas derives a MAC key from their link keys, whose public halves
+//! are in the genesis. MACs are used because every response carries a nonce, and a signature would double the cost of
+//! an unauthenticated request. Guessing a MAC yields only a nonce that was never issued, which gives an attacker no
+//! advantage.
 //!
-//! # Deviation: a nonce counts once at each replica, not once at all
+//! # Deviation: a nonce is single-use per replica, not per cluster
 //!
-//! That would take an ordered operation for each request. So whoever keeps a signed request of somebody else's can send
-//! it to each of the other replicas, and to one that has started again, for an hour. Nothing comes of it: what changes
-//! anything is ordered, and ordered requests are executed once, since their digest is remembered; all others only ask
-//! for what their URLs and the public state say.
+//! Cluster-wide single use would need a consensus operation for every request. An attacker who captures a signed
+//! request can therefore replay it for up to an hour, once to each other replica and to any replica that has restarted.
+//! This has no effect. Requests that change state go through consensus, which records their digests and executes each
+//! only once. All other requests return only what their URLs and the public state already reveal.
 //!
-//! # What is remembered
+//! # Stored state
 //!
-//! Used nonces only, so that whoever asks for millions has cost nothing: [`MAX_USED_NONCES`] of each replica's. When
-//! there are more, the oldest are forgotten, and nothing as old counts any more; clients take a new one, as §6.5 has
-//! them do. Each replica's are counted by themselves, so a corrupt one that gives millions for times to come has only
-//! its own forgotten.
+//! Only used nonces are stored, so requesting millions of nonces consumes no memory. The limit is [`MAX_USED_NONCES`]
+//! per issuing replica. Above it, the oldest are evicted and all nonces of that age or older are rejected; clients then
+//! retry with a new one, as §6.5 specifies. Because the limit is per issuer, a Byzantine replica that issues millions
+//! of future-dated nonces evicts only its own.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

@@ -1,26 +1,26 @@
-//! RocksDB's log and its manifest, looked at before RocksDB reads them.
+//! Validation of RocksDB's write-ahead log and manifest before RocksDB reads them.
 //!
-//! Both are files of records. RocksDB replays its log up to the first record that is bad (point in time recovery), but
-//! looks for good ones behind it, and the search of its release 11.8 does not end at a record whose type byte says that
-//! it is of a recycled log, in a log that began otherwise (`ReadPhysicalRecord` in `db/log_reader.cc` returns without a
-//! step forward): one flipped bit of a type byte is enough. So:
+//! Both files are sequences of records. RocksDB replays its log up to the first invalid record (point-in-time
+//! recovery), but then scans for valid records after it. In release 11.8, this scan never terminates at a record whose
+//! type byte denotes a recycled log, in a log that did not start as one (`ReadPhysicalRecord` in `db/log_reader.cc`
+//! returns without advancing). One flipped bit in a type byte is enough to cause this. Therefore:
 //!
-//! - Each log is cut off behind the beginning of its first bad record. Nothing that counts is lost by this, and RocksDB
-//!   still sees that something is missing, so that a later log does not count either unless it goes on exactly there.
-//!   Whether what is missing was durable is judged afterwards, by the mark. Until then a copy of the log is kept beside
-//!   it.
-//! - A manifest with a bad record is refused, as RocksDB would do if it came to its end.
+//! - Each log is truncated just after the start of its first invalid record. This discards nothing that would be
+//!   replayed, and RocksDB still sees that data is missing, so it also ignores a later log unless that log continues at
+//!   exactly this point. The durability marker then determines whether the missing data was durable. Until that check,
+//!   a copy of the log is kept beside it.
+//! - A manifest with an invalid record is rejected, as RocksDB would reject it if its scan terminated.
 //!
-//! What a power cut leaves at the end of a file, half a header or half a record, is left to RocksDB.
+//! A partial header or record at the end of a file, as a power failure leaves it, is left for RocksDB to handle.
 //!
 //! ```text
-//! file   = blocks of 32,768 bytes, the last one perhaps shorter
-//! block  = records, and fewer bytes than a header takes at its end
+//! file   = blocks of 32,768 bytes; the last may be shorter
+//! block  = records, then padding shorter than a header
 //! record = checksum (4) ‖ length (2) ‖ type (1) ‖ payload
 //! ```
 //!
-//! Numbers are little-endian; the checksum is CRC-32C over type and payload, masked (RocksDB, `db/log_format.h`). Logs
-//! are never recycled here.
+//! Numbers are little-endian. The checksum is a masked CRC-32C of the type and payload (RocksDB, `db/log_format.h`).
+//! This store never recycles logs.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
