@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes a Debian package (deb(5)) of a built `torrens`: deploy/package.sh BINARY OUT.deb
-# The same binary gives the same package, with the time of $SOURCE_DATE_EPOCH or of the last commit.
+# Builds a Debian package from a `torrens` binary: deploy/package.sh BINARY OUT.deb
+# The result is reproducible. Timestamps come from $SOURCE_DATE_EPOCH or the last commit.
 set -eu
 [ $# = 2 ] || { echo "usage: deploy/package.sh BINARY OUT.deb" >&2; exit 2; }
 binary=$(realpath "$1") out=$(realpath "$2")
@@ -15,7 +15,7 @@ root=$work/root
 mkdir -p "$root/DEBIAN" "$root/etc/torrens"
 install -d -m 700 "$root/var/lib/torrens"
 
-# Debuggers' tables are left out; names of functions stay, for backtraces.
+# Strip debug information, but keep symbols for backtraces.
 install -D "$binary" "$root/usr/bin/torrens"
 strip --strip-debug "$root/usr/bin/torrens"
 
@@ -30,10 +30,20 @@ completions zsh zsh/vendor-completions/_torrens
 completions fish fish/vendor_completions.d/torrens.fish
 
 install -D -m 644 -t "$root/usr/lib/systemd/system" torrens-*.service torrens-*.timer
-install -D -m 644 ../LICENSE "$root/usr/share/doc/torrens/copyright"
+
+# The manual and the samples keep the repository's layout, so that links between them work.
+doc=$root/usr/share/doc/torrens
+install -D -m 644 ../LICENSE "$doc/copyright"
+ln -s copyright "$doc/LICENSE"
+install -m 644 -t "$doc" ../README.md ../CHANGELOG.md ../CONTRIBUTING.md ../SECURITY.md
+install -D -m 644 -t "$doc/docs" ../docs/*.md ../docs/*.json ../docs/*.png
+install -D -m 644 -t "$doc/config" ../config/*.toml
+install -D -m 644 -t "$doc/deploy" Containerfile ./*.conf torrens-*.service
+install -D -m 644 -t "$doc/deploy/prometheus" prometheus/*
+
 install -m 755 -t "$root/DEBIAN" debian/postinst debian/prerm debian/postrm
 
-# dpkg-shlibdeps looks for a source package around it.
+# dpkg-shlibdeps requires a debian/control file.
 mkdir -p "$work/debian"
 touch "$work/debian/control"
 libraries=$(cd "$work" && dpkg-shlibdeps -O -e"$root/usr/bin/torrens" | sed -n 's/^shlibs:Depends=//p')
@@ -46,10 +56,10 @@ Section: net
 Priority: optional
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f1)
 Depends: $libraries, passwd
-Description: DNS registry and certificate authority that no single party controls
+Description: Byzantine-fault-tolerant DNS registry and certificate authority
  Several operators, who need not trust each other, each run a replica. Together
- they register names, serve them as signed DNS and issue certificates for them.
+ they register names, serve them with DNSSEC and issue certificates for them.
  .
- This package has the replica, and the command for owners of names.
+ This package contains the replica, the client commands and the manual.
 END
 dpkg-deb --root-owner-group --build "$root" "$out" >/dev/null

@@ -1,4 +1,4 @@
-//! The Debian package, made of the `torrens` under test: what it brings, and that this runs.
+//! Builds the Debian package from the `torrens` under test and checks its contents. `operators` runs its units.
 
 use std::fs;
 use std::os::unix::net::UnixDatagram;
@@ -62,6 +62,12 @@ fn the_package_brings_the_command_its_manual_completions_units_and_places_for_ke
         ("/usr/lib/systemd/system/torrens-certificate@.service", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-certificate@.timer", "-rw-r--r--"),
         ("/usr/share/doc/torrens/copyright", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/README.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/CHANGELOG.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/docs/deployment.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/docs/runbook.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/config/policy.toml", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/deploy/prometheus/torrens.rules.yml", "-rw-r--r--"),
         ("/etc/torrens/", "drwxr-xr-x"),
         ("/var/lib/torrens/", "drwx------"),
     ] {
