@@ -1,4 +1,4 @@
-//! Two services that know each other by the network's certificates alone, as `deploy/acme.md` has them: nginx and curl.
+//! Mutual TLS between nginx and curl with the cluster's certificates, as `docs/certificates.md` describes it.
 
 use std::fs;
 use std::process::{Command, Stdio};

@@ -1,12 +1,14 @@
-//! Four organisations with a machine each start a network by the commands of `deploy/README.md`, and go through what
-//! machines go through, while a resolver and its clients notice nothing.
+//! Four operators on separate hosts follow the deployment guides, with the Debian package and its units.
+//!
+//! Commands run as the manual prints them. Only names, addresses and fingerprints are filled in, absolute paths are
+//! placed under each host's folder, and [`Network::systemctl`] stands in for systemd.
 
 use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use tempfile::TempDir;
@@ -15,6 +17,7 @@ use torrens::directory::rules::NEWEST;
 
 use crate::support::eventually;
 use crate::support::hosts::Hosts;
+use crate::support::manual::Page;
 use crate::support::process::{Process, Run, signal};
 
 const NAMES: [&str; 4] = ["St Mary's Hospital", "University", "Archive", "Exchange point"];
@@ -23,7 +26,7 @@ const CARDS: [&str; 4] = ["st-marys.card", "university.card", "archive.card", "e
 /// Where owners and resolvers are.
 const CLIENT: usize = 4;
 
-/// Dropped, it tells a thread to stop: after a failed assertion too.
+/// Stops a thread when dropped, even after a failed assertion.
 struct Stop<'a>(&'a AtomicBool);
 
 impl Drop for Stop<'_> {
@@ -36,39 +39,38 @@ fn last_release() -> Option<String> {
     std::env::var("TORRENS_LAST_RELEASE").ok()
 }
 
-/// The command in the guide that begins like this: one line, whatever lines it is written in.
-fn guide(beginning: &str) -> String {
-    let text = fs::read_to_string("deploy/README.md").unwrap().replace("\\\n", " ");
-    let command = text.lines().map(|line| line.trim().trim_start_matches(['#', '$']).trim());
-    let found = command.filter(|line| line.starts_with(beginning)).max_by_key(|line| line.len());
-    found.unwrap_or_else(|| panic!("deploy/README.md has no command `{beginning}`")).to_owned()
+fn guide(page: &str) -> Page {
+    Page::read(format!("docs/{page}.md"))
 }
 
-/// Before its upgrade a replica runs as the last release, which knows no later rules. 20 ms lie between two replicas,
-/// there and back.
+/// Before its upgrade a replica acts as a release that supports no later protocol version. The round-trip time between
+/// replicas is 20 ms.
 const LAST_RELEASE: &str = "--known-rules 13 --link-delay 10";
 const THIS_RELEASE: &str = "--link-delay 10";
+
+/// Without network namespaces, all tests would use the same loopback addresses.
+fn exclusive() -> MutexGuard<'static, ()> {
+    static ADDRESSES: Mutex<()> = Mutex::new(());
+    ADDRESSES.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 struct Network {
     hosts: Hosts,
     /// By host, what its replica is started with.
-    options: [&'static str; 4],
+    options: [String; 4],
     replicas: Vec<Option<Process>>,
     folder: TempDir,
 }
 
 impl Network {
-    /// The package on each machine: of the last release, if `TORRENS_LAST_RELEASE` names its binary.
-    fn installed() -> Self {
+    /// Five hosts with the package of `binary`, whose replicas will start with `options`.
+    fn installed(binary: &str, options: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let hosts = Hosts::new(5, folder.path());
-        let mut network = Self { hosts, options: [LAST_RELEASE; 4], replicas: (0..4).map(|_| None).collect(), folder };
-        if let Some(binary) = last_release() {
-            network.options = [""; 4];
-            network.install(&binary, 0..5);
-        } else {
-            network.install(env!("CARGO_BIN_EXE_torrens"), 0..5);
-        }
+        let (options, replicas) = ([options; 4].map(str::to_owned), (0..4).map(|_| None).collect());
+        let network = Self { hosts, options, replicas, folder };
+        network.install(binary, 0..5);
+        (0..4).for_each(|host| fs::create_dir_all(network.file(host, "media/usb")).unwrap());
         network
     }
 
@@ -91,12 +93,13 @@ impl Network {
         let mut shell = self.hosts.command(host, "sh");
         let path = format!("{}:{}", root.join("usr/bin").display(), std::env::var("PATH").unwrap());
         shell.env("PATH", path).env("HOME", &root).env_remove("XDG_CONFIG_HOME").env_remove("XDG_STATE_HOME");
+        shell.env_remove("TORRENS_CLUSTER");
         shell
     }
 
     fn here(&self, host: usize, line: &str) -> String {
         let root = self.hosts.folder(host).display().to_string();
-        ["/var/lib/torrens", "/etc/torrens", "/usr/bin/torrens"]
+        ["/var/lib/torrens", "/etc/torrens", "/usr/bin/torrens", "/var/backups", "/media/usb"]
             .iter()
             .fold(line.to_owned(), |line, path| line.replace(path, &format!("{root}{path}")))
     }
@@ -109,13 +112,61 @@ impl Network {
         self.folder.path().join(format!("replica-{host}.log"))
     }
 
-    /// As the service manager does by the unit that came with the package.
+    /// Runs commands of the manual in order, and waits for the replica after each `systemctl start` or `restart`.
+    fn follow(&mut self, host: usize, commands: &[String]) {
+        for command in commands {
+            let words = shlex::split(command).unwrap();
+            match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+                ["systemctl", ref arguments @ ..] => self.systemctl(host, arguments),
+                // The namespace has a single user, so only check that the files exist.
+                ["chown", "-R", "torrens:", ref files @ ..] | ["chown", "torrens:", ref files @ ..] => {
+                    self.run(host, &format!("ls {}", files.join(" "))).ok();
+                }
+                _ => _ = self.run(host, command).ok(),
+            }
+        }
+    }
+
+    fn systemctl(&mut self, host: usize, arguments: &[&str]) {
+        match *arguments {
+            ["set-environment", setting] => {
+                self.options[host] = setting.strip_prefix("TORRENS_OPTIONS=").unwrap().into()
+            }
+            ["unset-environment", "TORRENS_OPTIONS"] => self.options[host].clear(),
+            ["status", "torrens-replica"] => assert!(self.replicas[host].as_mut().unwrap().ended().is_none()),
+            ["enable", "--now", "torrens-replica"] => self.start(host),
+            ["stop", "torrens-replica"] => assert!(self.replicas[host].take().unwrap().stop().success()),
+            ["start", "torrens-replica"] => {
+                self.start(host);
+                eventually("the started replica", || self.is_ready(host));
+            }
+            ["restart", unit] => ["stop", "start"].into_iter().for_each(|verb| self.systemctl(host, &[verb, unit])),
+            // An enabled timer is run once.
+            ["start", unit] | ["enable", "--now", unit] => {
+                let (template, instance) = unit.trim_end_matches(".timer").split_once('@').unwrap();
+                let line = self.setting(host, &format!("{template}@.service"), "ExecStart");
+                self.run(host, &line.replace("%i", instance)).ok();
+            }
+            _ => panic!("unsupported: systemctl {arguments:?}"),
+        }
+    }
+
+    /// A value from a unit file of the installed package.
+    fn setting(&self, host: usize, unit: &str, key: &str) -> String {
+        let unit = fs::read_to_string(self.file(host, "usr/lib/systemd/system").join(unit)).unwrap();
+        unit.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix('=')).unwrap().to_owned()
+    }
+
+    /// Starts the replica with its unit's command line and credential.
     fn start(&mut self, host: usize) {
-        let unit = fs::read_to_string(self.file(host, "usr/lib/systemd/system/torrens-replica.service")).unwrap();
-        let line = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).unwrap();
+        let setting = |key| self.setting(host, "torrens-replica.service", key);
+        let (line, credential, credentials) = (setting("ExecStart"), setting("LoadCredential"), self.file(host, "run"));
+        let (name, source) = credential.split_once(':').unwrap();
+        fs::create_dir_all(&credentials).unwrap();
+        fs::copy(self.here(host, source), credentials.join(name)).unwrap();
         let mut shell = self.shell(host);
-        shell.args(["-c", &format!("exec {}", self.here(host, line))]).stdout(Stdio::null());
-        shell.env("TORRENS_OPTIONS", self.options[host]).env("CREDENTIALS_DIRECTORY", self.file(host, "etc/torrens"));
+        shell.args(["-c", &format!("exec {}", self.here(host, &line))]).stdout(Stdio::null());
+        shell.env("TORRENS_OPTIONS", &self.options[host]).env("CREDENTIALS_DIRECTORY", credentials);
         self.replicas[host] = Some(Process::start(&mut shell, &self.log(host)));
     }
 
@@ -154,51 +205,108 @@ impl Network {
     }
 }
 
-/// From `operator new` to replicas that run: the guide's steps 1 to 5. Gives the fingerprint that members publish.
-fn start_by_the_guide(network: &mut Network) -> String {
+/// Follows the deployment guide, from `operator new` to a client that trusts the running cluster.
+fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
+    let guide = guide("deployment");
     for host in 0..4 {
-        let new = guide("torrens operator new").replace("St Mary's Hospital", NAMES[host]);
+        let new = guide.command("torrens operator new").replace("St Mary's Hospital", NAMES[host]);
         network.run(host, &new.replace("torrens.example.org", &network.hosts.address(host))).ok();
         fs::copy(network.file(host, "var/lib/torrens/card"), network.file(0, CARDS[host])).unwrap();
     }
     fs::copy("zones/names.example.zone", network.file(0, "names.example.zone")).unwrap();
-    network.run(0, &guide("torrens zone check")).ok();
-    network.run(0, &guide("torrens network plan")).ok();
-    // As the last release plans it: names cost nothing, and nobody waits.
-    let plan = fs::read_to_string(network.file(0, "plan.toml")).unwrap();
-    assert!(plan.contains("price = \"on\""), "{plan}");
-    let plan = plan.replace("price = \"on\"", "price = \"off\"");
-    let plan = plan.replace("decision-delay = \"5d\"", "decision-delay = \"0s\"");
-    fs::write(network.file(0, "plan.toml"), plan.replacen(&format!("rules = {NEWEST}"), "rules = 13", 1)).unwrap();
-    for host in 1..4 {
-        fs::copy(network.file(0, "plan.toml"), network.file(host, "plan.toml")).unwrap();
-        let shown = network.run(host, &guide("torrens network show")).ok();
+    network.follow(0, &guide.section("2. Write the plan").commands());
+    let plan = edit_plan(fs::read_to_string(network.file(0, "plan.toml")).unwrap());
+    for host in 0..4 {
+        fs::write(network.file(host, "plan.toml"), &plan).unwrap();
+        let shown = network.run(host, &guide.command("torrens network show")).ok();
         assert!(NAMES.iter().all(|name| shown.contains(name)), "{shown}");
     }
-    let join = guide("torrens network join") + " --fixture-primes";
+    let join = guide.command("torrens network join") + " --fixture-primes --json";
     let joined = std::thread::scope(|scope| {
         let (network, join) = (&*network, &join);
         let joining: Vec<_> = (0..4).map(|host| scope.spawn(move || network.run(host, join).ok())).collect();
         joining.into_iter().map(|member| member.join().unwrap()).collect::<Vec<_>>()
     });
     let last_joined = Instant::now();
-    for host in 0..4 {
-        network.run(host, &guide("mv /var/lib/torrens/secrets.key")).ok();
-        network.start(host);
-    }
+    (0..4).for_each(|host| network.follow(host, &guide.section("5. Start the replica").commands()));
     (0..4).for_each(|host| eventually("a replica takes part", || network.is_ready(host)));
     eprintln!("from the end of `join` to ready: {:?}", last_joined.elapsed());
-    joined[0].split("own way: ").nth(1).unwrap().lines().next().unwrap().to_owned()
+
+    let joined: serde_json::Value = serde_json::from_str(&joined[0]).unwrap();
+    let trust = guide.command("torrens trust add").replace("torrens.example.org", &network.hosts.address(2));
+    let trust = trust.replace(trust.split('"').nth(1).unwrap(), joined["fingerprint"].as_str().unwrap());
+    network.run(CLIENT, &trust).ok();
+    network.run(CLIENT, &guide.command("torrens status")).ok();
+}
+
+/// Has three operators run `command`, and sends their approvals to the client host.
+fn approve(network: &Network, command: &str) {
+    for (host, approval) in APPROVALS.into_iter().enumerate().take(3) {
+        network.run(host, &command.replace(APPROVALS[0], approval)).ok();
+        fs::copy(network.file(host, approval), network.file(CLIENT, approval)).unwrap();
+    }
+}
+
+#[test]
+fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
+    let _addresses = exclusive();
+    let mut network = Network::installed(env!("CARGO_BIN_EXE_torrens"), "");
+    deploy(&mut network, |plan| plan);
+
+    let policy = guide("zone-policy");
+    network.run(CLIENT, &policy.command("torrens network propose")).ok();
+    (0..3).for_each(|host| _ = fs::copy(network.file(CLIENT, "draft"), network.file(host, "draft")).unwrap());
+    approve(&network, &policy.command("torrens operator approve"));
+    network.run(CLIENT, &policy.command("torrens network change")).ok();
+    fs::copy(network.file(0, "plan.registry.key"), network.file(CLIENT, "plan.registry.key")).unwrap();
+    network.run(CLIENT, &policy.command("torrens registry invite")).ok();
+    let codes = fs::read_to_string(network.file(CLIENT, "codes")).unwrap();
+    let code = codes.split_whitespace().find(|word| word.starts_with("torrens-invitation:")).unwrap();
+
+    // The invitation saves the proof of work.
+    let (encrypted, address) = (guide("encrypted-dns"), network.hosts.address(0));
+    let fill_in = |line: &str| match line.replace("192.0.2.1", &address) {
+        line if line.starts_with("torrens title register") => format!("{line} --invitation {code}"),
+        line => line,
+    };
+    let commands = |section| encrypted.section(section).commands().iter().map(|it| fill_in(it)).collect::<Vec<_>>();
+    network.follow(0, &commands("Get a certificate"));
+    let (_, listeners) = encrypted.blocks().find(|(language, _)| *language == "toml").unwrap();
+    let config = network.file(0, "var/lib/torrens/replica.toml");
+    fs::write(&config, fs::read_to_string(&config).unwrap().replacen("[dns]\n", &fill_in(listeners), 1)).unwrap();
+    network.follow(0, &commands("Enable the listeners"));
+
+    // The restored replica must still find its certificate, and so must the renewal unit.
+    let backup = guide("backup");
+    network.follow(0, &backup.section("Make a backup").commands());
+    network.follow(0, &backup.section("Restore a backup").commands());
+    network.follow(
+        0,
+        &[encrypted.command("systemctl start"), fill_in(&encrypted.command("dig @192.0.2.1 dns0.names.example +tls"))],
+    );
+
+    network.systemctl(1, &["stop", "torrens-replica"]);
+    fs::remove_dir_all(network.file(1, "var/lib/torrens/data")).unwrap();
+    network.follow(1, &backup.section("Replace a lost database").commands());
+    network.follow(1, &backup.section("Move to a new cluster").commands());
+    let exported = fs::read_to_string(network.file(1, "zones/names.example.zone")).unwrap();
+    assert!(exported.contains("dns0.names.example"), "{exported}");
 }
 
 #[test]
 fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_troubles() {
-    let mut network = Network::installed();
-    let fingerprint = start_by_the_guide(&mut network);
-
-    let trust = guide("torrens trust add").replace("torrens.example.org", &network.hosts.address(2));
-    let trust = trust.replace(trust.split('"').nth(1).unwrap(), &fingerprint);
-    network.run(CLIENT, &trust).ok();
+    let _addresses = exclusive();
+    let mut network = match last_release() {
+        Some(binary) => Network::installed(&binary, ""),
+        None => Network::installed(env!("CARGO_BIN_EXE_torrens"), LAST_RELEASE),
+    };
+    // An earlier protocol version leaves something to upgrade to. Registration is free and has no delays.
+    deploy(&mut network, |plan| {
+        assert!(plan.contains("price = \"on\""), "{plan}");
+        let plan = plan.replace("price = \"on\"", "price = \"off\"");
+        let plan = plan.replace("decision-delay = \"5d\"", "decision-delay = \"0s\"");
+        plan.replacen(&format!("rules = {NEWEST}"), "rules = 13", 1)
+    });
     for line in [
         "torrens key generate --out alice.key",
         "torrens title register alice.names.example --key alice.key",
@@ -265,18 +373,14 @@ fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_
         for host in upgraded.clone() {
             let replica = network.write().unwrap().replicas[host].take().unwrap();
             assert!(replica.stop().success());
-            network.write().unwrap().options[host] = THIS_RELEASE;
+            network.write().unwrap().options[host] = THIS_RELEASE.into();
             network.write().unwrap().start(host);
             is_ready(host);
             owner_changes_a_record();
         }
         let run = |host: usize, line: &str| network.read().unwrap().run(host, line);
-        for (host, approval) in APPROVALS.into_iter().enumerate().take(3) {
-            run(host, &guide("torrens operator approve").replace(APPROVALS[0], approval)).ok();
-            let file = |at| network.read().unwrap().file(at, approval);
-            fs::copy(file(host), file(CLIENT)).unwrap();
-        }
-        let upgrade = guide("torrens network upgrade");
+        approve(&network.read().unwrap(), &guide("upgrades").command("torrens operator approve"));
+        let upgrade = guide("upgrades").command("torrens network upgrade");
         if upgraded.contains(&3) {
             run(CLIENT, &upgrade).ok();
         } else {
@@ -287,7 +391,7 @@ fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_
             let log = fs::read_to_string(network.read().unwrap().log(3)).unwrap();
             assert!(log.contains("Install a later one, and start again: nothing is lost"), "{log}");
             owner_changes_a_record();
-            network.write().unwrap().options[3] = THIS_RELEASE;
+            network.write().unwrap().options[3] = THIS_RELEASE.into();
             network.write().unwrap().start(3);
             is_ready(3);
         }

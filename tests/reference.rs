@@ -30,6 +30,11 @@ fn limits_match_the_code() {
 }
 
 #[test]
+fn configuration_keys_and_defaults_match_the_code() {
+    Run::of(&mut unittest("manual.Configuration")).ok();
+}
+
+#[test]
 fn markdown_links_resolve() {
     Run::of(&mut unittest("manual.Links")).ok();
 }

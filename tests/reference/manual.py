@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import tomllib
 import unittest
 from pathlib import Path
 
@@ -114,6 +115,55 @@ class Limits(unittest.TestCase):
                     self.assertAlmostEqual(int(number) * self.UNITS[unit], value * scale)
 
 
+class Configuration(unittest.TestCase):
+    PAGE = read("docs/configuration.md")
+
+    def documented(self, heading):
+        """The first two columns of the key tables under a heading, including its subsections."""
+        level = heading.split()[0]
+        section = re.split(rf"\n#{{2,{len(level)}}} ", self.PAGE.split(f"\n{heading}\n")[1])[0]
+        return dict(re.findall(r"^\| `([\w-]+)` \| ([^|]+) \|", section, re.M))
+
+    def accepted(self, file, struct):
+        """The keys that serde accepts for a struct."""
+        code = read(f"src/config/{file}.rs")
+        attributes = re.search(rf"((?:#\[.*\n)+)(?:pub\S* )?struct {struct} {{", code)[1]
+        body = re.search(rf"struct {struct} {{(.*?)\n}}", code, re.S)[1]
+        self.assertIn("deny_unknown_fields", attributes)
+        fields = re.findall(r'(?:rename = "([\w-]+)".*\n)?^    (?:pub\S* )?(\w+):', body, re.M)
+        return {renamed or name.replace("_", "-" if "kebab-case" in attributes else "_") for renamed, name in fields}
+
+    def test_replica_keys(self):
+        tables = set(re.findall(r"^### `\[+(\w+)", self.PAGE, re.M))
+        self.assertEqual(set(self.documented("### Top level")) | tables, self.accepted("replica", "Written"))
+        for table, file, struct in (
+            ("[listen]", "replica", "Listen"),
+            ("[dns]", "dns", "Dns"),
+            ("[http]", "http", "Http"),
+            ("[[primary]]", "primaries", "WrittenPrimary"),
+        ):
+            self.assertEqual(set(self.documented(f"### `{table}`")), self.accepted(file, struct), table)
+
+    def test_replica_defaults(self):
+        defaults = self.documented("## replica.toml")
+        for key, constant in (("rate_limit", "DEFAULT_RATE_LIMIT"), ("submission_rate", "DEFAULT_SUBMISSION_RATE")):
+            value = re.search(rf"const {constant}: \w+ = (\d+);", source("src/limits"))[1]
+            self.assertEqual(defaults[key], f"`{value}`")
+
+    def test_policy_keys_and_defaults(self):
+        documented = self.documented("## Zone policy")
+        self.assertEqual(set(documented), self.accepted("policy", "Options"))
+        # A unit test in src/config/policy.rs checks that this file holds the defaults.
+        defaults = tomllib.loads(read("config/policy.toml"))["default"]
+        self.assertEqual({key: json.loads(value.strip("`")) for key, value in documented.items()}, defaults)
+
+    def test_structure_keys(self):
+        documented = self.documented("## Failure structures")
+        self.assertEqual(set(documented), self.accepted("structure", "Written"))
+        for key in ("threshold", "weights"):
+            self.assertEqual(set(re.findall(r"(\w+) =", documented[key])), self.accepted("structure", key.title()))
+
+
 def pages():
     """The project's Markdown files. Works without git, as in a source archive."""
     for directory, children, files in os.walk(ROOT):
@@ -146,3 +196,7 @@ class Links(unittest.TestCase):
                 broken.append(f"{page.relative_to(ROOT)}: {destination}")
         if broken:
             self.fail("broken links:\n" + "\n".join(broken))
+
+    def test_readme_lists_every_page(self):
+        listed = set(re.findall(r"^\| \[[^\]]+\]\(docs/([\w-]+\.md)\)", read("README.md"), re.M))
+        self.assertEqual(listed, {page.name for page in (ROOT / "docs").glob("*.md")})

@@ -11,6 +11,7 @@ pub mod corpus;
 pub mod dns;
 pub mod example_zone;
 pub mod hosts;
+pub mod manual;
 pub mod nsupdate;
 pub mod owner;
 pub mod pebble;
