@@ -325,7 +325,7 @@ fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_
     let set_again = "torrens title set alice.names.example --key alice.key '@ A 192.0.2.7'";
     let history = "torrens title history alice.names.example";
     network.run(CLIENT, set_again).ok();
-    assert!(!network.run(CLIENT, history).ok().contains("records set as they were"));
+    assert!(!network.run(CLIENT, history).ok().contains("records set, unchanged"));
     let _resolver = network.resolver();
     eventually("a resolver", || network.resolves("alice.names.example"));
 
@@ -384,7 +384,7 @@ fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_
         if upgraded.contains(&3) {
             run(CLIENT, &upgrade).ok();
         } else {
-            run(CLIENT, &upgrade).wrong("replica-3. Have them upgraded first");
+            run(CLIENT, &upgrade).wrong("replica-3. Upgrade them first");
             run(CLIENT, &(upgrade + " --leave-behind 3")).ok();
             let left_behind = network.write().unwrap().replicas[3].take().unwrap();
             assert!(!left_behind.wait().success());
@@ -405,7 +405,7 @@ fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_
             }
         });
         run(CLIENT, set_again).ok();
-        assert!(run(CLIENT, history).ok().contains("records set as they were"));
+        assert!(run(CLIENT, history).ok().contains("records set, unchanged"));
         let pending = run(CLIENT, &order);
         assert!(pending.err.contains("Could not find solver for: dns-01"), "{pending:?}");
     });

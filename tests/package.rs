@@ -125,7 +125,7 @@ fn the_installed_replica_takes_its_secrets_from_the_service_manager_and_tells_it
     command.arg("replica").arg("--dir").arg(&home).stdout(Stdio::null());
     command.env("CREDENTIALS_DIRECTORY", &credentials).env("NOTIFY_SOCKET", &address).env("WATCHDOG_USEC", "1000000");
     let replica = Process::start(&mut command, &home.join("log"));
-    hear(&socket, &["READY=1", "WATCHDOG=1", "STATUS=takes part, height "]);
+    hear(&socket, &["READY=1", "WATCHDOG=1", "STATUS=participating, height "]);
     assert!(replica.stop().success());
     hear(&socket, &["STOPPING=1"]);
 }

@@ -127,8 +127,8 @@ class Configuration(unittest.TestCase):
     def accepted(self, file, struct):
         """The keys that serde accepts for a struct."""
         code = read(f"src/config/{file}.rs")
-        attributes = re.search(rf"((?:#\[.*\n)+)(?:pub\S* )?struct {struct} {{", code)[1]
-        body = re.search(rf"struct {struct} {{(.*?)\n}}", code, re.S)[1]
+        attributes = re.search(rf"((?:#\[.*\n)+)(?:pub\S* )?struct {struct}\b[^{{]*{{", code)[1]
+        body = re.search(rf"struct {struct}\b[^{{]*{{(.*?)\n}}", code, re.S)[1]
         self.assertIn("deny_unknown_fields", attributes)
         fields = re.findall(r'(?:rename = "([\w-]+)".*\n)?^    (?:pub\S* )?(\w+):', body, re.M)
         return {renamed or name.replace("_", "-" if "kebab-case" in attributes else "_") for renamed, name in fields}
@@ -137,7 +137,7 @@ class Configuration(unittest.TestCase):
         tables = set(re.findall(r"^### `\[+(\w+)", self.PAGE, re.M))
         self.assertEqual(set(self.documented("### Top level")) | tables, self.accepted("replica", "Written"))
         for table, file, struct in (
-            ("[listen]", "replica", "Listen"),
+            ("[listen]", "listen", "ListenTable"),
             ("[dns]", "dns", "Dns"),
             ("[http]", "http", "Http"),
             ("[[primary]]", "primaries", "WrittenPrimary"),
