@@ -31,15 +31,15 @@ pub struct CertificateRequest {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum CsrError {
-    #[error("the request has more than {MAX_CSR} bytes: make one with fewer extensions, only its key counts")]
+    #[error("the CSR exceeds {MAX_CSR} bytes: create one with fewer extensions, since only its key is used")]
     TooLong,
-    #[error("not a certification request (PKCS#10) in PEM or DER: make one with `openssl req -new`")]
+    #[error("not a CSR (PKCS#10) in PEM or DER: create one with `openssl req -new`")]
     Malformed,
     #[error(transparent)]
     Key(#[from] BadKey),
-    #[error("the request is signed in a way that is not known here: sign it with SHA-256")]
+    #[error("the CSR uses an unsupported signature algorithm: sign it with SHA-256")]
     Algorithm,
-    #[error("the request is not signed by the key in it")]
+    #[error("the CSR's signature does not match its public key")]
     Signature,
 }
 

@@ -64,23 +64,23 @@ pub(super) struct AuthorityFacts<'a> {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AuthorityError {
-    #[error("the key of the authority: {0}")]
+    #[error("invalid CA key: {0}")]
     Key(#[from] BadKey),
-    #[error("the authority needs an RSA key of 2048 bits")]
+    #[error("the CA requires a 2048-bit RSA key")]
     KeyType,
-    #[error("an authority needs 1 to {MAX_CONSTRAINED_ZONES} zones, not {0}")]
+    #[error("the CA requires 1 to {MAX_CONSTRAINED_ZONES} zones, not {0}")]
     Zones(usize),
-    #[error("no certificates for the zone {0}: {1}")]
+    #[error("cannot issue certificates for zone {0}: {1}")]
     ZoneName(Name, NotHostname),
     #[error(transparent)]
     Time(#[from] BadTime),
-    #[error("not a certificate in DER")]
+    #[error("not a DER-encoded certificate")]
     Malformed,
-    #[error("not the certificate of such an authority: it differs from the profile")]
+    #[error("the certificate does not match the Torrens CA profile")]
     Profile,
-    #[error("the authority's certificate is not signed by the key that is to sign it")]
+    #[error("the CA certificate is not signed by the expected key")]
     Signature,
-    #[error("the issuing authority's certificate {0}")]
+    #[error("the issuing CA certificate {0}")]
     Issuing(&'static str),
 }
 

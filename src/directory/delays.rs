@@ -41,9 +41,9 @@ pub struct Delays {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum DelaysFault {
-    #[error("a delay of {0} s for decisions over titles: at most {MAX_PROTECTION_DELAY} s are allowed")]
+    #[error("a delay of {0} s for ownership changes exceeds the maximum of {MAX_PROTECTION_DELAY} s")]
     TooLong(u32),
-    #[error("owners could choose no delay: the shortest is {least} s, and the longest {longest} s")]
+    #[error("owners could not choose any delay: the minimum ({least} s) exceeds the maximum ({longest} s)")]
     NothingToChoose { least: u32, longest: u32 },
 }
 

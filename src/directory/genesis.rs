@@ -21,13 +21,13 @@ const GENESIS_DOMAIN: &str = "torrens v1 genesis title";
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum GenesisError {
-    #[error("two files hold the zone {0}: give one of them")]
+    #[error("two files contain zone {0}: specify only one")]
     ZoneTwice(Name),
-    #[error("{0} is not a key that can sign, so it cannot be the registry's")]
+    #[error("the registry key {0} is not a valid signing key")]
     BadRegistryKey(PublicKey),
-    #[error("{0} has a KEY record that is no owner's key: remove it, and the name is the registry's")]
+    #[error("{0} has a KEY record that is not a valid owner key: remove the record to assign the name to the registry")]
     BadOwnerKey(Name),
-    #[error("no zone: give at least one file")]
+    #[error("no zones: specify at least one zone file")]
     NoZones,
 }
 

@@ -51,51 +51,56 @@ pub struct Policy {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum PolicyError {
     #[error(
-        "signatures valid for {0} s: at most {MAX_SIGNATURE_VALIDITY} s are allowed, since so long a liar can show what was"
+        "a signature validity of {0} s exceeds the maximum of {MAX_SIGNATURE_VALIDITY} s, which limits how long an \
+         attacker can replay old records"
     )]
     ValidTooLong(u32),
     #[error(
-        "signatures renewed after {renewal} s, and up to {jitter} s earlier: at least {MIN_RENEWAL} s are to lie between two \
-         renewals, so raise the one or lower the other"
+        "renewal after {renewal} s with up to {jitter} s of jitter leaves less than {MIN_RENEWAL} s between renewals: \
+         increase renewal or reduce jitter"
     )]
     RenewedTooOften { renewal: u32, jitter: u32 },
-    #[error("signatures valid for {validity} s and renewed after {renewal} s only: renew them before they expire")]
+    #[error("signatures are valid for {validity} s but renewed only after {renewal} s: renew them before they expire")]
     RenewedTooLate { validity: u32, renewal: u32 },
     #[error(
-        "TTLs of up to {max_ttl} s, while {left} s of a signature may be left: an RRSIG could expire in a cache before its \
-         TTL. Set at most {allowed} s, or renew earlier, or let signatures hold longer"
+        "TTLs of up to {max_ttl} s are too long when a signature may have only {left} s left: a cached RRSIG could \
+         expire before its TTL. Set max-ttl to at most {allowed} s, renew earlier, or increase the validity"
     )]
     OutlivedByTtl { max_ttl: u32, left: u32, allowed: u32 },
-    #[error("inception {backdating} s before signing, for signatures that hold {validity} s: lower it")]
+    #[error("backdating of {backdating} s is too much for a signature validity of {validity} s: reduce it")]
     BackdatedTooFar { backdating: u32, validity: u32 },
-    #[error("a heartbeat every {0} s: at least {MIN_HEARTBEAT} s are to lie between two")]
+    #[error("a heartbeat interval of {0} s is below the minimum of {MIN_HEARTBEAT} s")]
     BeatsTooOften(u32),
     #[error(
-        "a digest of zones of up to {names} names at every version, and {interval} s between two: hashing takes time, so set \
-         at least {needed} s (version-interval)"
+        "computing ZONEMD for up to {names} names takes too long for a version interval of {interval} s: set \
+         version-interval to at least {needed} s"
     )]
     DigestsTooOften { names: u32, interval: u32, needed: u32 },
-    #[error("{0} s between two versions: at most {MAX_VERSION_INTERVAL} s are allowed, or owners wait for ever")]
+    #[error(
+        "a version interval of {0} s exceeds the maximum of {MAX_VERSION_INTERVAL} s and would delay owners' changes \
+         too long"
+    )]
     VersionsTooRare(u32),
     #[error(transparent)]
     Terms(#[from] TermsFault),
     #[error(
-        "who keeps the zone's names was fixed when keys were dealt: owners hold titles there, or the registry's server has them all, \
-         and neither can be made the other. Take the option `source` out"
+        "the zone's source (titles or a primary server) was fixed when the cluster was created and cannot change: \
+         remove the `source` option"
     )]
     SourceIsFixed,
     #[error(
-        "something stands at _heartbeat.{0}, or the name would be too long: that is where the heartbeat has its place, so leave it off"
+        "_heartbeat.{0} already has records or would be too long a name, and the heartbeat needs it: leave the \
+         heartbeat off"
     )]
     NoPlaceForHeartbeat(Name),
     #[error(
-        "{interval} s between two versions: signatures are renewed with a version, and {allowed} s are in reserve for that. Set at most \
-         {allowed} s, or renew earlier, or let signatures hold longer"
+        "a version interval of {interval} s is too long: signatures are renewed only in a new zone version, and the \
+         renewal margin is {allowed} s. Set it to at most {allowed} s, renew earlier, or increase the validity"
     )]
     RenewedTooRarely { interval: u32, allowed: u32 },
     #[error(
-        "the zone has {names} names: to renew all signatures takes {needed} s, and {left} s would be left of them. Renew earlier, or let \
-         signatures hold longer"
+        "re-signing the zone's {names} names takes {needed} s, but its signatures would have only {left} s left: \
+         renew earlier or increase the validity"
     )]
     TooManyNames { names: u64, needed: u64, left: u32 },
     #[error(transparent)]

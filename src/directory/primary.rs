@@ -63,13 +63,13 @@ pub struct Update {
 /// Why a primary's zone cannot be taken over.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ContentError {
-    #[error("{0} is no zone that comes from a primary server")]
+    #[error("{0} is not a zone transferred from a primary server")]
     NoPrimary(Name),
-    #[error("these bytes are no changes of a zone: {0}")]
+    #[error("malformed zone changes: {0}")]
     Codec(#[from] CodecError),
-    #[error("the changes are not in canonical order, or delete what is not there")]
+    #[error("the changes are not in canonical order, or delete records that do not exist")]
     NotCanonical,
-    #[error("the zone has more than {MAX_ZONE_RECORDS} records: delegate a part of it")]
+    #[error("the zone has more than {MAX_ZONE_RECORDS} records: delegate part of it")]
     TooManyRecords,
     #[error("{name} {rtype}: {why}")]
     Place { name: Name, rtype: Rtype, why: String },
@@ -79,7 +79,7 @@ pub enum ContentError {
     Records(#[from] RecordsError),
     #[error(transparent)]
     LabelTooLarge(#[from] LabelTooLarge),
-    #[error("{0} is where this service's heartbeat stands: rename it")]
+    #[error("{0} is reserved for the heartbeat record: use another name")]
     Reserved(Name),
     #[error("the apex has no {0} record")]
     Missing(Rtype),
@@ -88,9 +88,9 @@ pub enum ContentError {
 /// More beneath a label than a title may have.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{title} and what is beneath it are {rrsets} RRsets of {bytes} bytes, of which a title may have \
-     {MAX_RRSETS_PER_TITLE} and {MAX_TITLE_BYTES}: make it a zone of its own and delegate to it, or let the zone come from \
-     a primary (source in the policy)"
+    "{title} and its subdomains have {rrsets} RRsets totalling {bytes} bytes, but a title is limited to \
+     {MAX_RRSETS_PER_TITLE} RRsets and {MAX_TITLE_BYTES} bytes: delegate it as a separate zone, or transfer the zone \
+     from a primary (`source` in the policy)"
 )]
 pub struct TitleTooLarge {
     pub title: Name,
@@ -326,7 +326,7 @@ fn check_allowed(name: &Name, rtype: Rtype, apex: &Name) -> Result<(), ContentEr
     check_place(name, rtype, apex).map_err(place)?;
     let made_here = name == apex && DROPPED_AT_APEX.contains(&rtype);
     let why = records::why_not_allowed(rtype).filter(|_| name != apex || rtype != Rtype::SOA);
-    match why.or(made_here.then_some("the service makes it itself")) {
+    match why.or(made_here.then_some("the cluster generates this record")) {
         Some(why) => Err(place(why.into())),
         None => Ok(()),
     }

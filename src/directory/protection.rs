@@ -182,32 +182,43 @@ pub enum Consent {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum ProtectionFault {
     #[error(
-        "{needed} of {keys} keys cannot sign together: name 1 to {MAX_KEYS_PER_SET} keys, each once, and ask for as many or fewer"
+        "a threshold of {needed} of {keys} keys is invalid: specify 1 to {MAX_KEYS_PER_SET} distinct keys and a \
+         threshold no greater than their number"
     )]
     Quorum { needed: u8, keys: usize },
-    #[error("{0} is not a key that can sign: use one from `torrens key generate`")]
+    #[error("{0} is not a valid signing key: create one with `torrens key generate`")]
     BadKey(PublicKey),
-    #[error("{0} would have two parts: take different keys for owners, lock and recovery, or one theft is enough")]
+    #[error(
+        "{0} would have two roles: use different owner, lock and recovery keys, so that one stolen key is not enough"
+    )]
     TwoParts(PublicKey),
     #[error(
-        "a delay of {0} s: at most {MAX_PROTECTION_DELAY} s are allowed; for more say that one alone can never decide"
+        "a delay of {0} s exceeds the maximum of {MAX_PROTECTION_DELAY} s: use the delay `never` to stop one party \
+         from ever acting alone"
     )]
     TooSlow(u32),
-    #[error("records are to be locked, and there is no lock: name its key")]
+    #[error("locking records requires a lock key: specify one")]
     NoLock,
-    #[error("{needed} keys of two parties would have to sign together, and {MAX_SIGNATURES} can: ask for fewer")]
+    #[error(
+        "two parties would need {needed} signatures together, but an operation holds at most {MAX_SIGNATURES}: lower \
+         the thresholds"
+    )]
     TooManyNeeded { needed: usize },
-    #[error("one alone would never decide, and the loss of one be for ever: name a lock and recovery keys, or a delay")]
+    #[error(
+        "if no party can ever act alone, losing one party's keys is permanent: specify both a lock key and recovery \
+         keys, or a delay"
+    )]
     NoWayBack,
-    #[error("{0} delegated keys: at most {MAX_DELEGATES} are allowed")]
+    #[error("{0} delegated keys exceed the maximum of {MAX_DELEGATES}")]
     TooManyDelegates(usize),
     #[error(
-        "{key} is for {name}: name the title or a name beneath it, and at most {MAX_DELEGATED_TYPES} types, each once"
+        "invalid delegation of {name} to {key}: specify the title or one of its subdomains, and at most \
+         {MAX_DELEGATED_TYPES} distinct record types"
     )]
     BadDelegate { key: PublicKey, name: Name },
     #[error(
-        "the zone's policy lets you choose a delay of {least} s at least, and {}: say another with --delay",
-        .longest.map_or("as long as you like".into(), |longest| format!("{longest} s at most"))
+        "the zone's policy requires a delay of at least {least} s, {}: choose another with --delay",
+        .longest.map_or("with no maximum".into(), |longest| format!("and at most {longest} s"))
     )]
     OutsidePolicy { least: u32, longest: Option<u32> },
 }

@@ -19,219 +19,233 @@ use crate::zone::records::RecordsError;
 /// The outcome of an operation that changed nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    #[error("these bytes are not an operation in its one encoding: make it with a current client")]
+    #[error("malformed or non-canonical operation: create it with a current client")]
     Malformed,
-    #[error("the operation has {bytes} bytes, of which {MAX_OPERATION} are allowed: split it into several")]
+    #[error("the operation has {bytes} bytes, but the maximum is {MAX_OPERATION}: split it into several operations")]
     TooLarge { bytes: usize },
-    #[error("{key} is not a key that can sign: use one from `torrens key generate`")]
+    #[error("{key} is not a valid signing key: create one with `torrens key generate`")]
     BadPublicKey { key: PublicKey },
-    #[error("the signature does not hold under {signer}: sign again with the key that the operation names")]
+    #[error("invalid signature for key {signer}: sign again with the key specified in the operation")]
     BadSignature { signer: PublicKey },
-    #[error("the operation is for another cluster: take this one's cluster file")]
+    #[error("the operation is for another cluster: use this cluster's cluster file")]
     WrongNetwork,
-    #[error("{name} is in none of the zones of this service: choose a name beneath {}", list(.zones))]
+    #[error("{name} is not in any zone of this cluster: choose a name under {}", list(.zones))]
     OutsideZones { name: Name, zones: Vec<Name> },
-    #[error("{name} is a zone of this service and nobody's title: choose a name beneath it")]
+    #[error("{name} is a zone of this cluster, not a title: choose a name under it")]
     IsZone { name: Name },
-    #[error("{name} belongs to the zone {expected}: name that zone in the operation")]
+    #[error("{name} belongs to zone {expected}: specify that zone in the operation")]
     WrongZone { name: Name, expected: Name },
     #[error(
-        "{name} is not a title, titles are one label below {zone}: ask for {title}, it holds everything beneath it"
+        "{name} is not a title, because titles are exactly one label below {zone}: use {title}, which includes all \
+         its subdomains"
     )]
     NotOneLabelBelow { name: Name, zone: Name, title: Name },
     #[error("{name} cannot be registered: {why}")]
     LabelNotAllowed { name: Name, why: LabelFault },
-    #[error("{name} cannot be registered: the zone {zone} of this service lies within it")]
+    #[error("{name} cannot be registered: it contains this cluster's zone {zone}")]
     HoldsZone { name: Name, zone: Name },
-    #[error("{name} is taken: choose another, or have its owner transfer it to you")]
+    #[error("{name} is already registered: choose another name, or ask its owner to transfer it to you")]
     NameTaken { name: Name },
-    #[error("there is no title {name}: register it first")]
+    #[error("{name} is not registered: register it first")]
     NoSuchTitle { name: Name },
     #[error("{signer} does not own {name}: sign with the owner's key")]
     WrongOwner { name: Name, signer: PublicKey },
-    #[error(
-        "the sequence number is {given} and must be {expected}: the title has changed since, read it and ask again"
-    )]
+    #[error("the sequence number is {given} but must be {expected}: the title has changed, so fetch it and retry")]
     WrongSequence { given: u64, expected: u64 },
-    #[error("the operation does not follow on the title's last one, {expected}: read the title and ask again")]
+    #[error("the operation does not follow the title's latest operation, {expected}: fetch the title and retry")]
     WrongPrevious { expected: Digest },
-    #[error("the operation was valid until {valid_until} and it is {now} (agreed time): sign it again")]
+    #[error("the operation expired at {valid_until} and consensus time is {now}: sign it again")]
     Expired { valid_until: Timestamp, now: Timestamp },
-    #[error("the operation changes nothing: name at least one RRset")]
+    #[error("the operation contains no changes: specify at least one RRset")]
     NoChanges,
-    #[error("{name} {rtype} is changed twice in one operation: say once what it is to be")]
+    #[error("{name} {rtype} is changed twice in one operation: specify each RRset once")]
     ChangedTwice { name: Name, rtype: crate::zone::rrset::Rtype },
-    #[error("{name} does not lie within {title}: set it under its own title")]
+    #[error("{name} is outside the title {title}: set it in its own title")]
     OutsideTitle { name: Name, title: Name },
     #[error("{0}")]
     Records(#[from] RecordsError),
     #[error(
-        "{name} cannot be offered to {key}, under which no signature can hold: ask the recipient for `torrens key show`"
+        "cannot offer {name} to {key}, which is not a valid signing key: ask the recipient for the output of `torrens \
+         key show`"
     )]
     UnusableRecipient { name: Name, key: PublicKey },
-    #[error("{name} is offered to its own owner: name the recipient's key")]
+    #[error("cannot offer {name} to its current owner: specify the recipient's key")]
     SameOwner { name: Name },
-    #[error("{name} is offered to nobody: ask its owner to transfer it first")]
+    #[error("{name} has no pending transfer offer: ask its owner to transfer it first")]
     NotOffered { name: Name },
-    #[error("{name} is not offered to you but to {to}: accept with that key, or ask its owner to offer it to yours")]
+    #[error("{name} is offered to another key, {to}: accept with that key, or ask the owner to offer it to yours")]
     NotOfferedToYou { name: Name, to: PublicKey },
     #[error(
-        "a certificate cannot have the name {name}: it reaches into the zone {zone} of this service, whose titles have \
-         owners of their own"
+        "a certificate cannot include {name}: it covers names in this cluster's zone {zone}, whose titles have their \
+         own owners"
     )]
     CertificateName { name: Name, zone: Name },
-    #[error("{names} names for one certificate: ask for at least 1 and at most {MAX_SANS}")]
+    #[error("a certificate must have 1 to {MAX_SANS} names, not {names}")]
     WrongNumberOfNames { names: usize },
     #[error(
-        "the certificate's public key is not a SubjectPublicKeyInfo in DER of at most {MAX_SPKI} bytes: make a new CSR"
+        "the certificate's public key is not a DER SubjectPublicKeyInfo of at most {MAX_SPKI} bytes: create a new CSR"
     )]
     BadCertificateKey,
     #[error(
-        "{title} has as many valid certificates as a title may have: have several hosts in one, or ask again after {until}, when \
-         there is room"
+        "{title} has reached its limit of valid certificates: combine several hosts in one certificate, or retry \
+         after {until}"
     )]
     TooManyCertificates { title: Name, until: Timestamp },
-    #[error("no certificate: {reason}")]
+    #[error("certificate not issued: {reason}")]
     NotIssued { reason: String },
-    #[error("what was sealed is no operation: seal it with a current client, to the key in this cluster's file")]
+    #[error(
+        "the sealed data is not a valid operation: seal it with a current client, using the key in this cluster's \
+         cluster file"
+    )]
     NotAnOperation,
-    #[error("{name} lies in the zone {zone}, whose registry keeps its names itself: ask the registry")]
+    #[error("{name} is in zone {zone}, whose names are managed on the registry's primary server: contact the registry")]
     NamesOfRegistry { name: Name, zone: Name },
     #[error(
-        "{MAX_WAITING_CERTIFICATES_PER_TITLE} certificates for {title} are being signed: ask again when you have them"
+        "{MAX_WAITING_CERTIFICATES_PER_TITLE} certificates for {title} are already being signed: retry when they have \
+         been issued"
     )]
     CertificatesOfTitleWait { title: Name },
-    #[error("{MAX_WAITING_CERTIFICATES} certificates are being signed, and no more can wait: ask again in a minute")]
+    #[error("the signing queue is full ({MAX_WAITING_CERTIFICATES} certificates): retry in a minute")]
     CertificatesWait,
     #[error(
-        "the ACME account {account} may not order for {name}: let it by `torrens title allow-acme {title} --key KEY --account {account}`"
+        "ACME account {account} is not authorized for {name}: authorize it with `torrens title allow-acme {title} \
+         --key KEY --account {account}`"
     )]
     AccountNotAllowed { name: Name, title: Name, account: String },
-    #[error("this order was finalized before: fetch its certificate, or make a new order")]
+    #[error("this order is already finalized: fetch its certificate, or create a new order")]
     OrderFinalized,
-    #[error("no valid certificate is like that: `torrens cert list NAME` shows those that a name has")]
+    #[error("no valid certificate matches: `torrens cert list NAME` lists a name's certificates")]
     NoSuchCertificate,
-    #[error("this certificate is revoked already")]
+    #[error("this certificate is already revoked")]
     AlreadyRevoked,
     #[error(
-        "this ACME account did not order the certificate, and may not order for all of its names: sign with the \
-         certificate's own key, or have the name's owner revoke it by `torrens cert revoke`"
+        "this ACME account did not order the certificate and is not authorized for all of its names: sign with the \
+         certificate's own key, or ask the name's owner to run `torrens cert revoke`"
     )]
     MayNotRevoke,
     #[error(
-        "{0} is no reason that a certificate's holder can have (RFC 5280 §5.3.1): give 0, 1, 3, 4 or 5, which is \
-         unspecified, keyCompromise, affiliationChanged, superseded or cessationOfOperation"
+        "a certificate holder may not use revocation reason {0} (RFC 5280 §5.3.1): use 0 (unspecified), 1 \
+         (keyCompromise), 3 (affiliationChanged), 4 (superseded) or 5 (cessationOfOperation)"
     )]
     BadRevocationReason(u8),
-    #[error("{signed} of the keys that own {name} signed, and {needed} have to together: let others sign it, too")]
+    #[error("{signed} of the owner keys of {name} signed, but {needed} are required: collect the missing signatures")]
     TooFewSigned { name: Name, signed: usize, needed: u8 },
-    #[error("{name} is locked: sign with the lock's key as well, or with enough of the recovery keys")]
+    #[error("{name} is locked: also sign with the lock key, or with enough recovery keys")]
     Locked { name: Name },
-    #[error("{signer} may change some records of its title, and not {name} {rtype}: sign with the owner's key")]
+    #[error("the delegated key {signer} may not change {name} {rtype}: sign with the owner's key")]
     NotDelegated { name: Name, rtype: crate::zone::rrset::Rtype, signer: PublicKey },
-    #[error("{name} waits until {until}, so that others who have a say in it can object: ask again then")]
+    #[error("the change to {name} is pending until {until}, so that the other parties can object: retry then")]
     Waits { name: Name, until: Timestamp },
-    #[error("nothing waits for {name} that these keys could complete or cancel")]
+    #[error("{name} has no pending change that these keys can complete or cancel")]
     NothingWaits { name: Name },
-    #[error("keys that are new for {name} have to sign, too, to show that somebody has them: name their files as well")]
+    #[error("new keys for {name} must also sign, as proof of possession: specify their key files too")]
     NewKeysMustSign { name: Name },
     #[error("{0}")]
     BadProtection(#[from] ProtectionFault),
     #[error("{0}")]
     NotUpdated(#[from] UpdateFault),
     #[error(
-        "the term of {name} is over, and nothing of it is published any more: renew it until {until} with `torrens title renew \
-         {name}`, then ask again"
+        "{name} has expired and its records are no longer published: renew it before {until} with `torrens title \
+         renew {name}`, then retry"
     )]
     InRedemption { name: Name, until: Timestamp },
-    #[error("{name} lasts for ever: there is nothing to renew")]
+    #[error("{name} never expires: there is nothing to renew")]
     NoEnd { name: Name },
     #[error(
-        "{name} lasts until {ends}, and nothing may last longer than {MAX_TERMS_AHEAD} terms from now: renew it again after \
-         {from}"
+        "{name} is registered until {ends}, and a registration cannot extend more than {MAX_TERMS_AHEAD} terms from \
+         now: renew it after {from}"
     )]
     RenewedFarAhead { name: Name, ends: Timestamp, from: Timestamp },
     #[error(
-        "{name} cannot be given back: the zone {zone} of this service lies within it, so nobody could register it again. \
+        "{name} cannot be released: it contains this cluster's zone {zone}, so it could not be registered again. \
          Transfer it instead"
     )]
     KeepsZone { name: Name, zone: Name },
-    #[error("in {zone} its registry lets people in: have it sign, too, with --cosigner {registry}")]
+    #[error("registration in {zone} requires the registry's signature: add --cosigner {registry}")]
     OnlyByRegistry { zone: Name, registry: PublicKey },
     #[error(
-        "names in {zone} are for those whom its registry invites: ask it for a code, and register with --invitation CODE"
+        "registration in {zone} requires an invitation: ask the registry for a code, and register with --invitation \
+         CODE"
     )]
     NotInvited { zone: Name },
     #[error(
-        "a name in {zone} costs work now, {price} tries on average, and less is done for this one: register again, `torrens title \
-         register` does the work"
+        "insufficient proof of work: registration in {zone} currently takes {price} attempts on average. Run `torrens \
+         title register` again to compute a new proof"
     )]
     NotPaid { zone: Name, price: u64 },
     #[error(
-        "this is no invitation of the registry of {zone}: ask it for one, which is for this zone and this network alone"
+        "the invitation was not issued by the registry of {zone} for this zone and cluster: ask the registry for a \
+         new one"
     )]
     NoInvitation { zone: Name },
-    #[error("the invitation ended at {until}: ask for another")]
+    #[error("the invitation expired at {until}: ask for a new one")]
     InvitationEnded { until: Timestamp },
-    #[error("somebody has used this invitation already: ask for another")]
+    #[error("the invitation has already been used: ask for a new one")]
     InvitationUsed,
-    #[error("the invitation's own key has to sign, too: register with --invitation CODE, as you were given it")]
+    #[error(
+        "the invitation's key must also sign: register with --invitation CODE, using the code exactly as you received \
+         it"
+    )]
     InvitationMustSign,
-    #[error("the terms of {zone} have changed since this was drafted: draft it again with `torrens network propose`")]
+    #[error(
+        "the policy of {zone} has changed since this proposal was drafted: draft it again with `torrens network \
+         propose`"
+    )]
     TermsHaveChanged { zone: Name },
-    #[error("nobody could keep these terms: {0}")]
+    #[error("invalid registration policy: {0}")]
     BadTerms(TermsFault),
     #[error(
-        "the terms of {zone} promise notice of a change, so others hold from {earliest} on at the earliest: draft it again with \
-         `torrens network propose`"
+        "the policy of {zone} requires notice of changes, so this one cannot take effect before {earliest}: draft it \
+         again with `torrens network propose`"
     )]
     ShortNotice { zone: Name, earliest: Timestamp },
-    #[error("{MAX_ANNOUNCED_TERMS} changes of the terms of {zone} are announced: wait until one of them takes effect")]
+    #[error("{zone} already has {MAX_ANNOUNCED_TERMS} scheduled policy changes: wait until one takes effect")]
     TooManyTerms { zone: Name },
-    #[error("no zone can be kept by this policy: {0}")]
+    #[error("invalid zone policy: {0}")]
     BadPolicy(PolicyError),
     #[error(
-        "the work for this name was done too long ago, or for nothing that tells when: a name in {zone} is paid for by work of the last \
-         hours. Register again: `torrens title register` of a current release does the work"
+        "the proof of work is too old or not bound to a beacon: registration in {zone} requires a proof computed in \
+         the last few hours. Run `torrens title register` from a current release again"
     )]
     StaleWork { zone: Name },
     #[error(
-        "others have offered {name} to somebody: one party alone cannot put an offer in the place of that. Cancel it first, or have a \
-         second party sign"
+        "another party has a pending offer to transfer {name}, which one party alone cannot replace: cancel it first, \
+         or have a second party sign"
     )]
     OtherOffer { name: Name },
     #[error(
-        "the lock alone has objected to the owners of {name} for too long, and can do so again after {until}. Sign together with the \
-         owners' key: two decide at once"
+        "the lock key alone has vetoed the owners of {name} for the maximum period and cannot do so again until \
+         {until}. Also sign with the owner key: two parties can act immediately"
     )]
     ObjectedLong { name: Name, until: Timestamp },
     #[error(
-        "no TXT record at {at} says {text}: set it, or have the owner let the ACME account {account} order without any challenge, \
-         by `torrens title allow-acme {title} --key KEY --account {account}`"
+        "no TXT record at {at} contains {text}: add it, or ask the owner to authorize ACME account {account} without \
+         challenges, with `torrens title allow-acme {title} --key KEY --account {account}`"
     )]
     ChallengeNotMet { at: Name, text: String, title: Name, account: String },
     #[error(
-        "ACME accounts have met {MAX_AUTHORIZATIONS_PER_TITLE} challenges for {title}, as many as count at a time: finalize the \
-         orders, or ask again after {until}"
+        "{title} has reached its limit of {MAX_AUTHORIZATIONS_PER_TITLE} valid ACME authorizations: finalize the \
+         orders, or retry after {until}"
     )]
     TooManyAuthorizations { title: Name, until: Timestamp },
-    #[error("the ACME account has another key now: sign with that")]
+    #[error("the ACME account's key has changed: sign with the current key")]
     NotAccountKey,
-    #[error("an ACME account has this key, or had it: make a new one")]
+    #[error("this key is or was used by an ACME account: generate a new key")]
     AccountKeyInUse,
     #[error(
-        "an ACME account gets another key while a certificate that it ordered is valid: order one first, or register the new key \
-         as an account of its own"
+        "an ACME account can change its key only while a certificate that it ordered is valid: order one first, or \
+         register the new key as a separate account"
     )]
     AccountWithoutCertificate,
     #[error(
-        "ACME accounts with certificates for {title} have changed {MAX_KEY_CHANGES_PER_TITLE} keys in a month: ask again after \
-         {until}, or register the new key as an account of its own"
+        "ACME accounts with certificates for {title} have reached the limit of {MAX_KEY_CHANGES_PER_TITLE} key \
+         changes per month: retry after {until}, or register the new key as a separate account"
     )]
     TooManyKeyChanges { title: Name, until: Timestamp },
     #[error(
-        "by the policy of {zone} one key alone never transfers {name}, gives it back or changes its keys: sign with a recovery key as \
-         well. Without one, `torrens title protect` names it, and waits for {} days", MAX_PROTECTION_DELAY / 86_400
+        "the policy of {zone} does not allow a single key to transfer or release {name}, or to change its keys: also \
+         sign with a recovery key. If there is none, add one with `torrens title protect`, which takes {} days",
+        MAX_PROTECTION_DELAY / 86_400
     )]
     OneKeyNeverDecides { name: Name, zone: Name },
 }
@@ -239,15 +253,16 @@ pub enum Refusal {
 /// Why a label cannot be registered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum LabelFault {
-    #[error("* stands for other names: choose letters, digits and hyphens")]
+    #[error("* is a wildcard: use letters, digits and hyphens")]
     Wildcard,
-    #[error("a label that starts with _ is reserved for services (RFC 8552): set such records under your own title")]
+    #[error("labels that start with _ are reserved for services (RFC 8552): set such records under your own title")]
     Underscore,
     #[error(
-        "-- as third and fourth character is reserved (RFC 5891 §4.2.3.1), and internationalised names are not open yet"
+        "labels with -- in the third and fourth positions are reserved (RFC 5891 §4.2.3.1), and internationalised \
+         names cannot be registered yet"
     )]
     ReservedHyphens,
-    #[error("it may not start or end with a hyphen")]
+    #[error("a label may not start or end with a hyphen")]
     OuterHyphen,
     #[error("use letters a to z, digits and hyphens only")]
     Character,

@@ -154,15 +154,15 @@ pub struct Upgrade {
 /// Why the rules stay as they are.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotUpgraded {
-    #[error("this cannot be read: make it with `torrens network upgrade`, or `torrens network change`")]
+    #[error("malformed request: create it with `torrens network upgrade` or `torrens network change`")]
     Malformed,
-    #[error("the rules of version {in_force} are in force already: nothing is left to do for version {asked}")]
+    #[error("protocol version {in_force} is already active: no upgrade to version {asked} is needed")]
     Past { asked: u16, in_force: u16 },
     #[error("too few operators approved: {}", how_many(*.0, .1))]
     TooFew(ReplicaSet, Committee),
-    #[error("{0} approved, and is no replica of this network: leave that approval out")]
+    #[error("the approval from {0} is not from a replica of this cluster: omit it")]
     Stranger(ReplicaId),
-    #[error("{0} did not sign this: have its operator run `torrens operator approve` again")]
+    #[error("the approval from {0} has an invalid signature: ask its operator to run `torrens operator approve` again")]
     BadSignature(ReplicaId),
 }
 
@@ -181,12 +181,13 @@ impl NotUpgraded {
 /// Who approved, and what is missing to a quorum.
 fn how_many(approved: ReplicaSet, committee: &Committee) -> String {
     if committee.is_threshold() {
-        return format!("{} did, and {} are needed", approved.len(), committee.quorum_threshold());
+        return format!("{} of the required {}", approved.len(), committee.quorum_threshold());
     }
     let named = |set: ReplicaSet| set.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ");
     let missing = committee.everybody().difference(approved);
     format!(
-        "those of replicas {} did, and the others, {}, are more than may fail together: one of them at least is needed, too",
+        "replicas {} approved, but the remaining replicas ({}) exceed what may fail together: at least one of them \
+         must also approve",
         named(approved),
         named(missing)
     )
@@ -312,7 +313,7 @@ mod tests {
         assert_eq!(read(&of(&[0, 2, 3])), Ok(8));
         assert_eq!(read(&of(&[0, 1, 2, 3])), Ok(8));
         let too_few = read(&of(&[0, 2])).unwrap_err();
-        assert_eq!(too_few.to_string(), "too few operators approved: 2 did, and 3 are needed");
+        assert_eq!(too_few.to_string(), "too few operators approved: 2 of the required 3");
         assert_eq!(read(&of(&[0, 2, 2])), Err(too_few), "one of them twice");
         let stranger = Approval { member: ReplicaId(4), ..approval(8, 1) };
         assert!(matches!(read(&[of(&[0, 2, 3]), vec![stranger]].concat()), Err(NotUpgraded::Stranger(_))));
@@ -323,7 +324,10 @@ mod tests {
         let set = |ids: &[u8]| ids.iter().map(|&id| ReplicaId(id)).collect::<ReplicaSet>();
         let committee = Committee::weighted(&[2, 2, 1, 1, 1], 2).unwrap();
         let said = NotUpgraded::TooFew(set(&[0, 2]), committee).to_string();
-        assert!(said.contains("replicas 0, 2 did, and the others, 1, 3, 4, are more than may fail"), "{said}");
+        assert!(
+            said.contains("replicas 0, 2 approved, but the remaining replicas (1, 3, 4) exceed what may fail"),
+            "{said}"
+        );
     }
 
     #[test]

@@ -54,15 +54,11 @@ pub const ZONES_ROW: &[u8] = b"zones";
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum LoadError {
-    #[error("the stored zones cannot be read ({0}): the database is damaged, restore it from another replica")]
+    #[error("cannot read the stored zones ({0}): the database is damaged, restore it from another replica")]
     Zones(CodecError),
-    #[error(
-        "the stored title {key} cannot be read ({error}): the database is damaged, restore it from another replica"
-    )]
+    #[error("cannot read the stored title {key} ({error}): the database is damaged, restore it from another replica")]
     Title { key: String, error: CodecError },
-    #[error(
-        "the stored title {name} stands under the key of another: the database is damaged, restore it from another replica"
-    )]
+    #[error("the title {name} is stored under the wrong key: the database is damaged, restore it from another replica")]
     Misplaced { name: Name },
 }
 

@@ -60,14 +60,15 @@ pub enum OpenTo {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum TermsFault {
     #[error(
-        "a price of {0} s of work for a name: at most {MAX_NAME_PRICE} s are allowed, and it rises by itself if many register"
+        "a proof-of-work price of {0} s per name exceeds the maximum of {MAX_NAME_PRICE} s; the difficulty rises \
+         automatically with demand"
     )]
     TooDear(u32),
-    #[error("a price without a number of names a day that it is for: set at least 1 (names-per-day)")]
+    #[error("a proof-of-work price requires a target registration rate: set names-per-day to at least 1")]
     NoNamesPerDay,
-    #[error("a notice of {0} s before other terms hold: at most {MAX_TERMS_NOTICE} s are allowed")]
+    #[error("a notice period of {0} s for policy changes exceeds the maximum of {MAX_TERMS_NOTICE} s")]
     LongNotice(u32),
-    #[error("names are registered for 0 s: say for how long (term), or \"for ever\"")]
+    #[error("the registration term is 0 s: set `term` to a duration or to \"for ever\"")]
     NoTerm,
 }
 

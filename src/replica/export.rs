@@ -40,9 +40,9 @@ const HELD: &[u8] = b"held by the registry";
 pub enum ExportError {
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the database has no zones yet: the replica never ran")]
+    #[error("the database has no zones yet: the replica has never run")]
     Empty,
-    #[error("{0} cannot be read: the database is damaged, take that of another replica")]
+    #[error("cannot read {0}: the database is damaged, use another replica's")]
     Unreadable(String),
 }
 

@@ -92,26 +92,33 @@ pub enum GenesisError {
     #[error("the genesis is damaged: {0}")]
     Codec(#[from] CodecError),
     #[error(
-        "this network begins with rules of version {0}, and this release knows those from {oldest} to {newest}: install another",
+        "this cluster's genesis uses protocol version {0}, but this release supports versions {oldest} to {newest}: \
+         install a release that supports it",
         oldest = rules::OLDEST,
         newest = rules::NEWEST
     )]
     Rules(u16),
     #[error("the genesis has {found} keys for {expected} replicas")]
     Keys { found: usize, expected: usize },
-    #[error("the {key} is not shared as this network's committee asks ({structure}): deal the keys anew")]
+    #[error(
+        "the sharing of the {key} does not match this cluster's failure structure ({structure}): generate the keys \
+         again"
+    )]
     Structure { key: String, structure: String },
     #[error("policy of {zone}: {error}")]
     Policy { zone: Name, error: PolicyError },
-    #[error("{zone} has {name}, where its heartbeat is to stand: rename it, or switch the heartbeat off in the policy")]
+    #[error(
+        "{zone} contains {name}, which is reserved for the heartbeat: rename it, or turn the heartbeat off in the \
+         policy"
+    )]
     HeartbeatTaken { zone: Name, name: Name },
-    #[error("{0} is so long a name that no heartbeat fits below it: switch it off in the policy")]
+    #[error("the name {0} is too long for a heartbeat record under it: turn the heartbeat off in the policy")]
     NoRoomForHeartbeat(Name),
-    #[error("what the genesis names are no addresses of a list of revoked certificates")]
+    #[error("the genesis contains invalid CRL URLs")]
     CrlUrls,
-    #[error("the genesis does not say for each zone on what terms names are registered, and how long decisions wait")]
+    #[error("the genesis does not specify a registration policy and ownership-change delays for every zone")]
     Terms,
-    #[error("the genesis has no certificate of the root")]
+    #[error("the genesis has no root certificate")]
     Root,
 }
 
@@ -278,7 +285,7 @@ impl Genesis {
         let coin = dealt_here(self.coin.committee(), "coins");
         let heads = dealt_here(self.heads.committee(), "heads");
         let sealing = dealt_here(self.sealing.committee(), "sealed operations");
-        let authority = (self.authority.key.suits(&self.committee), "authority's key".to_owned());
+        let authority = (self.authority.key.suits(&self.committee), "CA key".to_owned());
         let zones = self.zones.iter().map(|zone| (zone.key.suits(&self.committee), format!("key of {}", zone.apex)));
         match [coin, heads, sealing, authority].into_iter().chain(zones).find(|(suits, _)| !suits) {
             Some((_, key)) => Err(GenesisError::Structure { key, structure: self.committee.to_string() }),

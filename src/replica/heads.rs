@@ -313,10 +313,13 @@ impl Heads {
     /// A peer's share.
     pub fn receive_share(&mut self, from: ReplicaId, bytes: &[u8]) -> Vec<Effect> {
         let Ok((head, share)) = codec::decode::<(Head, HeadShare)>(bytes, MAX_HEAD_MESSAGE) else {
-            return vec![Effect::Fault { culprit: from, what: "a head's share that does not decode".into() }];
+            return vec![Effect::Fault { culprit: from, what: "a malformed signature share for a state root".into() }];
         };
         if head.network != self.network || head.epoch != self.epoch || !self.committee.contains(from) {
-            return vec![Effect::Fault { culprit: from, what: "a head's share of another network or epoch".into() }];
+            return vec![Effect::Fault {
+                culprit: from,
+                what: "a state root signature share for another cluster or epoch".into(),
+            }];
         }
         if self.newest.is_some_and(|newest| head.height <= newest.head.height) {
             return Vec::new();
@@ -361,7 +364,7 @@ impl Heads {
                     break;
                 }
                 for culprit in culprits {
-                    let what = format!("a bad share of the head of height {}", head.height);
+                    let what = format!("an invalid signature share for the state root at height {}", head.height);
                     effects.push(Effect::Fault { culprit, what });
                     self.distrust.was_false(culprit);
                     let received = self.received.entry(culprit).or_default();
@@ -404,7 +407,7 @@ impl Heads {
     /// A head that somebody says is signed.
     pub fn receive_signed(&mut self, from: ReplicaId, bytes: &[u8], own_height: u64) -> Vec<Effect> {
         let Some(signed) = SignedHead::from_bytes(bytes) else {
-            return vec![Effect::Fault { culprit: from, what: "a signed head that does not decode".into() }];
+            return vec![Effect::Fault { culprit: from, what: "a malformed signed state root".into() }];
         };
         let height = signed.head.height;
         let known = |known: &Option<SignedHead>| known.is_some_and(|known| known.head.height >= height);
@@ -421,7 +424,7 @@ impl Heads {
             self.distrust.was_false(from);
             return vec![Effect::Fault {
                 culprit: from,
-                what: format!("a head of height {height} that nobody signed"),
+                what: format!("a state root at height {height} with an invalid signature"),
             }];
         }
         if height > own_height || planted(Mutant::AnyHeightAdopted) {

@@ -191,9 +191,8 @@ impl Machine {
     }
 
     fn with(genesis: &Genesis, directory: Directory) -> Result<Self, DamagedState> {
-        let authority = genesis
-            .signing_authority()
-            .map_err(|error| DamagedState(format!("certificate of the authority: {error}")))?;
+        let authority =
+            genesis.signing_authority().map_err(|error| DamagedState(format!("CA certificate: {error}")))?;
         let keys = genesis.zones.iter().map(|zone| (zone.apex.clone(), zone.key.clone())).collect();
         let combiner = Arc::new(AuthorityKey(genesis.authority.key.clone()));
         let policy = |zone: &GenesisZone| directory.policies().of(&zone.apex);
@@ -251,9 +250,9 @@ impl Machine {
         let invitations = expiries.and_then(|()| directory.load_invitations(&table(Table::Invitation)));
         invitations.map_err(|error| DamagedState(error.to_string()))?;
         let terms = meta.get(TERMS_ROW).map_or_else(|| Ok(genesis.terms()), |row| AllTerms::load(row));
-        directory.set_terms(terms.map_err(|_| missing("terms of registration"))?);
+        directory.set_terms(terms.map_err(|_| missing("registration policies"))?);
         let delays = meta.get(DELAYS_ROW).map_or_else(|| Ok(genesis.delays()), |row| AllDelays::load(row));
-        directory.set_delays(delays.map_err(|_| missing("delays of decisions"))?);
+        directory.set_delays(delays.map_err(|_| missing("ownership-change delays"))?);
         let mut policies = genesis.policies();
         policies.load(&table(Table::Policy)).map_err(|_| missing("policies"))?;
         directory.load_beacons(&table(Table::Beacon)).map_err(|_| missing("beacons"))?;
@@ -268,11 +267,12 @@ impl Machine {
         machine.authorizations =
             Authorizations::load(&table(Table::Authorization)).ok_or_else(|| missing("authorizations"))?;
         machine.account_keys =
-            AccountKeys::load(&table(Table::AccountKey)).ok_or_else(|| missing("keys of accounts"))?;
+            AccountKeys::load(&table(Table::AccountKey)).ok_or_else(|| missing("ACME account keys"))?;
         machine.revocations =
             Revocations::load(&table(Table::Revoked)).ok_or_else(|| missing("revoked certificates"))?;
         machine.time_stamps = TimeStamps::load(&table(Table::TimeStamp)).ok_or_else(|| missing("time-stamps"))?;
-        machine.inceptions = Inceptions::load(&table(Table::Inception)).ok_or_else(|| missing("last updates"))?;
+        machine.inceptions =
+            Inceptions::load(&table(Table::Inception)).ok_or_else(|| missing("latest SIG(0) inception times"))?;
         machine
             .scheduler
             .load(meta.get(SIGNING_ROW).map(Vec::as_slice), &table(Table::Task), &table(Table::Nonces))
@@ -281,7 +281,7 @@ impl Machine {
         let next = meta.get(TICKET_ROW).map(Vec::as_slice);
         machine.sealed = Sealed::load(genesis.sealing.clone(), next, &table(Table::Sealed))
             .ok_or_else(|| missing("sealed operations"))?;
-        machine.backlog = Backlog::load(&table(Table::Backlog)).ok_or_else(|| missing("waiting commits"))?;
+        machine.backlog = Backlog::load(&table(Table::Backlog)).ok_or_else(|| missing("pending commits"))?;
         machine.carriers = Carriers::load(meta.get(CARRIERS_ROW)).ok_or_else(|| missing("carriers"))?;
         let (versions, differences) = (table(Table::Version), table(Table::Difference));
         for (apex, zone) in &mut machine.zones {
@@ -290,11 +290,11 @@ impl Machine {
                 .ok_or_else(|| missing("zone version"))?;
         }
         for growth in machine.growth.values_mut() {
-            growth.load(&meta).ok_or_else(|| missing("growth of a zone"))?;
+            growth.load(&meta).ok_or_else(|| missing("zone growth quota"))?;
         }
         for ballot in machine.ballots.values_mut() {
             let loaded = ballot.load(&meta, &machine.directory, &machine.committee);
-            loaded.ok_or_else(|| missing("votes on a zone"))?;
+            loaded.ok_or_else(|| missing("zone transfer votes"))?;
         }
         Ok(Some(machine))
     }
@@ -566,7 +566,9 @@ impl Machine {
                     executed.changed = true;
                     self.zones.get_mut(apex).expect("ballots are on zones of the genesis").gather_whole(dirty);
                 }
-                Err(error) => executed.faults.extend(voters.iter().map(|voter| (voter, format!("vote for {error}")))),
+                Err(error) => executed
+                    .faults
+                    .extend(voters.iter().map(|voter| (voter, format!("vote for invalid zone changes: {error}")))),
             }
         }
     }

@@ -78,15 +78,15 @@ pub enum StatePart {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum MessageError {
-    #[error("no message starts with byte {0}")]
+    #[error("unknown message type {0}")]
     Kind(u8),
-    #[error("the message ends early")]
+    #[error("truncated message")]
     Truncated,
-    #[error("{what}: {length}, of which at most {limit} are allowed")]
+    #[error("{what}: {length} exceeds the maximum of {limit}")]
     TooMany { what: &'static str, length: usize, limit: usize },
-    #[error("no replica has number {0}")]
+    #[error("unknown replica ID {0}")]
     Author(u8),
-    #[error("no part of the state starts with byte {0}")]
+    #[error("unknown state sync part type {0}")]
     Part(u8),
 }
 
@@ -173,20 +173,20 @@ impl PeerMessage {
     pub fn decode(bytes: &[u8]) -> Result<Self, MessageError> {
         let (&kind, rest) = bytes.split_first().ok_or(MessageError::Truncated)?;
         let message = match kind {
-            0 => Self::Block(checked_bytes("bytes of a block", rest, MAX_BLOCK_MESSAGE)?),
+            0 => Self::Block(checked_bytes("bytes in a block", rest, MAX_BLOCK_MESSAGE)?),
             1 => decode_fetch(rest)?,
             2 => decode_blocks(rest)?,
             3 => Self::StartupQuery { nonce: rest.try_into().map_err(|_| MessageError::Truncated)? },
-            4 => Self::StartupAnswer(checked_bytes("bytes of a start-up answer", rest, MAX_STARTUP_ANSWER)?),
-            5 => Self::Operation(checked_bytes("bytes of an operation", rest, MAX_OPERATION)?),
-            15 => Self::Envelope(checked_bytes("bytes of a sealed operation", rest, MAX_ENVELOPE)?),
-            6 => Self::HeadShare(checked_bytes("bytes of a head's share", rest, MAX_HEAD_MESSAGE)?),
-            7 => Self::Head(checked_bytes("bytes of a signed head", rest, MAX_HEAD_MESSAGE)?),
+            4 => Self::StartupAnswer(checked_bytes("bytes in a start-up reply", rest, MAX_STARTUP_ANSWER)?),
+            5 => Self::Operation(checked_bytes("bytes in an operation", rest, MAX_OPERATION)?),
+            15 => Self::Envelope(checked_bytes("bytes in a sealed operation", rest, MAX_ENVELOPE)?),
+            6 => Self::HeadShare(checked_bytes("bytes in a state root signature share", rest, MAX_HEAD_MESSAGE)?),
+            7 => Self::Head(checked_bytes("bytes in a signed state root", rest, MAX_HEAD_MESSAGE)?),
             8 => Self::HeadQuery { height: decode_number(rest)? },
             9 | 10 => decode_state(kind, rest)?,
             11 => Self::StateRefusal { height: decode_number(rest)? },
             16 => Self::Awaits { round: decode_number(rest)? },
-            17 => Self::Ceremony(checked_bytes("bytes of a step of the ceremony", rest, MAX_CEREMONY_MESSAGE)?),
+            17 => Self::Ceremony(checked_bytes("bytes in a ceremony message", rest, MAX_CEREMONY_MESSAGE)?),
             other => return Err(MessageError::Kind(other)),
         };
         Ok(message)
@@ -194,22 +194,22 @@ impl PeerMessage {
 
     fn check(&self) -> Result<(), MessageError> {
         match self {
-            Self::Block(block) => within("bytes of a block", block.len(), MAX_BLOCK_MESSAGE),
-            Self::Fetch { refs, .. } => within("blocks asked for", refs.len(), MAX_FETCH),
+            Self::Block(block) => within("bytes in a block", block.len(), MAX_BLOCK_MESSAGE),
+            Self::Fetch { refs, .. } => within("blocks requested", refs.len(), MAX_FETCH),
             Self::Blocks(blocks) => {
-                within("blocks answered", blocks.len(), MAX_ANSWERED_BLOCKS)?;
+                within("blocks returned", blocks.len(), MAX_ANSWERED_BLOCKS)?;
                 let total = blocks.iter().map(|block| 4 + block.len()).sum();
-                within("bytes of answered blocks", total, MAX_BLOCKS_ANSWER)
+                within("bytes in returned blocks", total, MAX_BLOCKS_ANSWER)
             }
             Self::StartupQuery { .. } | Self::Awaits { .. } => Ok(()),
-            Self::StartupAnswer(answer) => within("bytes of a start-up answer", answer.len(), MAX_STARTUP_ANSWER),
-            Self::Operation(operation) => within("bytes of an operation", operation.len(), MAX_OPERATION),
-            Self::Envelope(envelope) => within("bytes of a sealed operation", envelope.len(), MAX_ENVELOPE),
-            Self::HeadShare(share) => within("bytes of a head's share", share.len(), MAX_HEAD_MESSAGE),
-            Self::Head(head) => within("bytes of a signed head", head.len(), MAX_HEAD_MESSAGE),
+            Self::StartupAnswer(answer) => within("bytes in a start-up reply", answer.len(), MAX_STARTUP_ANSWER),
+            Self::Operation(operation) => within("bytes in an operation", operation.len(), MAX_OPERATION),
+            Self::Envelope(envelope) => within("bytes in a sealed operation", envelope.len(), MAX_ENVELOPE),
+            Self::HeadShare(share) => within("bytes in a state root signature share", share.len(), MAX_HEAD_MESSAGE),
+            Self::Head(head) => within("bytes in a signed state root", head.len(), MAX_HEAD_MESSAGE),
             Self::HeadQuery { .. } | Self::StateQuery { .. } | Self::StateRefusal { .. } => Ok(()),
-            Self::StateAnswer { bytes, .. } => within("bytes of the state", bytes.len(), SYNC_CHUNK),
-            Self::Ceremony(step) => within("bytes of a step of the ceremony", step.len(), MAX_CEREMONY_MESSAGE),
+            Self::StateAnswer { bytes, .. } => within("bytes in a state sync reply", bytes.len(), SYNC_CHUNK),
+            Self::Ceremony(step) => within("bytes in a ceremony message", step.len(), MAX_CEREMONY_MESSAGE),
         }
     }
 }
@@ -252,7 +252,7 @@ fn decode_state(kind: u8, bytes: &[u8]) -> Result<PeerMessage, MessageError> {
     let height = u64::from_be_bytes(*height);
     let (part, rest) = StatePart::read(rest)?;
     if kind == 10 {
-        let bytes = checked_bytes("bytes of the state", rest, SYNC_CHUNK)?;
+        let bytes = checked_bytes("bytes in a state sync reply", rest, SYNC_CHUNK)?;
         return Ok(PeerMessage::StateAnswer { height, part, bytes });
     }
     if rest.is_empty() { Ok(PeerMessage::StateQuery { height, part }) } else { Err(MessageError::Truncated) }
@@ -264,7 +264,7 @@ fn decode_fetch(bytes: &[u8]) -> Result<PeerMessage, MessageError> {
     if !rest.is_empty() {
         return Err(MessageError::Truncated);
     }
-    within("blocks asked for", references.len(), MAX_FETCH)?;
+    within("blocks requested", references.len(), MAX_FETCH)?;
     let refs = references.iter().map(decode_reference).collect::<Result<_, _>>()?;
     Ok(PeerMessage::Fetch { refs, above: u64::from_be_bytes(*above) })
 }
@@ -279,14 +279,14 @@ fn decode_reference(bytes: &[u8; REFERENCE]) -> Result<BlockRef, MessageError> {
 }
 
 fn decode_blocks(mut bytes: &[u8]) -> Result<PeerMessage, MessageError> {
-    within("bytes of answered blocks", bytes.len(), MAX_BLOCKS_ANSWER)?;
+    within("bytes in returned blocks", bytes.len(), MAX_BLOCKS_ANSWER)?;
     let mut blocks = Vec::new();
     while !bytes.is_empty() {
         let (length, rest) = bytes.split_first_chunk::<4>().ok_or(MessageError::Truncated)?;
         let length = u32::from_be_bytes(*length) as usize;
         let (block, rest) = rest.split_at_checked(length).ok_or(MessageError::Truncated)?;
-        within("blocks answered", blocks.len() + 1, MAX_ANSWERED_BLOCKS)?;
-        blocks.push(checked_bytes("bytes of a block", block, MAX_BLOCK_MESSAGE)?);
+        within("blocks returned", blocks.len() + 1, MAX_ANSWERED_BLOCKS)?;
+        blocks.push(checked_bytes("bytes in a block", block, MAX_BLOCK_MESSAGE)?);
         bytes = rest;
     }
     Ok(PeerMessage::Blocks(blocks))

@@ -36,7 +36,7 @@ pub struct Payload {
 pub enum PayloadError {
     #[error(transparent)]
     Codec(#[from] CodecError),
-    #[error("more operations, envelopes, shares, votes or parts than a block may carry")]
+    #[error("the block exceeds the limit on operations, sealed operations, shares, votes or parts")]
     TooMany,
 }
 

@@ -244,7 +244,7 @@ enum Source {
 }
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("too much waits already: try again in a moment")]
+#[error("too many operations are pending: retry shortly")]
 pub struct PoolFull;
 
 impl Pool {

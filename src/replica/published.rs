@@ -57,7 +57,7 @@ pub fn read<R: Read>(genesis: &Genesis, store: &R, seen: &mut dyn FnMut()) -> Re
     let written = store.local(Local::Published)?;
     let is_whole = match &written {
         Some(written) if *written != found.digest().0 => {
-            return Err(DamagedState("published RRsets are not those that were written".into()).into());
+            return Err(DamagedState("the published RRsets do not match what was written".into()).into());
         }
         written => written.is_some(),
     };
@@ -136,8 +136,9 @@ pub enum RecoverError {
     #[error("a stored block is damaged: {0}")]
     Block(#[from] BlockFault),
     #[error(
-        "this replica stopped before because its state is not the cluster's: at height {} its root was {}, and the others \
-         signed {}. Keep a copy of the data directory, report it, and start this replica once with --lost-disk",
+        "this replica stopped earlier because its state diverged from the cluster's: at height {} its state root was \
+         {}, but the other replicas signed {}. Keep a copy of the data directory, report the problem, and start this \
+         replica once with --lost-disk",
         ours.height, ours.root, theirs.root
     )]
     Diverged { ours: Box<Head>, theirs: Box<Head> },
@@ -148,8 +149,8 @@ pub enum RecoverError {
 /// The network keeps to rules that this release does not know.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "the network has gone over to rules of version {rules} or later, and this release knows those up to {}. Install a later one, and start \
-     again: nothing is lost",
+    "the cluster has activated protocol version {rules} or later, but this release supports only versions up to {}. \
+     Install a newer release and restart: no data is lost",
     rules::NEWEST
 )]
 pub struct Outdated {

@@ -93,7 +93,7 @@ impl Replica {
             }
             PeerMessage::StateRefusal { height } => self.copy(|sync, peers| sync.refused(from, height, peers)),
             PeerMessage::Ceremony(_) => {
-                vec![Effect::Fault { culprit: from, what: "a step of the ceremony, which is over".into() }]
+                vec![Effect::Fault { culprit: from, what: "a ceremony message after the ceremony ended".into() }]
             }
         }
     }
@@ -126,7 +126,7 @@ impl Replica {
         }
         match self.verifier.verify(&self.public, bytes) {
             Ok(block) if planted(Mutant::ShareJudgedOnArrival) && self.answers_unasked(&block) => {
-                vec![Effect::Fault { culprit: block.author(), what: "a share that nobody asked for".into() }]
+                vec![Effect::Fault { culprit: block.author(), what: "an unsolicited signature share".into() }]
             }
             Ok(block) => {
                 let before = self.order.inserted();
@@ -177,7 +177,7 @@ impl Replica {
             }
             Err(refusal) if refusal.follows_from_bytes() => {
                 self.allowances.forwarded_falsely(from);
-                vec![Effect::Fault { culprit: from, what: format!("an operation forwarded: {refusal}") }]
+                vec![Effect::Fault { culprit: from, what: format!("forwarded an invalid operation: {refusal}") }]
             }
             // Zones may have changed meanwhile.
             Err(_) => Vec::new(),

@@ -67,7 +67,7 @@ pub fn recover<S: Store>(
     // A mark that is damaged is damage: what is given up then is not shown again either.
     if let Some(mark) = store.local(Local::Diverged)? {
         let heads = codec::decode(&mark, MAX_HEAD_MESSAGE);
-        let (ours, theirs) = heads.map_err(|_| DamagedState("heads of a divergence: unreadable".into()))?;
+        let (ours, theirs) = heads.map_err(|_| DamagedState("divergence record: unreadable".into()))?;
         return Err(RecoverError::Diverged { ours: Box::new(ours), theirs: Box::new(theirs) });
     }
     let own = store.own_last()?.round;
@@ -136,7 +136,7 @@ fn read_heads<S: Store>(store: &S) -> Result<Stored, RecoverError> {
     let schedule = Schedule::from_row(schedule.as_deref());
     Ok(Stored {
         tree: StateTree::default(),
-        schedule: schedule.ok_or_else(|| DamagedState("schedule of heads".into()))?,
+        schedule: schedule.ok_or_else(|| DamagedState("state root signing schedule".into()))?,
         newest: signed(Local::Head)?,
         checkpoint: signed(Local::Checkpoint)?,
         first_block: store.next_round(0)?.unwrap_or(0),
@@ -215,7 +215,7 @@ fn load<S: Store>(
         Some(sum) => sum == heads.tree.sum().0,
         None => copied.is_some_and(|signed| signed.head.root == heads.tree.root()),
     };
-    if sound { Ok(Some(machine)) } else { Err(DamagedState("rows are not those that were written".into()).into()) }
+    if sound { Ok(Some(machine)) } else { Err(DamagedState("the rows do not match what was written".into()).into()) }
 }
 
 /// Blocks that the order still needs, verified again: the disk is not trusted either.

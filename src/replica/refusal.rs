@@ -28,22 +28,18 @@ pub enum AdmissionError {
     /// None of the title's keys signed the update: none that it has now.
     #[error(transparent)]
     NotByOwner(Refusal),
-    #[error(
-        "this comes with rules of version {0}, which are not in force yet: the network's operators have to approve of them"
-    )]
+    #[error("requires protocol version {0}, which is not active: the cluster's operators must approve the upgrade")]
     LaterRules(u16),
-    #[error("the sealed operation was changed after it was sealed: seal it again")]
+    #[error("the sealed operation was modified after sealing: seal it again")]
     BadSeal,
     #[error(
-        "the operation is valid for more than {} s from now: check your clock, and sign it with a shorter validity",
+        "the operation expires more than {} s from now: check your clock, and sign it with a shorter validity",
         limits::MAX_OPERATION_VALIDITY_MS / 1000
     )]
     ValidTooLong,
-    #[error("too many operations are waiting: try again in a moment")]
+    #[error("too many operations are pending: retry shortly")]
     Busy,
-    #[error(
-        "the zone has taken in as many new names and records as its policy allows for now: try again in some minutes"
-    )]
+    #[error("the zone has reached its policy's rate limit for new names and records: retry in a few minutes")]
     GrowsTooFast,
 }
 

@@ -31,19 +31,23 @@ use crate::time::Timestamp;
 /// be no more at a time than the committee tolerates.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Absence {
-    #[error("this replica copies the state from the others. Until it has, touch no other replica")]
+    #[error("this replica is syncing state from its peers. Do not stop or restart another replica until it finishes")]
     Copying,
     #[error(
-        "this replica asks the others what it said last, and too few have answered. Until they have, touch no other replica"
+        "this replica is asking its peers for its own latest blocks, and too few have replied. Do not stop or restart \
+         another replica until they have"
     )]
     Asking,
     #[error(
-        "the disk of this replica was lost or set back: it speaks again in round {0}, once the others are there. Until then, \
-         touch no other replica. If all run and this lasts, more disks failed at a time than the network tolerates: see \
-         --speak-at-once in `torrens replica --help`"
+        "this replica's disk was lost or rolled back: it rejoins consensus when its peers reach round {0}. Do not \
+         stop or restart another replica until then. If all replicas are running and this persists, more disks failed \
+         at once than the cluster tolerates: see --skip-startup-check in `torrens replica --help`"
     )]
     Waiting(u64),
-    #[error("the first block since this replica came back is not ordered yet. Until it is, touch no other replica")]
+    #[error(
+        "this replica's first block since it rejoined is not ordered yet. Do not stop or restart another replica \
+         until it is"
+    )]
     Returning,
 }
 

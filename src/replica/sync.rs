@@ -352,7 +352,7 @@ impl Sync {
                     return Vec::new();
                 }
                 if piece.len() as u64 != left.min(SYNC_CHUNK as u64) {
-                    Err("a piece of the state that is too short or too long".to_owned())
+                    Err("a state sync chunk of the wrong length".to_owned())
                 } else if (piece.len() as u64) < left {
                     bytes.extend_from_slice(piece);
                     job.until = self.tick + SYNC_PATIENCE;
@@ -396,7 +396,7 @@ impl Sync {
         let is_signed = |buckets: &_| root_of(buckets) == Some(self.signed.head.root);
         let sound = read_manifest(bytes).filter(|buckets| is_signed(buckets) || planted(Mutant::ManifestUnverified));
         let layout = sound.and_then(|buckets| Some(Layout { starts: starts(&buckets)?, buckets }));
-        let layout = layout.ok_or("a manifest that does not lead to the signed root")?;
+        let layout = layout.ok_or("a manifest that does not match the signed state root")?;
         self.waiting.clear();
         let mut left_over = Batch::default();
         let mut run: Option<Range<usize>> = None;
@@ -438,7 +438,7 @@ impl Sync {
             let digest = rows.as_ref().and_then(|rows| BucketDigest::of_rows(bucket, rows.iter().copied()));
             let expected = layout.buckets[bucket];
             if digest != Some(expected) && !planted(Mutant::ChunkUnverified) {
-                return Err(format!("rows of the state that are not those of bucket {bucket}"));
+                return Err(format!("state rows that do not match the manifest for bucket {bucket}"));
             }
             batch.rows.extend(self.staged.get(&bucket).into_iter().flat_map(StagedBucket::delete));
             let mut there = StagedBucket { digest: expected, ..StagedBucket::default() };

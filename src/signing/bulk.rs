@@ -306,14 +306,15 @@ impl Scheduler {
     pub fn load_bulks(&mut self, rows: &TableRows) -> Result<(), CorruptRows> {
         let mut bulks = Bulks::default();
         for (key, value) in rows {
-            let id = key.as_slice().try_into().map_err(|_| CorruptRows("key of a bulk"))?;
-            let bulk: Bulk = codec::decode(value, usize::MAX).map_err(|_| CorruptRows("a bulk"))?;
+            let id = key.as_slice().try_into().map_err(|_| CorruptRows("invalid key of a batch of signing tasks"))?;
+            let bulk: Bulk =
+                codec::decode(value, usize::MAX).map_err(|_| CorruptRows("malformed batch of signing tasks"))?;
             let signers = bulk.attempt.iter().flat_map(|attempt| lists(&attempt.signers));
             let is_whole = |(id, list): (ReplicaId, Vec<NonceCommitment>)| {
                 self.committee.contains(id) && list.len() == bulk.messages.len()
             };
             if !self.keys.contains_key(&bulk.zone) || !bulk.messages.is_sound() || !signers.into_iter().all(is_whole) {
-                return Err(CorruptRows("a bulk that contradicts itself"));
+                return Err(CorruptRows("inconsistent batch of signing tasks"));
             }
             bulks.tasks.insert(TaskId(u64::from_be_bytes(id)), bulk);
         }

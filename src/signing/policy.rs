@@ -241,18 +241,18 @@ mod tests {
         let default = Policy::default();
         let refused = |policy: Policy| policy.check().unwrap_err().to_string();
         let larger = refused(Policy { max_ttl: 6 * DAY, ..default });
-        assert!(larger.contains("could expire in a cache before its TTL") && larger.contains("453600"), "{larger}");
+        assert!(larger.contains("a cached RRSIG could expire before its TTL") && larger.contains("453600"), "{larger}");
         for (policy, expected) in [
             (Policy { renewal: 7 * DAY, jitter: DAY, ..default }, "before they expire"),
             (Policy { renewal: 3 * DAY, ..default }, "at most 302400 s"),
-            (Policy { jitter: DAY, ..default }, "between two renewals"),
-            (Policy { validity: u32::MAX, ..default }, "are allowed"),
-            (Policy { backdating: 8 * DAY, ..default }, "lower it"),
+            (Policy { jitter: DAY, ..default }, "between renewals"),
+            (Policy { validity: u32::MAX, ..default }, "exceeds the maximum"),
+            (Policy { backdating: 8 * DAY, ..default }, "reduce it"),
             (Policy { heartbeat: Some(0), ..default }, "heartbeat"),
             (Policy { zonemd_names: 2001, ..default }, "at least 1 s"),
             (Policy { zonemd_names: 150_001, version_interval: 3, ..default }, "at least 4 s"),
-            (Policy { version_interval: 3601, ..default }, "at most 3600 s"),
-            (Policy { terms: Terms { term: Some(0), ..Terms::FOR_EVER }, ..default }, "for how long"),
+            (Policy { version_interval: 3601, ..default }, "maximum of 3600 s"),
+            (Policy { terms: Terms { term: Some(0), ..Terms::FOR_EVER }, ..default }, "set `term` to a duration"),
         ] {
             assert!(refused(policy).contains(expected), "{policy:?}: {}", refused(policy));
         }

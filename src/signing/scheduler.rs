@@ -71,7 +71,7 @@ pub enum FaultKind {
 }
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("no key is known for {0:?}")]
+#[error("no signing key for {0:?}")]
 pub struct UnknownKey(pub KeyId);
 
 /// The replicated state of all signing.

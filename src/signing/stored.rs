@@ -25,7 +25,7 @@ pub const META_KEY: &[u8] = b"signing";
 
 /// The rows are not what [`Scheduler::take_rows`] gave.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("the stored state of signing is corrupt: {0}")]
+#[error("the stored signing state is corrupt: {0}")]
 pub struct CorruptRows(pub(super) &'static str);
 
 #[derive(Serialize, Deserialize)]
@@ -128,7 +128,8 @@ impl Scheduler {
             load_batch(&mut book, key, value)?;
         }
         for (key, value) in tasks {
-            let id = TaskId(u64::from_be_bytes(key.as_slice().try_into().map_err(|_| CorruptRows("key of a task"))?));
+            let id =
+                TaskId(u64::from_be_bytes(key.as_slice().try_into().map_err(|_| CorruptRows("invalid task key"))?));
             let task = decode::<StoredTask>(value)?.check()?;
             self.check_task(&task)?;
             book.index(id, &task);
@@ -145,21 +146,21 @@ impl Scheduler {
             (KeyId::Authority, State::Rsa(_)) => self.authority.is_some() && task.message.known().is_some(),
             _ => false,
         };
-        if known { Ok(()) } else { Err(CorruptRows("a task of a key that is not there")) }
+        if known { Ok(()) } else { Err(CorruptRows("a task for an unknown signing key")) }
     }
 }
 
 fn load_batch(book: &mut Book, key: &[u8], value: &[u8]) -> Result<(), CorruptRows> {
-    let bad_key = CorruptRows("key of a batch of commitments");
+    let bad_key = CorruptRows("invalid key of a batch of nonce commitments");
     let Some((author, id)) = key.split_first() else { return Err(bad_key) };
     let ([boot, index], []) = id.as_chunks::<8>() else { return Err(bad_key) };
     let Some(pool) = book.pools.get_mut(&ReplicaId(*author)) else { return Err(bad_key) };
     let known = pool.push((u64::from_be_bytes(*boot), u64::from_be_bytes(*index)), decode(value)?);
-    known.then_some(()).ok_or(CorruptRows("a batch of commitments that does not belong to its author's"))
+    known.then_some(()).ok_or(CorruptRows("a batch of nonce commitments that does not match its author's pool"))
 }
 
 fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, CorruptRows> {
-    codec::decode(bytes, usize::MAX).map_err(|_| CorruptRows("not the encoding of a row"))
+    codec::decode(bytes, usize::MAX).map_err(|_| CorruptRows("malformed row"))
 }
 
 fn batch_key(author: ReplicaId, (boot, index): BatchId) -> Vec<u8> {
@@ -225,7 +226,7 @@ impl StoredTask {
                 let live = live.into_iter().map(|(number, attempt)| Ok((number, attempt.check()?)));
                 let state = FrostState { current, done, live: live.collect::<Result<_, _>>()? };
                 if !state.is_consistent(self.attempts_made) {
-                    return Err(CorruptRows("attempts that contradict each other"));
+                    return Err(CorruptRows("inconsistent signing attempts"));
                 }
                 State::Frost(state)
             }
@@ -262,7 +263,8 @@ impl StoredAttempt {
 
     fn check(self) -> Result<Attempt, CorruptRows> {
         let signers = self.signers.into_iter().map(|(id, (nonce, commitment))| {
-            let checked = commitment.check().map_err(|_| CorruptRows("a commitment that is no point"))?;
+            let checked =
+                commitment.check().map_err(|_| CorruptRows("a nonce commitment that is not a valid curve point"))?;
             Ok((id, (nonce, checked)))
         });
         Ok(Attempt {

@@ -26,11 +26,11 @@ pub enum NameError {
     LabelTooLong,
     #[error("the name is longer than {MAX_NAME} bytes")]
     NameTooLong,
-    #[error("a backslash is not followed by a character or three digits up to 255")]
+    #[error("a backslash must be followed by a character or by three digits up to 255")]
     BadEscape,
-    #[error("not a name in wire form")]
+    #[error("not a valid name in wire format")]
     BadWire,
-    #[error("it has characters that no internationalised name may have")]
+    #[error("the name contains characters that are not allowed in internationalised domain names")]
     NotInternationalised,
 }
 

@@ -118,20 +118,20 @@ impl Change {
 
 /// Reads an UPDATE message; any bytes give a result.
 pub fn read(message: &[u8]) -> Result<Update, Refusal> {
-    let header: &[u8; HEADER] = message.first_chunk().ok_or_else(|| malformed("the message ends within its header"))?;
+    let header: &[u8; HEADER] = message.first_chunk().ok_or_else(|| malformed("the message header is truncated"))?;
     let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
     if count(4) != 1 {
-        return Err(malformed("an update is for one zone (§3.1.1)"));
+        return Err(malformed("an update must specify exactly one zone (RFC 2136 §3.1.1)"));
     }
     let mut records = Records { message, rest: Reader(&message[HEADER..]) };
-    let section = records.rest.question().map_err(|_| malformed("the zone section cannot be read"))?;
+    let section = records.rest.question().map_err(|_| malformed("malformed zone section"))?;
     let (zone, kind) = section.split_at(section.len() - 4);
-    let zone = Name::from_wire(zone).map_err(|error| malformed(format!("the zone's name: {error}")))?;
+    let zone = Name::from_wire(zone).map_err(|error| malformed(format!("invalid zone name: {error}")))?;
     if kind[..2] != Rtype::SOA.0.to_be_bytes() {
-        return Err(malformed("the type in the zone section is SOA (§3.1.1)"));
+        return Err(malformed("the type in the zone section must be SOA (RFC 2136 §3.1.1)"));
     }
     if kind[2..] != CLASS_IN.to_be_bytes() {
-        return Err(Refusal::new(Rcode::NOTAUTH, "there are zones of the Internet class only"));
+        return Err(Refusal::new(Rcode::NOTAUTH, "only class IN is supported"));
     }
     let prerequisites = (0..count(6)).map(|_| records.next()?.prerequisite(&zone)).collect::<Result<_, _>>()?;
     let changes = (0..count(8)).map(|_| records.next()?.change(&zone)).collect::<Result<_, _>>()?;
@@ -139,7 +139,7 @@ pub fn read(message: &[u8]) -> Result<Update, Refusal> {
     for _ in 0..count(10) {
         let record = records.next()?;
         if signature.is_some() {
-            return Err(malformed("a signature is the last record (RFC 8945 §5.1, RFC 2931 §3.1)"));
+            return Err(malformed("the signature must be the last record (RFC 8945 §5.1, RFC 2931 §3.1)"));
         }
         signature = match record.rtype {
             Rtype::TSIG => Some(Signature::Tsig(record.begin)),
@@ -148,7 +148,7 @@ pub fn read(message: &[u8]) -> Result<Update, Refusal> {
         };
     }
     if !records.rest.0.is_empty() {
-        return Err(malformed("there is something after the last record"));
+        return Err(malformed("trailing data after the last record"));
     }
     Ok(Update { zone, prerequisites, changes, signature })
 }
@@ -165,7 +165,7 @@ struct Records<'m> {
 
 impl<'m> Records<'m> {
     fn next(&mut self) -> Result<Record<'m>, Refusal> {
-        let unreadable = || malformed("a record cannot be read");
+        let unreadable = || malformed("malformed record");
         let begin = self.message.len() - self.rest.0.len();
         let record = self.rest.record().map_err(|_| unreadable())?;
         let end = self.message.len() - self.rest.0.len();
@@ -197,7 +197,7 @@ impl Record<'_> {
     fn prerequisite(self, zone: &Name) -> Result<Prerequisite, Refusal> {
         self.check_zone(zone)?;
         if self.ttl != 0 {
-            return Err(malformed(format!("a prerequisite about {} has a TTL (§3.2.1)", self.name)));
+            return Err(malformed(format!("the prerequisite for {} has a nonzero TTL (RFC 2136 §3.2.1)", self.name)));
         }
         match (self.class, self.rtype) {
             (CLASS_IN, rtype) if rtype != Rtype::ANY => {
@@ -217,7 +217,7 @@ impl Record<'_> {
         self.check_zone(zone)?;
         let is_data = self.rtype != Rtype::ANY && !QUESTIONS_ONLY.contains(&self.rtype.0);
         if self.class != CLASS_IN && self.ttl != 0 {
-            return Err(malformed(format!("a deletion at {} has a TTL (§3.4.1.2)", self.name)));
+            return Err(malformed(format!("the deletion at {} has a nonzero TTL (RFC 2136 §3.4.1.2)", self.name)));
         }
         match (self.class, self.rtype) {
             (CLASS_IN, rtype) if is_data => {
@@ -238,7 +238,7 @@ impl Record<'_> {
         if self.name.is_within(zone) {
             return Ok(());
         }
-        Err(Refusal::new(Rcode::NOTZONE, format!("{} does not lie in the zone {zone}", self.name)))
+        Err(Refusal::new(Rcode::NOTZONE, format!("{} is outside the zone {zone}", self.name)))
     }
 
     fn is_empty(&self) -> bool {
@@ -252,6 +252,9 @@ impl Record<'_> {
     }
 
     fn odd(&self) -> Refusal {
-        malformed(format!("{} {} of class {} means nothing here (§2.4, §2.5)", self.name, self.rtype, self.class))
+        malformed(format!(
+            "{} {} with class {} is not a valid prerequisite or update (RFC 2136 §2.4, §2.5)",
+            self.name, self.rtype, self.class
+        ))
     }
 }

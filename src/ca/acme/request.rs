@@ -31,11 +31,11 @@ pub struct SignedRequest {
 /// Why a request is not by an account.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotSigned {
-    #[error("this is no request that can be read: make it as RFC 8555 has it")]
+    #[error("malformed ACME request: see RFC 8555 for the format")]
     Malformed,
-    #[error("it names no account that can be one")]
+    #[error("the request does not identify a valid account")]
     Account,
-    #[error("it is not signed by its account's key, in the way of such keys")]
+    #[error("the request has no valid signature by the account key, with the algorithm for that key type")]
     Signature,
 }
 
@@ -99,13 +99,13 @@ pub struct Finalization {
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotFinalized {
-    #[error("this is no request to finalize an order that can be read")]
+    #[error("malformed request to finalize an order")]
     Malformed,
     #[error(transparent)]
     NotSigned(#[from] NotSigned),
-    #[error("the certification request is not for the names of the order, and no others (RFC 8555 §7.4)")]
+    #[error("the CSR must contain exactly the names in the order (RFC 8555 §7.4)")]
     Names,
-    #[error("the certification request: {0}")]
+    #[error("invalid CSR: {0}")]
     Csr(String),
 }
 

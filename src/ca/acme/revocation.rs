@@ -35,13 +35,13 @@ pub enum Signer {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotRevoked {
-    #[error("this is no request to revoke a certificate that can be read")]
+    #[error("malformed revocation request")]
     Malformed,
-    #[error("it names no account and no key that can have signed it")]
+    #[error("the request does not identify a valid account or signing key")]
     Signer,
-    #[error("it is not signed by the key it names, in the way of such keys")]
+    #[error("the request has no valid signature by the key it identifies, with the algorithm for that key type")]
     Signature,
-    #[error("a certificate's holder can have the reasons 0, 1, 3, 4 and 5 (RFC 5280 §5.3.1)")]
+    #[error("a certificate holder may use only revocation reasons 0, 1, 3, 4 and 5 (RFC 5280 §5.3.1)")]
     Reason,
 }
 

@@ -24,17 +24,17 @@ const NAME_CONSTRAINTS: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.
 /// further authority. If not, why.
 pub fn lint(tbs: &[u8], root: &Authority) -> Result<TbsCertificate, &'static str> {
     if root.path_length() != 1 {
-        return Err("is from an authority that may have none beneath it");
+        return Err("was issued by a CA whose path length constraint does not allow one subordinate CA");
     }
     let parsed = read_issued(tbs, root)?;
     let [first, last] =
         [parsed.validity().not_before, parsed.validity().not_after].map(|time| time.to_unix_duration().as_secs());
     if first < root.validity().not_before() || last <= first || last > root.validity().not_after() {
-        return Err("does not hold within the root's time");
+        return Err("has a validity period outside that of the root");
     }
     let key_bits = parsed.subject_public_key_info().subject_public_key.raw_bytes();
     let subject_key = [&[4, 20], &Sha256::digest(key_bits)[..20]].concat();
-    let constraints = constraints(root).ok_or("is from an authority without name constraints")?;
+    let constraints = constraints(root).ok_or("was issued by a CA without name constraints")?;
     let extensions: [(ObjectIdentifier, bool, &[u8]); 6] = [
         (BASIC_CONSTRAINTS, true, &NO_AUTHORITY_BENEATH),
         (KEY_USAGE, true, &CERTIFICATES_AND_LISTS),
@@ -44,7 +44,7 @@ pub fn lint(tbs: &[u8], root: &Authority) -> Result<TbsCertificate, &'static str
         (NAME_CONSTRAINTS, true, &constraints),
     ];
     if !has_extensions(&parsed, extensions) {
-        return Err("has other extensions");
+        return Err("has extensions that do not match the profile");
     }
     // The dearest last.
     let key = parsed.subject_public_key_info().to_der().unwrap_or_default();
@@ -52,7 +52,7 @@ pub fn lint(tbs: &[u8], root: &Authority) -> Result<TbsCertificate, &'static str
     if is_other && check_public_key(&key).is_ok_and(|key| key.key_type() == KeyType::Rsa) {
         Ok(parsed)
     } else {
-        Err("has no RSA key of 2048 bits, or the root's")
+        Err("must have a 2048-bit RSA key that differs from the root's")
     }
 }
 

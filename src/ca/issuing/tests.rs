@@ -104,13 +104,13 @@ fn a_root_signs_no_authority_that_outlives_it_or_has_its_key_nor_any_if_it_may_h
     let longer = Period::new(FROM, FROM + 21 * YEAR).unwrap();
     let refused =
         |path_length, validity| root.certify(path_length, validity, |_, signature| Some(signature)).unwrap_err();
-    assert_eq!(refused(1, longer), AuthorityError::Issuing("does not hold within the root's time"));
+    assert_eq!(refused(1, longer), AuthorityError::Issuing("has a validity period outside that of the root"));
     assert!(matches!(refused(0, ten_years()), AuthorityError::Issuing(_)));
 
     let certified = root.certify(1, ten_years(), |_, signature| Some(signature)).unwrap();
     let above = Authority::from_certificate(&certified.root).unwrap();
     let own = issuing_tbs(&above, &root.key.spki_der(), ten_years());
-    assert_eq!(own, Err(AuthorityError::Issuing("has no RSA key of 2048 bits, or the root's")));
+    assert_eq!(own, Err(AuthorityError::Issuing("must have a 2048-bit RSA key that differs from the root's")));
     assert_eq!(issuing_tbs(&above, &P256_KEY, ten_years()), Err(AuthorityError::KeyType));
 }
 

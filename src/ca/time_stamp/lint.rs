@@ -24,9 +24,9 @@ impl Signable {
 /// Never seen: the builder made what the linter does not know. Nothing is signed then.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotSignable {
-    #[error("these are not the signed attributes of a time-stamp")]
+    #[error("the signed attributes do not match the time-stamp profile")]
     Attributes,
-    #[error("the certificate for time-stamps {0}")]
+    #[error("the time-stamping certificate {0}")]
     Certificate(&'static str),
 }
 
@@ -70,12 +70,12 @@ pub fn certificate(tbs: Vec<u8>, authority: &Authority) -> Result<Signable, NotS
     let parsed = read_issued(&tbs, authority).map_err(NotSignable::Certificate)?;
     let key = parsed.subject_public_key_info().to_der();
     if key.ok().as_deref() != Some(authority.public_key()) {
-        return wrong("has another key");
+        return wrong("does not contain the CA's key");
     }
     let (first, last) = (parsed.validity().not_before, parsed.validity().not_after);
     let period = (first.to_unix_duration().as_secs(), last.to_unix_duration().as_secs());
     if period != (authority.validity().not_before(), authority.validity().not_after()) {
-        return wrong("does not hold as long as the authority's");
+        return wrong("has a different validity period from the CA certificate");
     }
     let subject_key = [&[4, 20], &authority.key_identifier()[..]].concat();
     let profile: [(ObjectIdentifier, bool, &[u8]); 5] = [
@@ -85,5 +85,9 @@ pub fn certificate(tbs: Vec<u8>, authority: &Authority) -> Result<Signable, NotS
         (SUBJECT_KEY_IDENTIFIER, false, &subject_key),
         (AUTHORITY_KEY_IDENTIFIER, false, &key_named(authority)),
     ];
-    if has_extensions(&parsed, profile) { Ok(Signable(tbs)) } else { wrong("has other extensions") }
+    if has_extensions(&parsed, profile) {
+        Ok(Signable(tbs))
+    } else {
+        wrong("has extensions that do not match the profile")
+    }
 }

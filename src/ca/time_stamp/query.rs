@@ -70,12 +70,12 @@ impl Content {
 
     fn check(&self) -> Result<(), Failure> {
         if self.digest.len() != self.hash.length() {
-            return Err(Failure::BadDataFormat("the digest has another length than those of its hash function"));
+            return Err(Failure::BadDataFormat("the digest length does not match the hash algorithm"));
         }
         let nonce = self.nonce.as_deref().unwrap_or(&[0]);
         let is_shortest = !matches!(nonce, [] | [0, 0..=0x7f, ..] | [0xff, 0x80..=0xff, ..]);
         if !is_shortest || nonce.len() > MAX_TIME_STAMP_NONCE {
-            return Err(Failure::BadDataFormat("the nonce is no INTEGER in DER, or longer than 32 bytes"));
+            return Err(Failure::BadDataFormat("the nonce must be a DER INTEGER of at most 32 bytes"));
         }
         Ok(())
     }
@@ -101,7 +101,7 @@ impl Query {
     /// A query in DER, whoever sent it.
     pub fn parse(bytes: &[u8]) -> Result<Self, Failure> {
         const MALFORMED: Failure =
-            Failure::BadDataFormat("this is no TimeStampReq in DER: make one with `openssl ts -query`");
+            Failure::BadDataFormat("not a DER-encoded TimeStampReq: create one with `openssl ts -query`");
         if bytes.len() > MAX_TIME_STAMP_QUERY {
             return Err(MALFORMED);
         }
@@ -109,7 +109,7 @@ impl Query {
         let mut fields = fields.into_iter().peekable();
         let version = fields.next().ok_or(MALFORMED)?;
         if version.tag() != Tag::Integer || version.value() != [1] {
-            return Err(Failure::BadRequest("queries of version 1 are answered, and no others"));
+            return Err(Failure::BadRequest("only version 1 requests are supported"));
         }
         let (algorithm, digest) = fields.next().and_then(imprint).ok_or(MALFORMED)?;
         let hash = Hash::ALL.into_iter().find(|hash| hash.id() == algorithm.oid);

@@ -26,9 +26,9 @@ pub struct Stamped {
 /// Why an answer is of no use.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotStamped {
-    #[error("gives no time-stamp: {0}")]
+    #[error("rejected the time-stamp request: {0}")]
     Rejected(String),
-    #[error("gave a time-stamp that the network did not sign for this document")]
+    #[error("returned a time-stamp that the cluster did not sign for this document")]
     Forged,
 }
 

@@ -11,15 +11,15 @@ pub const REPLY_TYPE: &str = "application/timestamp-reply";
 /// Why there is no time-stamp.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {
-    #[error("documents are hashed with SHA-256, SHA-384 or SHA-512 here")]
+    #[error("unsupported hash algorithm: use SHA-256, SHA-384 or SHA-512")]
     BadAlgorithm,
     #[error("{0}")]
     BadRequest(&'static str),
     #[error("{0}")]
     BadDataFormat(&'static str),
-    #[error("there is one policy here, anyPolicy (2.5.29.32.0): leave it out")]
+    #[error("the only supported policy is anyPolicy (2.5.29.32.0): omit the policy")]
     UnacceptedPolicy,
-    #[error("no extensions are known here")]
+    #[error("request extensions are not supported")]
     UnacceptedExtension,
     /// Here and now; another replica, or a later time, may have one.
     #[error("{0}")]

@@ -61,7 +61,7 @@ fn a_title_is_one_label_below_its_zone_and_the_refusal_says_which() {
     let directory = genesis();
     let operation = next(&directory, "www.alice.example.", Action::Register);
     let refusal = refused(&directory, operation, &alice(), "not-one-label-below");
-    assert!(refusal.to_string().contains("ask for alice.example., it holds everything beneath it"), "{refusal}");
+    assert!(refusal.to_string().contains("use alice.example., which includes all its subdomains"), "{refusal}");
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn a_certificate_does_not_reach_into_another_zone() {
     for reaching in ["ns.zone.inner.example.", "zone.inner.example.", "*.zone.inner.example.", "*.inner.example."] {
         let operation = next(&directory, "inner.example.", certificate(&["inner.example.", reaching]));
         let refusal = refused(&directory, operation, &registry(), "certificate-name");
-        assert!(refusal.to_string().contains("into the zone zone.inner.example."), "{refusal}");
+        assert!(refusal.to_string().contains("covers names in this cluster's zone zone.inner.example."), "{refusal}");
     }
     let _ = act(&mut directory, "inner.example.", certificate(&["*.www.inner.example."]), &registry());
 }

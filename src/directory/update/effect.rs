@@ -96,7 +96,7 @@ fn apply_one(change: &Change, apex: &Name, records: &mut Records) -> Result<Opti
             }
             check_allowed(name, *rtype)?;
             if stands_beside_alias(name, *rtype, apex, records) {
-                return Ok(Some("nothing stands beside a CNAME record"));
+                return Ok(Some("a CNAME record cannot coexist with other records"));
             }
             let there = records.get(&(name.clone(), *rtype)).map_or(&[][..], Rrset::rdatas);
             let kept = there.iter().filter(|old| !replaces(*rtype, rdata, old)).cloned();
@@ -130,8 +130,8 @@ fn apply_one(change: &Change, apex: &Name, records: &mut Records) -> Result<Opti
     Ok(None)
 }
 
-const NUMBERED: &str = "the service keeps the SOA record";
-const LAST_SERVER: &str = "a zone keeps its NS records";
+const NUMBERED: &str = "the cluster manages the SOA record";
+const LAST_SERVER: &str = "the zone's NS records cannot be removed";
 
 fn check_allowed(name: &Name, rtype: Rtype) -> Result<(), UpdateFault> {
     if why_not_allowed(rtype).is_some() { Err(UpdateFault::OfService(name.clone(), rtype)) } else { Ok(()) }

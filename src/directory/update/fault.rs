@@ -15,34 +15,34 @@ pub enum UpdateFault {
     NotInUse(Name),
     #[error("{0} is in use")]
     InUse(Name),
-    #[error("there is no {0} {1}")]
+    #[error("the RRset {0} {1} does not exist")]
     NoRrset(Name, Rtype),
-    #[error("there is {0} {1}")]
+    #[error("the RRset {0} {1} exists")]
     HasRrset(Name, Rtype),
-    #[error("{0} {1} is not as the update has it")]
+    #[error("the RRset {0} {1} does not match the update's prerequisite")]
     OtherRecords(Name, Rtype),
-    #[error("{0} {1}: {why}", why = why_not_allowed(*.1).unwrap_or("not a type for records"))]
+    #[error("{0} {1}: {why}", why = why_not_allowed(*.1).unwrap_or("not a data record type"))]
     OfService(Name, Rtype),
-    #[error("{0} NS: to delegate this name, have the tool take the network's zone for the one to change")]
+    #[error("{0} NS: to delegate this name, send the update for the cluster's zone (its parent)")]
     ServersOfZone(Name),
-    #[error("{0} is the registry's own: change names below it")]
+    #[error("{0} belongs to the registry: update names under it instead")]
     OfRegistry(Name),
-    #[error("a prerequisite about {0}, of which SOA and NS are known here")]
+    #[error("prerequisites at the apex {0} can test only SOA and NS records")]
     UnknownOfZone(Name),
-    #[error("one update changes one name and what is beneath it, not {0} and {1}: send one for each")]
+    #[error("an update can change only one title and its subdomains, not both {0} and {1}: send one update for each")]
     SeveralTitles(Name, Name),
-    #[error("prerequisites about more than {MAX_TITLES_PER_UPDATE} names: ask for fewer")]
+    #[error("the prerequisites refer to more than {MAX_TITLES_PER_UPDATE} titles: use fewer")]
     TooManyTitles,
-    #[error("{name} lies in another zone than {zone}")]
+    #[error("{name} is not in zone {zone}")]
     OtherZone { name: Name, zone: Name },
-    #[error("{0} is no zone whose names are their owners': name the one that the SOA record is of")]
+    #[error("{0} is not a zone that accepts updates from owners: specify the zone named in the SOA record")]
     NoSuchZone(Name),
     #[error(
-        "no key with this tag and algorithm belongs to the name that {0} is, or lies beneath: sign with the owner's key, and \
-         have the name in its file be that one"
+        "the title that contains {0} has no key with this key tag and algorithm: sign with the owner's key, and use \
+         the title's name in the key file"
     )]
     NoSuchKey(Name),
-    #[error("an update that this key signed later was done before: send this one again, signed anew")]
+    #[error("a later update signed by this key has already been applied: re-sign this update and send it again")]
     Superseded,
 }
 

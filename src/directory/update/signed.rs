@@ -109,27 +109,27 @@ impl SignedUpdate {
     /// What [`Self::to_bytes`] made; any bytes give a result. It takes no state, and verifies nothing.
     pub fn read(bytes: &[u8]) -> Result<Self, update::Refusal> {
         let refuse = |rcode, why: &str| Err(update::Refusal::new(rcode, why));
-        let Some(message) = bytes.strip_prefix(MARK) else { return refuse(Rcode::FORMERR, "this is no update") };
+        let Some(message) = bytes.strip_prefix(MARK) else { return refuse(Rcode::FORMERR, "not a DNS UPDATE message") };
         if message.len() > MAX_SIGNED_UPDATE {
-            return refuse(Rcode::FORMERR, "it is too long: send it in parts, or through `torrens agent`");
+            return refuse(Rcode::FORMERR, "the update is too large: split it, or send it through `torrens agent`");
         }
         // A reply, or another opcode.
         if message.get(2).is_none_or(|flags| flags >> 3 != update::UPDATE) {
-            return refuse(Rcode::FORMERR, "this is no request for an update");
+            return refuse(Rcode::FORMERR, "not a DNS UPDATE request");
         }
         let update = update::read(message)?;
         let at = match update.signature {
             Some(update::Signature::Sig0(at)) => at,
             Some(update::Signature::Tsig(_)) => {
-                return refuse(Rcode::NOTAUTH, "replicas share no secret with anybody: sign with the title's key");
+                return refuse(Rcode::NOTAUTH, "replicas do not accept TSIG: sign with the title's key using SIG(0)");
             }
-            None => return refuse(Rcode::REFUSED, "it is not signed: give `nsupdate -k` the title's key"),
+            None => return refuse(Rcode::REFUSED, "the update is not signed: pass the title's key to `nsupdate -k`"),
         };
         let Some(sig0) = Sig0::read(message, at) else {
-            return refuse(Rcode::FORMERR, "its signature is not one of a message (RFC 2931 §3)");
+            return refuse(Rcode::FORMERR, "the signature is not a valid SIG(0) record (RFC 2931 §3)");
         };
         if sig0.expiration.checked_sub(sig0.inception).is_none_or(|length| length > MAX_SIG0_VALIDITY_S) {
-            return refuse(Rcode::NOTAUTH, "its signature holds for longer than ten minutes, or never");
+            return refuse(Rcode::NOTAUTH, "the signature's validity period is empty or longer than ten minutes");
         }
         Ok(Self { update, sig0, digest: SignedOperation::digest_of_bytes(bytes) })
     }

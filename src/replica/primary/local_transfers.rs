@@ -18,18 +18,21 @@ use crate::zone::name::Name;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum NotVotedFor {
     #[error(
-        "{zone} comes from its primary with serial {serial}, which is not after {current}: raise it there (RFC 1982), or \
-         nothing of it is taken"
+        "the primary serves {zone} with serial {serial}, which is not newer than {current} (RFC 1982): the transfer \
+         is ignored until you increase the serial on the primary"
     )]
     NotNewer { zone: Name, serial: u32, current: u32 },
     #[error(
-        "{zone} with serial {serial} was transferred with other content by the replicas whose version took effect: see \
-         that all servers of the registry serve the same under one serial, and raise it"
+        "{zone} with serial {serial} differs from the version that other replicas transferred and the cluster \
+         applied: make sure that all of the registry's servers serve the same content for a serial, then increase the \
+         serial"
     )]
     OtherContent { zone: Name, serial: u32 },
-    #[error("{zone} as its primary serves it: {error}")]
+    #[error("{zone} as transferred from its primary: {error}")]
     Content { zone: Name, error: ContentError },
-    #[error("{zone} changes by more than {MAX_CHANGES} bytes at once: have its primary serve versions in between")]
+    #[error(
+        "the changes to {zone} exceed {MAX_CHANGES} bytes: have the primary serve them in several smaller versions"
+    )]
     TooManyChanges { zone: Name },
 }
 

@@ -166,12 +166,14 @@ impl Sealed {
             {
                 self.dirty.insert(ticket);
                 let culprits = waiting.try_to_open(&self.key);
-                misbehaviour
-                    .extend(culprits.iter().map(|id| (id, format!("bad decryption share for ticket {}", ticket.0))));
+                misbehaviour.extend(
+                    culprits.iter().map(|id| (id, format!("invalid decryption share for ticket {}", ticket.0))),
+                );
             }
         }
-        misbehaviour
-            .extend(early.map(|ticket| (author, format!("decryption share before ticket {} was given out", ticket.0))));
+        misbehaviour.extend(early.map(|ticket| {
+            (author, format!("decryption share for ticket {} before that ticket was assigned", ticket.0))
+        }));
         misbehaviour
     }
 
@@ -194,7 +196,7 @@ impl Sealed {
                     Some(self.issue(*author, envelope))
                 }
                 Some(None) => {
-                    misbehaviour.push((*author, format!("envelope {digest} fails its check")));
+                    misbehaviour.push((*author, format!("sealed operation {digest} is not a valid ciphertext")));
                     None
                 }
                 Some(Some(_)) | None => None,

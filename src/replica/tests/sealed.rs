@@ -322,8 +322,9 @@ pub fn who_reads_everything_and_orders_first_cannot_take_a_sealed_name() {
             read += 1;
         }
         first += u32::from(first_carrier(&world, &digest) == ReplicaId(LIAR));
-        let tampered =
-            |(culprit, what): &(ReplicaId, String)| *culprit == ReplicaId(LIAR) && what.contains("fails its check");
+        let tampered = |(culprit, what): &(ReplicaId, String)| {
+            *culprit == ReplicaId(LIAR) && what.contains("is not a valid ciphertext")
+        };
         assert!(world.faults.iter().all(tampered), "seed {seed}: {:?}", world.faults);
     }
     assert!(first > 0, "its copy was never the first");

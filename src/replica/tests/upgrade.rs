@@ -53,7 +53,7 @@ fn who_does_not_know_the_new_rules_stops_before_them_and_goes_on_there_after_its
         world.remove(3);
         let (recovered, _) = world.recover_after(3, |_| {});
         let why = recovered.err().map(|error| error.to_string()).unwrap_or_default();
-        assert!(why.contains(&format!("gone over to rules of version {LATER} or later")), "seed {seed}: {why}");
+        assert!(why.contains(&format!("activated protocol version {LATER} or later")), "seed {seed}: {why}");
 
         world.run_until_quiet();
         world.known_rules[3] = LATER;

@@ -18,7 +18,7 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
     let owners = owners(reader, &apex);
     for (key, why) in left_out(reader.rrsets.keys(), &apex) {
         if let Some(it) = reader.rrsets.remove(&key) {
-            reader.warnings.push(it.file, it.line, format!("left out: {why}"));
+            reader.warnings.push(it.file, it.line, format!("skipped: {why}"));
         }
     }
     servers(reader, &apex, &undotted);
@@ -29,7 +29,7 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
             reader.errors.push(it.file, it.line, message);
         }
         if last != Some(name) && repeats(name, &apex) {
-            let message = format!("{name} has the zone's name twice: end the name with a dot where it is written");
+            let message = format!("{name} contains the zone name twice: add a trailing dot to the name in the file");
             reader.warnings.push(it.file, it.line, message);
         }
         last = Some(name);
@@ -78,7 +78,8 @@ fn owners(reader: &mut Reader<'_, '_>, apex: &Name) -> Vec<((Name, Rtype), Rrset
     let found: Vec<_> = reader.rrsets.extract_if(.., says_owner).collect();
     if let Some(((first, _), it)) = found.first() {
         let message = format!(
-            "KEY records give {} names to whoever has these keys, {first} the first: remove those that are no owners'",
+            "KEY records assign ownership of {} names (first: {first}) to the holders of those keys: remove any that \
+             are not owner keys",
             found.len()
         );
         reader.warnings.push(it.file, it.line, message);
@@ -95,16 +96,16 @@ fn apex(reader: &mut Reader<'_, '_>) -> Option<Name> {
     found.sort_by_key(|(_, it)| (it.file, it.line));
     let Some((&(apex, soa), others)) = found.split_first() else {
         if errors.is_empty() {
-            errors.push(0, 1, "no SOA record: write @ SOA PRIMARY MAILBOX 1 3h 1h 1w 1h".into());
+            errors.push(0, 1, "no SOA record: add one, such as @ SOA PRIMARY MAILBOX 1 3h 1h 1w 1h".into());
         }
         return None;
     };
     for (other, it) in others {
-        let message = format!("SOA records at {apex} and at {other}: a zone has one, remove the other");
+        let message = format!("SOA records at both {apex} and {other}: a zone must have exactly one");
         errors.push(it.file, it.line, message);
     }
     if errors.is_empty() && !rrsets.contains_key(&(apex.clone(), Rtype::NS)) {
-        errors.push(soa.file, soa.line, format!("no NS record at {apex}: write @ NS and the name of a server"));
+        errors.push(soa.file, soa.line, format!("no NS record at {apex}: add @ NS followed by a name server's name"));
     }
     Some(apex.clone())
 }
@@ -117,9 +118,9 @@ pub fn left_out<'a>(keys: impl Iterator<Item = &'a (Name, Rtype)>, apex: &Name) 
     for (name, rtype) in keys {
         dname = dname.filter(|above| name.is_within(above));
         let why = match *rtype {
-            _ if !name.is_within(apex) => format!("{name} is not within the zone {apex}"),
+            _ if !name.is_within(apex) => format!("{name} is outside the zone {apex}"),
             _ if dname.is_some_and(|above| above != name) => {
-                format!("{name} {rtype} lies beneath a DNAME record, which hides it")
+                format!("{name} {rtype} is occluded by a DNAME record")
             }
             Rtype::NS => {
                 cut = Some(name);
@@ -129,9 +130,9 @@ pub fn left_out<'a>(keys: impl Iterator<Item = &'a (Name, Rtype)>, apex: &Name) 
                 dname = Some(name);
                 continue;
             }
-            Rtype::DS if name == apex => "DS stands on the parent's side of a cut, never at the apex".into(),
+            Rtype::DS if name == apex => "DS records belong in the parent zone, not at the apex".into(),
             Rtype::DS if cut != Some(name) => {
-                format!("DS vouches for a delegation, and {name} has no NS record")
+                format!("a DS record requires a delegation, but {name} has no NS record")
             }
             Rtype::DNSKEY if name == apex => continue,
             Rtype::NULL | Rtype::SIG | Rtype::KEY | Rtype::NXT | Rtype::A6 | Rtype::DNSKEY => {
@@ -147,13 +148,13 @@ pub fn left_out<'a>(keys: impl Iterator<Item = &'a (Name, Rtype)>, apex: &Name) 
 /// Whether a type may stand at a name.
 pub fn check_place(name: &Name, rtype: Rtype, apex: &Name) -> Result<(), String> {
     if !name.is_within(apex) {
-        return Err(format!("{name} is not within the zone {apex}: end it without a dot, or leave it out"));
+        return Err(format!("{name} is outside the zone {apex}: remove the trailing dot, or remove the record"));
     }
     if name == apex {
         return match rtype {
-            Rtype::DNAME => Err("DNAME at the apex would hide every title: remove it".into()),
-            Rtype::DS => Err("DS stands on the parent's side of a cut, never at the apex: remove it".into()),
-            Rtype::KEY => Err("KEY at the apex: keys belong to titles, remove it".into()),
+            Rtype::DNAME => Err("a DNAME record at the apex would occlude every title: remove it".into()),
+            Rtype::DS => Err("DS records belong in the parent zone, not at the apex: remove the record".into()),
+            Rtype::KEY => Err("KEY records belong to titles, not to the apex: remove the record".into()),
             _ => Ok(()),
         };
     }
@@ -227,8 +228,10 @@ pub(super) fn targets(reader: &mut Reader<'_, '_>) -> BTreeSet<Name> {
     for suspect in mem::take(&mut reader.suspects) {
         if !leads_somewhere(&reader.rrsets, &suspect.means) {
             let (written, means) = (suspect.written, suspect.means);
-            let message =
-                format!("{written} has no last dot and means {means}: write {written}. if it is a whole name");
+            let message = format!(
+                "{written} has no trailing dot, so it expands to {means}: write {written}. if it is fully \
+                     qualified"
+            );
             reader.warnings.push(suspect.file, suspect.line, message);
             undotted.insert(means);
         }
@@ -243,7 +246,7 @@ fn servers(reader: &mut Reader<'_, '_>, apex: &Name, told: &BTreeSet<Name>) {
     for ((owner, _), it) in rrsets.iter().filter(|((_, rtype), _)| *rtype == Rtype::NS) {
         for host in it.rdatas.iter().filter_map(|rdata| Name::from_wire(rdata).ok()) {
             if host.is_within(apex) && !told.contains(&host) && !has_address(rrsets, &host, owner, apex) {
-                let message = format!("{host} serves {owner} and has no address: give it an A or AAAA record");
+                let message = format!("name server {host} of {owner} has no address: add an A or AAAA record");
                 warnings.push(it.file, it.line, message);
             }
         }
@@ -285,10 +288,10 @@ pub(super) fn strings(rtype: Rtype, tokens: &[Token<'_>]) -> Option<String> {
     }
     let pairs = || tokens.windows(2).map(|pair| (pair[0], pair[1]));
     if pairs().any(|(empty, next)| empty.quoted && empty.text.is_empty() && next.glued) {
-        return Some("quotes are doubled, which ends the text at once: write each only once".into());
+        return Some("doubled quotes end the string immediately: use one quote on each side".into());
     }
     pairs().any(|(one, other)| !other.glued && (!one.quoted || !other.quoted)).then(|| {
         let count = tokens.len();
-        format!("{count} strings, which are read as one text without blanks: put quotes around a text that has blanks")
+        format!("{count} strings will be concatenated without spaces: quote text that contains spaces")
     })
 }

@@ -34,7 +34,8 @@ fn text(written: &str, number: u32) -> Result<String, String> {
             out += "\\$";
             after
         } else if let Some((format, after)) = after.strip_prefix('{').and_then(|after| after.split_once('}')) {
-            out += &formatted(format, number).ok_or_else(|| format!("${{{format}}}: write ${{OFFSET,WIDTH,BASE}}"))?;
+            out += &formatted(format, number)
+                .ok_or_else(|| format!("invalid modifier ${{{format}}}: expected ${{OFFSET,WIDTH,BASE}}"))?;
             after
         } else {
             out += &number.to_string();

@@ -128,7 +128,7 @@ pub fn check_records(
     origin: &Name,
     default_ttl: u32,
 ) -> Result<(Vec<(Name, Rrset)>, Findings), Findings> {
-    let mut loader = |_: &str| Err("directives stand in files only".to_string());
+    let mut loader = |_: &str| Err("directives are allowed only in zone files".to_string());
     let mut reader = Reader::new(&mut loader);
     reader.files.push("record".into());
     for (at, line) in lines.iter().enumerate() {

@@ -47,7 +47,7 @@ impl Builder {
 
     pub fn finish(mut self) -> Result<SignedZone, String> {
         self.end_name()?;
-        self.zone.ok_or_else(|| "a zone has one SOA record: this file has none".into())
+        self.zone.ok_or_else(|| "a zone must have exactly one SOA record: this file has none".into())
     }
 
     /// Puts what was collected of a name into the zone.
@@ -56,7 +56,10 @@ impl Builder {
         let records = mem::take(&mut self.records);
         match &self.zone {
             Some(zone) if records.contains_key(&Rtype::SOA) && *zone.apex() != name => {
-                return Err(format!("a zone has one SOA record: this file has them at {} and {name}", zone.apex()));
+                return Err(format!(
+                    "a zone must have exactly one SOA record: this file has them at {} and {name}",
+                    zone.apex()
+                ));
             }
             Some(_) => {}
             None if records.contains_key(&Rtype::SOA) => {
@@ -96,7 +99,7 @@ impl Builder {
             let rrset = Rrset::new(rtype, ttl, rdatas);
             let bytes: usize = rrset.rdatas().iter().chain(&rrsig).map(|rdata| FIXED + rdata.len()).sum();
             if bytes > MAX_STREAM_MESSAGE {
-                return Err(format!("{name} has more {rtype} records than fit into a message"));
+                return Err(format!("{name} has more {rtype} records than fit in a DNS message"));
             }
             rrsets.push(SignedRrset { rrset, rrsig });
         }
@@ -109,7 +112,7 @@ impl Builder {
 }
 
 fn check_within(name: &Name, apex: &Name) -> Result<(), String> {
-    if name.is_within(apex) { Ok(()) } else { Err(format!("{name} is not within the zone {apex}")) }
+    if name.is_within(apex) { Ok(()) } else { Err(format!("{name} is outside the zone {apex}")) }
 }
 
 /// RDATA of RRSIG records by what they cover: their first two bytes (RFC 4034 §3.1).

@@ -49,7 +49,7 @@ fn without_a_ttl_the_last_one_counts_and_where_none_was_before_the_soa_record_it
     assert_eq!(ttl(stated, "www.example."), 66);
     let nowhere = "@ SOA ns hostmaster 1 2 3 4 77\n@ NS ns\nns A 192.0.2.53\n@ 88 TXT x\nwww A 192.0.2.1\n";
     assert_eq!((ttl(nowhere, "ns.example."), ttl(nowhere, "www.example.")), (77, 77));
-    assert!(checked(nowhere).warnings.to_string().contains("x.zone:1: no TTL is stated: the last number here, 77"));
+    assert!(checked(nowhere).warnings.to_string().contains("x.zone:1: no TTL specified: using the SOA MINIMUM, 77"));
 }
 
 /// As in BIND and NSD.
@@ -90,23 +90,23 @@ fn other_warnings_do_not_displace_the_dnssec_warning() {
 fn errors_name_file_and_line_and_say_what_to_write() {
     for (text, line, says) in [
         ("www A 192.0.2.300\n", 4, "A: \"192.0.2.300\" is not an IPv4 address such as 192.0.2.1"),
-        ("www\n", 4, "the type is missing"),
+        ("www\n", 4, "missing record type"),
         ("\nwww FOO bar\n", 5, "\"FOO\" is not a record type"),
-        ("www CH A 192.0.2.1\n", 4, "the class CH is not served"),
+        ("www CH A 192.0.2.1\n", 4, "class CH is not supported"),
         ("$TTL soon\n", 4, "\"soon\" is not a TTL"),
-        ("$ORDER a\n", 4, "$ORDER is not a directive"),
-        ("$GENERATE 9-1 a A 192.0.2.$\n", 4, "write $GENERATE FIRST-LAST OWNER TYPE DATA"),
-        ("$ORIGIN\n", 4, "write $ORIGIN NAME."),
-        ("www TXT (\n\"a\"\n", 4, "( without )"),
-        ("www TXT \"a\n", 4, "a string does not end on its line"),
+        ("$ORDER a\n", 4, "unknown directive $ORDER"),
+        ("$GENERATE 9-1 a A 192.0.2.$\n", 4, "expected $GENERATE FIRST-LAST OWNER TYPE DATA"),
+        ("$ORIGIN\n", 4, "expected $ORIGIN NAME."),
+        ("www TXT (\n\"a\"\n", 4, "unmatched opening parenthesis"),
+        ("www TXT \"a\n", 4, "unterminated string"),
         ("www A 192.0.2.1\nwww CNAME @\n", 5, "A stands beside CNAME"),
         ("www CNAME a\nwww CNAME b\n", 4, "only one such record"),
-        ("@ SOA ns h 2 2 3 4 5\n", 4, "a second SOA record, the first is on line 2"),
-        ("sub SOA ns h 2 2 3 4 5\n", 4, "SOA records at example. and at sub.example."),
+        ("@ SOA ns h 2 2 3 4 5\n", 4, "duplicate SOA record (the first is on line 2)"),
+        ("sub SOA ns h 2 2 3 4 5\n", 4, "SOA records at both example. and sub.example."),
         ("www TYPE250 \\# 0\n", 4, "TSIG records cannot be set"),
-        ("@ DNAME other.\n", 4, "DNAME at the apex"),
+        ("@ DNAME other.\n", 4, "DNAME record at the apex"),
         ("*.sub NS ns\n", 4, "a wildcard cannot delegate"),
-        ("$INCLUDE more.zone\n", 4, "cannot read zones/more.zone: there is no zones/more.zone; nor is there more.zone"),
+        ("$INCLUDE more.zone\n", 4, "cannot read zones/more.zone: there is no zones/more.zone; also tried more.zone"),
         (
             "ex\u{e4}mple A 192.0.2.1\n",
             4,
@@ -119,7 +119,7 @@ fn errors_name_file_and_line_and_say_what_to_write() {
         assert!(error.to_string().contains(says), "{text}: {error}");
     }
     let error = with_head("www FOO bar").unwrap_err();
-    let shown = "zones/x.zone:4: \"FOO\" is not a record type: write A, AAAA, TXT, … or TYPEnnn";
+    let shown = "zones/x.zone:4: \"FOO\" is not a record type: expected A, AAAA, TXT, … or TYPEnnn";
     assert_eq!(error.to_string(), shown);
 }
 
@@ -137,24 +137,27 @@ fn oddities_are_left_out_or_changed_with_a_warning_each_and_the_zone_is_served()
     let digest = "D4B7D520E7BB5F0F67674A0CCEB1E3E0614B93C4F9E99B8383F6A1E4469DA50A";
     let key = "KEY 512 3 15 AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
     let odd = [
-        ("www.other. A 192.0.2.1".into(), "left out: www.other. is not within the zone example."),
-        ("www DS 1 15 2 ".to_string() + digest, "left out: DS vouches for a delegation, and www.example. has no NS"),
-        ("@ DS 1 15 2 ".to_string() + digest, "left out: DS stands on the parent's side"),
-        (format!("a.www {key}"), "left out: KEY at a.www.example.: the service publishes the key of the title's owner"),
-        (format!("@ {key}"), "left out: KEY at example."),
-        ("old DNAME www\nx.old A 192.0.2.1".into(), "left out: x.old.example. A lies beneath a DNAME record"),
-        ("www 2w A 192.0.2.1".into(), "a TTL of 1209600 s: lowered to 604800"),
-        ("www 99999999999 A 192.0.2.1".into(), "lowered to 604800"),
-        ("$TTL 9w\nwww A 192.0.2.1\nwww AAAA ::1".into(), "a TTL of 5443200 s: lowered to 604800"),
-        ("www 60 A 192.0.2.1\nwww A 192.0.2.2".into(), "TTLs of 300 and 60 at one name and type: the lower one counts"),
+        ("www.other. A 192.0.2.1".into(), "skipped: www.other. is outside the zone example."),
+        (
+            "www DS 1 15 2 ".to_string() + digest,
+            "skipped: a DS record requires a delegation, but www.example. has no NS",
+        ),
+        ("@ DS 1 15 2 ".to_string() + digest, "skipped: DS records belong in the parent zone"),
+        (format!("a.www {key}"), "skipped: KEY at a.www.example.: the service publishes the key of the title's owner"),
+        (format!("@ {key}"), "skipped: KEY at example."),
+        ("old DNAME www\nx.old A 192.0.2.1".into(), "skipped: x.old.example. A is occluded by a DNAME record"),
+        ("www 2w A 192.0.2.1".into(), "TTL of 1209600 s lowered to the maximum, 604800"),
+        ("www 99999999999 A 192.0.2.1".into(), "lowered to the maximum, 604800"),
+        ("$TTL 9w\nwww A 192.0.2.1\nwww AAAA ::1".into(), "TTL of 5443200 s lowered to the maximum, 604800"),
+        ("www 60 A 192.0.2.1\nwww A 192.0.2.2".into(), "different TTLs, 300 and 60: using the lower one"),
         (
             "@ NS ns2.other.org".into(),
-            "ns2.other.org has no last dot and means ns2.other.org.example.: write ns2.other.org.",
+            "ns2.other.org has no trailing dot, so it expands to ns2.other.org.example.: write ns2.other.org.",
         ),
-        ("@ NS ns2\nns2 TXT x".into(), "ns2.example. serves example. and has no address: give it an A or AAAA record"),
-        ("sub NS ns.sub".into(), "ns.sub.example. serves sub.example. and has no address"),
-        ("t TXT \"\"v=spf1 mx -all\"\"".into(), "quotes are doubled"),
-        ("t TXT v=spf1 mx -all".into(), "3 strings, which are read as one text without blanks"),
+        ("@ NS ns2\nns2 TXT x".into(), "name server ns2.example. of example. has no address: add an A or AAAA record"),
+        ("sub NS ns.sub".into(), "name server ns.sub.example. of sub.example. has no address"),
+        ("t TXT \"\"v=spf1 mx -all\"\"".into(), "doubled quotes"),
+        ("t TXT v=spf1 mx -all".into(), "3 strings will be concatenated without spaces"),
     ];
     for (text, says) in odd {
         let Checked { zone, errors, warnings } = checked(&format!("{HEAD}{text}\n"));
@@ -165,7 +168,10 @@ fn oddities_are_left_out_or_changed_with_a_warning_each_and_the_zone_is_served()
     let owned =
         format!("www {key}\nsub NS ns.sub\nns.sub A 192.0.2.1\nsub {key}\nalias CNAME www\nalias {key}\n* {key}\n");
     let Checked { zone, errors, warnings } = checked(&format!("{HEAD}{owned}"));
-    assert!(errors.is_empty() && warnings.to_string().contains("KEY records give 4 names"), "{errors} {warnings}");
+    assert!(
+        errors.is_empty() && warnings.to_string().contains("KEY records assign ownership of 4 names"),
+        "{errors} {warnings}"
+    );
     assert_eq!(zone.unwrap().records.keys().filter(|(_, rtype)| *rtype == Rtype::KEY).count(), 4);
     let nothing_odd = "sub NS ns.sub\nns.sub A 192.0.2.1\nsub2 NS ns2.sub\n@ NS ns.w\n@ MX 1 a.sub\n*.w A 192.0.2.1\n@ MX 2 a.w\nt TXT a\nt TXT \"b\" \"c\"\n\
                        t TXT k=\"a b\"\n";
@@ -176,7 +182,7 @@ fn oddities_are_left_out_or_changed_with_a_warning_each_and_the_zone_is_served()
 fn a_name_that_ends_with_the_zones_twice_lacks_its_last_dot() {
     let text = "$ORIGIN names.example.\n$TTL 300\n@ SOA ns h 1 2 3 4 5\n@ NS ns\nwww.names.example A 192.0.2.1\n";
     let warnings = checked(text).warnings.to_string();
-    let says = "x.zone:5: www.names.example.names.example. has the zone's name twice";
+    let says = "x.zone:5: www.names.example.names.example. contains the zone name twice";
     assert!(warnings.contains(says), "{warnings}");
 }
 
@@ -225,9 +231,9 @@ fn a_zone_has_a_soa_and_ns_at_its_apex_and_an_origin_for_relative_names() {
     assert_eq!(lines, [2, 4], "what is missing above is said once: {errors}");
     assert!(errors.to_string().contains("no origin is known: write $ORIGIN"), "{errors}");
     let error = zone(" A 192.0.2.1").unwrap_err();
-    assert!(error.message.contains("write the name first"), "{error}");
+    assert!(error.message.contains("start it with a name"), "{error}");
     let error = zone("@ NS ns").unwrap_err();
-    assert!(error.message.contains("no TTL is known"), "{error}");
+    assert!(error.message.contains("no TTL specified: add one"), "{error}");
 }
 
 #[test]
@@ -258,7 +264,7 @@ fn includes_are_relative_to_their_file_and_leave_origin_and_owner_alone() {
 fn a_file_that_includes_itself_ends_in_an_error() {
     let mut files = |_: &str| Ok("$INCLUDE me\n$INCLUDE me\n".to_string());
     let errors = parse_zone("$INCLUDE me", "me", None, &mut files).unwrap_err();
-    assert!(errors.to_string().contains("does one include itself?"), "{errors}");
+    assert!(errors.to_string().contains("whether a file includes itself"), "{errors}");
 }
 
 #[test]
@@ -366,10 +372,10 @@ fn a_signed_zone_without_one_soa_record_with_a_foreign_name_or_too_many_records_
     assert!(
         message(&format!("{SOA}sub SOA ns hostmaster 1 2 3 4 5\n")).contains("one SOA record: this file has them at")
     );
-    assert!(message(&format!("{SOA}www.example.org. A 192.0.2.1\n")).contains("not within the zone"));
-    assert!(message(&format!("www.example.org. A 192.0.2.1\n{SOA}")).contains("not within the zone"));
+    assert!(message(&format!("{SOA}www.example.org. A 192.0.2.1\n")).contains("outside the zone"));
+    assert!(message(&format!("www.example.org. A 192.0.2.1\n{SOA}")).contains("outside the zone"));
     let many: String = (0..70u32).map(|number| format!("www TXT {}\n", format!("{number:0>250} ").repeat(4))).collect();
-    assert!(message(&format!("{SOA}{many}")).contains("more TXT records than fit into a message"));
+    assert!(message(&format!("{SOA}{many}")).contains("more TXT records than fit in a DNS message"));
 }
 
 /// Its owner can set it, and nobody could read the zone's file otherwise.

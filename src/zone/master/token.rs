@@ -98,12 +98,12 @@ impl<'a> Entries<'a> {
                 }
                 b' ' | b'\t' | b'\r' => self.at += 1,
                 b';' if !self.plain[usize::from(b';')] => self.skip_line(),
-                b'(' if opened.is_some() => return Err((self.line, "( inside ( … ): remove one".into())),
+                b'(' if opened.is_some() => return Err((self.line, "nested opening parenthesis: remove one".into())),
                 b'(' => {
                     opened = Some(self.line);
                     self.at += 1;
                 }
-                b')' if opened.is_none() => return Err((self.line, ") without ( before it: remove it".into())),
+                b')' if opened.is_none() => return Err((self.line, "unmatched closing parenthesis: remove it".into())),
                 b')' => {
                     opened = None;
                     self.at += 1;
@@ -113,7 +113,10 @@ impl<'a> Entries<'a> {
                         entry.line = self.line;
                     }
                     if entry.tokens.len() == MAX_ENTRY_TOKENS {
-                        let message = format!("more than {MAX_ENTRY_TOKENS} words in one record: is a ) missing?");
+                        let message = format!(
+                            "more than {MAX_ENTRY_TOKENS} tokens in one record: check for a missing closing \
+                             parenthesis"
+                        );
                         return Err((entry.line, message));
                     }
                     entry.tokens.push(self.token()?);
@@ -121,7 +124,7 @@ impl<'a> Entries<'a> {
             }
         }
         match opened {
-            Some(line) => Err((line, "( without ) after it: close it".into())),
+            Some(line) => Err((line, "unmatched opening parenthesis: close it".into())),
             None => Ok(entry),
         }
     }
@@ -160,7 +163,7 @@ impl<'a> Entries<'a> {
                 Some(b'"') => return Ok(at),
                 Some(b'\\') if bytes.get(at + 1) != Some(&b'\n') => at += 2,
                 Some(b'\n') | None => {
-                    return Err((self.line, "a string does not end on its line: close it with \"".into()));
+                    return Err((self.line, "unterminated string: close it with \" on the same line".into()));
                 }
                 Some(_) => at += 1,
             }
