@@ -21,6 +21,8 @@
 //! Releases that only know the rules of version 7 know no upgrade either. For them it is an operation that cannot be
 //! read, so whoever still runs one then comes to another state than the others, and stops at the next signed head.
 
+mod switches;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -28,88 +30,12 @@ use std::sync::Arc;
 use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 
+pub use self::switches::*;
 use crate::codec;
 use crate::committee::{Committee, ReplicaId, ReplicaSet};
 use crate::crypto::digest::{Digest, Domain};
 use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
 use crate::limits::MAX_UPGRADE;
-
-/// The first rules that this release knows: with earlier ones, an earlier release has to go first.
-pub const OLDEST: u16 = 7;
-/// The last that it knows, and those that new networks begin with. Whoever changes anything of what they say counts on,
-/// and keeps what the versions before say: `replica::tests::rules` notices.
-pub const NEWEST: u16 = 14;
-
-/// The first rules by which ACME accounts order certificates, and a transfer ends that.
-pub const WITH_ACME: u16 = 8;
-/// The first rules by which certificates are revoked.
-pub const WITH_REVOCATION: u16 = 9;
-/// The first rules by which shares of the authority's key are proven only if they make no signature.
-pub const WITH_UNPROVEN_SHARES: u16 = 9;
-/// The first rules by which certificates can hold longer than a week.
-pub const WITH_LONG_LIVES: u16 = 10;
-
-/// The first rules by which owners protect titles, and several keys sign together.
-pub const WITH_PROTECTION: u16 = 10;
-/// The first rules by which operators set on what terms names are registered: by whom, at what price, for how long.
-pub const WITH_TERMS: u16 = 11;
-/// The first rules by which the authority signs time-stamps.
-pub const WITH_TIME_STAMPS: u16 = 11;
-/// The first rules by which keys in hardware sign operations ([`crate::crypto::p256`]).
-pub const WITH_HARDWARE_KEYS: u16 = 11;
-/// The first rules by which one party alone cannot make a decision of two come too late ([`super::protection`]).
-pub const WITH_JOINT_DECISIONS: u16 = 11;
-/// The first rules by which DNS updates that their owners signed (SIG(0)) are ordered as they are.
-pub const WITH_SIG0: u16 = 11;
-/// The first rules by which ACME accounts meet challenges, and change their keys.
-pub const WITH_CHALLENGES: u16 = 12;
-
-/// The first rules by which operators change all of a zone's policy, and not only the terms of registration.
-pub const WITH_ORDERED_POLICY: u16 = 12;
-
-/// The first rules by which work for a name counts only if it was done lately ([`super::beacon`]).
-pub const WITH_BEACONS: u16 = 12;
-
-/// The first rules by which neither whoever else acts on a title, nor the lock alone, holds up its owners for long
-/// ([`super::protection`]).
-pub const WITH_UNDISTURBED_OWNERS: u16 = 12;
-/// The first rules by which machines that share a key sign updates by clocks some seconds apart, and by which updates
-/// see nothing of what is not published ([`super::update::signed`]).
-pub const WITH_CLOCKS_APART: u16 = 12;
-
-/// The first rules by which a title's history says whether its owners' keys changed, or the rest of its protection.
-pub const WITH_OWNERS_TOLD: u16 = 13;
-
-/// The first rules with which a network begins that has a root above the authority that signs certificates.
-pub const WITH_ISSUING_AUTHORITY: u16 = 12;
-/// The first rules with which a network begins whose authorities say `none.invalid` for no host at all
-/// (`ca::root::NOWHERE`).
-pub const WITH_NONE_INVALID: u16 = 13;
-
-/// The first rules by which a change of a title's keys revokes its certificates, as a transfer does.
-pub const WITH_REKEY_REVOKING: u16 = 13;
-/// The first rules by which a certificate that was renewed takes up no room of others
-/// ([`MAX_CERTIFICATES_PER_TITLE`](crate::limits::MAX_CERTIFICATES_PER_TITLE)).
-pub const WITH_FREE_RENEWALS: u16 = 13;
-/// The first rules by which certificates can be for servers only, or for clients.
-pub const WITH_ONE_SIDED_CERTIFICATES: u16 = 13;
-/// The first rules by which a certificate holds a whole week if its owner asks for no other life.
-pub const WITH_WHOLE_WEEKS: u16 = 13;
-
-/// The first rules by which a zone's policy says how long a title waits for what one key decides ([`super::delays`]).
-pub const WITH_DELAYS: u16 = 13;
-
-/// The first rules by which half of the certificates that may wait are for titles of which none waits.
-pub const WITH_SHARED_LINE: u16 = 13;
-
-/// The first rules by which a title with few certificates may have one each hour, however many were revoked.
-pub const WITH_HOURLY_CERTIFICATES: u16 = 14;
-
-/// The first rules by which a title's history says of many changed records how many, and not where each of them is.
-pub const WITH_SHORT_HISTORIES: u16 = 14;
-
-/// The first rules by which a replica that has an envelope ordered which is none is doubted for it.
-pub const WITH_FALSE_ENVELOPES_HELD_AGAINST: u16 = 14;
 
 /// Where the version in force is stored, if it is not that of the genesis.
 pub const RULES_ROW: &[u8] = b"rules";

@@ -1,0 +1,55 @@
+//! The table of protocol-version switches: every behaviour that differs between the supported versions.
+//!
+//! Each `WITH_*` constant is the first protocol version that has the behaviour. Code selects it with
+//! `version >= WITH_*`. Replicas must execute old logs exactly as before, so a released row never changes.
+
+/// The oldest protocol version that this release supports. An older cluster must upgrade with an earlier release first.
+pub const OLDEST: u16 = 7;
+/// The newest supported protocol version, which new clusters start with. Any change to replicated behaviour needs a new
+/// version and must preserve the earlier ones; `replica::tests::rules` checks this.
+pub const NEWEST: u16 = 14;
+
+/// Defines one documented constant per row, and checks at compile time that its version is supported.
+macro_rules! switches {
+    ($($version:literal $name:ident $meaning:literal;)*) => {$(
+        #[doc = concat!("From protocol version ", $version, ": ", $meaning, ".")]
+        pub const $name: u16 = $version;
+        const _: () = assert!(OLDEST < $name && $name <= NEWEST);
+    )*};
+}
+
+switches! {
+    8  WITH_ACME                         "ACME accounts can order certificates, until the title is transferred";
+
+    9  WITH_REVOCATION                   "certificates can be revoked";
+    9  WITH_UNPROVEN_SHARES              "CA signature shares need proofs only after they fail to combine";
+
+    10 WITH_LONG_LIVES                   "certificates can be valid for longer than seven days";
+    10 WITH_PROTECTION                   "owners can protect titles, and several keys can sign one operation";
+
+    11 WITH_TERMS                        "operators set who may register, the proof-of-work difficulty and the term";
+    11 WITH_TIME_STAMPS                  "the CA signs RFC 3161 time-stamps";
+    11 WITH_HARDWARE_KEYS                "P-256 hardware keys can sign operations";
+    11 WITH_JOINT_DECISIONS              "one party alone cannot invalidate a decision that two parties signed";
+    11 WITH_SIG0                         "DNS updates signed with SIG(0) are ordered unmodified";
+
+    12 WITH_CHALLENGES                   "ACME accounts can complete challenges and change their keys";
+    12 WITH_ORDERED_POLICY               "operators can change a zone's whole policy, not only registration";
+    12 WITH_BEACONS                      "proof of work must be bound to a recent beacon";
+    12 WITH_UNDISTURBED_OWNERS           "neither other keys' operations nor the lock alone block owners for long";
+    12 WITH_CLOCKS_APART                 "SIG(0) tolerates seconds of clock skew; updates see only published records";
+    12 WITH_ISSUING_AUTHORITY            "new clusters have a root CA above the issuing CA";
+
+    13 WITH_OWNERS_TOLD                  "history distinguishes owner key changes from other protection changes";
+    13 WITH_NONE_INVALID                 "new clusters' name constraints use `none.invalid` to match no host";
+    13 WITH_REKEY_REVOKING               "changing a title's keys revokes its certificates, as a transfer does";
+    13 WITH_FREE_RENEWALS                "a certificate that was renewed no longer counts against the title's quota";
+    13 WITH_ONE_SIDED_CERTIFICATES       "certificates can be for TLS servers only or TLS clients only";
+    13 WITH_WHOLE_WEEKS                  "the default certificate validity is a full seven days";
+    13 WITH_DELAYS                       "a zone's policy can delay ownership changes signed by a single key";
+    13 WITH_SHARED_LINE                  "half of the certificate queue is reserved for titles with nothing queued";
+
+    14 WITH_HOURLY_CERTIFICATES          "a title with few certificates gets one per hour, however many were revoked";
+    14 WITH_SHORT_HISTORIES              "history stores a count, not a list, when many records change";
+    14 WITH_FALSE_ENVELOPES_HELD_AGAINST "a replica that proposes an invalid sealed operation is throttled";
+}
