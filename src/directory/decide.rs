@@ -1,20 +1,20 @@
-//! The rules: what a signed operation does to the directory, or why it is refused.
+//! Decides what a signed operation changes in the directory, or why it is refused.
 //!
-//! `decide` is pure and total. It reads the state, the operation and the context that the order gives it (agreed time
-//! and position), nothing else; equal inputs give equal outcomes on every replica. A change is carried out by
-//! [`Directory::apply`](super::apply), on the state it was decided on.
+//! `decide` is a pure, total function of the state, the operation, and the consensus time and position. Equal inputs
+//! give equal outcomes on every replica. [`Directory::apply`](super::apply) applies the change to the state against
+//! which it was decided.
 //!
-//! What stops a replay: an operation names network, zone, title, the next sequence number and the digest of the
-//! operation before it, so it holds once; of a protected title also if only others came before it
-//! ([`super::protection`]). Its validity limit makes outcomes forgettable (`replica::outcome`).
+//! Replay protection: an operation specifies the cluster, zone, title, next sequence number and the digest of the
+//! previous operation, so it is valid only once. On a protected title it also stays valid if only other parties'
+//! operations intervened ([`super::protection`]). Its expiry time lets replicas discard old outcomes
+//! (`replica::outcome`).
 //!
 //! Deviations:
-//! - Labels with `--` in third and fourth place are not open to registration, A-labels (`xn--`) among them: without a
-//!   table of confusable characters that is part of the protocol, they would let names be imitated. Names from a zone's
-//!   file may have them.
-//! - No bound on titles by owner: keys cost nothing, so it would bound nobody. What a name costs, and who may register
-//!   at all, the zone's terms say ([`pass`]). How fast a zone grows is no matter of one operation: it depends on who
-//!   carries it.
+//! - Labels with `--` in the third and fourth positions cannot be registered, including A-labels (`xn--`). Without a
+//!   table of confusable characters in the protocol, they would allow homograph attacks. Names imported from a zone
+//!   file may contain them.
+//! - There is no limit on titles per owner, because keys are free to create. The zone's registration policy controls
+//!   who may register and at what cost ([`pass`]). The zone's growth rate is limited per proposer, not per operation.
 
 pub mod pass;
 mod signers;

@@ -1,27 +1,28 @@
-//! How long titles last where their zone's terms do not say for ever.
+//! Expiry of titles in zones whose registration policy sets a finite term.
 //!
-//! A title is registered for a term. What becomes of it afterwards follows from agreed time, and nobody has to ask for
-//! it. The periods are those of EPP (RFC 3915 §3.1), but that nothing is renewed without its owner:
+//! A title is registered for a term. It then moves through the periods below as consensus time advances, without any
+//! operation. The periods are those of EPP (RFC 3915 §3.1), except that there is no automatic renewal:
 //!
-//! | period | until | its owners | published |
+//! | Period | Ends | Owners can | Published |
 //! |---|---|---|---|
-//! | registered | the end of the term | everything | as always |
-//! | grace | so long after the term | everything | as always |
-//! | redemption | so long after the grace period was ended | renew it, and cancel what waits | nothing |
-//! | free | somebody registers it | | |
+//! | registered | at the end of the term | do everything | all records |
+//! | grace | a configured time after the term | do everything | all records |
+//! | redemption | a configured time after the grace period was ended | renew, and cancel pending changes | nothing |
+//! | available | when the name is registered again | | |
 //!
-//! [`Directory::end_next`] ends one period of one title. There may be a million to end at a time, so each commit does
-//! some of it. Until its turn comes a title is in the period that it was in: that is state, not read off a clock, and
-//! whoever is late because of it has a little more time, not less. Likewise after a time in which no commit was
-//! possible: the redemption period begins when it can.
+//! [`Directory::end_next`] ends one period of one title. A million may be due at once, so each commit processes only
+//! some. The current period is stored state and is not derived from the clock: a title stays in its period until it is
+//! processed, so a backlog can only give owners more time. Likewise, after an outage with no commits, the redemption
+//! period begins when commits resume.
 //!
-//! A renewal adds a term, as the zone's terms are then, to the one before; in the redemption period, which nobody had
-//! anything of, it begins now. The term ends [`MAX_TERMS_AHEAD`] terms from now at the latest: otherwise other terms
-//! would never reach whoever renews a thousand times on the day before, and names of the dead never come free.
+//! A renewal adds one term, under the zone's current policy, to the previous term. In the redemption period, during
+//! which the owner had no service, the new term starts at the renewal. A registration can extend at most
+//! [`MAX_TERMS_AHEAD`] terms from now. Otherwise an owner could escape a policy change by renewing a thousand times the
+//! day before, and abandoned names would never become available.
 //!
-//! These have no end: what the registry has from the zone's file; a name that another zone of the service lies beneath,
-//! which nobody could register again; what was registered for ever. Titles that have an owner's key in the zone's file
-//! are from an earlier network, and begin a term with this one.
+//! Three kinds of title never expire: names that the registry holds from the zone file, names that contain another zone
+//! of the cluster (which could not be registered again), and names registered without a term. Titles with an owner key
+//! in the zone file come from an earlier cluster, and start a new term in this one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

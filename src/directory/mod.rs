@@ -1,14 +1,27 @@
-//! The law of titles: who may change what, and what a zone publishes of it. Pure and deterministic.
+//! The registry's rules: who may change which names, and what each zone publishes. Deterministic and free of I/O.
 //!
-//! [`decide::admit`] turns ordered bytes into a verified operation, [`decide::decide`] turns that into a change or a
-//! [`refusal::Refusal`], and [`state::Directory::apply`], which cannot fail, carries the change out and says which
-//! names are to be signed anew. Whatever bytes are ordered, there is an outcome: nothing here panics on them.
-//! [`protection`] says whose signatures that takes, [`terms`] who may register and at what price, [`expiry`] how long a
-//! title lasts, [`delays`] how long decisions over it wait, [`policies`] how each zone is kept. [`primary`] is for
-//! zones whose content is not the owners' but comes from a registry's own server. [`state::Directory::rrsets_at`] says
-//! what a zone publishes, [`crate::zone::differences`] what its versions changed; [`crate::zone::master`] reads zones
-//! from files and records from owners; [`update`] judges DNS updates. [`rules`] says which version of all this is in
-//! force.
+//! A *title* is a registered name directly below a zone apex, together with its subdomains. An operation on a title
+//! passes through three steps:
+//!
+//! 1. [`decide::admit`] decodes the ordered bytes and verifies their signatures.
+//! 2. [`decide::decide`] turns the operation into a change or a [`refusal::Refusal`].
+//! 3. [`state::Directory::apply`], which cannot fail, applies the change and returns the names to re-sign.
+//!
+//! Every ordered byte string has an outcome; no input causes a panic.
+//!
+//! | Item | Defines |
+//! |---|---|
+//! | [`protection`] | which signatures an operation requires |
+//! | [`terms`] | the registration policy: who may register, and at what proof-of-work difficulty |
+//! | [`expiry`] | how long a registration lasts |
+//! | [`delays`] | how long ownership changes are delayed |
+//! | [`policies`] | the policy that applies to each zone |
+//! | [`primary`] | zones transferred from a registry's primary server instead of edited by owners |
+//! | [`update`] | how DNS UPDATE messages are evaluated |
+//! | [`rules`] | the active protocol version |
+//! | [`state::Directory::rrsets_at`] | the records that a zone publishes |
+//! | [`crate::zone::differences`] | what changed between zone versions |
+//! | [`crate::zone::master`] | the parser for zone files and owners' records |
 
 pub mod apply;
 pub mod beacon;

@@ -1,19 +1,18 @@
-//! Zones whose names are their registry's own: the content comes from its primary server, titles have no part in it.
+//! Zones whose content is transferred from a registry's primary server instead of edited by title owners.
 //!
-//! Such a zone changes as a whole, by [`Changes`]: what to put and what to delete, in canonical order, from the content
-//! that the directory has to the one that the primary serves. Like operations they are decided first and applied then:
-//! [`Directory::judge_changes`] is total on whatever bytes are ordered, [`Directory::apply_changes`] cannot fail. Equal
-//! contents give equal changes, to the byte, whoever compares them.
+//! Such a zone changes as a whole, through [`Changes`]: the additions and deletions, in canonical order, that turn the
+//! directory's content into the primary's. Like operations, changes are validated and then applied.
+//! [`Directory::judge_changes`] is total over all ordered bytes, and [`Directory::apply_changes`] cannot fail. Equal
+//! contents produce byte-identical changes on every replica.
 //!
-//! The rules are those for a zone's file at the genesis ([`crate::zone::master`]): names within the zone, RRsets that
-//! can stand together. Beneath one label there may be more than a title of an owner may have, as `co.uk` has: what
-//! [`MAX_LABEL_BYTES`](crate::limits::MAX_LABEL_BYTES) says, since it is one row of the state. Signatures, NSEC and
-//! NSEC3 records, zone digests, and the apex's DNSKEY, CDS and CDNSKEY of the primary are dropped: the service makes
-//! its own. So is what a file's reader leaves out with a warning, such as DS without NS.
+//! Validation matches that of a zone file at genesis ([`crate::zone::master`]): names must be in the zone, and RRsets
+//! must be able to coexist. One label below the apex may hold more than an owner's title, as `co.uk` does, up to
+//! [`MAX_LABEL_BYTES`](crate::limits::MAX_LABEL_BYTES), because it is stored as one row. The primary's RRSIG, NSEC,
+//! NSEC3 and ZONEMD records and its apex DNSKEY, CDS and CDNSKEY are dropped, since the cluster generates its own. So
+//! are records that the zone file parser skips with a warning, such as DS without NS.
 //!
-//! What lies beneath a label right below the apex is kept as a title of the registry, as at the genesis, with one row
-//! of history; a title without records is removed. Its owner's key is not published, and no operation on it is
-//! accepted.
+//! As at genesis, each label directly below the apex is stored as a title owned by the registry, with one history row.
+//! A title without records is removed. Its owner key is not published, and operations on it are refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 

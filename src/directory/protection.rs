@@ -1,110 +1,111 @@
-//! Who decides over a title: several keys together, a lock, keys for a recovery, keys that may change some records
-//! only.
+//! Who controls a title: multi-signature owners, a lock key, recovery keys and delegated keys.
 //!
-//! A title that was never protected has one owner's key, which decides everything, at once or [after a
-//! while](#one-key-alone). Its owner may set more ([`Action::Protect`]): three
-//! parties, each so many of a set of keys.
+//! An unprotected title has one owner key, which authorizes everything, either immediately or [after a
+//! delay](#single-key-decisions). The owner can configure up to three *parties* ([`Action::Protect`]), each a threshold
+//! of a set of keys:
 //!
-//! * The *owners* change records, get certificates, and give the title away.
-//! * The *lock* is a key that is kept where no thief of the owners' finds it, as registries lock names (EPP's
-//!   `clientTransferProhibited`, RFC 5731 §2.3), but without a registry.
-//! * The *recovery* keys are for the day on which the owners' are lost: friends, a notary, a safe.
+//! * The *owners* change records, obtain certificates and transfer the title.
+//! * The *lock* is a key stored apart from the owner keys, so that one theft does not expose both. It acts like a
+//!   registry lock (EPP's `clientTransferProhibited`, RFC 5731 §2.3), but needs no registry.
+//! * The *recovery* keys replace lost owner keys. Friends, a notary or a safe might hold them.
 //!
-//! A decision over the title is one over its keys or its protection, or that it goes to somebody else:
+//! A *decision* changes a title's keys or protection, or transfers the title:
 //!
-//! | agreed | without a lock | with a lock |
+//! | Signed by | Without a lock | With a lock |
 //! |---|---|---|
-//! | owners alone | decided; one key may have to wait | waits; the lock may cancel it |
-//! | lock alone | | waits; the owners may cancel it |
-//! | recovery alone | waits; the owners may cancel it | waits; owners and lock may cancel it |
-//! | two of the three | decided | decided |
+//! | owners alone | immediate; a single key may be delayed | delayed; the lock can cancel |
+//! | lock alone | | delayed; the owners can cancel |
+//! | recovery alone | delayed; the owners can cancel | delayed; the owners or the lock can cancel |
+//! | any two parties | immediate | immediate |
 //!
-//! Only to renew a title takes no more than one of the three, and nobody waits: it stays with whose it is, and the day
-//! on which the owners' keys are lost may be the last of its term ([`super::expiry`]).
+//! Renewal is the exception: any one party can renew, without delay. It does not change ownership, and the owner keys
+//! might be lost on the last day of the term ([`super::expiry`]).
 //!
-//! How long it waits the owners have said, or that it never becomes effective. What has waited long enough is completed
-//! by an operation ([`Action::Complete`]), an offer by being accepted: nothing
-//! happens by itself, and no clock is needed. Each may cancel what it asked for itself.
+//! The owners choose the delay, or specify that one party's decision never takes effect. After the delay, an operation
+//! applies the pending change ([`Action::Complete`]), or the recipient accepts the pending offer. Nothing happens
+//! automatically, so no timer is needed. Each party can cancel its own request.
 //!
-//! A decision need not be the title's very next operation: whoever changes records all the time, with a delegated or a
-//! stolen key, would otherwise have every decision of several people come too late. It counts unless each party that
-//! signed it decided something since, or so many did together that it took effect at once. So a thief of one key, who
-//! asks for something all the time, does not keep its owner from deciding with another party; nor does one party alone
-//! take back what it signed with another, which is void within the hour. (Before [`WITH_JOINT_DECISIONS`], one party
-//! that signed it sufficed.)
+//! A decision need not directly follow the title's latest operation. Otherwise a delegated or stolen key that changed
+//! records continuously could make every multi-party decision stale. A decision stays valid unless every party that
+//! signed it has made a decision since, or a joint decision has taken immediate effect. A thief who floods the title
+//! with requests from one key therefore cannot stop its owner from deciding together with another party. Nor can one
+//! party withdraw what it signed with another; that operation expires within an hour. (Before [`WITH_JOINT_DECISIONS`],
+//! a later decision by any one signing party invalidated it.)
 //!
-//! What one does with a title does not hold up the others, since [`WITH_UNDISTURBED_OWNERS`]:
+//! Since [`WITH_UNDISTURBED_OWNERS`], one party's activity does not block the others:
 //!
-//! * An operation of the owners counts unless they signed another since, whatever the lock's, the recovery or delegated
-//!   keys did. Any two parties that change records together are as the owners here. One of a delegated key is void only
-//!   if owners or delegated keys came before it. So is an acceptance only if another offer did, and the completion of a
-//!   change only if whoever asked for it decided something since.
-//! * Whoever objects alone takes back what others asked for, and keeps what it asked for itself. Another time it takes
-//!   that back.
-//! * Neither the lock nor the recovery keys alone offer the title in the place of an offer that others made.
-//! * Where there are no recovery keys, the owners can ask for another lock only by themselves, if the old one's key was
-//!   stolen and they have no copy. There the lock alone objects for [`OBJECTING_DELAYS`] delays and then has to rest
-//!   for as long. That counts from the first objection, and anew if there was none for half of it: who objected once,
-//!   to a mistake, can object to a thief another year. A thief of the owners' key gains nothing by it while somebody
-//!   has the same key and the lock's: these two decide at once.
+//! * An operation by the owners stays valid unless they have signed another since, whatever the lock, recovery or
+//!   delegated keys did. Any two parties that change records together count as the owners here. An operation by a
+//!   delegated key is invalidated only by an intervening one from the owners or a delegated key. An acceptance is
+//!   invalidated only by another offer, and a completion only by a later decision of the party that requested the
+//!   change.
+//! * A party that objects alone cancels the others' requests and keeps its own. A second objection cancels its own.
+//! * Neither the lock nor the recovery keys alone can replace a transfer offer that another party made.
+//! * Without recovery keys, owners whose only copy of the lock key was stolen must request a new lock alone. In that
+//!   configuration the lock alone can object for [`OBJECTING_DELAYS`] delay periods, and then cannot for an equal time.
+//!   The window starts at the first objection, and restarts if there was none for half its length, so a lock that once
+//!   cancelled a mistake can still stop a thief a year later. A thief of the owner key gains nothing from this limit
+//!   while the real owner has both that key and the lock key, because the two together decide immediately.
 //!
-//! # One key alone
+//! # Single-key decisions
 //!
-//! Whoever steals a title's one key would give it away in a second. So a zone's policy can have a title without a lock
-//! wait for what one owner's key alone decides ([`super::delays`], since [`WITH_DELAYS`]): a transfer, other keys,
-//! another protection, or that the name is given back. Two keys decide at once, as before: the owner's with a recovery
-//! key, or two owners', also where one would do. Nothing that one of these asks for has it come too late.
+//! A thief who steals a title's only key could transfer the title at once. For titles without a lock, a zone's policy
+//! can therefore delay what a single owner key decides ([`super::delays`], since [`WITH_DELAYS`]): a transfer, a key
+//! change, a protection change or the release of the name. Two keys still decide immediately: an owner key with a
+//! recovery key, or two owner keys, even where the threshold is one. No request by one of those keys can make their
+//! joint decision stale.
 //!
-//! Nobody can tell the thief from the owner, who has the same key. What does he gain by
+//! The thief and the owner hold the same key and are indistinguishable. The thief's options are:
 //!
-//! | … | | since |
+//! | Attack | Gain | Reason |
 //! |---|---|---|
-//! | asking for the title, or for a lock or recovery keys of his own | nothing | the owner sees it wait for days, and cancels it |
-//! | giving the name back, to register it himself | nothing | that waits likewise, and all is published meanwhile |
-//! | asking again and again, so that each objection comes too late | nothing | the key has one thing waiting at a time: what it asks for takes the place of what it asked for, and waits anew. To get through, he has to be silent for the whole delay, and whatever the owner signs then counts |
-//! | asking just before the end of the term, as nothing can be cancelled in the redemption period | nothing | it can |
-//! | cancelling whatever the owner asks for | a stalemate | neither gets the title from the other, nor rid of him. A second key ends it: with a recovery key the owner names another key at once, and no flood of the thief's makes that come too late |
-//! | letting other keys change records | what he has | it is at once, as he could change them himself; the owner takes it back at once, and has to look for it when he has other keys |
-//! | waiting for titles that the owner registers with the stolen key | these | there is a while after a registration in which one key decides at once |
+//! | Request a transfer, or add the thief's own lock or recovery keys | none | The request is visible for days, and the owner cancels it. |
+//! | Release the name in order to register it again | none | A release is delayed too, and the records stay published meanwhile. |
+//! | Repeat requests so that every objection is stale | none | A key has one pending request. A new one replaces it and restarts the delay. The thief must stay silent for the whole delay, and anything the owner signs in that time is valid. |
+//! | Make a request just before the term ends, expecting that nothing can be cancelled in the redemption period | none | Requests can be cancelled in that period. |
+//! | Cancel all of the owner's requests | stalemate | Neither can take the title or exclude the other. A second key resolves this: with a recovery key the owner replaces the stolen key immediately, and flooding cannot make that operation stale. |
+//! | Delegate records to other keys | nothing new | Delegation is immediate, since the thief can already change the records. The owner can revoke it immediately, and must check for delegations after changing keys. |
+//! | Wait for the owner to register titles with the stolen key | those titles | During a setup period after registration, a single key decides immediately. |
 //!
-//! That while is for naming a recovery key, which need not be somebody else's: it may be the owner's next one, in a
-//! drawer (what KERI calls pre-rotation). Whoever has none pays for the delay: he cannot shut out a thief by being the
-//! first to notice him. That race was open before, and the thief chose its day.
+//! The setup period lets the owner add a recovery key. That key need not belong to someone else: it can be the owner's
+//! next key, kept offline (pre-rotation, in KERI's terms). For an owner without one, the delay has a cost: noticing the
+//! theft first no longer lets the owner lock the thief out. Without a delay that race exists, but the thief chooses
+//! when it starts.
 //!
-//! Whoever accepts a title has no such while of his own: he waits, or those who sell it set his keys, a second one among
-//! them, and he signs as well. Where one key alone never decides, it can name a second one all the same, and waits for
-//! [`MAX_PROTECTION_DELAY`]: nobody could ever decide over a title otherwise whose new owner did not know.
+//! The recipient of a transfer gets no setup period. The recipient either waits, or has the seller install the
+//! recipient's keys, including a second one, in an operation that the recipient also signs. Even where a single key may
+//! never decide, it can add a second key after [`MAX_PROTECTION_DELAY`]. Otherwise a title whose new owner was unaware
+//! of the policy could never change hands again.
 //!
-//! With a recovery key, the owner waits no longer than that: whoever stole it would be faster. An objection can say whose
-//! request it means ([`Action::CancelOf`]): a thief asks in the owner's name. Whose keys may change records gets into
-//! nothing that waits already. And to renew a title is never too late, however many operations came before.
+//! With a recovery key, the owner's own delay is never longer than the recovery delay, because a thief of the recovery
+//! key would otherwise be faster. An objection can specify whose request it cancels ([`Action::CancelOf`]), since a
+//! thief makes requests as the owner. A newly delegated key is not added to a request that is already pending. A
+//! renewal never becomes stale, however many operations precede it.
 //!
-//! # What each key is good for
+//! # Compromised and lost keys
 //!
-//! So what can whoever has …
-//!
-//! | … | do | what stops it |
+//! | Key | What its holder can do | Remedy |
 //! |---|---|---|
-//! | a delegated key | change the records that it is for, not renew the title | the owners take it back |
-//! | an owner's key, if one is enough | everything, if there is no lock and the zone has nobody wait; or else change records | any two of the three name new owners, at once |
-//! | an owner's key, if several have to sign | nothing | |
-//! | the lock's key | ask for the title and wait; object for a while | the owners cancel; with the recovery keys they set another lock at once |
-//! | the recovery keys | the same | the owners cancel, and name others |
-//! | none: the owners' keys are lost | | the recovery keys name new owners, and wait |
-//! | none: the lock's key is lost | | owners and recovery set another, at once; owners alone wait |
+//! | delegated key | change the delegated records; not renew the title | the owners revoke it |
+//! | owner key, threshold one | everything, if there is no lock and no zone delay; otherwise change records | any two parties replace the owners immediately |
+//! | one owner key, higher threshold | nothing | |
+//! | lock key | request the title and wait; object for a limited time | the owners cancel; with the recovery keys they replace the lock immediately |
+//! | recovery keys | the same | the owners cancel and replace them |
+//! | owner keys lost | | the recovery keys set new owners, after the delay |
+//! | lock key lost | | owners and recovery keys replace it immediately; owners alone, after the delay |
 //!
-//! Records can be locked, too: then two of the three have to sign for them and for certificates. Delegated keys go on
-//! with what they are for, so that certificates are renewed. None lets ACME accounts have certificates for good
-//! (`_validation-persist`) unless it is for that very name; but one that may set TXT records at `_acme-challenge` gets
-//! certificates by meeting challenges, by rules of version 12 and later.
+//! Records can also be locked. Two parties must then sign record changes and certificate requests. Delegated keys keep
+//! their permissions, so that certificate renewal continues. A delegated key cannot authorize an ACME account
+//! permanently (`_validation-persist`) unless it is delegated for exactly that name. From protocol version 12, however,
+//! a key that may set TXT records at `_acme-challenge` can obtain certificates by completing challenges.
 //!
-//! New owners' keys, and a new lock's, sign beside those who decide: nobody gives a title to a key that does not exist.
-//! No key may stand in two of the three sets: it would agree with itself.
+//! New owner keys and a new lock key must co-sign the decision as proof of possession, so that no title goes to a key
+//! that nobody holds. No key may belong to two parties, since it could then approve its own requests.
 //!
-//! Since [`WITH_REKEY_REVOKING`](super::rules::WITH_REKEY_REVOKING), certificates do not outlive a change of the
-//! owners' keys, nor do the ACME accounts that may order more: a thief of the old ones may have had them. It is as
-//! after a transfer, and the new owners can keep the certificates. Who only takes in others, so that all who owned the
-//! title still do, loses nothing ([`KeySet::keeps`]).
+//! Since [`WITH_REKEY_REVOKING`](super::rules::WITH_REKEY_REVOKING), changing the owner keys revokes the title's
+//! certificates and ACME authorizations, because a thief of the old keys may have obtained them. As with a transfer,
+//! the new owners can choose to keep the certificates. A change that only adds keys, so that all previous owners remain
+//! owners, revokes nothing ([`KeySet::keeps`]).
 //!
 //! [`Action::Protect`]: super::operation::Action::Protect
 //! [`Action::Complete`]: super::operation::Action::Complete

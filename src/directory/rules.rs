@@ -1,25 +1,26 @@
-//! The version of the rules, and how a running network goes over to the next.
+//! Protocol versions, and how a running cluster activates a new one.
 //!
-//! The rules are everything by which equal blocks lead to equal states: what is ordered how, which operations and
-//! records are valid, what is signed and published when, the limits and encodings in all that. Replicas that kept to
-//! different ones would come to different states. So the version in force is state itself: the genesis names the first,
-//! and an [`Upgrade`] that is ordered the next, for all replicas after the same commit. A release knows several
-//! versions, and does as the one in force says, whatever else it could. So the replicas of a network are upgraded one
-//! after the other while it runs:
+//! The protocol version (`rules` in the code) covers everything that makes equal blocks produce equal states: how
+//! blocks are ordered, which operations and records are valid, what is signed and published when, and the limits and
+//! encodings involved. Replicas that applied different versions would diverge, so the active version is part of the
+//! replicated state. The genesis sets the first version. An ordered [`Upgrade`] activates a later one on all replicas
+//! after the same commit. The `WITH_*` constants list what each version changed.
 //!
-//! 1. each operator installs the new release, which goes on by the rules in force;
-//! 2. each signs an [`Approval`] of later rules, with the key that signs its replica's blocks;
-//! 3. anybody puts those of a quorum together, and submits them as one operation.
+//! A release supports several versions and always follows the active one. This allows a rolling upgrade:
 //!
-//! A quorum, since it has a correct operator in common with every other one: neither can f of them change the rules for
-//! all others, nor keep them as they are. An approval holds until its version, or a later one, is in force: an operator
-//! cannot take it back, so it is given when the new release runs.
+//! 1. Each operator installs the new release, which continues with the active version.
+//! 2. Each operator signs an [`Approval`] of the new version with its replica's block-signing key.
+//! 3. Anyone collects approvals from a quorum and submits them as one operation.
 //!
-//! A replica whose release does not know the version stops before it executes anything by it: nothing of that commit is
-//! on its disk then, and after its upgrade it goes on there.
+//! Any two quorums share a correct operator, so f operators can neither force an upgrade nor block one. An approval
+//! cannot be withdrawn, and stays valid until its version or a later one is active. An operator should therefore
+//! approve only once the new release is running.
 //!
-//! Releases that only know the rules of version 7 know no upgrade either. For them it is an operation that cannot be
-//! read, so whoever still runs one then comes to another state than the others, and stops at the next signed head.
+//! A replica whose release does not support the new version stops before executing anything under it. It has written
+//! nothing from that commit, and resumes there after its software is upgraded.
+//!
+//! Releases that support only version 7 do not recognise upgrades. They treat one as a malformed operation, diverge
+//! from the other replicas, and stop at the next signed state root.
 
 mod switches;
 

@@ -1,27 +1,28 @@
-//! Work that pays for a name: anybody can do it, and everybody checks it at once.
+//! Proof of work for registrations: open to anyone and cheap to verify.
 //!
-//! A name that costs *N* tries is paid for by a number, of which *N* have to be tried on average before one is good:
-//! proof of work, as Dwork and Naor proposed it against spam (*Pricing via Processing or Combatting Junk Mail*, 1992).
-//! Every try is a hash over the registration itself (network, zone, title, owner's key, sequence, end of validity), so
-//! nobody can take another's work, use his own twice, or keep it for later than the operation is valid.
+//! At difficulty *N*, a client tries *N* nonces on average to find a valid one, as Dwork and Naor proposed against spam
+//! (*Pricing via Processing or Combatting Junk Mail*, 1992). Each attempt hashes the registration itself: cluster,
+//! zone, title, owner key, sequence number and expiry time. A proof therefore cannot be stolen, reused, or kept beyond
+//! the operation's validity.
 //!
-//! Nor can it be done long before, for a quiet day or a name that comes free: it is done for a beacon, which nobody
-//! knew before and which is good for some hours ([`super::beacon`]). By rules before
-//! [`WITH_BEACONS`](super::rules::WITH_BEACONS) it was done for nothing, and whoever did it ahead only had to guess
-//! what a name costs then.
+//! Nor can a proof be precomputed for a day of low difficulty or for a name about to expire. It is bound to an
+//! unpredictable beacon that is valid for a few hours ([`super::beacon`]). Before
+//! [`WITH_BEACONS`](super::rules::WITH_BEACONS) there was no beacon, and precomputation only required guessing the
+//! future difficulty.
 //!
-//! The hash is Argon2d (RFC 9106) over 64 KiB, in one pass. What counts is how much cheaper a try is for whoever has
-//! special machines, and what it costs us to check one:
+//! The hash is Argon2d (RFC 9106) with 64 KiB and one pass. The choice trades the advantage of specialised hardware
+//! against verification cost:
 //!
-//! | | to check | a graphics card does the work of |
+//! | Hash | Verification | CPU cores equivalent to one GPU |
 //! |---|---|---|
-//! | SHA-256, BLAKE3 | 0.2 µs | some thousand cores, and there are machines that do nothing else |
-//! | **Argon2d, 64 KiB** | 40 µs | a hundred or so: each try moves 200 KB, which no card does five million times a second |
+//! | SHA-256, BLAKE3 | 0.2 µs | several thousand, and ASICs exist |
+//! | **Argon2d, 64 KiB** | 40 µs | about a hundred: each attempt moves 200 KB, which no GPU does five million times a second |
 //! | Argon2d, 1 MiB or more | 1 ms | not many fewer |
 //!
-//! The last would be a way to flood us. At 40 µs, work is cheaper to check than the signature beside it. Of cards these
-//! are estimates from the bandwidth of their memory, not measurements. Whoever has a hundred cards still registers what
-//! thousands of others could: against him a zone has invitations.
+//! The last option would make verification a denial-of-service vector. At 40 µs, the proof is cheaper to verify than
+//! the operation's signature. The GPU figures are estimates from memory bandwidth, not measurements. An attacker with a
+//! hundred GPUs can still register as much as thousands of ordinary users; a zone that must prevent this can require
+//! invitations.
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 

@@ -1,9 +1,9 @@
-//! What ACME accounts may order for because they met a challenge ([`crate::ca::acme::authorization`]), until their
-//! order ends.
+//! Authorizations that ACME accounts obtained by completing a challenge ([`crate::ca::acme::authorization`]).
 //!
-//! Clients take the record away as soon as they hear that it was found, before they finalize the order. So it is state
-//! that it was there. Only who can change the records of a title makes any, so many for each title at a time; all of it
-//! ends with the order, which is within the hour, and with a transfer of the title.
+//! Clients remove the challenge record as soon as it is validated, before they finalize the order, so the validation
+//! must be stored in the replicated state. Only a client that can change a title's records can create an authorization,
+//! and their number per title is limited. An authorization ends when its order expires, within an hour, or when the
+//! title is transferred.
 
 use imbl::{OrdMap, OrdSet};
 

@@ -1,42 +1,42 @@
-//! Signed heads: what all replicas agree the state is.
+//! Signed state roots (*heads* in the code): the cluster's signed statement of its state.
 //!
-//! A *head* names a height of the order and the root over all rows at that height ([`crate::crypto::merkle`]); with it
-//! come round, agreed time, position and number of rows. The cluster's threshold key signs it: a quorum gives shares,
-//! each only when its own disk holds state and blocks up to that height. So a signed head is what late joiners start
-//! from ([`super::sync`]), what proofs lead to, and what no power cut takes back.
+//! A head contains a commit height and the Merkle root of all rows at that height ([`crate::crypto::merkle`]), with the
+//! round, consensus time, position and row count. The cluster's threshold key signs it. This takes shares from a
+//! quorum, and a replica releases its share only when its state and blocks up to that height are on disk. A signed head
+//! therefore survives any power failure. It is the starting point for state sync ([`super::sync`]) and the anchor of
+//! all proofs.
 //!
-//! # When a head is due
+//! # Schedule
 //!
-//! At a commit, if something that a reader can see changed since the last head and agreed time is
-//! [`HeadKeys::interval_ms`] past it, or twice that if many operations were executed since. All of that is state: the
-//! schedule is a row like any other, so every replica finds the same heads due. Many rounds without a change make one
-//! due too, since old blocks go below checkpoints only: a corrupt replica can keep rounds going with nothing. When
-//! changes stop, the last of them may wait for its head: then rounds go on until agreed time has come so far, and no
-//! further.
+//! A head is due at a commit if visible state has changed since the last head and consensus time has advanced by
+//! [`HeadKeys::interval_ms`], or by twice that if many operations executed in between. The schedule is itself a row of
+//! the state, so all replicas agree on which heads are due. Many rounds without a change also make a head due, because
+//! old blocks are pruned only below checkpoints and a Byzantine replica can keep empty rounds running. When changes
+//! stop, rounds continue until consensus time makes the last head due, and no longer.
 //!
-//! The interval bounds the cost of shares and of the pairings that check what they add up to. Some heads are
-//! *checkpoints*: the rows at their height are kept to be copied by others.
+//! The interval bounds the cost of the shares and of the pairings that verify the combined signature. Some heads are
+//! *checkpoints*: replicas retain the rows at that height for state sync.
 //!
-//! # Shares travel beside the order
+//! # Shares bypass consensus
 //!
-//! The signature is unique and needs no agreement on who signs: any quorum of shares gives the same bytes. A share in a
-//! block would wait for a round, and make one due, for each head; sent to the peers directly it takes one message delay
-//! and starts nothing. What is lost with a link is asked for again ([`Heads::retry`]): nothing but the newest head
-//! matters, since it covers all before.
+//! The signature is unique: any quorum of shares yields the same bytes, so no agreement on signers is needed. A share
+//! in a block would wait for a round, and would trigger one for every head. Sent directly to peers, it takes one
+//! message delay and triggers nothing. Shares lost with a connection are requested again ([`Heads::retry`]). Only the
+//! newest head matters, since it covers all earlier ones.
 //!
-//! Shares are combined unchecked and the result is checked: two pairings for a head. If it is wrong, each share is
-//! checked, and who sent a bad one is named.
+//! Shares are combined optimistically and only the result is verified, at two pairings per head. If it is invalid, each
+//! share is verified and the sender of an invalid one is reported.
 //!
-//! One replica of four could take all of the others' time with heads that nobody signed: a pairing for each. So what
-//! cannot be due by our own state is dropped unchecked, what was checked is not checked again, and whoever sent
-//! something false is not heard about heads for a while, twice as long each time ([`Distrust`]). A quorum of others is
-//! there to sign.
+//! One replica in four could exhaust the others' CPU with forged heads, at one pairing each. A replica therefore drops,
+//! without verification, heads that cannot be due according to its own state, and never verifies the same head twice.
+//! After a peer sends something invalid, its head messages are ignored for a period that doubles each time
+//! ([`Distrust`]). The remaining replicas still form a quorum.
 //!
 //! # Divergence
 //!
-//! If f + 1 replicas signed another head for a height of ours, or a quorum did, then our state is not the cluster's: a
-//! broken disk, or a bug. The replica stops at once and answers nothing any more; its files stay as they are, with a
-//! mark beside them, so that it does not start again.
+//! If f + 1 replicas, or a quorum, sign a different head for a height that this replica has executed, its state has
+//! diverged through disk corruption or a bug. The replica stops immediately and serves nothing. It leaves its files
+//! unchanged and writes a marker that prevents a restart.
 
 mod head;
 #[cfg(test)]

@@ -1,27 +1,28 @@
-//! The replicated state machine: commits in, state and duties out. Pure and deterministic.
+//! The replicated state machine: it executes commits and returns state changes and work for this replica. Deterministic
+//! and free of I/O.
 //!
-//! When a commit is ordered, the decryption shares in it open what was sealed before, and its own envelopes get their
-//! tickets ([`super::sealed`]). It is executed at once, unless something sealed stands in it or before it: then it
-//! waits until all that is opened. A commit is executed in this order:
+//! When a commit is ordered, its decryption shares decrypt earlier sealed operations, and its own sealed operations get
+//! tickets ([`super::sealed`]). It executes immediately unless it or an earlier commit contains a sealed operation that
+//! is still encrypted; in that case it waits until all of them are decrypted. Execution has six steps:
 //!
-//! 1. height and agreed time move on, to the commit's own;
-//! 2. titles whose terms are over leave their zones, or come free ([`crate::directory::expiry`]);
-//! 3. every block's payload, in the order of the commit: nonce commitments, signature shares, sealed operations,
-//!    operations. A share that completes a signature makes it a fact here; an operation is decided and applied, once,
-//!    where it stands first. One for which a zone has to grow counts only in a block whose author still has room for it
-//!    ([`super::growth`]), and who carries many that are refused is not heard with all of them ([`super::carriers`]);
-//! 4. versions of zones from primaries that are voted for and whole take effect ([`super::primary`]);
-//! 5. zone versions whose last due signature is a fact get their digest, if they are to have one, or are published,
-//!    whole; zones are kept by another policy if its time has come; those with gathered changes, due renewals or a due
-//!    heartbeat start their next version, and so does the list of revoked certificates ([`super::revocations`]), and
-//!    the time-stamps whose turn it is ([`super::time_stamps`]);
-//! 6. open signing tasks are assigned by the commit's coin. Their deadlines count from the round of the commit that was
-//!    ordered last: nobody could know of them earlier.
+//! 1. Height and consensus time advance to those of the commit.
+//! 2. Expired titles are withdrawn from their zones or become available ([`crate::directory::expiry`]).
+//! 3. Each block's payload is processed in commit order: nonce commitments, signature shares, sealed operations, then
+//!    operations. A share that completes a signature makes the signature final. An operation is decided and applied
+//!    once, at its first occurrence. One that grows a zone takes effect only if its proposer has quota left
+//!    ([`super::growth`]), and a proposer of many refused operations is throttled ([`super::carriers`]).
+//! 4. Zone versions from primaries take effect if they have enough votes and all their parts ([`super::primary`]).
+//! 5. Zone versions whose signatures are all final get their ZONEMD, if they need one, or are published atomically.
+//!    Scheduled policy changes take effect. Zones with pending changes, due renewals or a due heartbeat start their
+//!    next version. So does the CRL ([`super::revocations`]), and signing starts for the time-stamps that are next in
+//!    line ([`super::time_stamps`]).
+//! 6. The commit's common coin assigns open signing tasks. Deadlines count from the round of the most recently ordered
+//!    commit, since no replica could know of the tasks earlier.
 //!
-//! An upgrade of the rules takes effect after the commit that has it ([`crate::directory::rules`]). If this release
-//! does not know the new ones, nothing more is executed, and nothing of that commit may be written.
+//! A protocol upgrade takes effect after the commit that contains it ([`crate::directory::rules`]). If this release
+//! does not support the new version, execution stops, and nothing from that commit may be written.
 //!
-//! Whatever bytes are ordered, there is an answer: nothing here panics on them.
+//! Every ordered byte string has a defined result; no input causes a panic.
 
 mod accounts;
 mod expiring;

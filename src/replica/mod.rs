@@ -1,16 +1,22 @@
-//! The node as a value: inputs in, effects out. No clock, socket or disk; `node` drives it.
+//! A replica as a deterministic state machine: it takes inputs and returns effects. It has no clock, socket or disk;
+//! `node` provides those.
 //!
-//! Whoever has one gives it messages, operations and ticks, calls [`Replica::advance`] after each batch of these, and
-//! has [`shell::Shell`] carry out what it asks for: there the order is argued in which things are written, sent and
-//! shown.
+//! The caller passes in messages, operations and ticks, calls [`Replica::advance`] after each batch, and has
+//! [`shell::Shell`] carry out the effects. That module explains the required order of writing, sending and publishing.
 //!
-//! A round is due only while there is something to order, sign or prove (design: *Quiescent*): an operation waits here,
-//! shares wait to be sent, the state machine has signatures or sealed operations open or a renewal or heartbeat due,
-//! the DAG holds what is not executed, another replica is already in that round, or one that lost its disk waits for
-//! it. The first block after a quiet spell carries no payload, so that its timestamp is agreed on before anything is
-//! executed. A corrupt replica need not hold back: if its block leads that round, it is executed at a time from before
-//! the spell. An operation whose validity ended meanwhile can so be accepted late, if its owner ordered nothing on the
-//! title since; an owner who wants it void orders another.
+//! # Quiescence
+//!
+//! An idle cluster runs no consensus rounds. A round is due only while there is something to order, sign or prove:
+//!
+//! - an operation is pending at this replica, or shares are waiting to be sent;
+//! - the state machine has open signing tasks or sealed operations, or a renewal or heartbeat is due;
+//! - the DAG contains data that has not been executed;
+//! - another replica is already in that round, or one that lost its disk is waiting for it.
+//!
+//! The first block after an idle period has no payload, so that consensus time catches up before anything executes. A
+//! Byzantine replica can ignore this rule: if its block leads that round, the block executes at a time from before the
+//! idle period. An operation that expired in the meantime can thus be accepted late, provided that its owner has
+//! ordered nothing else on the title. To invalidate such an operation, the owner submits another.
 
 pub mod account_keys;
 pub mod admission;

@@ -1,19 +1,21 @@
-//! What became of each operation: one outcome, however often and wherever it is ordered.
+//! Operation outcomes: each operation has one, however often and wherever it is ordered.
 //!
-//! Anybody may have an operation ordered again: a corrupt replica, or a correct one that does not know that it was. So
-//! its digest is remembered; but not for ever, and whoever has it ordered afterwards must not get another outcome.
-//! Hence an operation *counts* for a while only ([`counts`]): from [`MAX_OPERATION_VALIDITY_MS`] before the end of its
-//! validity to [`LATE_OPERATION_MS`] after it, in agreed time. While it counts, it is executed when it is ordered
-//! first, and its digest is remembered until it does not count any more. Ordered before or after, it has no outcome and
-//! leaves no trace: before, because a refusal would be forgotten while the operation could still be accepted; after,
-//! because it is void, and its true outcome may be forgotten.
+//! An operation can be ordered again, by a Byzantine replica or by a correct one that is unaware of the first time.
+//! Replicas therefore remember its digest. They cannot do so forever, and a later replay must not produce a different
+//! outcome, so an operation is executable only within a window ([`counts`]). In consensus time, the window runs from
+//! [`MAX_OPERATION_VALIDITY_MS`] before the operation's expiry to [`LATE_OPERATION_MS`] after it.
 //!
-//! Of an envelope nobody can tell how long what is inside counts, before it is opened. Its digest is remembered as long
-//! as the operation's, and [`OUTCOME_KEPT_MS`] at least. Opened again after that, it gives nothing: the operation is
-//! void. If there was no operation inside, the same refusal follows from the same bytes.
+//! Within the window, an operation executes the first time it is ordered, and its digest is remembered until the window
+//! ends. Outside the window it has no outcome and leaves no trace. Before the window, a refusal would be forgotten
+//! while the operation could still be accepted. After it, the operation is invalid and its real outcome may have been
+//! discarded.
 //!
-//! Refusals cost their makers nothing, and some are long. The last [`MAX_REFUSALS`] are kept whole, for the owners to
-//! read; of earlier ones only the digest is needed.
+//! The window of a sealed operation is unknown until it is decrypted. The ciphertext's digest is remembered as long as
+//! the operation's, and for at least [`OUTCOME_KEPT_MS`]. Decrypting it again later has no effect, because the
+//! operation has expired. If it contained no valid operation, the same bytes produce the same refusal.
+//!
+//! Refusals are free to provoke, and some are long. The last [`MAX_REFUSALS`] are stored in full for owners to read.
+//! For earlier ones only the digest is needed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,53 +1,59 @@
-//! Operations that wait to be ordered, open or sealed.
+//! The pool of operations waiting to be ordered, both plain and sealed.
 //!
-//! A client hands its operation to f + 1 replicas. Its title ranks the replicas ([`turn_of`]), or its digest if it is
-//! sealed: rank 0 proposes at once, and each further rank only if it has not seen the operation in its DAG
-//! [`BACKUP_ROUNDS`] rounds later, so that one correct replica that holds an operation suffices and copies are rare. An
-//! operation stays here until it has an outcome: if the block that carried it fell behind the horizon, it is proposed
-//! again.
+//! A client submits its operation to f + 1 replicas. The operation's title, or its digest if it is sealed, determines a
+//! ranking of the replicas ([`turn_of`]). Rank 0 proposes it at once. Each further rank proposes it only if it is still
+//! absent from the DAG [`BACKUP_ROUNDS`] rounds later. One correct replica with the operation is therefore enough, and
+//! duplicates are rare. An operation stays in the pool until it has an outcome, and is proposed again if its block
+//! falls behind the garbage-collection horizon.
 //!
-//! An owner may have given it to one correct replica only, whose blocks come so late that they are never ordered. Hence
-//! a replica forwards what it was given and has not seen in the DAG some ticks later ([`Pool::forward`]), at distances
-//! that double: the message need only arrive. What was forwarded to it a replica proposes like its own, and does not
-//! forward; each peer has its own part of the pool for that.
+//! An owner may have reached only one correct replica, whose blocks arrive too late ever to be ordered. A replica
+//! therefore forwards a submitted operation that has not appeared in the DAG after a few ticks ([`Pool::forward`]),
+//! with exponential backoff; the message only has to arrive eventually. A replica proposes forwarded operations like
+//! its own but does not forward them again. Each peer has a separate quota in the pool for them.
 //!
-//! # In succession
+//! # Pipelined operations
 //!
-//! An owner may submit changes without waiting for each other's outcome, and they come here in any order. Each names
-//! the one before it, and would be refused if it were ordered first. So a correct replica proposes an operation only in
-//! a block that has the one before it in its past, or earlier in itself: the order keeps both. It waits for that one
-//! for [`HELD_TICKS`] at most, or as long as that waits here too, then has it refused, so that its owner hears why.
-//! What this promises: if all that an owner signs in succession comes to the same correct replicas within that time,
-//! and none of it breaks another rule, all of it is accepted, whatever the network does. A corrupt replica that was
-//! given it too can have a later one ordered first, and refused: whoever fears that waits for each outcome, as
-//! `torrens` does. Of two operations with one number that one key signed the second waits until the first is executed:
-//! it would be refused, and a replica that has too much refused is doubted ([`super::carriers`]). The rules do not wait
-//! for the missing one instead: it would have to be state who waits for what and how long, bounded for each title, when
-//! all that its owner loses is one signature. Sealed operations are ordered as they come: nobody can tell what they
-//! follow.
+//! An owner may submit several operations without waiting for their outcomes, and they may arrive in any order. Each
+//! refers to its predecessor and would be refused if ordered first. A correct replica therefore proposes an operation
+//! only if the predecessor is in the block's causal history or earlier in the same block; consensus preserves both
+//! orders. It waits for the predecessor for at most [`HELD_TICKS`], or for as long as the predecessor is also in the
+//! pool. It then proposes the operation anyway, so that the owner receives the refusal.
 //!
-//! # In line for room
+//! The guarantee is as follows. If all of an owner's consecutive operations reach the same correct replicas within that
+//! time, and none breaks another rule, all are accepted under any network schedule. A Byzantine replica that also
+//! received them can get a later one ordered first and refused. A client avoids this by waiting for each outcome, as
+//! `torrens` does.
 //!
-//! What a zone has to grow for counts only in a block whose author has a place left there ([`super::growth`]). So a
-//! replica proposes as much of that as it has places for, in its turn, and no round is due for the rest before the next
-//! place comes free. Meanwhile others are given it, who may have one.
+//! If one key signs two operations with the same sequence number, the second waits until the first has executed. It
+//! would be refused, and a replica that proposes too many refused operations is throttled ([`super::carriers`]).
 //!
-//! # In turn
+//! The state machine does not buffer out-of-order operations itself. That would need replicated, per-title bounded
+//! state about what waits for what and for how long, only to save the owner one signature. Sealed operations are
+//! ordered as they arrive, because their predecessors are hidden.
 //!
-//! A commit is executed as a whole. Whoever sends many large operations at once would have everybody wait until all of
-//! them are executed, so a replica proposes one at once, and more only when time has passed ([`LARGE_BYTES_PER_TICK`])
-//! or those proposed were refused, which takes next to no time: who owns nothing cannot take the turns of those who do.
-//! What had to wait comes first next time, by title, and so on around: nobody is always the last, or always the first.
+//! # Zone growth
 //!
-//! # Room
+//! An operation that grows a zone takes effect only if its proposer has growth quota left ([`super::growth`]). A
+//! replica proposes, in rank order, as many of them as its quota allows. The rest trigger no round until the quota
+//! refills. Meanwhile they are forwarded to other replicas, which may have quota.
 //!
-//! What one key can have wait on a title is bounded, a quarter of the room is for small operations, and of those that
-//! rule each other out a few are kept.
+//! # Large operations
+//!
+//! A commit executes as a whole, so a burst of large operations would delay all clients. A replica proposes one
+//! immediately, and more only as time passes ([`LARGE_BYTES_PER_TICK`]) or when the earlier ones are refused, which
+//! takes almost no time. A client that owns no title thus cannot use up the owners' budget. Deferred operations go
+//! first next time, round-robin by title, so that no title is always first or always last.
+//!
+//! # Capacity
+//!
+//! Pending operations are capped per key and title. A quarter of the pool is reserved for small operations. Only a few
+//! mutually exclusive operations are kept.
 //!
 //! # Sealed operations
 //!
-//! Each costs all replicas milliseconds before anything after it is executed. So a replica proposes its part of what
-//! the cluster opens without harm to others ([`SEALED_PER_TICK`]), and more only when time has passed.
+//! Each sealed operation costs every replica milliseconds before anything ordered after it can execute. A replica
+//! proposes its share of the rate that the cluster can decrypt without delaying other work ([`SEALED_PER_TICK`]), and
+//! more only as time passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

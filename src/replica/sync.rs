@@ -1,27 +1,27 @@
-//! Copying the state: how a replica that is too far behind joins at a signed head.
+//! State sync: how a replica that is too far behind rejoins at a signed state root.
 //!
-//! It holds a signed checkpoint ([`super::heads`]) that is further ahead than blocks can bring it. From its peers it
-//! asks:
+//! The replica starts from a signed checkpoint ([`super::heads`]) that it cannot reach by fetching blocks. It requests
+//! from its peers:
 //!
-//! 1. the *manifest* ([`crate::store::serve`]), and checks it against the signed root;
-//! 2. the rows, bucket by bucket, from all peers at once, and checks each bucket against the manifest before anything
-//!    of it is written, and then only to the staged store, beside the one that is served;
-//! 3. the blocks of the last two rounds up to the head, by the digests that the rows give: agreed time of the next
-//!    commits is read off their timestamps. Blocks that are not ordered yet are parents of those above and are pulled
-//!    like any others.
+//! 1. The *manifest* ([`crate::store::serve`]), which it verifies against the signed root.
+//! 2. The rows, by bucket, from all peers in parallel. It verifies each bucket against the manifest before writing any
+//!    of it, and writes only to a staging store beside the live one.
+//! 3. The blocks of the last two rounds up to the checkpoint, identified by digests in the rows. Their timestamps
+//!    determine the consensus time of the next commits. Blocks that are not yet ordered are parents of later blocks and
+//!    are fetched in the usual way.
 //!
-//! Then the staged store takes the place of the old one, in one step, and the replica starts from it as after any
-//! restart. Until then it serves what it had. It takes no part in the order meanwhile, and drops the blocks it is sent:
-//! they are pulled again by digest.
+//! The staging store then replaces the live one atomically, and the replica starts from it as after a restart. Until
+//! then it serves its old state, takes no part in consensus, and drops incoming blocks, which it later fetches by
+//! digest.
 //!
-//! Nothing depends on any one peer. What it sends is judged by the signed root alone; a piece that is wrong, or too
-//! short, or does not come in time, ends this peer's part in this copy, and another is asked for the piece. When nobody
-//! is left, all are asked anew; if a newer checkpoint was signed meanwhile, from that one. A checkpoint lower than one
-//! seen counts for nothing. All lengths follow from the manifest, so no answer is endless.
+//! No single peer is trusted or required. All data is verified against the signed root. A peer whose chunk is invalid,
+//! short or late is excluded from this sync, and another peer is asked for the chunk. When no peer is left, all are
+//! tried again, from a newer checkpoint if one has been signed. Checkpoints older than one already seen are ignored.
+//! The manifest determines all lengths, so every response is bounded.
 //!
-//! What was staged before a crash counts after it, and what was staged from a checkpoint that nobody keeps any longer
-//! counts for the next: buckets that are the same in the manifest are not asked for again. Rows of the others go when
-//! the new ones of their bucket come, so that nothing is left over; their keys are held in memory meanwhile.
+//! Staged data survives a crash, and is reused for the next checkpoint if no peer retains the current one: buckets that
+//! are unchanged in the manifest are not requested again. In other buckets, the old rows are deleted when the new ones
+//! arrive, so that no stale row remains. Their keys are held in memory until then.
 
 #[cfg(test)]
 mod tests;

@@ -1,29 +1,35 @@
-//! Time-stamps ([`crate::ca::time_stamp`]) on their way: ordered, then signed, then fetched by who asked for them, and forgotten.
+//! Time-stamp requests in progress ([`crate::ca::time_stamp`]): ordered, signed, fetched by the client, then discarded.
 //!
-//! # Nobody dates one back
+//! # Tokens cannot be backdated
 //!
-//! The time of a commit is one that correct replicas' clocks had when they made the blocks *before* its leader's. A
-//! query can come in with such a block that came late, and whoever controls the network can keep an order open for
-//! hours: at nine the replicas made their blocks, at twelve somebody adds one with the digest of what he wrote since,
-//! and the commit is of nine o'clock. So a token does not have the time of the commit that the query stands in, but
-//! that of the first whose leader is so many rounds later as an anchor is ([`WaveLength::anchor_offset`]). All blocks
-//! of the round before such a leader lead to the committed leader and so to the query (`order::decide` has the
-//! argument); its time is no earlier than the clock of a correct replica was when it made one of them, and had the
-//! query.
+//! A commit's consensus time comes from correct replicas' clocks when they created the blocks *preceding* its leader's.
+//! A query can enter the commit in such a block that was created late, and an attacker who controls the network can
+//! stall consensus for hours. For example, the replicas create their blocks at 09:00, the attacker adds a block at
+//! 12:00 with the digest of a document written since, and the commit is dated 09:00.
 //!
-//! Tokens are signed in the order of their queries, and each has a later time than the one before.
+//! A token therefore does not use the time of the commit that contains the query. It uses that of the first commit
+//! whose leader is at least an anchor's distance later ([`WaveLength::anchor_offset`] rounds). Every block in the round
+//! before such a leader has a path to the committed leader, and hence to the query (`order::decide` gives the
+//! argument). That commit's time is no earlier than a correct replica's clock when it created one of those blocks, at
+//! which point it had the query.
 //!
-//! # What strangers can do
+//! Tokens are signed in query order, with strictly increasing times.
 //!
-//! Anybody may ask, and a signature by the authority's key takes replicas some milliseconds each. One network of
-//! clients has its share at each replica, as of submissions
-//! ([`COST_OF_TIME_STAMP`](crate::limits::COST_OF_TIME_STAMP)), and no replica has more than
-//! [`MAX_TIME_STAMPS_PER_CARRIER`] under way. What a corrupt one carries beyond that is passed over, and counts as
-//! carried in vain ([`super::carriers`]): it can have so many signed before those of others, all the time, and no more.
-//! Owners' certificates wait for none of them: there are never more than [`MAX_TIME_STAMPS_AT_ONCE`] in half of the
-//! places for what is being signed, and each replica computes its shares of certificates first. Zones have another key,
-//! and shares of this one are computed with what processor time they leave. What nobody waits for any more is not
-//! signed. And nothing stays: a token is kept for a minute, its query's digest as long as that of any operation.
+//! # Denial of service
+//!
+//! Anyone may request a time-stamp, and each CA signature costs the replicas several milliseconds. The limits are:
+//!
+//! - Each replica charges requests to the client prefix's rate limit for submissions
+//!   ([`COST_OF_TIME_STAMP`](crate::limits::COST_OF_TIME_STAMP)).
+//! - Each proposer may have at most [`MAX_TIME_STAMPS_PER_CARRIER`] in progress. Further requests from a Byzantine
+//!   proposer are skipped and counted as wasted ([`super::carriers`]). It can keep that many ahead of other clients'
+//!   requests, but no more.
+//! - Time-stamps do not delay certificates. At most [`MAX_TIME_STAMPS_AT_ONCE`] are being signed, in half of the
+//!   signing slots, and each replica computes its certificate shares first. Zones use another key, and CA shares get
+//!   the CPU time that zone signing leaves.
+//! - A request that no client is still waiting for is not signed.
+//! - Nothing is stored permanently. A token is kept for a minute, and its query's digest for as long as any
+//!   operation's.
 
 use std::sync::Arc;
 

@@ -1,25 +1,24 @@
-//! A zone's versions (design: *Zones change by versions*).
+//! Zone versions: how changes are batched, signed and published.
 //!
-//! Changes gather while one version is being signed; the next takes as many as it has room to sign, fairly between
-//! titles ([`super::gathered`]), adds one to the serial and is published whole, in order, when its last due signature
-//! is a fact. Renewals of signatures are versions too, and so are heartbeats. What a version puts and deletes is fixed
-//! when it starts, RRSIG times included. A zone's first version has all of it, and what a primary changed at once is
-//! shown at once.
+//! Changes accumulate while a version is being signed. The next version takes as many as its signing capacity allows,
+//! shared fairly among titles ([`super::gathered`]), and increments the serial. Versions are published atomically and
+//! in order, when their last signature is final. Signature renewals and heartbeats also create versions. A version's
+//! additions and deletions, including RRSIG times, are fixed when it starts. A zone's first version contains the whole
+//! zone, and one change from a primary is published in one version.
 //!
-//! Signatures of a title that needs more than there is room for are made beside the versions, before one shows it
-//! ([`ahead`]).
+//! If a title needs more signatures than fit in a version, they are made in the background before a version publishes
+//! the change ([`ahead`]).
 //!
-//! A version with a digest (RFC 8976) takes one step more: the digest is over all other signatures, so it is fixed in
-//! the commit in which the last of these is a fact. Its signers are named when the version starts, and know what to
-//! sign as soon as they have the others' shares ([`crate::signing::early`]): most often its signature is a fact one
-//! round later.
+//! A version with ZONEMD (RFC 8976) takes one more step. The digest covers all other signatures, so it is fixed in the
+//! commit that finalizes the last of them. Its signers are assigned when the version starts, and know the message as
+//! soon as they have the other shares ([`crate::signing::early`]). Its signature is usually final one round later.
 //!
-//! Questions are answered from a version before it is published, once its signatures are known ([`foreseen`]).
+//! A replica answers queries from a version speculatively, as soon as it knows the signatures ([`foreseen`]).
 //!
-//! The first version of a large zone is put together as its signatures come ([`bulk`]).
+//! The first version of a large zone is assembled incrementally as its signatures arrive ([`bulk`]).
 //!
-//! Between two versions the zone's policy may become another ([`ZoneMachine::keep_by`]). Within one it cannot:
-//! signatures are read back by the policy they were asked for.
+//! A zone's policy can change between versions ([`ZoneMachine::keep_by`]) but not within one, because stored signatures
+//! are interpreted with the policy under which they were requested.
 
 mod ahead;
 mod bulk;

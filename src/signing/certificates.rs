@@ -1,25 +1,29 @@
-//! Shares of certificates' signatures: threshold RSA, which needs neither nonces nor a fixed set of signers.
+//! Certificate signature shares. Threshold RSA needs neither nonces nor a fixed signer set.
 //!
-//! A kernel is asked, and everybody else if some of it do not answer in time. Any kernel of good shares makes the
-//! signature. Where shares need no proof, and so cost little, f more are asked from the start: otherwise one replica
-//! that always answers at the last moment would make all others wait, and could not be told from one with much to do.
+//! The scheduler asks a kernel of replicas, and then all the others if some miss the deadline. Any kernel of valid
+//! shares yields the signature. When shares carry no proof, and are therefore cheap, f more replicas are asked from the
+//! start. Otherwise one replica could delay every signature by responding at the last moment, and would be
+//! indistinguishable from a busy one.
 //!
 //! # Proofs
 //!
-//! A share can carry a proof that it is good, which costs its maker four times as much as the share. With rules before
-//! version 9 each does. Since then none does at first ([`Proofs::Spared`]):
+//! A share can carry a proof of correctness, which costs four times as much to compute as the share. Before protocol
+//! version 9 every share has one. From version 9, the first attempt has none ([`Proofs::Spared`]):
 //!
-//! 1. Shares without a proof are combined as soon as there is a kernel of them. Nearly always that is the signature.
-//! 2. If it is not, one of them is false. What was sent is kept, and everybody is asked once more, with proofs.
-//! 3. Once these make the signature, they also show whose share was false before ([`RsaCombiner::liars`]).
+//! 1. Unproven shares are combined as soon as there is a kernel of them. This almost always yields the signature.
+//! 2. If it does not, one of them is invalid. The shares are kept, and all replicas are asked again, with proofs.
+//! 3. Once the proven shares yield the signature, they also identify the earlier invalid share
+//!    ([`RsaCombiner::liars`]).
 //!
-//! So a liar gains one more ordering for the certificates that are under way, a few at a time, and is demoted for it:
-//! also if it is silent in the second attempt, or answers that one well, or if another comes first with a false proof,
-//! since a signature ends the search only when a kernel of good proofs is there. For being late nobody is demoted here.
-//! Each time it takes longer until it is asked
-//! again (`standing`). When it is found out in one task, nobody else is looked for in others that failed with a share
-//! of it: to look costs every replica the proofs of a kernel. Nobody correct is blamed, since its share is the same
-//! both times.
+//! A Byzantine replica can thus add one consensus latency to the few certificates in progress, and is demoted for it.
+//! It is identified even if it stays silent in the second attempt, responds correctly there, or another replica
+//! responds first with an invalid proof, because a signature ends the search only once there is a kernel of valid
+//! proofs. Lateness alone causes no demotion here. Each demotion lengthens the time until the replica is asked again
+//! (`standing`).
+//!
+//! Once a replica is identified in one task, other failed tasks that included its share are not searched for further
+//! culprits, because a search costs every replica a kernel of proofs. A correct replica is never blamed, since its
+//! share is the same in both attempts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,34 +1,34 @@
-//! Signatures before they are facts, and the message that follows from them.
+//! Speculative use of signatures before their shares are ordered, and of the message derived from them.
 //!
-//! A share counts where it is ordered, some five rounds after it was sent. Whoever receives it knows more at once: the
-//! package of a task's first attempt is an ordered fact, and each of its signers has one answer to it, a scalar that an
-//! equation fixes. So the signature that these answers make is one, whoever adds them up and whenever, and a replica
-//! that has them all may use it before the order has come to them:
+//! A share takes effect when it is ordered, about five rounds after it is sent, but its recipients can use it earlier.
+//! The signing package of a task's first attempt is already ordered, and each signer has exactly one valid response to
+//! it: a scalar fixed by an equation. The resulting signature is therefore unique, whoever combines the shares and
+//! whenever. A replica that holds all of them may use the signature before they are ordered:
 //!
-//! * Questions are answered from a version of a zone as soon as its signatures are known. What a
-//!   version holds is fixed when it is started; no later fact can take it back.
-//! * The digest of a zone (RFC 8976) is over all other signatures of a version. Its own signers are assigned together
-//!   with theirs, before there is a message ([`Scheduler::open_after`]), and answer once they know it: a version is
-//!   whole one round after its other signatures, not one ordering.
+//! * A replica answers queries from a zone version as soon as it knows the version's signatures. The content is fixed
+//!   when the version starts, and nothing ordered later can revert it.
+//! * ZONEMD (RFC 8976) covers all other signatures of a version. Its signers are assigned together with theirs, before
+//!   its message exists ([`Scheduler::open_after`]), and respond as soon as they know the message. The version is
+//!   complete one round after its other signatures, instead of a full consensus latency later.
 //!
-//! # Why a nonce still answers one message
+//! # A nonce still signs only one message
 //!
-//! An attempt that is assigned before its message is known is at the message that follows from the signatures of the
-//! *first* attempts at the other tasks. By the above there is one such message. If another attempt makes a signature
-//! that it depends on, this attempt is void from that commit on, and the task is assigned with fresh nonces: whoever
-//! had answered it has spent that nonce, and whoever had not is never asked to.
+//! An attempt assigned before its message is known is bound to the message derived from the *first* attempts at the
+//! other tasks. As shown above, that message is unique. If a different attempt produces one of the signatures it
+//! depends on, the attempt is void from that commit on, and the task is reassigned with fresh nonces. A signer that had
+//! responded has consumed its nonce, and one that had not is never asked to.
 //!
-//! # Why it blames nobody who is correct
+//! # Correct replicas are never blamed
 //!
-//! A share that is ordered before its message is known is kept, and judged then. Until then there is no deadline:
-//! nobody can answer while others' shares are missing, and those have deadlines of their own.
+//! A share that is ordered before its message is known is stored, and verified once the message is known. No deadline
+//! runs until then: a signer cannot respond while other shares are missing, and those have their own deadlines.
 //!
-//! # What is agreed and what is not
+//! # Replicated and local state
 //!
-//! Attempts and their messages are agreed state, like all others. What was received and is not ordered is not: replicas
-//! differ in it, it is in no row, and nothing that is agreed depends on it. A liar can keep others from knowing a
-//! signature early by a false share, which costs them one addition for each task, and itself its standing once that
-//! share is ordered.
+//! Attempts and their messages are replicated state, like all others. Shares that were received but not ordered are
+//! local: they differ between replicas, are stored in no row, and affect no replicated state. A Byzantine replica can
+//! prevent early use of a signature by sending an invalid share. This costs the others one addition per task, and the
+//! sender is demoted once the share is ordered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

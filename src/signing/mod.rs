@@ -1,4 +1,4 @@
-//! Signing: what is due, who signs it, and how shares become a signature. Pure.
+//! Threshold signing: which signatures are due, which replicas sign, and how their shares are combined. Free of I/O.
 //!
 //! ```text
 //! dirty names ─▶ version::plan ─▶ rrsig::to_be_signed ─▶ Scheduler::open ─┐
@@ -8,53 +8,55 @@
 //!                                       └─▶ Event::Signed ─▶ version::apply_version ─▶ the next version of the zone
 //! ```
 //!
-//! # FROST scheduled by the log
+//! A *task* is one message to sign. A *kernel* is a set of replicas that must contain a correct one, normally f + 1.
 //!
-//! FROST (RFC 9591) needs the set of signers before they sign, and nonces that are used once. An asynchronous system
-//! usually has coordinators for that (ROAST, Ruffing et al., CCS 2022); here the total order does it ([`scheduler`]):
+//! # Scheduling FROST through the consensus log
 //!
-//! 1. Replicas put commitments to nonces into their blocks. A commitment counts once it is ordered ([`nonces`]).
-//! 2. When a task is open at the end of a commit, the coin draws a kernel of replicas that are alive and in good
-//!    standing, and takes the next unused commitment of each: an attempt ([`assign`]).
-//! 3. Each signer's next block carries its share. The attempt whose last share is ordered first decides the signature
-//!    (`shares`); all replicas compute the same bytes from the same order. A signature may be used before that, and so
-//!    may the message that follows from it ([`early`]).
-//! 4. A signer that has not answered by the deadline is demoted, and everything that waits for it is assigned anew in
-//!    the same step. So is everything whose share turned out bad: that is a fault, with the block as evidence.
-//! 5. Demoted replicas are drawn only if there are not enough others. From time to time one gets a probe: a second
-//!    attempt at some task, with it among the signers. Its good share restores it (`standing`).
+//! FROST (RFC 9591) needs the signer set to be fixed in advance, and single-use nonces. Asynchronous systems usually
+//! use coordinators for this (ROAST, Ruffing et al., CCS 2022). Here the total order takes that role ([`scheduler`]):
 //!
-//! # Why no nonce answers twice
+//! 1. Replicas include nonce commitments in their blocks. A commitment becomes usable once it is ordered ([`nonces`]).
+//! 2. For each task that is open at the end of a commit, the common coin selects a kernel of live replicas in good
+//!    standing and takes the next unused commitment of each. This is an *attempt* ([`assign`]).
+//! 3. Each signer includes its share in its next block. The first attempt to have all its shares ordered determines the
+//!    signature (`shares`), so all replicas compute the same bytes. A replica may use a signature, and a message
+//!    derived from it, before then ([`early`]).
+//! 4. A signer that misses the deadline is demoted, and all tasks waiting for it are reassigned in the same step. So is
+//!    any task with an invalid share; that share is a fault, and its block is the evidence.
+//! 5. Demoted replicas are selected only when too few others are available. Each is occasionally given a *probe*: an
+//!    extra attempt at some task with that replica among the signers. A valid share restores its standing (`standing`).
 //!
-//! * A commitment is in one attempt at most: the cursor of its author's pool only moves forward, within and across
-//!   boots, and commitments seen before are refused ([`nonces`]).
-//! * A nonce takes in its place in its author's batches beside the system's randomness: a machine that is started again
-//!   from an image, or goes on from a copy of its memory, does not make the same nonce for another place.
-//! * An attempt's signers, commitments and message never change, and follow from the order alone, one kind of message
-//!   from the signatures that it will have ([`early`]). A replica that executes the same commits again, or a copy of it
-//!   running beside it, is asked for the same share of the same package.
-//! * A [`Signer`] takes its nonce out of memory before it computes anything. Nonces are never written down: those of
-//!   an earlier process do not exist, and the first batch of the new one voids their commitments.
-//! * A commitment that stands in the order under the same boot and number, but was made by another process, does not
-//!   match the nonce: FROST refuses the package (RFC 9591 §5.2 presumes it; the library checks it).
+//! # Safety: no nonce is used twice
 //!
-//! # Why it goes on with f liars
+//! * A commitment belongs to at most one attempt. The cursor in its author's pool only advances, within and across
+//!   restarts, and repeated commitments are rejected ([`nonces`]).
+//! * A nonce is derived from its position in its author's batches as well as from system randomness. A machine restored
+//!   from a disk image or memory snapshot does not generate the same nonce for a different position.
+//! * An attempt's signers, commitments and message never change, and depend only on the log. One kind of message is
+//!   derived from signatures that the log will contain ([`early`]). A replica that re-executes commits, or a clone
+//!   running beside it, is asked for the same share of the same signing package.
+//! * A [`Signer`] removes a nonce from memory before computing with it. Nonces are never persisted: they are lost on
+//!   restart, and the new process's first batch invalidates their commitments.
+//! * If the log holds a commitment that another process made under the same boot counter and number, it does not match
+//!   the local nonce, and FROST rejects the package (RFC 9591 §5.2 assumes this check; the library performs it).
 //!
-//! While a kernel has nonces, every open task is assigned or waits for a deadline. An attempt fails only by a signer
-//! that is demoted for it. With n − f ≥ f + 1 correct signers in good standing or drawn for want of others, deadlines
-//! that double in the end outlast the delay of any message, and a late share still completes its attempt. Liars that
-//! answer probes and fail in earnest pay with probes that are ever farther apart; liars that claim a restart are
-//! treated likewise.
+//! # Liveness with f Byzantine replicas
+//!
+//! While a kernel has nonces, every open task is either assigned or waiting for a deadline. An attempt can fail only
+//! through a signer, which is then demoted. There are n − f ≥ f + 1 correct signers, either in good standing or
+//! selected for lack of others. Deadlines double until they exceed any message delay, and a late share still completes
+//! its attempt. Byzantine replicas that answer probes but fail real attempts are probed at increasing intervals, as are
+//! those that claim to have restarted.
 //!
 //! # Deviations
 //!
-//! * ROAST keeps every session open for ever; here the sixteen latest attempts at a task count
-//!   ([`crate::limits::MAX_LIVE_ATTEMPTS`]), which an adversary would have to outlast by delaying for hours.
-//! * An author's batches need not be numbered without gaps, only upwards: a block may be lost with the batch in it.
-//! * Certificates are not FROST: threshold RSA (Shoup, EUROCRYPT 2000) needs neither nonces nor a fixed set. A few are
-//!   asked, then everybody; any kernel of good shares is enough, and proofs are made only after some were bad
-//!   (`certificates`). A share takes 40 times as long as one of a zone's signature: so zones are assigned first, and
-//!   certificates a few at a time.
+//! * ROAST keeps every session open indefinitely. Here only a task's latest sixteen attempts stay live
+//!   ([`crate::limits::MAX_LIVE_ATTEMPTS`]); an adversary would have to delay messages for hours to outlast them.
+//! * An author's batch numbers must increase but may have gaps, because a block can be lost with its batch.
+//! * Certificates use threshold RSA (Shoup, EUROCRYPT 2000), which needs neither nonces nor a fixed signer set. A few
+//!   replicas are asked first, then all. Any kernel of valid shares suffices, and proofs are requested only after an
+//!   invalid share (`certificates`). An RSA share takes 40 times as long as a FROST share, so zone tasks are assigned
+//!   first and certificates a few at a time.
 
 pub mod assign;
 mod book;

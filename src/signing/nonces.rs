@@ -1,15 +1,16 @@
-//! Pools of nonce commitments, one for each replica: filled by ordered batches, emptied in order.
+//! Pools of FROST nonce commitments, one per replica. Ordered batches fill a pool, and attempts consume it in order.
 //!
-//! # A commitment counts once
+//! # Each commitment is used once
 //!
-//! Three answers under one nonce give their author's share of the key to whoever reads the blocks. A correct replica's
-//! nonces follow from their places in its batches ([`super::Signer::make_batch`]), so equal commitments stand at equal
-//! places; and a place counts once, as boots and the numbers of batches only go up: two numbers are all that has to be
-//! remembered for that, however long ago it was.
+//! Three shares computed with one nonce reveal the signer's key share to anyone who reads the blocks. A correct replica
+//! derives each nonce from its position in its batches ([`super::Signer::make_batch`]), so equal commitments have equal
+//! positions. Each position is accepted once, because the boot counter and batch number must increase. Remembering
+//! these two numbers protects against reuse indefinitely.
 //!
-//! For a replica whose nonces do not keep to this, an old version or a broken one, the commitments themselves are
-//! remembered too: those not used, and the [`MAX_REMEMBERED_NONCES`] used last, across boots. A process that begins
-//! with the same nonces as one before it is refused them, unless that one has signed thousands of times since.
+//! To protect a replica that derives nonces differently, such as an old or faulty release, the pool also remembers the
+//! commitments themselves across restarts: all unused ones and the last [`MAX_REMEMBERED_NONCES`] used. If a process
+//! starts with the same nonces as its predecessor, they are rejected, unless the predecessor has signed thousands of
+//! times since using them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,49 +1,49 @@
-//! What a zone's operators decide about its freshness: part of the genesis, so that all replicas have the same, and
-//! changed by the order alone.
+//! A zone's signature timing policy. It is set in the genesis and changed only through consensus, so all replicas apply
+//! the same one.
 //!
 //! ```text
 //! inception   signed                 renewal due                                      expiration
 //!     ├─────────┼──────────────────────────┼──────────────────┬────────────────────────────┤
-//!      backdating  renewal − jitter(RRset)     max TTL, and a      in reserve
+//!      backdating  renewal − jitter(RRset)     max TTL             renewal margin
 //!               ├────────────── validity − jitter(RRset) ───────────────────────────────────┤
 //! ```
 //!
-//! Whenever a renewal is due, `validity − renewal` of the signature is left, for every RRset alike; before, more. A
-//! record that is handed out then may be kept for its TTL, so no TTL in the zone is larger than `max_ttl`, and
-//! `max_ttl` is at most seven eighths of what is left (RFC 6781 §4.4.1, as RFC 4641 §4.1.1 before it: the largest TTL
-//! is to be a fraction of the signatures' validity, or validators discard what caches still hold). The last eighth is
-//! what a renewal may take until it is published, while replicas are cut off or a large zone is signed anew.
+//! When its renewal is due, every signature has `validity − renewal` left, and more before then. A record served at
+//! that moment may be cached for its TTL. No TTL in the zone therefore exceeds `max_ttl`, and `max_ttl` is at most
+//! seven eighths of the remaining validity (RFC 6781 §4.4.1, and RFC 4641 §4.1.1 before it: the maximum TTL should be a
+//! fraction of the signature validity, or validators discard data that is still cached). The last eighth is the margin
+//! for publishing a renewal during a partition or while a large zone is re-signed.
 //!
-//! A secondary that reaches no replica any more serves what it has until the SOA record's EXPIRE has passed since it
-//! last did (RFC 1034 §4.3.5), and is not to show an expired RRSIG before (RFC 6781 §4.4.1: EXPIRE is to be less than
-//! the validity of signatures). When it last reached one, every signature had `validity − renewal` left; so EXPIRE is
-//! published as at most seven eighths of that, too, and REFRESH and RETRY then as at most a third of EXPIRE, so that it
-//! tries in time.
+//! A secondary that cannot reach any replica keeps serving until the SOA EXPIRE has passed since its last contact
+//! (RFC 1034 §4.3.5), and must not serve an expired RRSIG in that time (RFC 6781 §4.4.1: EXPIRE should be shorter than
+//! the signature validity). At its last contact, every signature had at least `validity − renewal` left. The published
+//! EXPIRE is therefore also capped at seven eighths of that, and REFRESH and RETRY at a third of EXPIRE, so that the
+//! secondary retries in time.
 //!
-//! Jitter follows from the RRset's identity. An RRset that is renewed somewhat more often than another drifts away from
-//! it, so a zone is not renewed all at once for ever after its genesis.
+//! Jitter is derived from the RRset's identity. RRsets with different renewal periods drift apart, so a zone signed all
+//! at once at genesis does not keep being renewed all at once.
 //!
-//! The digest of the zone is made at each version, so what it may cost is policy too: by default small zones have one.
+//! ZONEMD is recomputed for each version, so its cost is also set by policy. By default only small zones have it.
 //!
-//! Deviation: a TTL above the maximum is not refused but lowered where it is published, as RFC 2181 §8 lets every cache
-//! do: records from other places may be taken over as they are. So is EXPIRE: the SOA record of a zone that was
-//! unsigned until now commonly says weeks. State keeps what its owner wrote; the policy is the same at all replicas, so
-//! what they publish is, too.
+//! Deviation: a TTL above the maximum is lowered on publication instead of refused, as RFC 2181 §8 allows any cache to
+//! do, so that existing records can be imported unchanged. The same applies to EXPIRE, which is often weeks in a
+//! previously unsigned zone. The state keeps the owner's value. All replicas apply the same policy, so they publish the
+//! same records.
 //!
-//! # When operators order another policy
+//! # Policy changes
 //!
-//! It holds from one version of the zone to the next, never within one ([`crate::directory::policies`]). No signature
-//! expires before it is renewed, whatever the policies are, and none before a TTL under it:
+//! A new policy applies between zone versions, never within one ([`crate::directory::policies`]). For any pair of
+//! policies, no signature expires before it is renewed, or before the TTL of the records it covers:
 //!
-//! * What is signed from then on follows the new policy, for which the argument above holds.
-//! * What was signed before expires when it did. It is renewed when no more is left of it than the new policy leaves.
-//!   If that is more than the old one did, most of the zone is due at once: what has the least left comes first, and
-//!   the time in reserve is for just that. If it is less, an old RRset could have a TTL that is too large for it: all
-//!   that have a larger one than the new policy allows are due at once as well, and published anew with a smaller.
-//! * EXPIRE is besides at most seven eighths of what is left of any signature in the same version, so a secondary that
-//!   got it while the old ones were being replaced has none that ends before.
+//! * New signatures follow the new policy, to which the argument above applies.
+//! * Existing signatures keep their expiration, and are renewed when their remaining validity falls to the new policy's
+//!   `validity − renewal`. If that value grew, most of the zone is due at once; signatures closest to expiry go first,
+//!   and the renewal margin covers the backlog. If it shrank, an existing RRset's TTL could be too large, so every
+//!   RRset whose TTL exceeds the new maximum is due at once and is republished with a lower TTL.
+//! * EXPIRE is also capped at seven eighths of the shortest remaining validity in the same version. A secondary that
+//!   transfers the zone while old signatures are being replaced thus holds none that expires before the zone does.
 //!
-//! A larger TTL that an owner asked for comes back with the RRset's next signature.
+//! If the new policy allows a larger TTL that an owner had requested, that TTL returns with the RRset's next signature.
 
 use super::rrsig::Validity;
 use crate::crypto::digest::hash;

@@ -1,19 +1,20 @@
-//! From one version of a zone to the next: which RRsets change, and which of them need a signature. Pure.
+//! Computes the next version of a zone: which RRsets change, and which of them need a signature. Free of I/O.
 //!
-//! What is signed, and what is in the NSEC chain (RFC 4034, RFC 4035 §2, RFC 9077):
+//! Signing and the NSEC chain follow RFC 4034, RFC 4035 §2 and RFC 9077:
 //!
-//! * A name at or above which, within the zone, there is no delegation or DNAME is **authoritative**: every RRset is
-//!   signed, and the name is in the chain. The owner of a DNAME is authoritative itself.
-//! * A name with NS that is not the apex is a **cut**: DS and NSEC are signed, and the chain's bitmap shows NS, DS,
-//!   RRSIG and NSEC only; the NS RRset, and whatever else stands there, is the child's (RFC 4035 §2.2, §2.3).
-//! * A name below a cut or below a DNAME is **occluded**: glue and what a delegation hides. It is kept, unsigned, and
-//!   is not in the chain (RFC 4035 §2.2, §2.3; RFC 6672 §2.4).
+//! * A name with no delegation at or above it in the zone, and no DNAME above it, is **authoritative**. All its RRsets
+//!   are signed, and it is in the chain. The owner of a DNAME is itself authoritative.
+//! * A name other than the apex that has NS records is a **zone cut**. Its DS and NSEC are signed, and its type bitmap
+//!   lists only NS, DS, RRSIG and NSEC. The NS RRset and any other records there belong to the child (RFC 4035 §2.2,
+//!   §2.3).
+//! * A name below a cut or a DNAME is **occluded**; this includes glue. Its records are kept unsigned, and it is not in
+//!   the chain (RFC 4035 §2.2, §2.3; RFC 6672 §2.4).
 //! * Empty non-terminals are not in the chain (RFC 4035 §2.3).
-//! * The TTL of NSEC records is the smaller of the SOA's MINIMUM and TTL (RFC 9077 §3).
+//! * The NSEC TTL is the smaller of the SOA's MINIMUM and TTL (RFC 9077 §3).
 //!
-//! The work is in proportion to the names that change, those below a cut that appears or goes away, and those occluded
-//! in between; times log n for each look-up. The zone is never scanned, unless the negative TTL changes, which changes
-//! the whole chain: at once if the SOA's MINIMUM says so, and in steps if it is the zone's policy.
+//! The cost is proportional to the number of changed names, names below a cut that is added or removed, and occluded
+//! names in between, with O(log n) per lookup. The zone is scanned only when the negative TTL changes, which changes
+//! the whole chain: at once if the SOA MINIMUM changed, and incrementally if the zone's policy did.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,17 @@
-//! DNS data: names, RRsets, RDATA, master files, signed zones. Pure values that know no owner and no operation.
+//! DNS data types: names, RRsets, RDATA, zone files and signed zones. These are plain values, independent of owners and
+//! operations; `directory` decides who may change them.
 //!
-//! [`name`] and [`name_ref`] are a name with its own bytes and one that borrows them; [`rrset`] is a set of records,
-//! [`rdata`] what each type says in text and on the wire, [`records`] which may stand side by side. [`master`] reads
-//! zones from files and records from owners; [`signed`] is a version of a zone as it is served, [`differences`] the way
-//! from one to the next; [`wire`] reads messages, [`update`] and [`sig0`] those that are to change a zone. Who may
-//! change what is the law of titles, `directory`.
+//! | Module | Contents |
+//! |---|---|
+//! | [`name`], [`name_ref`] | owned and borrowed domain names |
+//! | [`rrset`] | RRsets |
+//! | [`rdata`] | the presentation and wire format of each record type |
+//! | [`records`] | which records may coexist |
+//! | [`master`] | the parser for zone files and owners' records |
+//! | [`signed`] | one version of a signed zone, as it is served |
+//! | [`differences`] | the changes from one version to the next |
+//! | [`wire`] | the DNS message parser |
+//! | [`update`], [`sig0`] | DNS UPDATE messages and their SIG(0) signatures |
 
 pub mod differences;
 mod frozen_text;

@@ -1,14 +1,14 @@
-//! Authorizations (RFC 8555 §7.1.4) that an account gets by a challenge, and the request in which it says that the
-//! record for one is there (§7.5.1). That request is ordered as the client signed it.
+//! ACME authorizations obtained through a challenge (RFC 8555 §7.1.4), and the client's response that the challenge
+//! record is in place (§7.5.1). Consensus orders that response exactly as the client signed it.
 //!
 //! ```text
 //! dns-01           _acme-challenge.alice.names.example. TXT "EJH8qS…"                                      RFC 8555 §8.4
 //! dns-account-01   _ujmmovf2vn55tgye._acme-challenge.alice.names.example. TXT "EJH8qS…"  draft-ietf-acme-dns-account-label
 //! ```
 //!
-//! What an authorization is for is in its URL, as with orders, and the token of its challenges is the digest of that:
-//! of network, name, end and a number that nobody guesses. So the record for one challenge meets no other one, and
-//! neither it nor the request is of use a second time, for another name, account or network.
+//! As with an order, an authorization's URL contains its parameters. The challenge token is a digest of the cluster,
+//! the name, the expiry time and an unguessable number. A record therefore satisfies only one challenge, and neither
+//! the record nor the response can be replayed, or used for another name, account or cluster.
 
 use data_encoding::{BASE32_NOPAD, BASE64URL_NOPAD};
 use serde::{Deserialize, Serialize};

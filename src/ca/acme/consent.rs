@@ -1,15 +1,15 @@
-//! Which accounts may order for a name: the owner's word, in a record that the field has for it.
+//! Persistent authorization: the standard record in which an owner lists the ACME accounts that may order for a name.
 //!
 //! ```text
 //! _validation-persist.alice.names.example. TXT "names.example; accounturi=https://…/acme/acct/…; policy=wildcard"
 //! ```
 //!
-//! That is the record of dns-persist-01 (draft-ietf-acme-dns-persist): issuer, account, and with `policy=wildcard`
-//! names beneath and wildcards too; `persistUntil` ends it, in seconds since 1970. The issuer is the zone in which the
-//! title lies.
+//! This is the dns-persist-01 record (draft-ietf-acme-dns-persist). It specifies the issuer, which is the title's zone,
+//! and the account. `policy=wildcard` extends it to subdomains and wildcards. `persistUntil` sets an expiry time in
+//! Unix seconds.
 //!
-//! Deviation: an account's URI may have its key's thumbprint in the place of the key, so that it fits, and any host: an
-//! account is the same at every replica.
+//! Deviation: the account URI may contain the key's thumbprint instead of the key, to fit in the record. It may have
+//! any host, because an account is the same on every replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 

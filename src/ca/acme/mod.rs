@@ -1,59 +1,61 @@
-//! ACME (RFC 8555) as far as replicas have to agree on it: whose request it is, what it orders, and whether that
-//! account may. Pure. The endpoints are in `http::acme`.
+//! The replicated part of ACME (RFC 8555): who signed a request, what it orders, and whether the account is authorized.
+//! Free of I/O. The endpoints are in `http::acme`.
 //!
-//! # Nothing is kept about strangers
+//! # No state for unauthorized clients
 //!
-//! An account *is* its key, and its URL contains it ([`Account`]); an order is the list of names in its URL
-//! ([`Order`]), an authorization a name with its order's end and number ([`Authorization`]). So any replica can carry
-//! on what another began, and who makes a million accounts and orders has cost nobody a byte. Four requests are
-//! ordered, as the client signed them, and every replica checks them by itself: a corrupt one can have nothing done
-//! that no client asked for.
+//! An account is identified by its key, which its URL contains ([`Account`]). An order's URL contains its names
+//! ([`Order`]), and an authorization's URL contains a name with its order's expiry time and number ([`Authorization`]).
+//! Any replica can therefore continue an exchange that another began, and creating a million accounts or orders stores
+//! nothing.
 //!
-//! | request | RFC 8555 | what it needs, and leaves |
-//! |---|---|---|
-//! | that a challenge is met ([`ChallengeResponse`]) | §7.5.1 | a record in the title; an authorization for less than an hour |
-//! | to finalize an order ([`Finalization`]) | §7.4 | the owner's word, or such authorizations; a certificate |
-//! | to revoke a certificate ([`Revocation`]) | §7.6 | to have ordered it, or its key; an entry in the list |
-//! | another key for the account ([`KeyChange`]) | §7.3.5 | a valid certificate that it ordered; the key, for ever |
+//! Four requests go through consensus exactly as the client signed them. Every replica verifies them, so a Byzantine
+//! replica cannot cause an action that no client requested.
 //!
-//! # No challenge leaves the state
+//! | Request | RFC 8555 | Requires | Stores |
+//! |---|---|---|---|
+//! | challenge response ([`ChallengeResponse`]) | §7.5.1 | a record in the title | an authorization, for under an hour |
+//! | finalization ([`Finalization`]) | §7.4 | the owner's authorization, or completed challenges | a certificate |
+//! | revocation ([`Revocation`]) | §7.6 | the ordering account or the certificate's key | a CRL entry |
+//! | key change ([`KeyChange`]) | §7.3.5 | a valid certificate that the account ordered | the key, permanently |
 //!
-//! Every replica looks the owner's records up in its own state when a request is executed. So there is no path through
-//! the network to attack, and no resolver to be lied to. There are two ways to order for a name:
+//! # Validation reads only replicated state
 //!
-//! - Its owner names the account in a record that stays ([`consent`], dns-persist-01). Stock clients find their
-//!   authorizations valid already, and do not even begin a challenge.
-//! - The client has a record set for each order, by a tool that may change the owner's ([`authorization`], dns-01 and
-//!   dns-account-01).
+//! When it executes a request, each replica looks up the owner's records in its own state. There is no network path to
+//! hijack and no resolver to spoof. An account can be authorized for a name in two ways:
 //!
-//! http-01 and tls-alpn-01 are not offered. Replicas would have to connect to what the name's addresses say, and agree
-//! on what they found: each sees another network, whoever controls one on the way gets certificates, and n connections
-//! for each request of a stranger are a weapon.
+//! - The owner lists the account in a persistent record ([`consent`], dns-persist-01). Standard clients find their
+//!   authorizations already valid and skip the challenge.
+//! - The client publishes a record for each order, using a tool that may change the owner's records ([`authorization`],
+//!   dns-01 and dns-account-01).
+//!
+//! http-01 and tls-alpn-01 are not offered. Replicas would have to connect to the name's addresses and agree on the
+//! result. Each has a different view of the network, an on-path attacker could obtain certificates, and n connections
+//! per unauthenticated request would amplify denial-of-service attacks.
 //!
 //! # Deviations from RFC 8555
 //!
-//! - §7.3: contacts are not kept, and nobody is written to. §7.3.6: an account is not closed; its owner takes it out of
-//!   the record.
-//! - §7.3.5: the URL to change a key at holds for an hour, as any request does: clients ask for the directory first. An
-//!   account that was given another key keeps that for ever, and its old ones are nobody's any more.
-//! - How long a certificate holds is in the order's URL, too (draft-ietf-acme-profiles). Its names are held against the
-//!   certification request, which says nothing of that: whoever answers a client in a replica's name can have it ask
-//!   for one of the other profile.
-//! - §7.1.2.1: accounts have no list of orders.
-//! - §7.1.4: a valid challenge does not say since when it is. §7.5.2: authorizations are not given up, they end with
+//! - §7.3: contacts are not stored, and no mail is sent. §7.3.6: accounts cannot be deactivated; the owner removes the
+//!   account from the record instead.
+//! - §7.3.5: the keyChange URL is valid for an hour, like any request; clients fetch the directory first. An account's
+//!   new key is stored permanently, and its old keys cannot be used by any account again.
+//! - The order's URL also contains the certificate lifetime (draft-ietf-acme-profiles). The order's names are checked
+//!   against the CSR, but the CSR has no lifetime. An attacker who impersonates a replica can therefore make a client
+//!   request the other profile.
+//! - §7.1.2.1: accounts have no orders list.
+//! - §7.1.4: a valid challenge has no `validated` time. §7.5.2: authorizations cannot be deactivated; they expire with
 //!   their orders.
-//! - §7.1.6, §8.2: a challenge that was not met is invalid at the replica that looked, for a while, and pending at
-//!   others. The client can try again at each.
-//! - §8.1: whoever orders can tell the tokens of later orders, since they follow from the URLs. So a record that was
-//!   left behind may meet a challenge to come. A transfer of the title deletes them.
-//! - §8.4: the record stands in the title itself; an alias (CNAME) in its place leads nowhere.
-//! - §7.6: the account that ordered a certificate may revoke it, and so may one that may order for all its names now,
-//!   and the holder of its key; beside them the title's owner, by an operation.
-//! - §6.5: a nonce counts once at each replica, not once at all. Nothing rests on it: what was ordered is done once,
-//!   since its digest is remembered.
+//! - §7.1.6, §8.2: a failed challenge is temporarily invalid on the replica that checked it, and pending on the others.
+//!   The client can retry on each.
+//! - §8.1: tokens are derived from URLs, so a client can predict those of its later orders. A leftover record may thus
+//!   satisfy a future challenge. Transferring the title deletes such records.
+//! - §8.4: the record must be in the title itself; CNAME records are not followed.
+//! - §7.6: a certificate can be revoked by the account that ordered it, by an account currently authorized for all its
+//!   names, or with its key. The title's owner can also revoke it with an operation.
+//! - §6.5: a nonce is single-use per replica, not per cluster. Security does not depend on nonces: an ordered request
+//!   executes once because its digest is remembered.
 //!
-//! By rules before version 12 there are no challenges and no other keys: an order that its account may not make is
-//! refused, with the command that its owner is to run.
+//! Before protocol version 12 there are no challenges or key changes. An unauthorized order is refused, and the error
+//! gives the command that the owner must run.
 
 pub mod account;
 pub mod authorization;

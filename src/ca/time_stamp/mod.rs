@@ -1,42 +1,42 @@
-//! Time-stamps: the authority's word that a document was there at a time. Pure.
+//! Time-stamps: the CA's signed statement that a document existed at a given time. Free of I/O.
 //!
-//! Protocol: RFC 3161, with RFC 5816 (the signer's certificate is named by its SHA-256) and CMS (RFC 5652). The life of
-//! a time-stamp:
+//! The protocol is RFC 3161, with CMS (RFC 5652) and RFC 5816 (the signer's certificate is identified by its SHA-256
+//! hash). Issuance has three steps:
 //!
-//! 1. A client sends a document's digest ([`Query`]) to any replica, which has it ordered ([`Request`]).
-//! 2. What is signed follows from state: [`token`] builds it, [`lint`] looks at it again. Only lint makes a
-//!    [`Signable`], and only a [`Signable`] opens a signing task.
-//! 3. The combined threshold signature and the same facts give the token, which the client gets in a [`response`].
+//! 1. A client sends a document's digest ([`Query`]) to any replica, which submits it to consensus ([`Request`]).
+//! 2. [`token`] builds the bytes to sign from replicated state, and [`lint`] checks them. Only the linter can create a
+//!    [`Signable`], and only a [`Signable`] can open a signing task.
+//! 3. The same data and the combined threshold signature form the token, which the client receives in a [`response`].
 //!
-//! # What it says
+//! # Token contents
 //!
-//! `serialNumber` is the query's place in the order of all operations. `genTime` is the agreed time of a later commit,
-//! which no correct replica made its part of before it had the query: `replica::time_stamps` argues it. So the document
-//! was there at that time by the clock of a correct replica, whoever controls f others and the whole network.
-//! `accuracy` is how wrong such a clock may be. `ordering` is true: later places have later times, by a microsecond at
-//! least.
+//! `serialNumber` is the query's position among all ordered operations. `genTime` is the consensus time of a later
+//! commit, to which no correct replica contributed a timestamp before it had the query; `replica::time_stamps` gives
+//! the argument. The document therefore existed at that time by a correct replica's clock, even if an attacker controls
+//! f replicas and the network. `accuracy` bounds the error of such a clock. `ordering` is true: a later position has a
+//! later time, by at least one microsecond.
 //!
 //! # One key for certificates and time-stamps
 //!
-//! A time-stamping authority needs a key of its own (§2.3), and a certificate with that one use. A second threshold key
-//! would need another ceremony, which running networks cannot have, and would be in the same replicas' hands. So the
-//! authority's key signs both, and [`certificate`] is an end entity's certificate for it. It is safe because nothing
-//! that is signed can be taken for anything else:
+//! RFC 3161 §2.3 requires a dedicated key and a certificate restricted to time-stamping. A second threshold key would
+//! need another key ceremony, which running clusters cannot hold, and the same replicas would control it. The CA key
+//! therefore signs both, and [`certificate`] is an end-entity certificate for that key. This is safe because the signed
+//! structures cannot be confused:
 //!
-//! - Certificates and lists of revoked ones are signed as a SEQUENCE, which begins with the byte 0x30. Of a time-stamp
-//!   the signed attributes are, as a SET OF (RFC 5652 §5.4), which begins with 0x31.
-//! - CMS can sign its content without attributes, too. Then whoever has a certificate could call its to-be-signed bytes
-//!   the content of a time-stamp. But these begin with `[0]`, those of a list with an INTEGER and a SEQUENCE, and a
-//!   TSTInfo with an INTEGER and an OBJECT IDENTIFIER: no verifier can read one as the other.
-//! - The certificate is good for time-stamps alone, says a critical extension; and it is no authority's.
+//! - Certificates and CRLs are signed as a SEQUENCE, which starts with byte 0x30. For a time-stamp, the signed
+//!   attributes are signed as a SET OF (RFC 5652 §5.4), which starts with 0x31.
+//! - CMS can also sign content without attributes, so a certificate holder could present a TBSCertificate as time-stamp
+//!   content. But a TBSCertificate starts with `[0]`, a TBSCertList with an INTEGER and a SEQUENCE, and a TSTInfo with
+//!   an INTEGER and an OBJECT IDENTIFIER. No verifier can parse one as another.
+//! - A critical extension restricts the certificate to time-stamping, and it is not a CA certificate.
 //!
 //! # Deviations
 //!
-//! - The certificate follows from the authority's own and holds as long: a verifier has one file, for good. It says
-//!   nothing of revocation, since whoever could misuse its key could misuse the authority's.
-//! - `policy` is `anyPolicy`: there is no document but this one that says what a time-stamp promises.
-//! - §2.4.2: `tsa` is left out, as OpenSSL's does; the signer's certificate is named in the signed attributes.
-//! - Digests by SHA-1 and older functions are refused (`badAlg`).
+//! - The certificate is derived from the CA certificate and has the same validity, so a verifier needs one file that
+//!   never changes. It has no revocation information, because compromising its key also compromises the CA.
+//! - `policy` is `anyPolicy`: this specification is the only statement of what a time-stamp guarantees.
+//! - §2.4.2: `tsa` is omitted, as OpenSSL does. The signed attributes identify the signer's certificate.
+//! - SHA-1 and older hash algorithms are refused (`badAlg`).
 
 pub mod certificate;
 pub mod lint;

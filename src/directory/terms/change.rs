@@ -1,21 +1,21 @@
-//! Other terms for a zone, or another policy altogether, as its operators order it.
+//! How operators change a zone's registration policy, or its whole policy.
 //!
-//! 1. somebody drafts the change: a [`TermsChange`] says for which zone, all of the terms, if need be all the rest of
-//!    the policy, and from when on they hold;
-//! 2. each operator reads it, and signs it with the key that signs its replica's blocks: a [`TermsApproval`];
-//! 3. anybody puts those of a quorum together, and submits them as one operation: [`ApprovedTerms`].
+//! 1. Anyone drafts a [`TermsChange`]. It contains the zone, the complete registration policy, optionally the rest of
+//!    the zone's policy, and the time at which the change takes effect.
+//! 2. Each operator reviews it and signs a [`TermsApproval`] with its replica's block-signing key.
+//! 3. Anyone collects approvals from a quorum and submits them as one operation, [`ApprovedTerms`].
 //!
-//! A quorum, as for the rules ([`crate::directory::rules`]). What holds:
+//! The quorum is the same as for a protocol upgrade ([`crate::directory::rules`]). The guarantees are:
 //!
-//! * Nobody is surprised: a change has to be ordered the notice before it takes effect that the zone's terms promise.
-//!   From then on it is state, for all to see, and stands in the zone's history.
-//! * A change has the number of those before it, so none is ordered twice, and of two that were signed at a time one
-//!   counts. It cannot be kept for later either: when the notice would be too short, it is void.
-//! * It touches no title. There is no operation by which operators take or change one.
-//! * Whatever a genesis may not say is refused here as well. Who keeps the zone's names stays as it was.
+//! * Owners get notice. A change must be ordered at least the zone's notice period before it takes effect. From then on
+//!   it is public state and appears in the zone's history.
+//! * A change carries the count of earlier changes. It cannot be replayed, and of two concurrent changes only one
+//!   applies. Nor can it be held back: it becomes invalid once the remaining notice is too short.
+//! * A change affects no title. No operation lets operators seize or modify one.
+//! * A policy that is invalid in a genesis is refused here too. The zone's source (titles or a primary) cannot change.
 //!
-//! The rest of the policy stands behind all that was there before [`WITH_ORDERED_POLICY`], and how long decisions over
-//! titles wait behind that, since [`WITH_DELAYS`]: each under marks of its own.
+//! In the encoding, the rest of the policy (since [`WITH_ORDERED_POLICY`]) follows the original fields, and the
+//! ownership-change delays (since [`WITH_DELAYS`]) follow that. Each form has its own prefix.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,51 +1,54 @@
-//! Updates that owners sign with SIG(0) (RFC 2931, RFC 3007): the message itself is the ordered item, as `nsupdate -k`
-//! sent it, and every replica judges it by its own state when it is executed. So nobody need believe the replica that
-//! it was given to.
+//! DNS updates signed with SIG(0) (RFC 2931, RFC 3007).
 //!
-//! The signer is the owner of a KEY record: the title's name, or one beneath it. Which keys of the title may sign,
-//! algorithm and tag say ([`SignedUpdate::signer`]): those of its owners, and those that are for some records
-//! ([`super::super::protection`]). What they may change is as by [`Action::Set`](super::super::operation::Action::Set).
+//! Consensus orders the message exactly as `nsupdate -k` sent it, and every replica evaluates it against its own state
+//! at execution. The replica that received it need not be trusted.
 //!
-//! What owners sign as operations has 32 bytes, and a message with its signature's data has more: none passes for the
-//! other.
+//! The signer name is the owner name of a KEY record: the title or one of its subdomains. The algorithm and key tag
+//! select among the title's owner keys and delegated keys ([`SignedUpdate::signer`], [`super::super::protection`]). A
+//! key has the same permissions as with [`Action::Set`](super::super::operation::Action::Set).
 //!
-//! # Replays
+//! For an operation, a key signs exactly 32 bytes. For an update it signs the message and the SIG RDATA, which are
+//! longer, so neither signature can be used as the other.
 //!
-//! A message names no sequence number, so it could be done again. Two things stop that, whoever brings it:
+//! # Replay protection
 //!
-//! - A message has one encoding ([`crate::zone::sig0`]) and so one digest, which is known as long as the signature
-//!   holds (`replica::outcome`): the same bytes are one operation, with one outcome, however often and to whomever they
-//!   are sent.
-//! - It holds from inception to expiration, in agreed time, and that may be no longer than [`MAX_SIG0_VALIDITY_S`].
+//! An update has no sequence number. Two rules prevent anyone from replaying one:
 //!
-//! That is of messages that were ordered. One that was kept back was not, and could undo what its signer has done
-//! since. So there is a third rule: an inception may lie no more than [`SIG0_BEHIND_S`] before the latest of those that
-//! the same key had accepted for the title (`replica::inceptions`).
+//! - A message has a single encoding ([`crate::zone::sig0`]) and hence a single digest, which replicas remember while
+//!   the signature is valid (`replica::outcome`). The same bytes are one operation with one outcome, however often and
+//!   to whichever replica they are sent.
+//! - A message is valid from inception to expiration in consensus time, for at most [`MAX_SIG0_VALIDITY_S`].
 //!
-//! - It may lie *some* time before: machines that share a key have clocks of their own, and one that is a second late
-//!   would be refused whenever it came right after the other. (By rules before [`WITH_CLOCKS_APART`] it is.)
-//! - It may be *no longer* than clients wait. `nsupdate` sends a message for twelve seconds and gives it up then. Two
-//!   that were signed less than ten seconds apart were under way together, and either order is as good; one that was
-//!   given up before the next was signed is void when that is accepted.
-//! - It is the *latest* inception, not the last one's: or a row of messages, each a little older, would lead back.
+//! These rules cover messages that were ordered. A message that an attacker withheld could still undo its signer's
+//! later changes. A third rule therefore requires the inception to be at most [`SIG0_BEHIND_S`] before the latest
+//! inception accepted from the same key for the title (`replica::inceptions`).
 //!
-//! What is left: a message that was never ordered, and that its signer has given up, can still be ordered while its
-//! signature holds, if the same key had nothing accepted since, or sent that within ten seconds. A prerequisite says
-//! what must be so then.
+//! - Some tolerance is needed because machines that share a key have separate clocks. Without it, a machine one second
+//!   behind would be refused whenever it directly followed another, as happens before [`WITH_CLOCKS_APART`].
+//! - The tolerance must not exceed the client's timeout. `nsupdate` retries for twelve seconds and then gives up. Two
+//!   messages signed less than ten seconds apart were in flight together, so either order is acceptable. A message
+//!   abandoned before the next was signed becomes invalid once that next one is accepted.
+//! - The comparison uses the highest accepted inception, not that of the last message. Otherwise a chain of slightly
+//!   older messages could move the bound backwards.
 //!
-//! # What an update sees
+//! One risk remains. A message that was never ordered, and that its signer abandoned, can still be ordered while its
+//! signature is valid, if the key has had no update accepted since, or only one signed within ten seconds of it.
+//! Prerequisites let the signer restrict the state in which it applies.
 //!
-//! What the DNS shows. Of a title in its redemption period nothing is published ([`super::super::expiry`]):
-//! prerequisites find no records there, and what its own keys sign is refused until it is renewed.
+//! # Visible state
+//!
+//! An update sees what the DNS publishes. A title in its redemption period publishes nothing
+//! ([`super::super::expiry`]): prerequisites find no records there, and updates signed by its keys are refused until it
+//! is renewed.
 //!
 //! # Deviations
 //!
-//! - RFC 2931 §3.1: the message is signed for any replica of the network, and for no other receiver: the zone's name
-//!   says which.
-//! - RFC 3007 §3.1: there is no update policy beside the law of titles. §2: who sent TSIG has no key that replicas
-//!   know.
-//! - Inception may lie [`SIG0_FUDGE_S`] ahead: agreed time is a little late, and clients' clocks are not those of
-//!   replicas.
+//! - RFC 2931 §3.1: the message is signed for any replica of the cluster and for no other receiver. The zone name
+//!   identifies the cluster.
+//! - RFC 3007 §3.1: title ownership is the only update policy. §2: TSIG is refused, because replicas share no secret
+//!   with clients.
+//! - The inception may be up to [`SIG0_FUDGE_S`] in the future, because consensus time lags slightly and clients'
+//!   clocks differ from those of replicas.
 
 use std::sync::Arc;
 

@@ -1,52 +1,52 @@
-//! Zones that come from a registry's primary server: f + 1 replicas vote for what each has transferred, the order
-//! carries the changes.
+//! Zones transferred from a registry's primary server. Replicas vote for what they transferred, and with f + 1 matching
+//! votes the changes go through consensus.
 //!
-//! The registry has a database and a primary server of its own, which no resolver needs to see (a hidden primary, RFC
-//! 8499 §6). A transfer is authenticated by a secret that both ends know (TSIG, RFC 8945), so what one replica shows of
-//! it proves nothing to another: one corrupt replica could invent a zone. So every replica transfers for itself, with a
-//! key of its own:
+//! The registry runs its own database and a hidden primary (RFC 8499 §6). TSIG (RFC 8945) authenticates a transfer with
+//! a shared secret, so one replica cannot prove a transfer to another, and a Byzantine replica could invent a zone.
+//! Every replica therefore transfers the zone itself, with its own key:
 //!
-//! 1. A replica compares what it transferred with what the state has of the zone, and cuts the changes
-//!    ([`crate::directory::primary::Changes`]) into parts. It **votes**, in its next block, for the primary's serial,
-//!    the digests of the parts, and the number of versions taken before, since changes hold from one content only.
-//! 2. A **candidate** that f + 1 replicas vote for is one that a correct replica transferred. Of several the newest
-//!    serial counts.
-//! 3. Those who voted for it put the parts that are not ordered yet into their blocks, each part one of them; after
-//!    some rounds another does ([`local_transfers`]). A part counts if the candidate that counts names its digest; no
-//!    other bytes are kept.
-//! 4. The version **takes effect** at the end of the commit that brings its last part: what changed is applied and
-//!    signed like what owners change, nothing else is. Votes and parts of that zone are void from then on.
+//! 1. A replica compares the transferred zone with the replicated state and splits the changes
+//!    ([`crate::directory::primary::Changes`]) into parts. In its next block it **votes** for the primary's serial, the
+//!    digests of the parts, and the number of versions applied so far, because changes apply to only one base version.
+//! 2. A **candidate** with f + 1 votes was transferred by at least one correct replica. If there are several, the one
+//!    with the newest serial is chosen.
+//! 3. Its voters include the parts that are not yet ordered in their blocks. One voter is responsible for each part,
+//!    and another takes over after a few rounds ([`local_transfers`]). A part is kept only if the chosen candidate
+//!    lists its digest.
+//! 4. The version **takes effect** at the end of the commit that contains its last part. Only the changes are applied
+//!    and signed, in the same way as owners' changes. The zone's votes and parts are then discarded.
 //!
-//! # Why the changes ride in the order
+//! # Why the changes go through consensus
 //!
-//! The other way is to order acknowledgements of a quorum that holds them, and let the rest pull. But of a quorum `f`
-//! may be corrupt, and then `f` correct replicas are still without the bytes at the commit that applies them. They
-//! cannot execute it, nor anything after it: the number of the next signing task depends on it. So few may be left that
-//! no head is signed, and the state cannot be copied either. In the order, what a commit needs is there when the commit
-//! is, at everybody, after every crash; and a copy of the state holds whatever is pending. It costs one sending of the
-//! *changes*: 10 to 50 KiB for a version of the root zone.
+//! The alternative is to order acknowledgements from a quorum that holds the data, and let the others fetch it. But `f`
+//! members of that quorum may be Byzantine, and `f` correct replicas may still lack the data at the commit that applies
+//! it. They could execute neither that commit nor any later one, since the next signing task's number depends on it.
+//! Too few replicas might remain to sign a state root, which would also prevent state sync.
 //!
-//! # What a corrupt replica can do
+//! With the data in the log, every replica has what a commit needs when it commits, even after a crash, and state sync
+//! includes pending parts. The cost is one broadcast of the changes: 10 to 50 KiB for a version of the root zone.
 //!
-//! * Vote for an invented zone, or for digests of which nobody has the bytes: it counts when a correct replica votes
-//!   the same, never. The corrupt ones alone are `f` at most.
-//! * Vote a million serials: its latest [`MAX_VOTES_PER_ZONE`] count. Serials that are not after the zone's own
-//!   (RFC 1982) count as nothing, as do those on a content that is past.
-//! * Vote for what a correct replica transferred and withhold the parts, or withdraw its vote: the correct ones among
-//!   the voters carry them. If these crash, later ones transfer a newer serial and vote for that. What f + 1 replicas
-//!   vote for later replaces what was voted for before if its serial is newer, so the last version of a registry that
-//!   rests gets through when f + 1 correct replicas have it.
-//! * Order parts: those of the candidate that counts only help. Others are dropped where they are ordered.
+//! # What a Byzantine replica can do
 //!
-//! So the state holds, for each zone, at most one candidate's parts, which a correct replica made within
+//! * Vote for an invented zone, or for digests whose data does not exist. There are at most `f` Byzantine replicas, so
+//!   the candidate needs a correct replica's vote and never gets one.
+//! * Vote for a million serials. Only its latest [`MAX_VOTES_PER_ZONE`] votes count. Votes for a serial that is not
+//!   newer than the zone's (RFC 1982), or for an outdated base version, are ignored.
+//! * Vote for a genuine version and then withhold the parts or withdraw the vote. The correct voters propose the parts.
+//!   If they crash, other replicas later transfer a newer serial and vote for it. A candidate with a newer serial and
+//!   f + 1 votes replaces the earlier one, so the final version of a registry that stops changing takes effect once
+//!   f + 1 correct replicas have it.
+//! * Propose parts. Parts of the chosen candidate only help, and others are dropped when ordered.
+//!
+//! For each zone, the state therefore holds the parts of at most one candidate, which a correct replica produced within
 //! [`MAX_CHANGES`], and votes of 4 KiB each.
 //!
-//! A correct replica does not vote for a zone that the rules do not take; execution asks the same rules, in the same
-//! state. Should f + 1 replicas have voted for such changes all the same, they are dropped, and the next version can
-//! come.
+//! A correct replica does not vote for a zone that fails validation, and execution applies the same validation to the
+//! same state. If f + 1 replicas nevertheless vote for invalid changes, the changes are dropped and the next version
+//! can proceed.
 //!
-//! The published serial is not the primary's: renewals and heartbeats are versions too. Serials of the primary only say
-//! which of its versions is newer.
+//! The published serial differs from the primary's, because signature renewals and heartbeats also create versions. The
+//! primary's serials only order the primary's own versions.
 
 pub(super) mod local_transfers;
 #[cfg(test)]

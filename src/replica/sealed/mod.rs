@@ -1,37 +1,44 @@
-//! Sealed operations: ordered first, opened then, executed where they were ordered.
+//! Sealed operations: ordered while encrypted, then decrypted and executed at their position in the log.
 //!
-//! Secure causal atomic broadcast (Cachin, Kursawe, Petzold, Shoup, *Secure and Efficient Asynchronous Broadcast
-//! Protocols*, CRYPTO 2001, §5): clients encrypt to the cluster, the order is made of ciphertexts, and only when the
-//! place of one is fixed do replicas give shares of its decryption, in their next blocks. Valid shares of f + 1
-//! replicas open it.
+//! This is secure causal atomic broadcast (Cachin, Kursawe, Petzold, Shoup, *Secure and Efficient Asynchronous
+//! Broadcast Protocols*, CRYPTO 2001, §5). Clients encrypt to the cluster's threshold key, and consensus orders the
+//! ciphertexts. Replicas release decryption shares, in their next blocks, only once a ciphertext's position is fixed.
+//! Valid shares from f + 1 replicas decrypt it.
 //!
-//! - An envelope ([`super::envelope`]) is checked before it counts as ordered: without that, whoever got decryptions of
-//!   ciphertexts of his own making could read others'. One that fails the check gets no ticket and no share, and is
-//!   evidence against the block's author, since correct replicas check on admission.
-//! - One that passes gets the next *ticket* where it is ordered first, whoever carried it. The same envelope later is a
-//!   duplicate. So a replica that copies an envelope, and has its copy ordered before the original, has only helped the
-//!   owner: the operation inside is his.
-//! - A replica gives its share once its own state has the ticket. The block with the share is thus ordered in a later
-//!   commit than the envelope, at everybody: a share for a ticket that is not given out yet proves its author corrupt.
-//!   Of one author and ticket the first share counts, bad or good; a bad one is evidence. Shares that come after the
-//!   opening are no fault: not all of them are needed.
-//! - Execution follows the order of commits: a commit with tickets that are not opened waits, whole, and all later ones
-//!   behind it ([`backlog`]). What waits is state, in rows.
+//! - A ciphertext ([`super::envelope`]) is validated before it counts as ordered. Otherwise a chosen-ciphertext attack
+//!   could reveal other clients' operations. An invalid ciphertext gets no ticket and no share. It is evidence against
+//!   the block's author, since correct replicas validate on admission.
+//! - A valid ciphertext gets the next *ticket* where it is first ordered, whoever proposed it. Later copies are
+//!   duplicates. A replica that copies a ciphertext and gets the copy ordered first only helps the owner, whose
+//!   operation it still contains.
+//! - A replica releases its share once its own state has the ticket. On every replica, the share is thus ordered in a
+//!   later commit than the ciphertext, and a share for an unassigned ticket proves that its author is Byzantine. Only
+//!   an author's first share for a ticket counts, valid or not, and an invalid one is evidence. Shares that arrive
+//!   after decryption are not faults, since not all are needed.
+//! - Commits execute in order. A commit with undecrypted tickets waits as a whole, and so do all later commits
+//!   ([`backlog`]). The waiting commits are stored in the replicated state.
 //!
-//! # What it costs, and its bounds
+//! # Cost and limits
 //!
-//! CPU time of the steps (release build, both cores busy): to decode an envelope 1.0 ms; to check it 4.0 ms alone and
-//! 2.7 ms in a batch of 16, of which hashing to the curve is 1.9; a share 0.1 ms; an opening 2.1 ms, as the combination
-//! is checked and not each share. That is 6 ms for an envelope at each replica. So
-//! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4: full blocks of 4 replicas cost a round 100 ms at
-//! everybody, and a liar alone 25 ms; sealing is for registrations, not for every update. What is checked at this
-//! replica itself admitted is not checked again when it is ordered. Nothing is checked before it is ordered or on
-//! admission: blocks that are never ordered cost nothing.
+//! CPU time in a release build with both cores busy:
 //!
-//! An author has at most [`MAX_SEALED_WAITING`] tickets open and
-//! [`MAX_BACKLOG_BYTES`](crate::limits::MAX_BACKLOG_BYTES) bytes waiting; beyond, what it carries counts as not
-//! ordered. Every replica finds the same, and a correct replica that holds such an operation for an owner proposes it
-//! again.
+//! | Step | Time |
+//! |---|---|
+//! | decode a ciphertext | 1.0 ms |
+//! | validate it | 4.0 ms alone, 2.7 ms in a batch of 16; hashing to the curve takes 1.9 ms of this |
+//! | compute a share | 0.1 ms |
+//! | decrypt, verifying the combination instead of each share | 2.1 ms |
+//!
+//! The total is 6 ms per sealed operation on each replica, so
+//! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4. Full blocks from 4 replicas add 100 ms to a
+//! round on every replica, and one Byzantine replica can add 25 ms. Sealing is intended for registrations, not for
+//! every update. A ciphertext is validated only on admission or when it is ordered, and a replica that admitted it does
+//! not validate it again. Blocks that are never ordered cost nothing.
+//!
+//! Each proposer may have at most [`MAX_SEALED_WAITING`] open tickets and
+//! [`MAX_BACKLOG_BYTES`](crate::limits::MAX_BACKLOG_BYTES) bytes waiting. Anything beyond that is treated as not
+//! ordered. All replicas reach the same result, and a correct replica that holds such an operation for an owner
+//! proposes it again.
 
 pub mod backlog;
 pub mod stored;
