@@ -8,7 +8,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoRef};
 
 use super::authority::Authority;
-use super::tbs::{der, sequence, signature_algorithm};
+use super::encoding::{der, sequence, signature_algorithm};
 use crate::crypto::digest::{Digest, Domain};
 use crate::limits::RSA_AUTHORITY_BYTES;
 use crate::text::pem;

@@ -24,8 +24,9 @@ use x509_cert::serial_number::SerialNumber;
 
 use super::authority::Authority;
 use super::certificate::signed_parts;
-use super::profile::{Period, SERIAL_LENGTH, time};
-use super::tbs::{der, extension, signature_algorithm};
+use super::encoding::{der, extension, signature_algorithm};
+use super::period::{Period, time};
+use super::profile::SERIAL_LENGTH;
 use crate::limits::MAX_CERTIFICATE_TIME_S;
 use crate::time::Timestamp;
 

@@ -12,13 +12,15 @@
 
 mod lint;
 
-pub(super) use lint::lint;
+use x509_cert::der::Encode;
 
+use self::lint::lint;
 use super::authority::{Authority, rsa_key_bytes};
-use super::certificate::{RsaSignature, assemble, verify_signature};
+use super::certificate::{RsaSignature, assemble, signed_parts, verify_signature};
 use super::crl::{self, Edition};
+use super::encoding::key_identifier;
 use super::profile::Period;
-use super::root::{AuthorityError, AuthorityFacts, RootFacts, root_tbs, write_authority};
+use super::root::{AuthorityError, AuthorityFacts, RootFacts, period, root_tbs, write_authority};
 use crate::crypto::digest::hash;
 use crate::limits::RSA_AUTHORITY_BYTES;
 
@@ -31,6 +33,30 @@ pub struct Certified {
     pub issuing: Vec<u8>,
     /// CertificateList of the root.
     pub list: Vec<u8>,
+}
+
+impl Authority {
+    /// The authority of a certificate in DER that `root` signed, if it is within the issuing CA profile.
+    pub fn issued_by(root: &Self, der: &[u8]) -> Result<Self, AuthorityError> {
+        let (tbs, ..) = signed_parts(der).map_err(|_| AuthorityError::Malformed)?;
+        let parsed = lint(tbs, root).map_err(AuthorityError::Issuing)?;
+        if !verify_signature(der, root) {
+            return Err(AuthorityError::Signature);
+        }
+        let public_key = parsed.subject_public_key_info().to_der().map_err(|_| AuthorityError::Malformed)?;
+        Ok(Self {
+            certificate: der.to_vec(),
+            name: parsed.subject().clone(),
+            key_identifier: key_identifier(&public_key),
+            public_key,
+            validity: period(&parsed)?,
+            zones: root.zones.clone(),
+            uses: root.uses,
+            path_length: 0,
+            nowhere: root.nowhere,
+            crl_urls: Vec::new(),
+        })
+    }
 }
 
 /// TBSCertificate of an issuing authority with this key, DER: always the same, and named after the key.

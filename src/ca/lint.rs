@@ -17,7 +17,7 @@ use x509_cert::ext::pkix::name::{GeneralName, GeneralNames};
 use super::authority::Authority;
 use super::frozen_text::details;
 use super::public_key::{BadKey, KeyType, check_public_key};
-use super::tbs::Uses;
+use super::uses::Uses;
 use crate::limits::{CERTIFICATE_BACKDATE_S, MAX_CERTIFICATE_DAYS, MAX_CERTIFICATE_VALIDITY_S, MAX_SANS, MAX_TBS};
 use crate::time::Timestamp;
 use crate::zone::name::Name;

@@ -1,33 +1,33 @@
-//! The certificate authority: which certificates the order calls for, to the byte. Pure.
+//! The certificate authority (CA): derives each certificate, byte for byte, from ordered state. Free of I/O.
 //!
-//! Protocol: X.509 certificates and their profile as RFC 5280, server names as RFC 6125 and RFC 9525, the subscriber
-//! profile of the CA/Browser Forum's Baseline Requirements (BR) §7.1.2.7 where it can apply to a private root,
-//! `sha256WithRSAEncryption` as RFC 8017 §8.2. The life of a certificate:
+//! Certificates follow RFC 5280 and, where it can apply to a private root, the subscriber profile of the CA/Browser
+//! Forum Baseline Requirements (BR) §7.1.2.7. Server names follow RFC 6125 and RFC 9525. Signatures use
+//! `sha256WithRSAEncryption` (RFC 8017 §8.2). Issuance has four steps:
 //!
-//! 1. An owner asks in a signed operation: a public key ([`csr`] takes it from a CSR, on the owner's side) and names.
-//! 2. When the operation is executed, [`issue`] decides ([`authorize`], [`public_key`]), builds the to-be-signed bytes
-//!    from state ([`tbs`], [`profile`]), and lets [`lint`] parse them again.
-//! 3. Only lint makes an [`Issuable`], and only an [`Issuable`] opens a signing task. The rule is Boulder's, its
-//!    single use kept by move instead of by lock.
-//! 4. The combined threshold signature and the bytes give the certificate ([`certificate`]).
+//! 1. An owner submits a signed operation with names and a public key, which the client takes from a CSR ([`csr`]).
+//! 2. At execution, [`issue`] checks the request ([`authorize`], [`public_key`]), builds the TBSCertificate from state
+//!    ([`tbs`], [`profile`]), and has [`lint`] parse and check the result.
+//! 3. Only the linter can create an [`Issuable`], and only an [`Issuable`] can open a signing task. Boulder has the
+//!    same rule; here move semantics enforce single use, instead of a lock.
+//! 4. The TBSCertificate and the combined threshold signature form the certificate ([`certificate`]).
 //!
-//! Stock clients ask by ACME instead: [`acme`]. The same key signs time-stamps: [`time_stamp`]. It is that of an
-//! authority beneath the [`root`], which rests: [`issuing`].
+//! Standard clients use [`acme`] instead of operations. The same key signs time-stamps ([`time_stamp`]). It belongs to
+//! an [`issuing`] CA below an offline [`root`].
 //!
 //! Deviations:
-//! - Nothing of a CSR is taken but its key: extensions and attributes are neither checked nor copied. Its names are
-//!   compared with those of an order by ACME, and not looked at otherwise.
-//! - The subject has the first name as its common name where it fits, which the BR allow and do not recommend
-//!   (§7.1.2.7.2). No client of ours needs it; but kdig 3.2 wants to print the subject of a certificate and gives the
-//!   connection up if there is none (GnuTLS itself verifies it), and other old software does likewise.
-//! - Only certificates that hold longer than seven days say where the list of revoked ones is ([`crl`]); for others the
-//!   BR make that optional (§7.1.2.11.2). No OCSP pointers.
-//! - The key identifiers are those of RFC 7093 §2 (SHA-256, leftmost 160 bits), not SHA-1.
-//! - The root carries nameConstraints and extKeyUsage, which the BR keep for subordinate CAs: what it may not vouch for
-//!   must hold for everybody who trusts it.
-//! - The issuing authority's certificate does not say where the root's list of revoked ones is (BR §7.1.2.6 has it so):
-//!   whoever looks at that list has it from the file that the network's members signed.
-//! - Networks that began with rules before version 12 have one authority, which is the root and issues by itself.
+//! - Only the public key is taken from a CSR. Its extensions and attributes are neither checked nor copied. Its names
+//!   are compared with the order's in ACME, and otherwise ignored.
+//! - The first name is also the subject's common name if it fits, which the BR allow but do not recommend (§7.1.2.7.2).
+//!   Torrens clients do not need it, but kdig 3.2 drops the connection when it has no subject to print (although GnuTLS
+//!   verifies the certificate), and other old software behaves similarly.
+//! - Only certificates valid for more than seven days have a CRL distribution point ([`crl`]); the BR make it optional
+//!   for the others (§7.1.2.11.2). There are no OCSP URLs.
+//! - Key identifiers use the leftmost 160 bits of SHA-256 (RFC 7093 §2), not SHA-1.
+//! - The root has nameConstraints and extKeyUsage, which the BR reserve for subordinate CAs. The limits are meant to
+//!   apply to every relying party that trusts the root.
+//! - The issuing CA certificate has no distribution point for the root's CRL, which BR §7.1.2.6 requires. Relying
+//!   parties get that CRL from the cluster file, which the operators sign.
+//! - Clusters created before protocol version 12 have a single CA: the root issues certificates directly.
 
 pub mod acme;
 pub mod authority;
@@ -35,15 +35,18 @@ pub mod authorize;
 pub mod certificate;
 pub mod crl;
 pub mod csr;
+mod encoding;
 mod frozen_text;
 pub mod issuing;
 pub(crate) mod lifetime;
 pub mod lint;
+mod period;
 pub mod profile;
 pub mod public_key;
 pub mod root;
 pub mod tbs;
 pub mod time_stamp;
+mod uses;
 
 pub use authority::Authority;
 pub use lint::Issuable;

@@ -11,6 +11,8 @@
 //! code). It has clientAuth since public authorities issue no such certificates any more: two services that trust this
 //! root alone can know each other by the names that they hold.
 
+use x509_cert::Certificate;
+use x509_cert::der::{Decode, Encode};
 use x509_cert::ext::pkix::constraints::name::{GeneralSubtree, GeneralSubtrees};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, KeyUsages, NameConstraints, SubjectKeyIdentifier};
@@ -20,7 +22,9 @@ use super::authority::{Authority, rsa_key_bytes};
 use super::authorize::{Hostname, NotHostname};
 use super::profile::{BadTime, Period, Serial};
 use super::public_key::{BadKey, KeyType, check_public_key};
-use super::tbs::{self, Fields, Uses};
+use super::tbs::{self, Fields};
+use super::uses::Uses;
+use super::{certificate, encoding};
 use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_CONSTRAINED_ZONES, RSA_AUTHORITY_BYTES};
 use crate::zone::name::Name;
@@ -84,6 +88,77 @@ pub enum AuthorityError {
     Issuing(&'static str),
 }
 
+/// What roots are for, how many authorities may be below them, and what they say for no host: those of today, of rules
+/// of version 12, before that, and of version 7.
+const PROFILES: [(Uses, u8, &str); 4] = [
+    (Uses::ServersAndClients, 1, NOWHERE),
+    (Uses::ServersAndClients, 1, NOWHERE_BEFORE),
+    (Uses::ServersAndClients, 0, NOWHERE_BEFORE),
+    (Uses::Servers, 0, NOWHERE_BEFORE),
+];
+
+impl Authority {
+    /// The authority of a certificate in DER, if the certificate is one that [`root_tbs`] makes,
+    /// signed by its own key.
+    pub fn from_certificate(der: &[u8]) -> Result<Self, AuthorityError> {
+        let parsed = Certificate::from_der(der).map_err(|_| AuthorityError::Malformed)?;
+        let tbs = parsed.tbs_certificate();
+        let public_key = tbs.subject_public_key_info().to_der().map_err(|_| AuthorityError::Malformed)?;
+        let (validity, zones) = (period(tbs)?, permitted_zones(tbs)?);
+        let signature = parsed.signature().as_bytes().and_then(|bytes| bytes.try_into().ok());
+        let signature = signature.ok_or(AuthorityError::Profile)?;
+        // Writing it again from what was read checks all the rest of the profile at once.
+        check_authority_key(&public_key)?;
+        let mut found = None;
+        for (uses, path_length, nowhere) in PROFILES {
+            let (name, public_key, zones) = (tbs.subject(), &*public_key, &*zones);
+            let facts = AuthorityFacts { name, public_key, zones, validity, uses, path_length, nowhere, root: None };
+            let written = write_authority(&facts)?;
+            found =
+                found.or((certificate::assemble(&written, signature) == der).then_some((uses, path_length, nowhere)));
+        }
+        let (uses, path_length, nowhere) = found.ok_or(AuthorityError::Profile)?;
+        let authority = Self {
+            certificate: der.to_vec(),
+            name: tbs.subject().clone(),
+            key_identifier: encoding::key_identifier(&public_key),
+            public_key,
+            validity,
+            zones,
+            uses,
+            path_length,
+            nowhere,
+            crl_urls: Vec::new(),
+        };
+        if !certificate::verify_signature(der, &authority) {
+            return Err(AuthorityError::Signature);
+        }
+        Ok(authority)
+    }
+}
+
+pub(super) fn period(tbs: &x509_cert::TbsCertificate) -> Result<Period, AuthorityError> {
+    let validity = tbs.validity();
+    let [first, last] = [validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs());
+    Ok(Period::new(first, last)?)
+}
+
+fn permitted_zones(tbs: &x509_cert::TbsCertificate) -> Result<Vec<Name>, AuthorityError> {
+    let Ok(Some((_, constraints))) = tbs.get_extension::<NameConstraints>() else {
+        return Err(AuthorityError::Profile);
+    };
+    let mut zones = Vec::new();
+    for subtree in constraints.permitted_subtrees.iter().flatten() {
+        if let GeneralName::DnsName(zone) = &subtree.base {
+            zones.push(Name::parse(zone.as_str(), None).map_err(|_| AuthorityError::Profile)?);
+        }
+    }
+    if zones.is_empty() {
+        zones.push(Name::root());
+    }
+    Ok(zones)
+}
+
 /// TBSCertificate of the authority, DER: to be signed by the key it names, then put together by
 /// [`super::certificate::assemble`].
 pub fn root_tbs(facts: &RootFacts) -> Result<Vec<u8>, AuthorityError> {
@@ -112,14 +187,14 @@ pub(super) fn check_authority_key(public_key: &[u8]) -> Result<(), AuthorityErro
 pub(super) fn write_authority(facts: &AuthorityFacts) -> Result<Vec<u8>, AuthorityError> {
     let &AuthorityFacts { name, public_key, zones, validity, uses, path_length, nowhere, root } = facts;
     let mut extensions = vec![
-        tbs::extension(true, &BasicConstraints { ca: true, path_len_constraint: Some(path_length) }),
-        tbs::extension(true, &KeyUsage(KeyUsages::KeyCertSign | KeyUsages::CRLSign)),
+        encoding::extension(true, &BasicConstraints { ca: true, path_len_constraint: Some(path_length) }),
+        encoding::extension(true, &KeyUsage(KeyUsages::KeyCertSign | KeyUsages::CRLSign)),
         uses.extension(),
-        tbs::extension(false, &SubjectKeyIdentifier(tbs::octets(&tbs::key_identifier(public_key)))),
+        encoding::extension(false, &SubjectKeyIdentifier(encoding::octets(&encoding::key_identifier(public_key)))),
     ];
-    extensions.extend(root.map(|root| tbs::extension(false, &root.key_named())));
-    extensions.push(tbs::extension(true, &name_constraints(zones, nowhere)?));
-    let serial = Serial::from_digest(hash(SERIAL_DOMAIN, &[&tbs::der(name), public_key]));
+    extensions.extend(root.map(|root| encoding::extension(false, &root.key_named())));
+    extensions.push(encoding::extension(true, &name_constraints(zones, nowhere)?));
+    let serial = Serial::from_digest(hash(SERIAL_DOMAIN, &[&encoding::der(name), public_key]));
     Ok(tbs::encode(&Fields {
         serial: serial.as_bytes(),
         issuer: root.map_or(name, Authority::name),
@@ -141,7 +216,7 @@ fn name_constraints(zones: &[Name], nowhere: &str) -> Result<NameConstraints, Au
     }
     let subtree = |base| GeneralSubtree { base, minimum: 0, maximum: None };
     let no_host = || {
-        let host = tbs::ia5(nowhere);
+        let host = encoding::ia5(nowhere);
         [GeneralName::Rfc822Name(host.clone()), GeneralName::UniformResourceIdentifier(host)].map(subtree)
     };
     let mut permitted: GeneralSubtrees = Vec::new();
@@ -151,22 +226,19 @@ fn name_constraints(zones: &[Name], nowhere: &str) -> Result<NameConstraints, Au
                 return Err(AuthorityError::ZoneName(zone.clone(), NotHostname::Wildcard));
             }
             let host = Hostname::of(zone).map_err(|why| AuthorityError::ZoneName(zone.clone(), why))?;
-            permitted.push(subtree(GeneralName::DnsName(tbs::ia5(host.as_str()))));
+            permitted.push(subtree(GeneralName::DnsName(encoding::ia5(host.as_str()))));
         }
     }
     permitted.extend(no_host());
     let mut excluded: GeneralSubtrees = no_host().into();
     // Address and mask, all zero: every address.
-    excluded.extend([8, 32].map(|length| subtree(GeneralName::IpAddress(tbs::octets(&vec![0; length])))));
+    excluded.extend([8, 32].map(|length| subtree(GeneralName::IpAddress(encoding::octets(&vec![0; length])))));
     Ok(NameConstraints { permitted_subtrees: Some(permitted), excluded_subtrees: Some(excluded) })
 }
 
 #[cfg(test)]
 mod tests {
-    use x509_cert::der::Decode;
-
     use super::*;
-    use crate::ca::certificate;
     use crate::ca::testing::{P256_KEY, RSA_KEY, authority, golden, name};
 
     fn tbs_for(zones: &[&str], public_key: &[u8]) -> Result<Vec<u8>, AuthorityError> {

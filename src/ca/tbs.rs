@@ -3,77 +3,25 @@
 //! Every value here is a function of ordered state, so every replica writes the same bytes. What is written is read
 //! again by [`super::lint`], which knows nothing of this file.
 
-use sha2::{Digest as _, Sha256};
-use x509_cert::der::asn1::{Any, AnyRef, Ia5String, ObjectIdentifier, OctetString};
-use x509_cert::der::{Decode, Encode, Tag, TagNumber};
 use x509_cert::ext::pkix::crl::dp::DistributionPoint;
 use x509_cert::ext::pkix::name::{DistributionPointName, GeneralName};
 use x509_cert::ext::pkix::{
-    BasicConstraints, CrlDistributionPoints, ExtendedKeyUsage, KeyUsage, KeyUsages, SubjectAltName,
-    SubjectKeyIdentifier,
+    BasicConstraints, CrlDistributionPoints, KeyUsage, KeyUsages, SubjectAltName, SubjectKeyIdentifier,
 };
 use x509_cert::ext::{Extension, Extensions};
 use x509_cert::name::Name as DistinguishedName;
 use x509_cert::serial_number::SerialNumber;
-use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoRef};
 
 use super::authority::Authority;
 use super::authorize::Hostname;
+pub use super::encoding::KEY_IDENTIFIER_LENGTH;
+use super::encoding::{der, explicit, extension, ia5, key_identifier, octets, sequence, signature_algorithm};
 use super::profile::{Period, Serial};
 use super::public_key::{CheckedKey, KeyType};
-
-const SHA256_WITH_RSA_ENCRYPTION: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.11");
-const ID_KP_SERVER_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.1");
-const ID_KP_CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.7.3.2");
-
-/// What certificates are for. An authority's own says that of all that it issues.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Uses {
-    /// All of networks that began with rules of version 7.
-    Servers = 1,
-    Clients = 2,
-    /// Either side of a TLS connection.
-    ServersAndClients = 3,
-}
-
-impl Uses {
-    const ALL: [Self; 3] = [Self::Servers, Self::Clients, Self::ServersAndClients];
-
-    fn purposes(self) -> Vec<ObjectIdentifier> {
-        match self {
-            Self::Servers => vec![ID_KP_SERVER_AUTH],
-            Self::Clients => vec![ID_KP_CLIENT_AUTH],
-            Self::ServersAndClients => vec![ID_KP_SERVER_AUTH, ID_KP_CLIENT_AUTH],
-        }
-    }
-
-    pub(super) fn extension(self) -> Extension {
-        extension(false, &ExtendedKeyUsage(self.purposes()))
-    }
-
-    /// Those that a certificate names, in DER, if it does.
-    pub fn of_certificate(certificate: &[u8]) -> Option<Self> {
-        let parsed = x509_cert::Certificate::from_der(certificate).ok()?;
-        let (_, ExtendedKeyUsage(purposes)) = parsed.tbs_certificate().get_extension().ok()??;
-        Self::ALL.into_iter().find(|uses| uses.purposes() == purposes)
-    }
-
-    /// Whether an authority for these can issue a certificate for those.
-    pub fn include(self, other: Self) -> bool {
-        self as u8 & other as u8 == other as u8
-    }
-
-    /// The uses with this number.
-    pub fn of_code(code: u8) -> Option<Self> {
-        Self::ALL.into_iter().find(|uses| *uses as u8 == code)
-    }
-}
+pub use super::uses::Uses;
 
 /// Characters of a common name at most (RFC 5280 appendix A.1).
 const UB_COMMON_NAME: usize = 64;
-
-/// Bytes of a key identifier (RFC 7093 §2).
-pub const KEY_IDENTIFIER_LENGTH: usize = 20;
 
 /// Everything a leaf certificate says.
 pub struct IssuanceFacts<'a> {
@@ -157,49 +105,10 @@ pub(super) fn encode(fields: &Fields) -> Vec<u8> {
     ])
 }
 
-/// `sha256WithRSAEncryption` with its NULL parameters (RFC 4055 §5).
-pub(super) fn signature_algorithm() -> AlgorithmIdentifierOwned {
-    AlgorithmIdentifierOwned { oid: SHA256_WITH_RSA_ENCRYPTION, parameters: Some(Any::null()) }
-}
-
-/// The key identifier of RFC 7093 §2 method 1: the leftmost 160 bits of SHA-256 over the subjectPublicKey bits.
-pub(super) fn key_identifier(public_key: &[u8]) -> [u8; KEY_IDENTIFIER_LENGTH] {
-    let key = SubjectPublicKeyInfoRef::from_der(public_key).expect("the key was checked");
-    let digest = Sha256::digest(key.subject_public_key.raw_bytes());
-    digest[..KEY_IDENTIFIER_LENGTH].try_into().expect("20 of 32")
-}
-
-pub(super) fn extension<T: Encode + x509_cert::der::oid::AssociatedOid>(critical: bool, value: &T) -> Extension {
-    Extension { extn_id: T::OID, critical, extn_value: octets(&der(value)) }
-}
-
-pub(super) fn octets(bytes: &[u8]) -> OctetString {
-    OctetString::new(bytes).expect("below the length limit of DER")
-}
-
-pub(super) fn ia5(text: &str) -> Ia5String {
-    Ia5String::new(text).expect("hostnames and addresses are ASCII")
-}
-
-/// DER of a value that fits in memory: encoding it fails for over-long values only, and all of ours are bounded.
-pub(super) fn der(value: &impl Encode) -> Vec<u8> {
-    value.to_der().expect("bounded values have an encoding")
-}
-
-pub(super) fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
-    tagged(Tag::Sequence, &parts.concat())
-}
-
-pub(super) fn explicit(number: u32, inner: &[u8]) -> Vec<u8> {
-    tagged(Tag::ContextSpecific { constructed: true, number: TagNumber(number) }, inner)
-}
-
-pub(super) fn tagged(tag: Tag, body: &[u8]) -> Vec<u8> {
-    der(&AnyRef::new(tag, body).expect("below the length limit of DER"))
-}
-
 #[cfg(test)]
 mod tests {
+    use x509_cert::der::Decode;
+
     use super::*;
     use crate::ca::testing::{NOW, P256_KEY, RSA_KEY, authority, golden, issued, name};
     use crate::ca::{NotIssued, Place, Request};

@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::account::Account;
 use super::json::strings;
-use super::request::{NotSigned, SignedRequest};
+use super::jws::{NotSigned, SignedRequest};
 use crate::codec;
 use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_AUTHORIZATION, MAX_CHALLENGE_RESPONSE};

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::{Account, Jwk};
 use super::json::{Value, strings, values};
-use super::request::{NotSigned, SignedRequest};
+use super::jws::{NotSigned, SignedRequest};
 use crate::codec;
 use crate::crypto::digest::Digest;
 use crate::limits::{MAX_KEY_CHANGE, MAX_META_ROW};

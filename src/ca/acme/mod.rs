@@ -61,6 +61,7 @@ pub mod account;
 pub mod authorization;
 pub mod consent;
 mod json;
+mod jws;
 pub mod key_change;
 pub mod order;
 pub mod request;

@@ -4,7 +4,7 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 
 use super::authorization::Authorization;
-use crate::ca::tbs::Uses;
+use crate::ca::uses::Uses;
 use crate::codec::{self, CodecError};
 use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_ORDER, MAX_SANS};

@@ -4,7 +4,7 @@ use data_encoding::BASE64URL_NOPAD;
 
 use super::account::{Account, Jwk};
 use super::json::{Value, values};
-use super::request::SignedRequest;
+use super::jws::SignedRequest;
 use crate::ca::crl::Reason;
 use crate::limits::MAX_ACME_REVOCATION;
 

@@ -3,8 +3,9 @@ use x509_cert::ext::Extensions;
 use x509_cert::name::Name as DistinguishedName;
 
 use super::*;
+use crate::ca::encoding::{explicit, ia5, octets};
 use crate::ca::profile::Period;
-use crate::ca::tbs::{Fields, encode, explicit, ia5, octets};
+use crate::ca::tbs::{Fields, encode};
 use crate::ca::testing::{NOW, P256_KEY, RSA_KEY, authority, issued, issued_for, name, with_crl_urls};
 use crate::ca::{Place, Request, issue};
 
@@ -310,7 +311,7 @@ fn a_second_encoding_of_the_same_certificate_is_refused() {
     let parsed = TbsCertificate::from_der(&leaf).unwrap();
     let tail = explicit(3, &parsed.extensions().unwrap().to_der().unwrap());
     let body = &leaf[4..leaf.len() - tail.len()];
-    let unique = crate::ca::tbs::sequence(&[body.to_vec(), vec![0x81, 2, 0, 7], tail]);
+    let unique = crate::ca::encoding::sequence(&[body.to_vec(), vec![0x81, 2, 0, 7], tail]);
     assert_eq!(lint_leaf(&unique), Err(LintError::UniqueIdentifier));
 }
 

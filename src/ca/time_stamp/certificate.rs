@@ -7,8 +7,9 @@ use x509_cert::name::Name as DistinguishedName;
 use super::lint::{self, ID_KP_TIME_STAMPING, NotSignable, Signable};
 use crate::ca::authority::Authority;
 use crate::ca::certificate::{RsaSignature, assemble};
+use crate::ca::encoding::{extension, octets};
 use crate::ca::profile::Serial;
-use crate::ca::tbs::{self, Fields, extension, octets};
+use crate::ca::tbs::{self, Fields};
 use crate::codec;
 use crate::crypto::digest::hash;
 

@@ -6,11 +6,13 @@ use x509_cert::der::{Decode, Reader, SliceReader, Tag, Tagged};
 use x509_cert::spki::AlgorithmIdentifierRef;
 
 use super::response::Failure;
-use super::token::POLICY;
-use crate::ca::tbs::{der, octets, sequence, tagged};
+use crate::ca::encoding::{der, octets, sequence, tagged};
 use crate::codec;
 use crate::limits::{MAX_TIME_STAMP_NONCE, MAX_TIME_STAMP_QUERY, MAX_TIME_STAMP_REQUEST};
 use crate::time::Timestamp;
+
+/// `anyPolicy` (RFC 5280 §4.2.1.4).
+pub(super) const POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32.0");
 
 /// What an ordered request begins with, where other operations have the digest of a network.
 const MARK: &[u8; 32] = b"torrens: a time-stamp (RFC 3161)";

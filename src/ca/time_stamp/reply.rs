@@ -12,7 +12,7 @@ use super::response::granted;
 use super::token::Facts;
 use crate::ca::authority::Authority;
 use crate::ca::certificate::{RsaSignature, is_signed, signed_parts, verify_signature};
-use crate::ca::tbs::der;
+use crate::ca::encoding::der;
 
 /// What a time-stamp says of a document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

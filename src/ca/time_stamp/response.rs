@@ -2,7 +2,7 @@
 
 use x509_cert::der::Tag;
 
-use crate::ca::tbs::{der, sequence, tagged};
+use crate::ca::encoding::{der, sequence, tagged};
 
 /// Media types of queries and answers (§3.4).
 pub const QUERY_TYPE: &str = "application/timestamp-query";

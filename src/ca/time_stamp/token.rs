@@ -7,9 +7,9 @@ use x509_cert::der::{Reader, SliceReader, Tag};
 
 use super::certificate::Certificate;
 use super::lint::{self, NotSignable, Signable};
-use super::query::{Content, Hash};
+use super::query::{Content, Hash, POLICY};
 use crate::ca::certificate::RsaSignature;
-use crate::ca::tbs::{der, explicit, octets, sequence, tagged};
+use crate::ca::encoding::{der, explicit, octets, sequence, tagged};
 use crate::limits::TIME_STAMP_ACCURACY_S;
 use crate::time::Timestamp;
 
@@ -17,8 +17,6 @@ const fn id(text: &str) -> ObjectIdentifier {
     ObjectIdentifier::new_unwrap(text)
 }
 
-/// `anyPolicy` (RFC 5280 §4.2.1.4).
-pub(super) const POLICY: ObjectIdentifier = id("2.5.29.32.0");
 const ID_SIGNED_DATA: ObjectIdentifier = id("1.2.840.113549.1.7.2");
 const ID_CT_TST_INFO: ObjectIdentifier = id("1.2.840.113549.1.9.16.1.4");
 const ID_CONTENT_TYPE: ObjectIdentifier = id("1.2.840.113549.1.9.3");

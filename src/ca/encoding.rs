@@ -1,0 +1,53 @@
+//! DER building blocks shared by certificates, CRLs and time-stamps.
+
+use sha2::{Digest as _, Sha256};
+use x509_cert::der::asn1::{Any, AnyRef, Ia5String, ObjectIdentifier, OctetString};
+use x509_cert::der::{Decode, Encode, Tag, TagNumber};
+use x509_cert::ext::Extension;
+use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoRef};
+
+const SHA256_WITH_RSA_ENCRYPTION: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.11");
+
+/// Bytes of a key identifier (RFC 7093 §2).
+pub const KEY_IDENTIFIER_LENGTH: usize = 20;
+
+/// `sha256WithRSAEncryption` with its NULL parameters (RFC 4055 §5).
+pub(super) fn signature_algorithm() -> AlgorithmIdentifierOwned {
+    AlgorithmIdentifierOwned { oid: SHA256_WITH_RSA_ENCRYPTION, parameters: Some(Any::null()) }
+}
+
+/// The key identifier of RFC 7093 §2 method 1: the leftmost 160 bits of SHA-256 over the subjectPublicKey bits.
+pub(super) fn key_identifier(public_key: &[u8]) -> [u8; KEY_IDENTIFIER_LENGTH] {
+    let key = SubjectPublicKeyInfoRef::from_der(public_key).expect("the key was checked");
+    let digest = Sha256::digest(key.subject_public_key.raw_bytes());
+    digest[..KEY_IDENTIFIER_LENGTH].try_into().expect("20 of 32")
+}
+
+pub(super) fn extension<T: Encode + x509_cert::der::oid::AssociatedOid>(critical: bool, value: &T) -> Extension {
+    Extension { extn_id: T::OID, critical, extn_value: octets(&der(value)) }
+}
+
+pub(super) fn octets(bytes: &[u8]) -> OctetString {
+    OctetString::new(bytes).expect("below the length limit of DER")
+}
+
+pub(super) fn ia5(text: &str) -> Ia5String {
+    Ia5String::new(text).expect("hostnames and addresses are ASCII")
+}
+
+/// DER of a value that fits in memory: encoding it fails for over-long values only, and all of ours are bounded.
+pub(super) fn der(value: &impl Encode) -> Vec<u8> {
+    value.to_der().expect("bounded values have an encoding")
+}
+
+pub(super) fn sequence(parts: &[Vec<u8>]) -> Vec<u8> {
+    tagged(Tag::Sequence, &parts.concat())
+}
+
+pub(super) fn explicit(number: u32, inner: &[u8]) -> Vec<u8> {
+    tagged(Tag::ContextSpecific { constructed: true, number: TagNumber(number) }, inner)
+}
+
+pub(super) fn tagged(tag: Tag, body: &[u8]) -> Vec<u8> {
+    der(&AnyRef::new(tag, body).expect("below the length limit of DER"))
+}
