@@ -185,7 +185,7 @@ fn members_and_a_client_with_only_ipv6_run_a_cluster() {
         "req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj / -keyout tls.key -out tls.csr",
     )
     .ok();
-    run(command(CLIENT), "cert issue a.names.example --key a.key --csr tls.csr --out chain.pem").ok();
+    run(command(CLIENT), "cert issue a.names.example --key a.key --csr tls.csr --out chain.pem --days 47").ok();
     let crl = "http://[2001:db8::1]:5304/ca.crl";
     let points = run(hosts.command(CLIENT, "openssl"), "x509 -in chain.pem -noout -ext crlDistributionPoints").ok();
     assert!(points.contains(crl), "{points}");
