@@ -389,7 +389,7 @@ fn four_operators_start_a_network_by_the_guide_and_clients_notice_none_of_their_
             let left_behind = network.write().unwrap().replicas[3].take().unwrap();
             assert!(!left_behind.wait().success());
             let log = fs::read_to_string(network.read().unwrap().log(3)).unwrap();
-            assert!(log.contains("Install a later one, and start again: nothing is lost"), "{log}");
+            assert!(log.contains("Install a newer release and restart: no data is lost"), "{log}");
             owner_changes_a_record();
             network.write().unwrap().options[3] = THIS_RELEASE.into();
             network.write().unwrap().start(3);
