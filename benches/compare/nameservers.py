@@ -1,0 +1,175 @@
+"""Test zones, the configuration of BIND, Knot and NSD, and dnsperf.
+
+No server recurses, validates or sends NOTIFY, so none contacts another host.
+"""
+
+import re
+from dataclasses import dataclass
+
+from processes import HOST, Failure, run
+
+ZONE = "bench.example."
+TSIG_NAME = "bench"
+# The testbed uses the first 80 ports.
+PORT_OFFSET = 90
+TOOLS = {
+    "named": "bind9",
+    "knotd": "knot",
+    "dig": "bind9-dnsutils",
+    "dnssec-signzone": "bind9-utils",
+}
+
+
+def host(index):
+    return f"host{index}.{ZONE}"
+
+
+def address(index):
+    return f"10.{index >> 16 & 255}.{index >> 8 & 255}.{index & 255}"
+
+
+def write_zone(directory, names):
+    """Writes `unsigned.zone` with one A record per name, and `signed.zone` with Ed25519 signatures and NSEC."""
+    with (directory / "unsigned.zone").open("w") as zone:
+        zone.write(f"$ORIGIN {ZONE}\n$TTL 300\n@ SOA ns hostmaster 1 3600 600 86400 300\n@ NS ns\nns A {HOST}\n")
+        zone.writelines(f"{host(index)} A {address(index)}\n" for index in range(names))
+    run("dnssec-keygen", "-a", "ED25519", "-f", "KSK", ZONE, cwd=directory)
+    run("dnssec-signzone", "-SzP", "-O", "full", "-o", ZONE, "-f", "signed.zone", "unsigned.zone", cwd=directory)
+
+
+def bind(directory, port, workers, secret=None):
+    """Returns the command that starts BIND. With a TSIG secret, it accepts updates and signs them before responding."""
+    key = f'key {TSIG_NAME} {{ algorithm hmac-sha256; secret "{secret}"; }};' if secret else ""
+    allow_update = f"allow-update {{ key {TSIG_NAME}; }};" if secret else ""
+    (directory / "named.conf").write_text(f"""
+{key}
+controls {{ }};
+logging {{
+    channel errors {{ stderr; severity warning; }};
+    category default {{ errors; }};
+}};
+options {{
+    directory "{directory}";
+    pid-file none;
+    session-keyfile none;
+    listen-on port {port} {{ {HOST}; }};
+    listen-on-v6 {{ none; }};
+    query-source address {HOST};
+    query-source-v6 address ::1;
+    recursion no;
+    dnssec-validation no;
+    notify no;
+    minimal-responses yes;
+}};
+zone "{ZONE}" {{ type primary; file "signed.zone"; {allow_update} }};
+""")
+    return ["named", "-f", "-n", workers, "-L", directory / "BIND.log", "-c", directory / "named.conf"]
+
+
+def knot(directory, port, workers, secret=None):
+    """Returns the command that starts Knot. With a TSIG secret, it accepts updates and signs them before responding."""
+    updates = f"""
+key:
+  - id: {TSIG_NAME}
+    algorithm: hmac-sha256
+    secret: {secret}
+acl:
+  - id: update
+    key: {TSIG_NAME}
+    action: update
+policy:
+  - id: csk
+    algorithm: ed25519
+    single-type-signing: on
+"""
+    dynamic = ["file: unsigned.zone", "acl: update", "dnssec-signing: on", "dnssec-policy: csk"]
+    settings = "\n    ".join(dynamic if secret else ["file: signed.zone"])
+    (directory / "knot.conf").write_text(f"""
+server:
+    listen: {HOST}@{port}
+    rundir: "{directory}"
+    udp-workers: {workers}
+database:
+    storage: "{directory}"
+log:
+  - target: stderr
+    any: warning
+{updates if secret else ""}
+zone:
+  - domain: {ZONE}
+    storage: "{directory}"
+    zonefile-sync: -1
+    {settings}
+""")
+    return ["knotd", "-c", directory / "knot.conf"]
+
+
+def nsd(directory, port, workers):
+    """Returns the command that starts NSD, with its default response rate limiting turned off."""
+    (directory / "nsd.conf").write_text(f"""
+server:
+    ip-address: {HOST}@{port}
+    server-count: {workers}
+    minimal-responses: yes
+    rrl-ratelimit: 0
+    username: ""
+    database: ""
+    pidfile: ""
+    zonesdir: "{directory}"
+    xfrdir: "{directory}"
+    xfrdfile: ""
+    zonelistfile: "{directory}/nsd.zones"
+remote-control:
+    control-enable: no
+zone:
+    name: {ZONE}
+    zonefile: signed.zone
+""")
+    return ["nsd", "-d", "-c", directory / "nsd.conf"]
+
+
+def dig(port, name):
+    """The response to an A query with the DO bit, as text. Empty if the server does not respond."""
+    try:
+        return run("dig", "-r", f"@{HOST}", "-p", port, "+dnssec", "+norecurse", "+tries=1", "+timeout=1", name, "A")
+    except Failure:
+        return ""
+
+
+def is_signed(response, rtype):
+    return re.search(rf"\sRRSIG\s+{rtype}\s", response) is not None
+
+
+@dataclass
+class Load:
+    responses: int
+    lost: int
+    seconds: float
+    cpu_seconds: float
+
+    def result(self):
+        return {
+            "per_second": self.responses / self.seconds,
+            "cpu_us": 1e6 * self.cpu_seconds / self.responses,
+            "cores": self.cpu_seconds / self.seconds,
+            "failed": self.lost,
+        }
+
+
+def dnsperf(server, port, data, seconds, rcode, *arguments, cpus=None):
+    """Runs dnsperf against a server. Fails unless every response has the expected RCODE."""
+    before = server.cpu_seconds()
+    output = run("dnsperf", "-s", HOST, "-p", port, "-d", data, "-l", seconds, *arguments, cpus=cpus)
+    cpu_seconds = server.cpu_seconds() - before
+
+    def field(label):
+        match = re.search(rf"{label}: *(.*)", output)
+        if not match:
+            raise Failure(f"unexpected output from dnsperf:\n{output[-2000:]}")
+        return match[1]
+
+    codes = field("Response codes")
+    if re.findall(r"(\w+) \d+ \(", codes) != [rcode]:
+        raise Failure(f"expected only {rcode} from {server.name}, got: {codes or 'no response'}")
+    responses, lost = (int(field(f"Queries {word}").split()[0]) for word in ("completed", "lost"))
+    return Load(responses, lost, float(field(r"Run time \(s\)")), cpu_seconds)

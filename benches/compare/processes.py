@@ -1,0 +1,104 @@
+"""Runs commands and servers, and reads their CPU time."""
+
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+HOST = "127.0.0.1"
+TIMEOUT_SECONDS = 600
+STARTED = time.monotonic()
+
+
+class Failure(Exception):
+    """A measurement could not be made, or its result would be invalid."""
+
+
+def progress(message):
+    print(f"[{time.monotonic() - STARTED:4.0f} s] {message}", file=sys.stderr, flush=True)
+
+
+def pin(cpus):
+    return (lambda: os.sched_setaffinity(0, cpus)) if cpus else None
+
+
+def run(*command, cwd=None, cpus=None):
+    """Runs a command to completion and returns its standard output."""
+    command = [str(word) for word in command]
+    done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, preexec_fn=pin(cpus))
+    if done.returncode != 0:
+        raise Failure(f"`{' '.join(command[:3])} ...` failed:\n{(done.stdout + done.stderr)[-2000:]}")
+    return done.stdout
+
+
+def require_free(port):
+    """Fails if the port is taken, so that load never goes to another program."""
+    for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
+        with socket.socket(socket.AF_INET, kind) as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, kind == socket.SOCK_STREAM)
+            try:
+                probe.bind((HOST, port))
+            except OSError as error:
+                raise Failure(f"cannot use port {port} ({error.strerror}): choose another --port-base") from None
+
+
+class Server:
+    """A server and its children, in their own session. Leaving the `with` block stops them."""
+
+    def __init__(self, name, command, directory, cpus=None, env=None):
+        self.name, self.log = name, directory / f"{name}.log"
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen(
+                [str(word) for word in command],
+                cwd=directory,
+                env=os.environ | (env or {}),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                preexec_fn=pin(cpus),
+            )
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.terminate()
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(15)
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+    def wait_until(self, is_ready):
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while not is_ready():
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                raise Failure(f"{self.name} did not become ready:\n{self.log.read_text()[-2000:]}")
+            time.sleep(0.2)
+
+    def cpu_seconds(self):
+        """User and system time of all processes in the session, from proc(5)."""
+        ticks = 0
+        for stat in Path("/proc").glob("[0-9]*/stat"):
+            with contextlib.suppress(OSError, IndexError):
+                fields = stat.read_text().rpartition(")")[2].split()
+                if int(fields[3]) == self.process.pid:
+                    ticks += int(fields[11]) + int(fields[12])
+        return ticks / os.sysconf("SC_CLK_TCK")
+
+
+@contextlib.contextmanager
+def testbed(options, directory):
+    """Runs a Torrens cluster, and yields the server and the path of its cluster file."""
+    # One cluster serves all subjects, because key generation is slow. A second start resumes it.
+    home = directory.parent / "testbed"
+    progress("starting the Torrens cluster")
+    command = [options.torrens, "testbed", "--dir", home, "--port-base", options.port_base, *options.testbed_arg]
+    with Server("Torrens", command, directory) as server:
+        server.wait_until(lambda: "ready" in server.log.read_text().splitlines())
+        yield server, home / "cluster.toml"

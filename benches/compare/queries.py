@@ -1,0 +1,46 @@
+"""Signed UDP queries. Each server has one worker on one core, and dnsperf has the other cores."""
+
+import os
+import random
+
+import nameservers
+from nameservers import ZONE, dig, dnsperf, host, is_signed
+from processes import HOST, Failure, Server, progress, require_free
+
+TOOLS = nameservers.TOOLS | {"nsd": "nsd", "dnsperf": "dnsperf"}
+
+
+def measure(options, directory):
+    progress(f"queries: signing a zone of {options.names:,} names")
+    nameservers.write_zone(directory, options.names)
+    order = random.Random(0).sample(range(options.names), options.names)
+    # Each missing name sorts next to a different existing one, so the NSEC records in the responses vary.
+    cases = {
+        "positive": ("NOERROR", "A", [host(index) for index in order]),
+        "NXDOMAIN": ("NXDOMAIN", "NSEC", [f"host{index}x.{ZONE}" for index in order]),
+    }
+    for case, (_, _, names) in cases.items():
+        (directory / case).write_text("".join(f"{name} A\n" for name in names))
+
+    port = options.port_base + nameservers.PORT_OFFSET
+    commands = {
+        "Torrens": [options.torrens, "bench", "serve", "--zone", "signed.zone", "--listen", f"{HOST}:{port}"],
+        "BIND": nameservers.bind(directory, port, workers=1),
+        "Knot": nameservers.knot(directory, port, workers=1),
+        "NSD": nameservers.nsd(directory, port, workers=1),
+    }
+    server_cpu, *client_cpus = sorted(os.sched_getaffinity(0))
+    results = {case: {} for case in cases}
+    for name, command in commands.items():
+        require_free(port)
+        with Server(name, command, directory, cpus=[server_cpu]) as server:
+            server.wait_until(lambda: "status: NOERROR" in dig(port, host(0)))
+            for case, (rcode, signed_type, names) in cases.items():
+                progress(f"queries: {name}, {case}")
+                if not is_signed(dig(port, names[0]), signed_type):
+                    raise Failure(f"the {case} response of {name} is not signed")
+                # The first run warms up.
+                for seconds in (0.5, options.seconds):
+                    load = dnsperf(server, port, directory / case, seconds, rcode, "-D", "-t", 1, cpus=client_cpus)
+                results[case][name] = load.result()
+    return results

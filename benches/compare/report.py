@@ -1,0 +1,88 @@
+"""Describes the machine and formats results as Markdown."""
+
+import os
+import platform
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+# For each subject: its title, and the heading of the column that names the case.
+TABLES = {
+    "queries": ("Signed UDP queries", "Answer"),
+    "updates": ("Updates", "Concurrent updates"),
+    "acme": ("ACME certificates", "Concurrent clients"),
+}
+
+
+def version(*command):
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    match = re.search(r"\d+\.\d+\.\d+", done.stdout)
+    return match[0] if match else "unknown"
+
+
+def environment(torrens):
+    model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    commands = {
+        "Torrens": (torrens, "--version"),
+        "BIND": ("named", "-v"),
+        "Knot": ("knotd", "-V"),
+        "NSD": ("nsd", "-v"),
+        "Pebble": ("dpkg-query", "--show", "pebble"),
+    }
+    return {
+        "cpu": model[1] if model else platform.machine(),
+        "cores": len(os.sched_getaffinity(0)),
+        "kernel": platform.release(),
+        "load_average": round(os.getloadavg()[0], 2),
+        "versions": {name: version(*command) for name, command in commands.items() if shutil.which(command[0])},
+    }
+
+
+def number(value):
+    """Three significant digits."""
+    rounded = float(f"{value:.3g}")
+    return f"{rounded:,.0f}" if rounded >= 100 else f"{rounded:g}"
+
+
+def duration(microseconds):
+    return f"{number(microseconds)} µs" if microseconds < 1000 else f"{number(microseconds / 1000)} ms"
+
+
+def ratio(ours, theirs, key):
+    return "" if theirs is ours or not theirs[key] else number(ours[key] / theirs[key])
+
+
+def table(heading, cases):
+    rows = []
+    for case, servers in cases.items():
+        for name, result in servers.items():
+            row = {
+                heading: case,
+                "Server": name,
+                "Per second": number(result["per_second"]),
+                "Rate, Torrens / server": ratio(servers["Torrens"], result, "per_second"),
+                "CPU time each": duration(result["cpu_us"]),
+                "CPU time, Torrens / server": ratio(servers["Torrens"], result, "cpu_us"),
+                "Cores used": f"{result['cores']:.2f}",
+            }
+            if "p50_ms" in result:
+                row["Latency, p50"] = duration(1000 * result["p50_ms"])
+            if "failed" in result:
+                row["Lost or failed"] = str(result["failed"])
+            rows.append(row)
+    alignment = ["---", "---"] + ["--:"] * (len(rows[0]) - 2)
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in [rows[0], alignment, *(row.values() for row in rows)])
+
+
+def markdown(results):
+    machine = results["environment"]
+    versions = ", ".join(f"{name} {version}" for name, version in machine["versions"].items())
+    parts = [
+        f"{machine['cpu']}, {machine['cores']} cores, Linux {machine['kernel']}, "
+        f"load average {machine['load_average']} before the run.\n{versions}."
+    ]
+    for subject, (title, heading) in TABLES.items():
+        if subject in results:
+            parts += [f"## {title}", table(heading, results[subject])]
+    return "\n\n".join(parts)

@@ -1,0 +1,62 @@
+"""Updates that replace an A record in a signed zone. Every server may use all cores and syncs to disk."""
+
+import base64
+import itertools
+import json
+import os
+
+import nameservers
+from nameservers import address, dig, host, is_signed
+from processes import Failure, Server, progress, require_free, run, testbed
+from update_client import send_updates
+
+TOOLS = nameservers.TOOLS
+NAMES = 200
+WARM_UP_SECONDS = 2
+
+
+def measure(options, directory):
+    levels = sorted({1, options.concurrent_updates})
+    names = max(NAMES, 2 * levels[-1])
+    results = {str(level): {} for level in levels}
+    for level, result in measure_torrens(options, directory, levels, names):
+        results[str(level)]["Torrens"] = result
+
+    nameservers.write_zone(directory, names)
+    port, secret = options.port_base + nameservers.PORT_OFFSET, os.urandom(32)
+    for name, configure in {"BIND": nameservers.bind, "Knot": nameservers.knot}.items():
+        require_free(port)
+        command = configure(directory, port, len(os.sched_getaffinity(0)), base64.b64encode(secret).decode())
+        with Server(name, command, directory) as server:
+            server.wait_until(lambda: is_signed(dig(port, host(0)), "A"))
+            # Every update sets a new address, so none is a no-op.
+            changes = ((host(index % names), address(index)) for index in itertools.count(names))
+            for level in levels:
+                progress(f"updates: {name}, {level} concurrent")
+                for seconds in (WARM_UP_SECONDS, options.seconds):
+                    load = send_updates(server, port, secret, changes, level, seconds)
+                results[str(level)][name] = load.result()
+            response = dig(port, host(0))
+            if address(0) in response.split() or not is_signed(response, "A"):
+                raise Failure(f"{name} does not serve a signed, updated record:\n{response}")
+    return results
+
+
+def measure_torrens(options, directory, levels, names):
+    with testbed(options, directory) as (_, cluster):
+        concurrency = ",".join(map(str, levels))
+        progress(f"updates: Torrens, {concurrency} concurrent")
+        arguments = ["--cluster", cluster, "--concurrency", concurrency, "--seconds", options.seconds, "--names", names]
+        runs = json.loads(run(options.torrens, "bench", "update", *arguments, "--json"))["runs"]
+    for one in runs:
+        if one["updates"] == 0:
+            raise Failure(f"Torrens completed no update in {options.seconds} s: {one['failures']}")
+        yield (
+            one["concurrency"],
+            {
+                "per_second": one["updates_per_second"],
+                "cpu_us": one["cpu_us_per_update"]["replicas"],
+                "cores": one["cores"]["replicas"],
+                "failed": sum(one["failures"].values()),
+            },
+        )
