@@ -1,8 +1,10 @@
-//! Keys that an SSH agent has: in a security key, a smart card, a TPM, a phone, or only in its memory.
+//! Signing through an SSH agent, whose key may be in a FIDO security key, a smart card, a TPM or memory.
 //!
-//! Protocol: draft-ietf-sshm-ssh-agent §3.6, with signatures as RFC 5656 §3.1.2 and RFC 8709 §6; those of security keys
-//! as OpenSSH's PROTOCOL.u2f. What the agent is given to sign is an operation's digest of 32 bytes; nothing that SSH
-//! has signed begins so.
+//! The protocol is draft-ietf-sshm-ssh-agent §3.6. Signature formats are in RFC 5656 §3.1.2, RFC 8709 §6 and, for
+//! security keys, OpenSSH's PROTOCOL.u2f. The agent signs an operation's 32-byte digest, which cannot be mistaken for a
+//! message that SSH signs.
+//!
+//! `ssh-agent-client-rs` is not used because it always depends on the `rsa` crate, which `deny.toml` bans.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -47,15 +49,15 @@ enum Kind {
 
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    #[error("no SSH agent has been started that could sign: `eval $(ssh-agent)`, then `ssh-add` your key")]
+    #[error("SSH_AUTH_SOCK is not set: run `eval $(ssh-agent)`, then load your key with `ssh-add`")]
     NoAgent,
     #[error("the SSH agent cannot be reached: {0}")]
     Unreachable(std::io::Error),
     #[error(
-        "the SSH agent did not sign: `ssh-add -L` lists the keys that it has, and a security key wants to be touched"
+        "the SSH agent did not sign: check that `ssh-add -L` lists the key, and touch the security key if you use one"
     )]
     Refused,
-    #[error("the SSH agent gave an answer that is no signature of this key")]
+    #[error("the SSH agent returned an invalid signature for this key")]
     BadAnswer,
 }
 
@@ -71,8 +73,8 @@ impl AgentKey {
             // An unknown first word may be a secret, such as an API token.
             let kind = if UNSUPPORTED.contains(&kind) { kind } else { "in this file" };
             return Some(Err(format!(
-                "a key of the kind {kind} cannot own names: make one with `ssh-keygen -t ed25519`, or in a security key with \
-                 `ssh-keygen -t ecdsa-sk`"
+                "the key type {kind} is not supported: generate a key with `ssh-keygen -t ed25519`, or on a security key \
+                 with `ssh-keygen -t ecdsa-sk`"
             )));
         }
         let mut base64 = String::new();
@@ -80,7 +82,7 @@ impl AgentKey {
             base64.push_str(piece);
             Self::read(BASE64.decode(base64.as_bytes()).ok()?, kind)
         });
-        Some(key.ok_or_else(|| "the key breaks off, or is damaged".to_owned()))
+        Some(key.ok_or_else(|| "the public key is truncated or corrupt".to_owned()))
     }
 
     fn read(blob: Vec<u8>, kind: &str) -> Option<Self> {
@@ -194,8 +196,8 @@ mod tests {
         let complaint = |text: &str| AgentKey::parse(text).unwrap().unwrap_err();
         assert!(complaint("ssh-rsa AAAA me").contains("ssh-keygen -t ed25519"));
         let whole = line(ED25519, &[&[7; 32]]);
-        assert!(complaint(&whole[..whole.len() / 2]).contains("breaks off"));
-        assert!(complaint(&line(P256, &[b"nistp384", &[4; 65]])).contains("damaged"));
+        assert!(complaint(&whole[..whole.len() / 2]).contains("truncated"));
+        assert!(complaint(&line(P256, &[b"nistp384", &[4; 65]])).contains("corrupt"));
     }
 
     #[test]
