@@ -154,3 +154,16 @@ fn a_server_needs_no_more_than_a_key_for_its_challenges() {
     let run = server.update("nsupdate", "", &format!("update add www.{NAME} 60 A 192.0.2.66"));
     assert!(run.code != 0 && run.err.contains("REFUSED"), "{run:?}");
 }
+
+/// `knsupdate` sends this update as one datagram of over 4,096 bytes, and `dig` verifies the TSIG of each message.
+#[test]
+fn a_large_update_is_transferred_in_several_signed_messages() {
+    let owner = Owner::start(&[], &[]);
+    let text = "a".repeat(200);
+    let records: Vec<String> = (0..80).map(|n| format!("add h{}.{NAME}. 60 TXT {n}{text}", n % 2)).collect();
+    owner.update("knsupdate", "", &format!("zone {NAME}.\n{}", records.join("\n"))).ok();
+    let transfer = owner.dig(&format!("-k {} {NAME} AXFR", owner.file("nsupdate.key")));
+    assert_eq!(transfer.matches(&text).count(), 80, "{transfer}");
+    assert!(transfer.matches("hmac-sha256").count() > 1, "{transfer}");
+    assert!(!transfer.contains("verify") && !transfer.contains("WARNING"), "{transfer}");
+}

@@ -1,50 +1,57 @@
-//! The owner's agent: a DNS server for the tools of one machine, that has an owner's keys.
+//! A local DNS server that turns TSIG-signed dynamic updates into operations signed with an owner's key.
 //!
 //! ```text
-//! tool ── UPDATE, AXFR, queries, signed with TSIG ──▶ agent ── operations, signed with the owner's key ──▶ replicas
+//! client ── UPDATE, AXFR, queries (TSIG) ──▶ agent ── operations signed with the owner's key ──▶ replicas
 //! ```
 //!
-//! Tools that change records speak RFC 2136 and sign with a secret that they share with the server (TSIG, RFC 8945).
-//! The replicas take no such updates: a secret that they all have is one that each of them can use. So it ends here: an
-//! update is judged against what f + 1 replicas say of the title alike, and what it comes to is signed with the owner's
-//! key and submitted as one operation ([`owner`]). NOERROR means that it was ordered and is served.
+//! Most RFC 2136 clients authenticate with a shared secret (TSIG, RFC 8945). Replicas do not accept such updates,
+//! because any replica that knew the secret could forge them. The agent terminates TSIG on the owner's machine. It
+//! checks an update against the title as reported identically by f + 1 replicas, signs the resulting changes and
+//! submits them as one operation ([`owner`]). NOERROR means that the operation was committed.
 //!
-//! - [`crate::zone::update`] reads the message, [`crate::directory::update`] judges prerequisites and does the changes:
-//!   pure functions, by the RFC, as replicas have them.
-//! - [`recent`] knows which updates came before: one sent again is not another.
-//! - [`view`] is what queries are answered from, and transfers: tools look for the SOA record, whether a record of
-//!   theirs is there, or at all that there is, before they change anything.
-//! - [`serve`] has the sockets, [`tools`] the files that tools read.
+//! - [`handler`] implements `hickory-server`'s `RequestHandler`, and [`serve`] has the listeners that call it.
+//! - [`response`] encodes responses with Hickory before they are signed.
+//! - [`crate::zone::update`] parses an update, and [`crate::directory::update`] checks its prerequisites and applies
+//!   it. Replicas use the same functions.
+//! - [`recent`] detects retransmitted and replayed updates.
+//! - [`view`] fetches the records for queries and zone transfers.
+//! - [`tools`] writes configuration files for common clients.
 //!
-//! The zone of an update is the network's, or a name right below its apex, taken for a zone of its own: some tools want
-//! one that is all theirs.
+//! An update's zone is either a zone of the cluster or a title, for clients that expect to manage a whole zone.
 //!
 //! Deviations and choices:
-//! - Updates and transfers have to be signed: other users of the machine reach the port too.
-//! - One message changes one title: there is no operation for several, and nothing less is atomic (RFC 2136 §3.7).
-//! - It is no resolver, and its answers bear no DNSSEC signatures: they are for tools beside it.
-//! - Who may send an update (§3.3) follows from the keys alone; whoever has the secret may change all that they own.
+//! - Updates and transfers require TSIG, because other users of the machine can reach the port.
+//! - An update may change only one title, because an operation covers one title and updates are atomic (RFC 2136 §3.7).
+//! - The agent does not recurse, and its answers have no DNSSEC signatures.
+//! - A client with the TSIG secret may change everything that the agent's keys may change (RFC 2136 §3.3).
 
+mod handler;
 mod owner;
 mod recent;
+mod response;
 pub mod serve;
 pub mod tools;
 mod view;
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod wire_tests;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use hickory_proto::ProtoError;
+
 use crate::access::{Access, Subnet, TsigKey};
 use crate::client::Client;
 use crate::crypto::ed25519::SecretKey;
-use crate::dns::query;
-use crate::dns::response::refuse;
+use crate::dns::query::{self, Query};
+use crate::dns::response::{refuse, room};
+use crate::dns::transfer::Transfer;
 use crate::dns::tsig::{self, Session};
 use crate::dns::update::reply;
-use crate::dns::{Rcode, Replied, Requestor, Settings, Transport, respond, seconds_now, transfer};
+use crate::dns::{Rcode, Replied, Requestor, Settings, Transport, answer, respond, seconds_now};
 use crate::limits::UPDATE_TURNS;
 use crate::store::view::View;
 use crate::zone::name::Name;
@@ -53,22 +60,22 @@ use crate::zone::update::{self, Refusal, Signature, UPDATE};
 use crate::zone::wire::HEADER;
 use recent::{Heard, Recent};
 
-/// What stands between an owner's tools and the replicas.
+/// Answers DNS requests on behalf of an owner.
 pub struct Agent {
     client: Client,
     keys: Vec<SecretKey>,
-    /// Names that a transfer of a whole zone of the network shows.
+    /// Titles included in a transfer of one of the cluster's zones.
     names: Vec<Name>,
-    /// With the secrets that tools sign with.
+    /// Includes the TSIG keys.
     settings: Settings,
     recent: Mutex<Recent>,
-    /// Operations on a title come one after the other.
+    /// Serializes operations on each title.
     turns: [tokio::sync::Mutex<()>; UPDATE_TURNS],
 }
 
 impl Agent {
     pub fn new(client: Client, keys: Vec<SecretKey>, names: Vec<Name>, secrets: Vec<Arc<TsigKey>>) -> Self {
-        // What a cookie proves, a client's address, is of no account here.
+        // The cookie secret protects nothing here: access does not depend on the client's address.
         let mut settings = Settings::new("torrens agent", [0; 16]);
         let everywhere: Subnet = "0.0.0.0/0".parse().expect("all networks");
         let access = |key: &Arc<TsigKey>| Access { subnet: everywhere, key: Some(key.name.clone()) };
@@ -78,7 +85,7 @@ impl Agent {
         Self { client, keys, names, settings, recent: Mutex::default(), turns }
     }
 
-    /// What is sent back for a message: nothing, one message, or those of a transfer. Total: any bytes are a message.
+    /// Returns the response to arbitrary bytes: no message, one message, or the messages of a zone transfer.
     pub async fn answer(&self, message: &[u8], transport: Transport) -> Vec<Vec<u8>> {
         // QR is the bit before the opcode.
         if message.get(2).is_some_and(|flags| flags >> 3 == UPDATE) && message.len() >= HEADER {
@@ -93,37 +100,59 @@ impl Agent {
         let Ok(query) = query::parse(message, &mut name) else { return self.respond(&nothing, message, transport) };
         let session = match query.tsig.map(|at| self.verify(message, at)).transpose() {
             Ok(session) if session.is_some() || !query.asks_for_transfer() => session,
-            // Not believed, or a transfer that nobody signed: both have their answer without any data.
+            // Invalid TSIG, or an unsigned transfer. The response has no records, so Hickory encodes it unchanged.
             _ => return self.respond(&nothing, message, transport),
         };
-        let view = match self.view(&query).await {
-            Ok(view) => view,
+        let messages = match self.view(&query).await {
+            Ok(view) => self.encode_answer(&view, &query, session.as_ref(), transport),
             Err(Refusal { rcode, why }) => {
-                tracing::warn!("a query for {} {} is not answered ({rcode}): {why}", query.name.to_name(), query.rtype);
-                let mut reply = Vec::new();
-                refuse(message, rcode, &mut reply);
-                session.into_iter().for_each(|mut session| session.sign(&mut reply, 0, seconds_now()));
-                return vec![reply];
+                tracing::warn!("query for {} {} failed ({rcode}): {why}", query.name.to_name(), query.rtype);
+                Ok(vec![error_response(message, rcode)])
             }
         };
-        let transfer = transfer::of(&view, message, &query, &self.requestor(transport));
-        // Over UDP there is the SOA record at most (RFC 1995 §2).
-        let Some(mut transfer) = transfer.filter(|_| transport == Transport::Stream) else {
-            return self.respond(&view, message, transport);
-        };
-        let mut messages = vec![Vec::new()];
-        while messages.last_mut().is_some_and(|message| transfer.next_message(message, seconds_now())) {
-            messages.push(Vec::new());
+        let mut messages = messages.unwrap_or_else(|error| {
+            tracing::warn!("cannot encode the response for {} {}: {error}", query.name.to_name(), query.rtype);
+            vec![error_response(message, Rcode::SERVFAIL)]
+        });
+        if let Some(mut session) = session {
+            messages.iter_mut().for_each(|message| session.sign(message, 0, seconds_now()));
         }
-        messages.pop();
         messages
+    }
+
+    /// The unsigned messages that answer `query` from `view`, as Hickory encodes them and with space left for TSIG.
+    fn encode_answer(
+        &self,
+        view: &View,
+        query: &Query<'_>,
+        session: Option<&Session>,
+        transport: Transport,
+    ) -> Result<Vec<Vec<u8>>, ProtoError> {
+        let mut message = Vec::new();
+        // Over UDP, the response to a transfer request is at most the SOA record (RFC 1995 §2).
+        if query.asks_for_transfer()
+            && transport == Transport::Stream
+            && let Some(zone) = view.zones.get(&query.name.to_name())
+            && let Some(mut transfer) = Transfer::new(Arc::clone(zone), None, query)
+        {
+            let mut messages = Vec::new();
+            while transfer.next_message(&mut message, seconds_now()) {
+                messages.extend(response::split(&message)?);
+                message.clear();
+            }
+            return Ok(messages);
+        }
+        let requestor = Requestor { key: session.map(|session| &session.key().name), ..self.requestor(transport) };
+        answer(view, query, &requestor, &mut message);
+        let limit = room(query, transport).saturating_sub(session.map_or(0, Session::record_length));
+        Ok(vec![response::fit(&message, limit)?])
     }
 
     fn verify(&self, message: &[u8], at: usize) -> Result<Session, tsig::Failure> {
         tsig::verify(&self.settings.keys, message, at, seconds_now())
     }
 
-    /// The address of who asks is of no account: keys are.
+    /// Access depends on the TSIG key alone, so every client is treated as local.
     fn requestor(&self, transport: Transport) -> Requestor<'_> {
         Requestor::new(transport, IpAddr::V4(Ipv4Addr::LOCALHOST), seconds_now(), &self.settings)
     }
@@ -142,18 +171,17 @@ impl Agent {
             Err(refusal) => return Some(refused(message, &refusal)),
         };
         let Some(Signature::Tsig(at)) = update.signature else {
-            let why = "it is not signed: give the tool the key that this agent has made (TSIG)";
+            let why = "the update is not signed: configure the client with the agent's TSIG key";
             return Some(refused(message, &Refusal::new(Rcode::REFUSED, why)));
         };
         let mut session = match self.verify(message, at) {
             Ok(session) => session,
             Err(tsig::Failure::Malformed) => {
-                let refusal = Refusal::new(Rcode::FORMERR, "its signature cannot be read");
+                let refusal = Refusal::new(Rcode::FORMERR, "malformed TSIG record");
                 return Some(refused(message, &refusal));
             }
             Err(failure) => {
-                let why =
-                    "it is signed with another key, or at another time: compare the tool's settings, and the clock";
+                let why = "TSIG verification failed: check the client's key and clock";
                 let mut reply = refused(message, &Refusal::new(Rcode::NOTAUTH, why));
                 failure.explain(&mut reply, seconds_now());
                 return Some(reply);
@@ -178,15 +206,21 @@ impl Agent {
     }
 }
 
-/// The reply, and the owner is told why: tools show the code alone.
+fn error_response(message: &[u8], rcode: Rcode) -> Vec<u8> {
+    let mut response = Vec::new();
+    refuse(message, rcode, &mut response);
+    response
+}
+
+/// Builds the response to a rejected update and logs the reason, because clients show only the RCODE.
 fn refused(message: &[u8], refusal: &Refusal) -> Vec<u8> {
     let Refusal { rcode, why } = refusal;
     match *rcode {
-        // Tools try whether a prerequisite holds, and go on with another update.
+        // Clients routinely probe with prerequisites.
         Rcode::NXDOMAIN | Rcode::YXDOMAIN | Rcode::NXRRSET | Rcode::YXRRSET => {
-            tracing::info!("a prerequisite does not hold ({rcode}): {why}");
+            tracing::info!("update prerequisite not satisfied ({rcode}): {why}");
         }
-        _ => tracing::warn!("an update is refused ({rcode}): {why}"),
+        _ => tracing::warn!("update rejected ({rcode}): {why}"),
     }
     reply(message, *rcode)
 }

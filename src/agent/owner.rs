@@ -1,5 +1,5 @@
-//! Carrying out an update: what f + 1 replicas say of the title is what it is judged against, and the place of the
-//! operation that it becomes follows from the same answer. If somebody else was faster, all begins anew.
+//! Applies an update. The title reported by f + 1 replicas is used to check prerequisites and to number the resulting
+//! operation. If another operation changes the title first, the agent retries.
 
 use std::time::Duration;
 
@@ -46,7 +46,7 @@ impl Agent {
                 return Ok(());
             }
         }
-        Err(Refusal::new(Rcode::SERVFAIL, "others change the name all the time: try again later"))
+        Err(Refusal::new(Rcode::SERVFAIL, "too many concurrent changes to the title: try again later"))
     }
 
     /// The zone of the network that a tool's zone is, or is a title of.
@@ -55,7 +55,7 @@ impl Agent {
         let zone = cluster.zone_for(apex).filter(|zone| apex.label_count() <= zone.name.label_count() + 1);
         zone.ok_or_else(|| {
             let zones: Vec<String> = cluster.zones.iter().map(|zone| zone.name.to_string()).collect();
-            let why = format!("{apex} is no zone here: name {}, or a name right below", zones.join(" or "));
+            let why = format!("unknown zone {apex}: use {} or a direct subdomain", zones.join(" or "));
             Refusal::new(Rcode::NOTAUTH, why)
         })
     }
@@ -88,13 +88,13 @@ impl Agent {
         check(&update.prerequisites, &records)?;
         let Some(title) = title else { return Ok(true) };
         let Some((report, agreed_time)) = changed else {
-            return refuse(format!("nobody holds {title}: `torrens title register {title}` takes it"));
+            return refuse(format!("{title} is not registered: run `torrens title register {title}`"));
         };
         let Some(key) = self.key_of(&report) else {
-            return refuse(format!("{title} belongs to {}, whose key this agent has not", report.owner));
+            return refuse(format!("{title} is owned by {}, and the agent does not have that key", report.owner));
         };
         let effect = apply(&update.changes, &update.zone, &records)?;
-        effect.ignored.iter().for_each(|what| tracing::warn!("ignored, as RFC 2136 has it: {what}"));
+        effect.ignored.iter().for_each(|what| tracing::warn!("change ignored as RFC 2136 requires: {what}"));
         if effect.changes.is_empty() {
             return Ok(true);
         }
@@ -116,7 +116,10 @@ impl Agent {
         for rtype in [Rtype::SOA, Rtype::NS] {
             let rrset = self.client.look_up(zone, &zone.name, rtype).await;
             let rrset = rrset.ok_or_else(|| {
-                Refusal::new(Rcode::SERVFAIL, format!("no replica shows {} {rtype}, signed", zone.name))
+                Refusal::new(
+                    Rcode::SERVFAIL,
+                    format!("no replica returned a validly signed {} {rtype} RRset", zone.name),
+                )
             })?;
             records.entry((apex.clone(), rtype)).or_insert(rrset);
         }
@@ -136,7 +139,7 @@ impl Agent {
         let operation = self.client.operation(&title.zone, &title.name, place, agreed_time, Action::Set { changes });
         let signed = operation.sign(key);
         if signed.to_bytes().len() > MAX_OPERATION {
-            return refuse("it changes more than one operation can hold: send it in parts");
+            return refuse("the update exceeds the maximum operation size: split it into smaller updates");
         }
         let submission = self.client.submit(&signed).await;
         let submission = submission.map_err(|error| Refusal::new(Rcode::SERVFAIL, error.to_string()))?;
@@ -159,12 +162,12 @@ impl Agent {
 
     /// `one`: of the changes, which are all served at once.
     async fn accepted(&self, title: &TitleReport, one: &RecordChange, visible: bool) {
-        tracing::info!("{} has changed", title.name);
+        tracing::info!("updated {}", title.name);
         match self.client.cluster().zone_for(&title.name) {
             Some(zone) if visible => {
                 self.client.seen_everywhere(zone, one, Duration::from_millis(SEEN_EVERYWHERE_MS)).await;
             }
-            _ => tracing::warn!("{}: accepted, but not served yet when time ran out", title.name),
+            _ => tracing::warn!("{}: update accepted, but timed out waiting for replicas to serve it", title.name),
         }
     }
 }
@@ -181,7 +184,7 @@ fn turn_of(title: &Name) -> usize {
 /// The owner's records.
 pub(super) fn records_of(title: &TitleReport) -> Result<Records, Refusal> {
     if title.omitted > 0 {
-        return refuse(format!("{} has more records than are shown", title.name));
+        return refuse(format!("{} has too many records for the API to return", title.name));
     }
     let rrsets = parse_records(&title.records, &title.name, 0);
     let rrsets = rrsets.map_err(|error| Refusal::new(Rcode::SERVFAIL, format!("{}: {error}", title.name)))?;

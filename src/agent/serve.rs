@@ -1,22 +1,53 @@
-//! The agent's sockets: UDP, and TCP with messages behind their lengths (RFC 1035 §4.2).
+//! Listeners that pass UDP and TCP requests to the agent's [`RequestHandler`].
+//!
+//! They take the place of the listeners of [`hickory_server::Server`], which do not limit TCP connections or concurrent
+//! UDP requests, and which truncate datagrams at 4,096 bytes (`knsupdate` sends larger updates over UDP).
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use futures_util::StreamExt;
+use hickory_proto::op::MessageType;
+use hickory_server::net::BufDnsStreamHandle;
+use hickory_server::net::runtime::TokioTime;
+use hickory_server::net::runtime::iocompat::AsyncIoTokioAsStd;
+use hickory_server::net::tcp::TcpStream as MessageStream;
+use hickory_server::net::xfer::Protocol;
+use hickory_server::server::{Request, RequestHandler, ResponseHandle};
+use socket2::{Domain, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::Agent;
-use crate::dns::Transport;
+use super::{Agent, handler};
 use crate::dns::connections::{Activity, serve_connections};
 use crate::limits::{
-    DNS_STREAM_IDLE_SECONDS, DNS_STREAM_WRITE_SECONDS, MAX_AGENT_DATAGRAMS, MAX_AGENT_MESSAGE, MAX_UDP_RESPONSE,
+    AGENT_BACKLOG, DNS_STREAM_IDLE_SECONDS, MAX_AGENT_DATAGRAMS, MAX_AGENT_MESSAGE, MAX_AGENT_TRANSFER_MESSAGES,
 };
 
-/// Serves tools until dropped.
+/// Binds UDP and TCP to the same address and port. `only_v6` keeps an IPv6 wildcard from also taking the IPv4 port.
+pub(crate) fn bind(address: SocketAddr, only_v6: bool) -> io::Result<(UdpSocket, TcpListener)> {
+    let open = |kind: Type| {
+        let socket = Socket::new(Domain::for_address(address), kind, None)?;
+        socket.set_nonblocking(true)?;
+        if only_v6 && address.is_ipv6() {
+            socket.set_only_v6(true)?;
+        }
+        io::Result::Ok(socket)
+    };
+    let udp = open(Type::DGRAM)?;
+    udp.bind(&address.into())?;
+    let tcp = open(Type::STREAM)?;
+    // Allows a restart while earlier connections are in TIME_WAIT.
+    tcp.set_reuse_address(true)?;
+    tcp.bind(&udp.local_addr()?)?;
+    tcp.listen(AGENT_BACKLOG)?;
+    Ok((UdpSocket::from_std(udp.into())?, TcpListener::from_std(tcp.into())?))
+}
+
+/// Serves one address until the future is dropped.
 pub async fn serve(agent: Arc<Agent>, udp: UdpSocket, tcp: TcpListener) {
     let datagrams = serve_datagrams(Arc::clone(&agent), Arc::new(udp));
     let streams = serve_connections(tcp, |stream, _, activity| serve_stream(Arc::clone(&agent), stream, activity));
@@ -24,58 +55,60 @@ pub async fn serve(agent: Arc<Agent>, udp: UdpSocket, tcp: TcpListener) {
 }
 
 async fn serve_datagrams(agent: Arc<Agent>, socket: Arc<UdpSocket>) {
-    let places = Arc::new(Semaphore::new(MAX_AGENT_DATAGRAMS));
+    let permits = Arc::new(Semaphore::new(MAX_AGENT_DATAGRAMS));
     let mut buffer = vec![0; MAX_AGENT_MESSAGE];
     loop {
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
         let (length, client) = match socket.recv_from(&mut buffer).await {
             Ok(received) => received,
-            // As that a client was gone before its answer came.
+            // For example, an ICMP error caused by an earlier response.
             Err(error) => {
-                tracing::debug!("receiving: {error}");
+                tracing::debug!("cannot receive a datagram: {error}");
                 sleep(Duration::from_millis(1)).await;
                 continue;
             }
         };
         let (message, agent, socket) = (buffer[..length].to_vec(), Arc::clone(&agent), Arc::clone(&socket));
         tokio::spawn(async move {
-            for reply in agent.answer(&message, Transport::Udp { max: MAX_UDP_RESPONSE }).await {
-                if let Err(error) = socket.send_to(&reply, client).await {
-                    tracing::debug!("{client}: {error}");
-                }
+            let (sender, mut responses) = BufDnsStreamHandle::new(client);
+            dispatch(&agent, &message, client, Protocol::Udp, sender).await;
+            if let Some(response) = responses.next().await
+                && let Err(error) = socket.send_to(response.bytes(), client).await
+            {
+                tracing::debug!("cannot send a response to {client}: {error}");
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
 
-async fn serve_stream(agent: Arc<Agent>, mut stream: TcpStream, activity: Arc<Activity>) {
-    let (idle, write) = (Duration::from_secs(DNS_STREAM_IDLE_SECONDS), Duration::from_secs(DNS_STREAM_WRITE_SECONDS));
-    while let Ok(Ok(message)) = timeout(idle, read_message(&mut stream)).await {
+async fn serve_stream(agent: Arc<Agent>, stream: TcpStream, activity: Arc<Activity>) {
+    let Ok(client) = stream.peer_addr() else { return };
+    let (mut requests, sender) =
+        MessageStream::from_stream_with_buffer_size(AsyncIoTokioAsStd(stream), client, MAX_AGENT_TRANSFER_MESSAGES);
+    // The stream writes queued responses before it reads, so the timeout also disconnects a client that stops reading.
+    while let Ok(Some(Ok(request))) = timeout(Duration::from_secs(DNS_STREAM_IDLE_SECONDS), requests.next()).await {
         activity.now();
-        let replies = agent.answer(&message, Transport::Stream).await;
-        if replies.is_empty() {
+        if !dispatch(&agent, request.bytes(), client, Protocol::Tcp, sender.clone()).await {
             return;
-        }
-        for reply in replies {
-            if !matches!(timeout(write, stream.write_all(&framed(&reply))).await, Ok(Ok(()))) {
-                return;
-            }
         }
     }
 }
 
-/// A message behind its length (RFC 1035 §4.2.2).
-///
-/// # Panics
-/// If it is longer than a message can be.
-fn framed(message: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(message.len()).expect("a message has at most 65,535 bytes");
-    [&length.to_be_bytes(), message].concat()
-}
-
-async fn read_message(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let mut message = vec![0; usize::from(stream.read_u16().await?)];
-    stream.read_exact(&mut message).await?;
-    Ok(message)
+/// Handles one request. Returns whether a response was queued on `sender`.
+async fn dispatch(
+    agent: &Agent,
+    message: &[u8],
+    client: SocketAddr,
+    protocol: Protocol,
+    sender: BufDnsStreamHandle,
+) -> bool {
+    let responses = ResponseHandle::new(client, sender, protocol);
+    match Request::from_bytes(message.to_vec(), client, protocol) {
+        Ok(request) => {
+            agent.handle_request::<_, TokioTime>(&request, responses).await.message_type == MessageType::Response
+        }
+        // Hickory rejects some RDATA that replicas accept, so the agent's own parser decides what is malformed.
+        Err(_) => handler::send(&agent.answer(message, handler::transport(protocol)).await, responses).await.is_some(),
+    }
 }

@@ -52,7 +52,7 @@ fn nameserver(server: SocketAddr) -> String {
 /// them.
 pub fn prepare(folder: &Path, server: SocketAddr) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.map_err(|error| ConfigError::new(folder, None, format!("cannot be made: {error}")))?;
+    made.map_err(|error| ConfigError::new(folder, None, format!("cannot create the directory: {error}")))?;
     let path = folder.join("tsig.key");
     if !path.exists() {
         let mut secret = Zeroizing::new([0; 32]);
@@ -63,7 +63,7 @@ pub fn prepare(folder: &Path, server: SocketAddr) -> Result<Vec<Arc<TsigKey>>, C
     }
     let keys = tsig_keys::read(&path)?;
     let Some(key) = keys.first() else {
-        return Err(ConfigError::new(&path, None, "has no key: remove the file, and it is made anew"));
+        return Err(ConfigError::new(&path, None, "contains no key: delete the file to generate a new one"));
     };
     for (name, text) in files(key, server) {
         file::replace(&folder.join(name), text.as_bytes(), SECRET)?;

@@ -45,7 +45,7 @@ impl Agent {
             }
             None if [Rtype::SOA, Rtype::NS].contains(&query.rtype) => {}
             None => {
-                let why = "of the network's own name, this agent knows SOA and NS: ask a resolver";
+                let why = "the agent serves only SOA and NS at the zone apex: query a resolver for other types";
                 return Err(Refusal::new(Rcode::REFUSED, why));
             }
         }
@@ -67,13 +67,13 @@ impl Agent {
         let names: Vec<&Name> =
             if *apex == zone.name { self.names.iter().filter(of_zone).collect() } else { vec![apex] };
         if names.is_empty() {
-            let why = "which names? Start the agent with --name for each, or transfer each as a zone of its own";
+            let why = "no titles to transfer: start the agent with --name for each title, or transfer a title as its own zone";
             return Err(Refusal::new(Rcode::REFUSED, why));
         }
         let mut records = Records::new();
         for name in names {
             let Some(title) = self.title(name).await?.filter(|title| self.key_of(title).is_some()) else {
-                return Err(Refusal::new(Rcode::REFUSED, format!("{name} belongs to none of the agent's keys")));
+                return Err(Refusal::new(Rcode::REFUSED, format!("the agent has no key for {name}")));
             };
             records.extend(records_of(&title)?);
         }

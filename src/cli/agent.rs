@@ -1,12 +1,12 @@
-//! `torrens agent`: the server for an owner's tools ([`crate::agent`]), in the foreground.
+//! `torrens agent`: runs [`crate::agent`] in the foreground.
 
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use serde_json::Value;
-use tokio::net::{TcpListener, UdpSocket};
 
 use super::cluster::{ClusterArgs, absolute_name};
 use super::output::{Failure, Report};
@@ -16,32 +16,32 @@ use crate::client::{keyfile, seen};
 use crate::crypto::ed25519::SecretKey;
 use crate::zone::name::Name;
 
-/// Let tools that know nothing of this network change your names: certbot, lego, external-dns, octodns, nsupdate
+/// Run a local RFC 2136 server for certbot, lego, external-dns, octodns and nsupdate
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-It is a DNS server on your own machine that takes updates (RFC 2136) and transfers (AXFR), both with TSIG. What a tool \
-changes is signed with your key and submitted to the replicas; the tool hears that it is done when it is served. The \
-secret that tools sign with is made at the first start and never leaves the machine. When the agent is ready it says \
-where it is, and what to type for each tool.
+The agent is a DNS server that accepts dynamic updates (RFC 2136) and zone transfers (AXFR), both authenticated with \
+TSIG. It signs each update with your key, submits it to the cluster, and responds once the replicas serve the change. \
+It generates the TSIG secret on first start and never sends it to the replicas. On startup it prints its address and \
+an example command for each client.
 
-A tool may take the network's zone or a name of yours for the zone that it changes. Why an update was refused is said \
-here, on standard error.
+A client may use either the cluster's zone or one of your titles as its zone. The agent logs the reason for each \
+rejected update to standard error.
 
 Examples:
   torrens agent --key alice.key
   torrens agent --key alice.key --key bob.key --name alice.names.example --name bob.names.example
-  torrens agent --key keys/ --listen 127.0.0.1:53")]
+  torrens agent --key keys/ --listen 127.0.0.1:53 --listen [::1]:53")]
 pub struct Args {
-    /// Your key file, or a folder of files named *.key; may be given several times
+    /// Owner key file, or a directory of *.key files (repeatable)
     #[arg(long = "key", value_name = "FILE", required = true)]
     keys: Vec<PathBuf>,
-    /// Where tools reach it, over UDP and TCP
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = tools::ADDRESS)]
-    listen: SocketAddr,
-    /// Listen there even if other machines can reach it: whoever has the secret changes your names
-    #[arg(long)]
-    let_others_in: bool,
-    /// A name that a transfer of its whole zone shows; may be given several times. Transfers of a name need none
+    /// Address to listen on, UDP and TCP (repeatable). Generated client configuration uses the first
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = tools::ADDRESS, value_delimiter = ',')]
+    listen: Vec<SocketAddr>,
+    /// Allow listening on non-loopback addresses. Any client with the TSIG secret can change your records
+    #[arg(long, alias = "let-others-in")]
+    allow_remote: bool,
+    /// Title to include in transfers of its parent zone (repeatable). Not needed to transfer the title itself
     #[arg(long = "name", value_name = "NAME", value_parser = absolute_name)]
     names: Vec<Name>,
     #[command(flatten)]
@@ -50,42 +50,53 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        if !self.listen.ip().is_loopback() && !self.let_others_in {
-            let message = format!("other machines may reach {}: add --let-others-in if they shall", self.listen);
+        if let Some(address) = self.listen.iter().find(|address| !address.ip().is_loopback() && !self.allow_remote) {
+            let message = format!("{address} is not a loopback address: pass --allow-remote to listen on it");
             return Err(Failure::Usage(message));
         }
         let keys = keys(&self.keys)?;
         let client = self.cluster.client()?;
         let folder = self.cluster.state.clone().or_else(seen::folder_of_user).ok_or_else(|| {
-            Failure::Usage("neither XDG_STATE_HOME nor HOME is set: say with --state where to keep the secret".into())
+            Failure::Usage(
+                "neither XDG_STATE_HOME nor HOME is set: pass --state with a directory for the TSIG key".into(),
+            )
         })?;
-        let busy =
-            |error| Failure::Usage(format!("cannot listen on {}: {error}; choose another by --listen", self.listen));
-        let udp = UdpSocket::bind(self.listen).await.map_err(busy)?;
-        let address = udp.local_addr().map_err(busy)?;
-        let tcp = TcpListener::bind(address).await.map_err(busy)?;
+        let (mut sockets, mut addresses) = (Vec::new(), Vec::new());
+        for &address in &self.listen {
+            let failed =
+                |error| Failure::Usage(format!("cannot listen on {address}: {error}; choose another with --listen"));
+            let only_v6 = self.listen.iter().any(|other| other.is_ipv4() && other.port() == address.port());
+            let (udp, tcp) = serve::bind(address, only_v6).map_err(failed)?;
+            addresses.push(udp.local_addr().map_err(failed)?);
+            sockets.push((udp, tcp));
+        }
+        let Some((&address, others)) = addresses.split_first() else {
+            return Err(Failure::Usage("--listen needs an address".into()));
+        };
         let folder = tools::folder(&folder, address);
         let secrets = tools::prepare(&folder, address).map_err(|error| Failure::Usage(error.to_string()))?;
-        // Whoever started it may have stopped listening.
-        let _ = std::io::stdout().write_all(introduction(address, &folder).as_bytes());
+        // Standard output may be closed.
+        let _ = std::io::stdout().write_all(introduction(address, others, &folder).as_bytes());
         let agent = Arc::new(Agent::new(client, keys, self.names, secrets));
+        let servers = sockets.into_iter().map(|(udp, tcp)| serve::serve(Arc::clone(&agent), udp, tcp));
         tokio::select! {
-            () = serve::serve(agent, udp, tcp) => {}
+            _ = join_all(servers) => {}
             () = stop(false) => {}
         }
         Ok(Report::accepted("", Value::Null))
     }
 }
 
-/// What to type for each tool.
-fn introduction(address: SocketAddr, folder: &Path) -> String {
+/// The startup message, with an example command for each client.
+fn introduction(address: SocketAddr, others: &[SocketAddr], folder: &Path) -> String {
     let (folder, ip, port) = (folder.display(), address.ip(), address.port());
+    let others: String = others.iter().map(|other| format!("Also listening on {other}.\n")).collect();
     format!(
-        "Listening on {address}. Have your tools use it:\n  \
+        "Listening on {address}. Example client commands:\n  \
          certbot certonly --dns-rfc2136 --dns-rfc2136-credentials {folder}/certbot.ini -d NAME\n  \
          (set -a; . {folder}/lego.env; lego --dns rfc2136 --dns.disable-cp --dns.resolvers {address} --email YOU --domains NAME run)\n  \
-         nsupdate -k {folder}/nsupdate.key    # its first line: server {ip} {port}\n\
-         The secret for others is in {folder}/tsig.key, as algorithm:name:secret.\n"
+         nsupdate -k {folder}/nsupdate.key    # first input line: server {ip} {port}\n\
+         For other clients, the TSIG key is in {folder}/tsig.key as algorithm:name:secret.\n{others}"
     )
 }
 
@@ -96,12 +107,12 @@ fn keys(paths: &[PathBuf]) -> Result<Vec<SecretKey>, Failure> {
             keys.push(keyfile::load(path)?);
             continue;
         }
-        let unreadable = |error| Failure::Usage(format!("{}: cannot be read: {error}", path.display()));
+        let unreadable = |error| Failure::Usage(format!("cannot read {}: {error}", path.display()));
         let entries = std::fs::read_dir(path).and_then(Iterator::collect::<Result<Vec<_>, _>>).map_err(unreadable)?;
         let mut files: Vec<PathBuf> = entries.into_iter().map(|entry| entry.path()).collect();
         files.retain(|file| file.extension().is_some_and(|extension| extension == "key"));
         if files.is_empty() {
-            return Err(Failure::Usage(format!("{}: no file named *.key in this folder", path.display())));
+            return Err(Failure::Usage(format!("{}: the directory contains no *.key files", path.display())));
         }
         files.sort();
         for file in files {
@@ -127,7 +138,19 @@ mod tests {
     async fn it_listens_to_other_machines_only_if_told_to() {
         let command = Command::parse_from("agent --key alice.key --listen 0.0.0.0:0".split(' '));
         let Err(Failure::Usage(message)) = command.args.run().await else { panic!("refused before anything is read") };
-        assert!(message.contains("--let-others-in"), "{message}");
+        assert!(message.contains("--allow-remote"), "{message}");
+    }
+
+    #[tokio::test]
+    async fn every_listen_address_is_checked() {
+        let command = Command::parse_from("agent --key alice.key --listen 127.0.0.1:0,[::]:0".split(' '));
+        let Err(Failure::Usage(message)) = command.args.run().await else { panic!("expected a usage error") };
+        assert!(message.starts_with("[::]:0 is not a loopback address"), "{message}");
+    }
+
+    #[test]
+    fn the_old_name_of_allow_remote_still_works() {
+        assert!(Command::parse_from("agent --key alice.key --let-others-in".split(' ')).args.allow_remote);
     }
 
     #[test]

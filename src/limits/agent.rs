@@ -1,17 +1,20 @@
-//! Limits of `torrens agent`, the local DNS server for an owner's tools.
+//! Limits of `torrens agent`.
 
-/// Bytes of a message that is read, over any transport: the longest that there can be (RFC 1035 §4.2.2).
+/// Maximum size of a request on any transport, in bytes (RFC 1035 §4.2.2).
 pub const MAX_AGENT_MESSAGE: usize = 65_535;
-/// Datagrams that are worked on at a time. Tools send one, wait, and send it again if nothing comes.
+/// Maximum number of UDP requests handled concurrently on each address. Further requests wait in the socket buffer.
 pub const MAX_AGENT_DATAGRAMS: usize = 64;
-/// Updates that are remembered, so that none is done twice: 10 minutes of more than one a second.
+/// Length of the TCP accept queue.
+pub const AGENT_BACKLOG: i32 = 1024;
+/// Maximum number of messages in one zone transfer. A title takes a few dozen at most.
+pub const MAX_AGENT_TRANSFER_MESSAGES: usize = 65_536;
+/// Number of updates kept for duplicate detection: more than one a second for 10 minutes.
 pub const MAX_REMEMBERED_UPDATES: usize = 1024;
-/// Times that a change is tried because somebody else changed the title meanwhile: of so many at a time each gets its
-/// turn.
+/// Maximum number of attempts at an update that conflicts with concurrent changes to the same title.
 pub const MAX_UPDATE_TRIES: usize = 8;
-/// Titles are changed one operation after the other; this many in turn at a time.
+/// Number of locks that serialize updates. Each title maps to one of them.
 pub const UPDATE_TURNS: usize = 64;
-/// Milliseconds that the last replicas have to serve a change that enough of them serve already: an authority that
-/// looks for a challenge's record may ask any. One that lies, or is far behind, costs every update as much, and some
-/// tools wait for two seconds in all.
+/// Milliseconds to wait for the remaining replicas to serve a confirmed change, because a CA may query any of them for
+/// a challenge record. A Byzantine or lagging replica adds this delay to every update, and some clients time out after
+/// two seconds.
 pub const SEEN_EVERYWHERE_MS: u64 = 500;
