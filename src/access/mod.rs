@@ -1,4 +1,4 @@
-//! Who may ask for what not everybody may: networks and keys, as operators write them.
+//! Access control by client subnet and TSIG key.
 
 mod tsig_key;
 
@@ -6,33 +6,21 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 pub use self::tsig_key::{TsigAlgorithm, TsigKey};
 use crate::zone::name::Name;
 
-/// An address, or a network such as `192.0.2.0/24`.
+/// An address, or a CIDR prefix such as `192.0.2.0/24`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Subnet {
-    address: IpAddr,
-    /// Leading bits that count.
-    bits: u8,
-}
+pub struct Subnet(IpNet);
 
 impl Subnet {
+    /// An IPv4-mapped IPv6 address counts as IPv4.
     pub fn contains(&self, client: IpAddr) -> bool {
-        match (self.address, client.to_canonical()) {
-            (IpAddr::V4(network), IpAddr::V4(client)) => {
-                let mask = u32::MAX.checked_shl(32 - u32::from(self.bits)).unwrap_or(0);
-                (network.to_bits() ^ client.to_bits()) & mask == 0
-            }
-            (IpAddr::V6(network), IpAddr::V6(client)) => {
-                let mask = u128::MAX.checked_shl(128 - u32::from(self.bits)).unwrap_or(0);
-                (network.to_bits() ^ client.to_bits()) & mask == 0
-            }
-            _ => false,
-        }
+        self.0.contains(&client.to_canonical())
     }
 }
 
@@ -40,19 +28,22 @@ impl FromStr for Subnet {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("{text:?} is no address or network: write 192.0.2.1, 192.0.2.0/24 or 2001:db8::/32");
-        let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-        let address: IpAddr = address.parse().map_err(|_| wrong())?;
-        let most = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.map_or(Ok(most), |bits| bits.parse().map_err(|_| wrong()))?;
-        let inside = |bit: u8| match address {
-            IpAddr::V4(address) => address.to_bits() >> (31 - bit) & 1 == 1,
-            IpAddr::V6(address) => address.to_bits() >> (127 - bit) & 1 == 1,
+        let invalid = || {
+            format!(
+                "{text:?} is not an IP address or prefix: expected a form like 192.0.2.1, 192.0.2.0/24 or 2001:db8::/32"
+            )
         };
-        if bits > most || (bits..most).any(inside) {
-            return Err(format!("{text:?} has bits beyond its length, or a length over {most}"));
+        // `IpNet`'s own parser accepts octets with leading zeros, which other programs read as octal.
+        let Some((address, length)) = text.split_once('/') else {
+            return text.parse::<IpAddr>().map(|address| Self(address.into())).map_err(|_| invalid());
+        };
+        let (address, length) = (address.parse().map_err(|_| invalid())?, length.parse().map_err(|_| invalid())?);
+        let prefix = IpNet::new(address, length)
+            .map_err(|_| format!("{text:?} has a prefix length over {}", IpNet::from(address).max_prefix_len()))?;
+        if prefix != prefix.trunc() {
+            return Err(format!("{text:?} has host bits set: the prefix is {}", prefix.trunc()));
         }
-        Ok(Self { address, bits })
+        Ok(Self(prefix))
     }
 }
 
@@ -72,11 +63,11 @@ impl From<Subnet> for String {
 
 impl fmt::Display for Subnet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.address, self.bits)
+        write!(f, "{}", self.0)
     }
 }
 
-/// Who may have something: those in a subnet, all of them or those who sign with a key.
+/// An access rule: clients in a subnet, optionally only those that sign with a given TSIG key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Access {
     pub subnet: Subnet,
@@ -85,7 +76,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// `key`: what the query was signed with, verified.
+    /// `key` names the TSIG key that the query was verified with.
     pub fn admits(&self, client: IpAddr, key: Option<&Name>) -> bool {
         self.subnet.contains(client) && (self.key.is_none() || self.key.as_ref() == key)
     }
@@ -117,5 +108,12 @@ mod tests {
             assert!(wrong.parse::<Subnet>().unwrap_err().contains(&format!("{wrong:?}")), "{wrong}");
         }
         assert_eq!("192.0.2.0/24".parse::<Subnet>().unwrap().to_string(), "192.0.2.0/24");
+    }
+
+    #[test]
+    fn a_bare_address_is_a_host_prefix_and_octal_is_rejected() {
+        assert_eq!("192.0.2.7".parse::<Subnet>().unwrap().to_string(), "192.0.2.7/32");
+        assert_eq!("2001:db8::1".parse::<Subnet>().unwrap().to_string(), "2001:db8::1/128");
+        assert!("010.0.0.0/8".parse::<Subnet>().is_err());
     }
 }

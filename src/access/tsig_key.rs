@@ -54,12 +54,12 @@ impl TsigKey {
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut parts = text.splitn(3, ':');
         let (Some(algorithm), Some(name), Some(secret)) = (parts.next(), parts.next(), parts.next()) else {
-            return Err("is no key: write algorithm:name:secret, as in hmac-sha256:transfer.example.:Base64".into());
+            return Err("invalid TSIG key: expected algorithm:name:secret, with the secret in Base64".into());
         };
         let algorithm = TsigAlgorithm::parse(algorithm)
-            .ok_or_else(|| "the algorithm is none of hmac-sha256, hmac-sha384 and hmac-sha512".to_string())?;
+            .ok_or_else(|| "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512".to_string())?;
         let absolute = format!("{}.", name.strip_suffix('.').unwrap_or(name));
-        let name = Name::parse(&absolute, None).map_err(|error| format!("the name of the key: {error}"))?;
+        let name = Name::parse(&absolute, None).map_err(|error| format!("the name of the key is invalid: {error}"))?;
         // Decoded into room for all of it, so that no copy is left behind by growing.
         let room = BASE64.decode_len(secret.len()).map_err(|_| "the secret is not Base64".to_string())?;
         let mut bytes = Zeroizing::new(vec![0; room]);
@@ -67,7 +67,7 @@ impl TsigKey {
             BASE64.decode_mut(secret.as_bytes(), &mut bytes).map_err(|_| "the secret is not Base64".to_string())?;
         bytes.truncate(length);
         if !(MIN_TSIG_SECRET..=MAX_TSIG_SECRET).contains(&length) {
-            return Err(format!("the secret has {length} bytes, of {MIN_TSIG_SECRET} to {MAX_TSIG_SECRET}"));
+            return Err(format!("the secret has {length} bytes; expected {MIN_TSIG_SECRET} to {MAX_TSIG_SECRET}"));
         }
         Ok(Self { name, algorithm, secret: bytes })
     }
@@ -102,8 +102,8 @@ mod tests {
     #[test]
     fn what_is_no_key_is_refused_without_its_secret() {
         for (text, reason) in [
-            ("", "is no key"),
-            ("hmac-sha256:name", "is no key"),
+            ("", "invalid TSIG key"),
+            ("hmac-sha256:name", "invalid TSIG key"),
             ("hmac-md5:name:MDEyMzQ1Njc4OWFiY2RlZg==", "the algorithm"),
             ("hmac-sha256:a..b:MDEyMzQ1Njc4OWFiY2RlZg==", "the name"),
             ("hmac-sha256:name:MDEyMzQ1Njc4OWFiY2RlZg", "not Base64"),

@@ -521,12 +521,12 @@ key = "replica0.example."
             ("\"[::1]:53", "\"[::1]", "replica.toml:23: expected IP:PORT or {"),
             ("tsig_keys = \"tsig.keys\"", "", "replica.toml:22: key `k.example` requires a key file: set `tsig_keys`"),
             ("catalog.example.", "catalog..", "replica.toml:25: invalid domain name `catalog..`"),
-            ("198.51.100.0/24", "198.51.100.0/33", "replica.toml:26: \"198.51.100.0/33\" has bits beyond its length"),
-            ("127.0.0.0/8", "localhost", "replica.toml:30: \"localhost\" is no address or network"),
+            ("198.51.100.0/24", "198.51.100.0/33", "replica.toml:26: \"198.51.100.0/33\" has a prefix length over 32"),
+            ("127.0.0.0/8", "localhost", "replica.toml:30: \"localhost\" is not an IP address or prefix"),
             ("torrens:dns", "torrens:", "replica.toml:4: invalid user `torrens:`"),
             ("operator = \"U", "operator = \"\\n", "replica.toml:34: `operator` must be one line of 1 to 64 bytes"),
             ("https://u", "javascript://u", "replica.toml:35: `page` must be a URL that starts with https://"),
-            ("192.0.2.0/24", "192.0.2.1/24", "replica.toml:33: \"192.0.2.1/24\" has bits beyond its length"),
+            ("192.0.2.0/24", "192.0.2.1/24", "replica.toml:33: \"192.0.2.1/24\" has host bits set"),
         ] {
             let error = read(&SOUND.replace(from, to)).unwrap_err();
             assert!(error.starts_with(expected), "{to}: {error}");
