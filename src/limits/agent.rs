@@ -6,6 +6,8 @@ pub const MAX_AGENT_MESSAGE: usize = 65_535;
 pub const MAX_AGENT_DATAGRAMS: usize = 64;
 /// Length of the TCP accept queue.
 pub const AGENT_BACKLOG: i32 = 1024;
+/// Attempts to find a port that is free for both UDP and TCP, when listening on port 0.
+pub const AGENT_BIND_ATTEMPTS: usize = 16;
 /// Maximum number of messages in one zone transfer. A title takes a few dozen at most.
 pub const MAX_AGENT_TRANSFER_MESSAGES: usize = 65_536;
 /// Number of updates kept for duplicate detection: more than one a second for 10 minutes.
