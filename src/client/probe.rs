@@ -1,7 +1,7 @@
 //! Whether replicas serve signed answers yet, and if not, how far they are: a question to the API of each, and one over
 //! DNS, as a validator would send it.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use axum::http::StatusCode;
@@ -69,7 +69,8 @@ impl<'c> Probe<'c> {
 
 async fn serves_signed(server: SocketAddr, zone: &Name) -> bool {
     let exchange = async {
-        let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?;
+        let local: IpAddr = if server.is_ipv4() { [0; 4].into() } else { [0; 16].into() };
+        let socket = UdpSocket::bind((local, 0)).await?;
         socket.connect(server).await?;
         socket.send(&query(0x706f, zone, Rtype::SOA)).await?;
         let mut answer = [0; 1232];

@@ -1,6 +1,6 @@
 //! One DNS query, its answer read by another implementation than ours and validated under the zone's key.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use hickory_proto::op::{Message, ResponseCode};
@@ -28,6 +28,10 @@ impl Resolver {
     /// The A records at `name`, with a signature that holds.
     pub async fn addresses(&mut self, server: SocketAddr, zone: &Zone, name: &Name) -> Result<Vec<Ipv4Addr>, String> {
         const ATTEMPTS: usize = 5;
+        if self.socket.local_addr().is_ok_and(|local| local.is_ipv4() != server.is_ipv4()) {
+            let local: IpAddr = if server.is_ipv4() { [0; 4].into() } else { [0; 16].into() };
+            self.socket = UdpSocket::bind((local, 0)).await.map_err(|error| error.to_string())?;
+        }
         for _ in 0..ATTEMPTS {
             self.id = self.id.wrapping_add(1);
             let within = Duration::from_millis(PROBE_TIMEOUT_MS);
