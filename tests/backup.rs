@@ -1,6 +1,7 @@
 //! A replica's directory is copied while it runs, and started again from the copy.
 
 use std::fs;
+use std::path::Path;
 
 use crate::support::dns::{dig, try_dig};
 use crate::support::eventually;
@@ -19,7 +20,7 @@ fn a_replica_comes_back_from_a_backup_that_was_made_while_it_ran() {
     };
     let said = backup().unwrap();
     assert!(said.contains("at height"), "{said}");
-    assert!(backup().unwrap_err().contains("exists already"));
+    assert!(backup().unwrap_err().contains("already exists"));
 
     // What is ordered meanwhile the copy does not know.
     bed.run_with("title set alice.names.example. --key alice.key", &["www 300 A 192.0.2.7"]).ok();
@@ -33,6 +34,25 @@ fn a_replica_comes_back_from_a_backup_that_was_made_while_it_ran() {
         let is_up = word["answered"] == true && status["troubles"].as_array().is_some_and(Vec::is_empty);
         if is_up { Ok(()) } else { Err(status.to_string()) }
     });
+}
+
+#[test]
+fn a_backup_keeps_every_address_of_a_listen_list() {
+    let bed = Testbed::start(&[]);
+    bed.key("alice");
+    bed.run("title register alice.names.example. --key alice.key").ok();
+    let (home, out) = (bed.path("replica-1"), bed.folder.path().join("backup"));
+    let read = |directory: &Path| -> toml::Table {
+        fs::read_to_string(directory.join("replica.toml")).unwrap().parse().unwrap()
+    };
+    // The replica is not restarted, so nothing binds these addresses.
+    let mut config = read(&home);
+    for (key, port) in [("dns", 5300), ("http", 5304), ("peers", 5305)] {
+        config["listen"][key] = vec![format!("127.0.0.1:{port}"), format!("[::1]:{port}")].into();
+    }
+    fs::write(home.join("replica.toml"), config.to_string()).unwrap();
+    Run::of(torrens().args(["backup", "--dir"]).arg(&home).arg("--out").arg(&out)).ok();
+    assert_eq!(read(&out)["listen"], config["listen"]);
 }
 
 #[test]
@@ -104,7 +124,7 @@ fn a_network_that_begins_anew_from_one_replica_has_the_same_owners() {
     let out = bed.folder.path().join("zones");
     let export = || Run::of(torrens().args(["zone", "export"]).arg(bed.path("replica-3")).arg("--out").arg(&out));
     let said = export().ok();
-    assert!(said.contains("names.example.zone") && said.contains("1 names with an owner's key"), "{said}");
+    assert!(said.contains("names.example.zone") && said.contains("1 names with an owner key"), "{said}");
     assert_eq!(export().code, 2, "nothing is overwritten");
 
     let file = out.join("names.example.zone");

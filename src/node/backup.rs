@@ -17,7 +17,7 @@ use indicatif::{HumanBytes, ProgressBar};
 
 pub(crate) use self::verify::{Keys, Verified, verify};
 use super::ceremony::GENESIS_FILE;
-use crate::config::ReplicaConfig;
+use crate::config::{ReplicaConfig, ReplicaFile};
 use crate::replica::heads::SignedHead;
 use crate::replica::recovery::stored_progress;
 use crate::store::rocks::{PinnedDatabase, RocksStore};
@@ -44,11 +44,11 @@ pub fn run(home: &Path, out: &Path) -> anyhow::Result<Backup> {
 
 /// As [`run`], reporting to `bar`. `out` appears only when the backup is complete.
 pub(crate) fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Result<Backup> {
-    let config = ReplicaConfig::read(&home.join("replica.toml"))?;
+    let file = ReplicaFile::read(&home.join("replica.toml"))?;
     if out.exists() {
         bail!("{} already exists: each backup needs a new directory", out.display());
     }
-    let database = PinnedDatabase::open(&config.data)?;
+    let database = PinnedDatabase::open(&file.config.data)?;
     let cannot_create = || format!("cannot create {}", out.display());
     let absolute = std::path::absolute(out).with_context(cannot_create)?;
     let parent = absolute.parent().with_context(cannot_create)?;
@@ -58,7 +58,7 @@ pub(crate) fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Resu
         .permissions(Permissions::from_mode(0o700))
         .tempdir_in(parent)
         .with_context(cannot_create)?;
-    let backup = copy_all(home, config, database, partial.path(), bar)?;
+    let backup = copy_all(home, file, database, partial.path(), bar)?;
     fs::rename(partial.path(), out).with_context(cannot_create)?;
     partial.disable_cleanup(true);
     fs::File::open(parent)?.sync_all()?;
@@ -67,13 +67,13 @@ pub(crate) fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Resu
 
 fn copy_all(
     home: &Path,
-    config: ReplicaConfig,
+    file: ReplicaFile,
     database: PinnedDatabase,
     out: &Path,
     bar: &ProgressBar,
 ) -> anyhow::Result<Backup> {
     let total = database.bytes();
-    let mut bytes = total + copy_config(home, config, out)?;
+    let mut bytes = total + copy_config(home, file, out)?;
     for name in FILES.iter().filter(|name| home.join(name).exists()) {
         bytes += copy(&home.join(name), &out.join(name)).with_context(|| format!("cannot copy {name}"))?;
     }
@@ -115,17 +115,17 @@ fn referenced_files(config: &mut ReplicaConfig) -> impl Iterator<Item = (&'stati
 
 /// Copies the configuration and the files that it refers to, and points it at the copies. A file inside the
 /// replica's directory keeps its name, so that certificate renewal still finds it after a restore.
-fn copy_config(home: &Path, mut config: ReplicaConfig, out: &Path) -> anyhow::Result<u64> {
+fn copy_config(home: &Path, mut file: ReplicaFile, out: &Path) -> anyhow::Result<u64> {
     let mut bytes = 0;
-    for (fallback, path) in referenced_files(&mut config) {
+    for (fallback, path) in referenced_files(&mut file.config) {
         let inside = path.strip_prefix(home).ok().filter(|name| name.iter().all(|part| part != ".."));
         let name = inside.unwrap_or(Path::new(fallback)).to_path_buf();
         fs::create_dir_all(out.join(&name).parent().unwrap_or(out))?;
         bytes += copy(path, &out.join(&name)).with_context(|| format!("cannot copy {}", path.display()))?;
         *path = name;
     }
-    config.data = "data".into();
-    config.write(&out.join("replica.toml"))?;
+    file.config.data = "data".into();
+    file.write(&out.join("replica.toml"))?;
     Ok(bytes)
 }
 
