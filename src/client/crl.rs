@@ -50,7 +50,7 @@ impl Client {
         let found = newest.filter(|_| enough).map(|(_, list)| list.to_vec());
         found.ok_or_else(|| {
             self.not_confirmed(format!(
-                "{} replicas returned a current CRL, and {need} are needed; the first CRL is issued with the first \
+                "{} replicas returned a current CRL (required: {need}); the first CRL is issued with the first \
                  certificate",
                 from.len()
             ))

@@ -166,7 +166,7 @@ impl Client {
         let Submission::Confirmed(confirmed) = done else { return };
         for (id, report) in tally.contradicting(&confirmed.outcome) {
             let evidence = serde_json::to_vec(report).expect("reports always encode");
-            self.liars.note(id, "reporting an outcome that f + 1 other replicas contradict", &evidence);
+            self.liars.note(id, "conflicting outcome", &evidence);
         }
     }
 
@@ -291,7 +291,7 @@ mod tests {
         let client = Client::new(cluster, crate::client::seen::Seen::in_memory());
         let turn = Digest([7; 32]);
         let before = client.ranked(&turn);
-        client.liars.note(before[0], "reporting another outcome", b"{}");
+        client.liars.note(before[0], "conflicting outcome", b"{}");
         let after = client.ranked(&turn);
         assert_eq!(after, [&before[1..], &before[..1]].concat());
         assert_eq!(first_carriers(&client.cluster.committee, &after), 2, "f + 1 others");

@@ -398,12 +398,12 @@ impl Committee {
         }
     }
 
-    /// How many must say the same to be believed: for messages to people.
+    /// The matching replies that a client needs, as a noun phrase to follow "required:" in a message.
     pub fn kernel_in_words(&self) -> String {
         if self.is_threshold() {
             self.kernel_threshold().to_string()
         } else {
-            "set with a correct replica in it".into()
+            "a set that includes a correct replica".into()
         }
     }
 

@@ -123,7 +123,8 @@ impl Tally {
     pub(super) fn why_not(&self) -> String {
         let replicas = self.committee.len();
         let mut why = format!(
-            "{} of {replicas} replicas admitted the operation, {} rejected it and {} reported an outcome, but no {} replies matched",
+            "{} of {replicas} replicas admitted the operation, {} rejected it and {} reported an outcome, but too \
+             few replies matched (required: {})",
             self.acknowledged.len(),
             self.refused.len(),
             self.outcomes.len(),
