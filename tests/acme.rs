@@ -50,7 +50,7 @@ impl Clients {
         let mut words = said.split(|c: char| c.is_whitespace() || "`\"".contains(c));
         let uri = words.find(|word| word.contains("/acme/acct/")).unwrap_or_else(|| panic!("no account: {said}"));
         let run = self.bed.run(&format!("title allow-acme {NAME} --key alice.key --account {uri}"));
-        assert!(run.code == 0 && run.err.contains("one replica's word"), "{run:?}");
+        assert!(run.code == 0 && run.err.contains("came from a single replica"), "{run:?}");
     }
 
     /// When the first certificate in a file is to be renewed (RFC 9773).
@@ -216,11 +216,11 @@ fn stock_clients_get_and_renew_certificates_while_one_replica_is_down_and_one_li
 
     steps.next("names of others, and what is no name");
     for (name, why) in [
-        ("bob.names.example", "there is no title bob.names.example."),
-        ("www.bob.names.example", "there is no title bob.names.example."),
-        ("names.example", "names.example. is a zone of this service"),
-        ("example.org", "choose a name beneath names.example."),
-        ("xn--a.alice.names.example", "xn--a stands for no label"),
+        ("bob.names.example", "bob.names.example. is not registered"),
+        ("www.bob.names.example", "bob.names.example. is not registered"),
+        ("names.example", "names.example. is a zone of this cluster"),
+        ("example.org", "choose a name under names.example."),
+        ("xn--a.alice.names.example", "xn--a starts with xn-- but is not valid Punycode"),
         ("a_b.alice.names.example", "letters, digits"),
         ("192.0.2.1", "number"),
     ] {
@@ -308,7 +308,7 @@ fn who_asks_for_too_much_through_a_proxy_keeps_nobody_else_from_a_certificate() 
     );
     let statuses = clients.run("curl", &flood).ok();
     assert!(statuses.starts_with("400\n") && statuses.trim_end().ends_with("429"), "{statuses}");
-    assert!(clients.bed.text("answer").contains("come again in"));
+    assert!(clients.bed.text("answer").contains("retry in"));
 
     steps.next("acme-tiny");
     clients.run("openssl", "genrsa -out tiny-account.key 2048").ok();

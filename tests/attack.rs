@@ -74,7 +74,7 @@ fn one_replica_lies() {
     bed.key("alice");
     bed.key("bob");
     bed.run(&format!("title register {ALICE} --key alice.key")).ok();
-    bed.run(&format!("title register {ALICE} --key bob.key")).refused("is taken");
+    bed.run(&format!("title register {ALICE} --key bob.key")).refused("is already registered");
     for last in 1..6 {
         let record = format!("@ 0 A 192.0.2.{last}");
         bed.run_with(&format!("title set {ALICE} --key alice.key"), &[&record]).ok();
@@ -110,7 +110,7 @@ fn one_replica_burdens_the_others() {
         fs::write(bed.path("replica-3/liar"), burden).unwrap();
         eventually("the corrupt replica to know", || {
             let log = bed.text("replica-3/log");
-            let told = log.lines().filter(|line| line.contains("another conduct")).count();
+            let told = log.lines().filter(|line| line.contains("switching Byzantine strategy")).count();
             if told == last { Ok(()) } else { Err(log) }
         });
         for change in 0..5 {
@@ -128,7 +128,7 @@ fn one_replica_burdens_the_others() {
 fn a_second_process_is_refused(bed: &Testbed) {
     let pid = bed.pid(1);
     Run::of(torrens().arg("replica").arg("--dir").arg(bed.path("replica-1")))
-        .wrong("another process runs on this data");
+        .wrong("another process is using this data");
     assert_eq!(bed.pid(1), pid, "the first process's number is left alone");
     assert!(is_running(pid));
 }

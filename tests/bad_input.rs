@@ -96,7 +96,7 @@ fn a_replica_without_room_says_so_and_leaves_all_as_it_is(bed: &Testbed) {
     let mut full = Command::new("unshare");
     full.args(["--user", "--map-root-user", "--mount", "sh", "-c", script, "sh"]).arg(&data).arg(&copy);
     let full = Run::of(full.arg(env!("CARGO_BIN_EXE_torrens")).args(["replica", "--dir"]).arg(&home));
-    full.wrong("the disk is full. Make room, 32 MiB at least, and start again");
+    full.wrong("the disk is full. Free at least 32 MiB and restart");
     fs::remove_dir(&data).unwrap();
     fs::rename(&copy, &data).unwrap();
 }
@@ -153,7 +153,7 @@ fn broken_keys_are_named_with_their_line(bed: &Testbed) {
     genesis[end - 2 * RSA_MODULUS_BYTES..end].rotate_left(RSA_MODULUS_BYTES);
     fs::write(home.join("genesis"), &genesis).unwrap();
     let begin_anew = Run::of(torrens().args(["replica", "--lost-disk", "--dir"]).arg(&home));
-    begin_anew.wrong("the genesis: key of the certificate authority");
+    begin_anew.wrong("invalid CA key in the genesis file");
 }
 
 /// Whatever it is that ends a replica: its keys are in no file.
@@ -297,7 +297,7 @@ fn operations_that_cannot_be_are_turned_away_on_admission(bed: &Testbed) {
     let misplaced =
         Operation { zone: Name::parse("example.org.", None).unwrap(), ..operation(bed, 0, Action::Register) };
     assert_eq!(code(&sign(bed, misplaced).to_bytes()), (400, "wrong-zone".into()));
-    bed.run("title show dave.names.example.").refused("nobody holds");
+    bed.run("title show dave.names.example.").refused("is not registered");
 }
 
 fn what_depends_on_the_state_is_refused_with_a_position(bed: &Testbed) {

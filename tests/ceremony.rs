@@ -95,7 +95,7 @@ fn four_operators_make_the_keys_of_a_network_together_and_run_it() {
     let mut first = operators.join(0, "plan.toml");
     eventually("the first waits for the others by name", || {
         let said = operators.said(0);
-        let is_named = |name: &&str| said.contains(&format!("no link to {name} at 127.0.0.1:"));
+        let is_named = |name: &&str| said.contains(&format!("cannot connect to {name} at 127.0.0.1:"));
         if NAMES[1..].iter().all(is_named) { Ok(()) } else { Err(said) }
     });
     let mut joining: Vec<Process> = (1..4).map(|id| operators.join(id, "plan.toml")).collect();
@@ -106,14 +106,14 @@ fn four_operators_make_the_keys_of_a_network_together_and_run_it() {
     let cluster = |id: u16| fs::read_to_string(operators.dir(id).join("cluster.toml")).unwrap();
     assert!((1..4).all(|id| cluster(id) == cluster(0)), "clients of all operators get the same file");
     let card = ["operator", "new", "--name", "X", "--address", "127.0.0.1", "--dir"];
-    Run::of(torrens().args(card).arg(operators.dir(0))).wrong("is there already");
+    Run::of(torrens().args(card).arg(operators.dir(0))).wrong("already exists");
     let again = Run::of(
         torrens()
             .args(["network", "join", "--dir"])
             .arg(operators.dir(0))
             .arg(operators.folder.path().join("plan.toml")),
     );
-    again.wrong("has joined already");
+    again.wrong("has already joined");
 
     let start = |id: u16| {
         Process::start(
@@ -138,7 +138,7 @@ fn four_operators_make_the_keys_of_a_network_together_and_run_it() {
     assert!(registered.ok().contains("accepted"));
 
     let joined = fs::read_to_string(operators.folder.path().join("joined-0")).unwrap();
-    let fingerprint = joined.split("own way: ").nth(1).unwrap().lines().next().unwrap();
+    let fingerprint = joined.split("independently: ").nth(1).unwrap().lines().next().unwrap();
     anybody_takes_up_the_network_by_its_fingerprint(&operators, fingerprint);
 }
 
@@ -161,7 +161,7 @@ fn anybody_takes_up_the_network_by_its_fingerprint(operators: &Operators, finger
     let changed = operators.folder.path().join("changed.toml");
     fs::write(&changed, text.replacen("api = \"127.0.0.1", "api = \"192.0.2.1", 1)).unwrap();
     let changed = changed.display().to_string();
-    run(&["trust", "add", &changed, "--fingerprint", fingerprint]).wrong("changed after its members signed it");
+    run(&["trust", "add", &changed, "--fingerprint", fingerprint]).wrong("changed after the operators signed it");
 }
 
 /// With its dealing stored and nothing said, and again when it has agreed: by then the others may have finished.
@@ -202,7 +202,7 @@ fn an_address_that_leads_to_somebody_else_is_told() {
     let _somebody = others.join(3, "plan.toml");
     eventually("the member is told", || {
         let said = operators.said(0);
-        if said.contains("somebody else than Archive answers at 127.0.0.1:") { Ok(()) } else { Err(said) }
+        if said.contains("does not authenticate as Archive") { Ok(()) } else { Err(said) }
     });
 }
 
@@ -222,14 +222,14 @@ fn members_whose_plans_differ_say_so_and_do_nothing() {
     fs::write(operators.folder.path().join("other.toml"), format!("{text}# edited\n")).unwrap();
     let (_right, mut wrong) = (operators.join(1, "plan.toml"), operators.join(2, "other.toml"));
     for (id, other) in [(1, "Exchange point"), (2, "University")] {
-        let said = || operators.said(id).contains(&format!("{other} has another plan")).then_some(());
+        let said = || operators.said(id).contains(&format!("{other} has a different plan")).then_some(());
         eventually("both say so", || said().ok_or_else(|| operators.said(id)));
     }
     // One alone may lie. Of two, one is right.
     assert!(wrong.ended().is_none());
     let _another = operators.join(3, "plan.toml");
     let status = eventually("who has the wrong one ends", || wrong.ended().ok_or_else(|| operators.said(2)));
-    assert!(!status.success() && operators.said(2).contains("join with the same file"), "{}", operators.said(2));
+    assert!(!status.success() && operators.said(2).contains("join with the same plan file"), "{}", operators.said(2));
     assert!((1..4).all(|id| !operators.dir(id).join("secrets.key").exists()));
     // It comes with the right one, and all finish.
     let mut members = [operators.join(0, "plan.toml"), operators.join(2, "plan.toml")];
@@ -250,8 +250,8 @@ fn a_replica_whose_keys_are_locked_starts_with_the_passphrase_alone() {
         Run::of(torrens().args(["operator", command, "--passphrase-file", file, "--dir"]).arg(&home))
     };
     operator("lock", &file).ok();
-    operator("lock", &file).wrong("locked already");
-    operator("unlock", &other).wrong("another passphrase locked it");
+    operator("lock", &file).wrong("already locked");
+    operator("unlock", &other).wrong("wrong passphrase");
     Run::of(torrens().args(["replica", "--dir"]).arg(&home)).wrong("--passphrase-file");
     let _replica = bed.start_replica_with(1, &["--passphrase-file", &file]);
     eventually("it answers", || try_dig(bed.dns(1), "names.example. SOA").map(drop));

@@ -99,7 +99,7 @@ fn stock_clients_meet_challenges_with_the_tools_they_have_while_one_replica_is_d
     check(&owner, &format!("two.{NAME}"), &format!("uacme/two.{NAME}/cert.pem"));
     for replica in [0, 2, 3] {
         let run = uacme("stolen", replica, &format!("issue three.{NAME}"));
-        assert!(run.code != 0 && run.err.contains("has another one now"), "{run:?}");
+        assert!(run.code != 0 && run.err.contains("has changed to another key"), "{run:?}");
     }
     steps.next("end");
 }
@@ -133,7 +133,7 @@ fn a_challenge_is_met_by_a_record_of_the_owners_and_by_nothing_else() {
     let invalid = authorization(&client, 0);
     assert_eq!((&invalid["status"], &invalid["challenges"]), (&json!("invalid"), &json!([failed])));
     let refusal = failed["error"]["detail"].as_str().unwrap();
-    let text = refusal.split_once(" says ").unwrap().1.split(':').next().unwrap();
+    let text = refusal.split_once(" contains ").unwrap().1.split(':').next().unwrap();
     bed.run_with(&format!("title set {NAME} --key alice.key"), &[&format!("_acme-challenge 60 TXT {text}")]).ok();
     let answer = client.post(challenge, "{}");
     assert!(answer.header("link").is_some_and(|link| link.ends_with("rel=\"up\"")), "{answer:?}");
@@ -195,7 +195,7 @@ fn an_account_gets_another_key_and_the_old_one_is_good_for_nothing() {
         fs::write(bed.file("account.json"), key_file(number)).unwrap();
         bed.run(&format!("title allow-acme {NAME} --key alice.key --account-key account.json {more}"))
     };
-    allow(1, "").refused("has another one now");
+    allow(1, "").refused("account key has been replaced");
     allow(3, "--no-more").ok();
     eventually("an order that has to wait", || match client.order(&[NAME]).ok()["status"].as_str() {
         Some("pending") => Ok(()),

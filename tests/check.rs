@@ -119,5 +119,5 @@ fn what_cannot_be_checked_is_wrong_usage() {
     let help = Run::of(torrens().args(["check", "--help"])).ok();
     assert!(help.contains("Examples:") && help.contains("withholding"), "{help}");
     let bed = Testbed::start(&[]);
-    bed.run("check other.example.").wrong("other.example. is no zone of this cluster");
+    bed.run("check other.example.").wrong("other.example. is not a zone of this cluster");
 }

@@ -14,8 +14,8 @@ use torrens::config::SecretBundle;
 
 const ZONE: &str = "names.example.";
 const ALICE: &str = "alice.names.example.";
-const JOINED: &str = "joined at a signed head";
-const DAMAGED: &str = "the stored state is damaged, and is copied from the others";
+const JOINED: &str = "state sync completed at a signed state root";
+const DAMAGED: &str = "the stored state is damaged; restoring it by state sync";
 
 /// A testbed of which some replicas were started again by hand.
 struct Bed {
@@ -301,7 +301,7 @@ fn in_a_quiet_network_a_disk_is_replaced_then_another_then_one_replica_goes_down
     // Clients refuse what is older than they saw.
     fs::remove_dir_all(bed.bed.folder.path().join("torrens")).unwrap();
     let waiting = |bed: &Bed| -> Vec<u16> {
-        (0..4).filter(|&replica| bed.readiness(replica).1.contains("--speak-at-once")).collect()
+        (0..4).filter(|&replica| bed.readiness(replica).1.contains("--skip-startup-check")).collect()
     };
     eventually("some to wait", || if waiting(&bed).len() > 1 { Ok(()) } else { Err("they do not".into()) });
     steps.next("they are told to speak");

@@ -242,7 +242,7 @@ fn every_transport_gives_the_same_answers_and_shows_the_newest_certificate() {
     let log = served.bed.path("replica-1/log");
     eventually("a word of it in the log", || {
         let text = fs::read_to_string(&log).unwrap();
-        if text.contains("the one before stays") { Ok(()) } else { Err(support::tail(&log)) }
+        if text.contains("keeping the previous one") { Ok(()) } else { Err(support::tail(&log)) }
     });
     assert_eq!(served.shown(&ca).unwrap(), third);
     steps.next("end");

@@ -81,9 +81,9 @@ fn first_light() {
 fn who_asks_for_another_network_is_told_how(bed: &Testbed) {
     let run =
         |dir: &str, options: &[&str]| Run::of(torrens().arg("testbed").arg("--dir").arg(bed.path(dir)).args(options));
-    run("", &["--replicas", "7"]).wrong("was made with 4 replicas");
+    run("", &["--replicas", "7"]).wrong("was created with 4 replicas");
     run("", &["--port-base", "9"]).wrong("another --dir");
-    run("", &["--zone", "zones/types.example.zone"]).wrong("was made with names.example.");
+    run("", &["--zone", "zones/types.example.zone"]).wrong("was created with names.example.");
     let port = bed.dns(0);
     let _somebody = std::net::UdpSocket::bind(("127.0.0.1", port)).unwrap();
     run("other", &["--port-base", &port.to_string()]).wrong("choose other ports");
@@ -325,23 +325,23 @@ fn only_changed_rrsets_are_signed_again(bed: &Testbed) {
 
 fn others_are_refused(bed: &Testbed) {
     let before = bed.json(&format!("title show {ALICE}"), &[])["title"].clone();
-    bed.run(&format!("title register {ALICE} --key bob.key")).refused("is taken");
-    bed.run("title register www.names.example. --key bob.key").refused("is taken");
+    bed.run(&format!("title register {ALICE} --key bob.key")).refused("is already registered");
+    bed.run("title register www.names.example. --key bob.key").refused("is already registered");
     bed.run_with(&format!("title set {ALICE} --key bob.key"), &["@ A 192.0.2.66"]).refused("does not own");
-    bed.run(&format!("title accept {ALICE} --key bob.key")).refused("is offered to nobody");
+    bed.run(&format!("title accept {ALICE} --key bob.key")).refused("has no pending transfer offer");
     bed.run("title register deep.carol.names.example. --key bob.key").refused("one label below");
     bed.run("title register _x.names.example. --key bob.key").refused("reserved");
     bed.run(&format!("title register {ZONE} --key bob.key")).refused("is a zone");
     bed.run_with("title set carol.names.example. --key bob.key", &["@ A 192.0.2.66"]).refused("title register");
     let set = format!("title set {ALICE} --key alice.key");
-    bed.run_with(&set, &["www.names.example. A 192.0.2.66"]).refused("does not lie within");
+    bed.run_with(&set, &["www.names.example. A 192.0.2.66"]).refused("is outside the title");
     bed.run_with(&set, &["@ A 192.0.2.666"]).refused("192.0.2.666");
     bed.run_with(&set, &["@ NOTYPE x"]).refused("NOTYPE");
     bed.run_with(&set, &["@ CNAME www.names.example."]).refused("CNAME");
     bed.run_with(&set, &["@ SOA . . 1 1 1 1 1"]).refused("SOA");
     let many: Vec<String> = (0..900).map(|at| format!("n{at} TXT {}", "x".repeat(80))).collect();
     bed.run_with(&set, &many.iter().map(String::as_str).collect::<Vec<_>>()).refused("bytes");
-    bed.run("title show carol.names.example.").refused("nobody holds");
+    bed.run("title show carol.names.example.").refused("is not registered");
     let refused = bed.run(&format!("title register {ALICE} --key bob.key --json"));
     let outcome: serde_json::Value = serde_json::from_str(&refused.out).unwrap();
     assert_eq!((refused.code, outcome["code"].as_str()), (1, Some("name-taken")), "{outcome}");
@@ -350,7 +350,7 @@ fn others_are_refused(bed: &Testbed) {
 }
 
 fn wrong_usage_is_exit_2(bed: &Testbed) {
-    bed.run("title register carol.example.org. --key bob.key").wrong("lies in no zone");
+    bed.run("title register carol.example.org. --key bob.key").wrong("is not in any of this cluster's zones");
     bed.run("title register carol.names.example. --key nobody.key").wrong("nobody.key");
     bed.run("title register not..aname --key bob.key").wrong("not..aname");
     bed.run(&format!("title set {ALICE} --key alice.key")).wrong("RECORD");

@@ -101,8 +101,8 @@ fn a_policy_that_would_serve_expired_signatures_is_refused_before_anything_is_de
         assert!(!bed.join("cluster.toml").exists() && !bed.join("replica-0").exists());
     };
     let zone_text = "$ORIGIN names.example.\n@ 1h SOA ns hostmaster 1 3h 1h 1w 5m\n@ 1h NS ns\nns 1h A 192.0.2.1\n";
-    refused("[default]\nmax-ttl = \"6d\"", zone_text, "could expire in a cache before its TTL");
-    refused("[zone.other]\nheartbeat = 60", zone_text, "none of the zones");
+    refused("[default]\nmax-ttl = \"6d\"", zone_text, "a cached RRSIG could expire before its TTL");
+    refused("[zone.other]\nheartbeat = 60", zone_text, "not one of the zones");
     let taken = zone_text.to_owned() + "_heartbeat 1h TXT mine\n";
-    refused("", &taken, "where its heartbeat is to stand");
+    refused("", &taken, "which is reserved for the heartbeat");
 }

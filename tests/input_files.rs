@@ -102,7 +102,7 @@ fn keys_and_cards_survive_transit() {
     fs::write(directory.join("card"), &card).unwrap();
     assert_copies_match(directory, "card", "operator card card");
     fs::write(directory.join("card"), format!("Hello,\n{}", &card[..200])).unwrap();
-    run(directory, "operator card card").wrong("card:2: the card was cut or changed");
+    run(directory, "operator card card").wrong("card:2: the card is truncated or altered");
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn a_failed_plan_names_its_input_and_leaves_no_files() {
         assert_eq!(fs::read_dir(directory).unwrap().count(), 2, "{option}");
     }
     fs::write(directory.join("plan.toml"), "earlier").unwrap();
-    run(directory, &plan).wrong("plan.toml: exists already");
+    run(directory, &plan).wrong("plan.toml: already exists");
     assert!(!directory.join("plan.registry.key").exists());
     assert_eq!(fs::read_to_string(directory.join("plan.toml")).unwrap(), "earlier");
 }
@@ -135,11 +135,11 @@ fn commands_that_write_two_files_write_both_or_neither() {
     let export = "key export owner.key --name v.example";
     let private = directory.join(run(directory, export).ok().trim());
     fs::remove_file(&private).unwrap();
-    run(directory, export).wrong("exists already");
+    run(directory, export).wrong("already exists");
     assert!(!private.exists());
 
     fs::write(directory.join("card"), "").unwrap();
-    run(directory, "operator new --name Member --address 192.0.2.1 --dir .").wrong("exists already");
+    run(directory, "operator new --name Member --address 192.0.2.1 --dir .").wrong("already exists");
     assert!(!directory.join("member.key").exists());
 }
 
@@ -184,7 +184,7 @@ fn cluster_file(bed: &Testbed) {
     fs::write(bed.file("copy.toml"), original.replacen("127.0.0.1", "127.0.0.2", 1)).unwrap();
     for (_, bytes) in copies(&directory.join("copy.toml")) {
         fs::write(bed.file("copy.toml"), bytes).unwrap();
-        run(directory, &add).wrong("changed after its members signed it");
+        run(directory, &add).wrong("changed after the operators signed it");
     }
 }
 
@@ -194,7 +194,7 @@ fn receipts(bed: &Testbed) {
     let original = fs::read_to_string(bed.file("receipt")).unwrap();
     for (from, to) in [("alice", "alicia"), ("\"of\"", "\"note\": \"unsigned\", \"of\"")] {
         fs::write(bed.file("receipt"), original.replace(from, to).replace('\n', "\r\n")).unwrap();
-        bed.run("verify receipt").refused("proves nothing");
+        bed.run("verify receipt").refused("cannot verify");
     }
 }
 

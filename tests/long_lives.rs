@@ -87,7 +87,7 @@ fn a_thief_of_the_owners_key_keeps_neither_certificate_nor_account_when_the_name
         };
         assert_eq!(["sslserver", "sslclient"].map(is_for), ["server", "client"].map(|it| it == side), "{side}");
         let again = bed.run(&format!("{asked} --if-due")).ok();
-        assert!(again.contains("is due from"), "{again}");
+        assert!(again.contains("Renewal is due at"), "{again}");
     };
     issue("alice.key", "server");
     bed.run_with(&format!("title set {NAME} --key alice.key"), &["_validation-persist 60 TXT x"]).ok();
@@ -95,7 +95,7 @@ fn a_thief_of_the_owners_key_keeps_neither_certificate_nor_account_when_the_name
     eventually("a list", || if verify().code == 0 { Ok(()) } else { Err(verify().err) });
 
     let said = bed.run(&format!("title rekey {NAME} --key alice.key --new-key new.key")).ok();
-    assert!(said.contains("revoked with the old key: 1") && said.contains("may not order any more: 1"), "{said}");
+    assert!(said.contains("revoked with the old key: 1") && said.contains("ACME authorizations removed: 1"), "{said}");
     eventually("a list with the certificate", || match verify() {
         run if run.err.contains("certificate revoked") => Ok(()),
         run => Err(run.err),

@@ -31,7 +31,11 @@ fn people_see_the_network_and_a_name_as_they_change() {
     let mut browser = Browser::start();
     let page = format!("http://127.0.0.1:{}/", bed.http(0));
     browser.open(&page);
-    browser.shows(&["All four replicas answer.", "the word of one replica, University", "names.example"]);
+    browser.shows(&[
+        "All four replicas are online.",
+        "an unverified report from one replica, University",
+        "names.example",
+    ]);
     browser.shows(&["records set: TXT, <img/src=x> A"]);
     nothing_is_inaccessible(&mut browser);
     browser.eval("globalThis.neverLeft = true");
@@ -42,23 +46,17 @@ fn people_see_the_network_and_a_name_as_they_change() {
     browser.press("ArrowDown");
     browser.press("ArrowDown");
     browser.press("Enter");
-    browser.shows(&[
-        "Owner’s key",
-        "Everything that happened to it",
-        HOSTILE_TEXT,
-        HOSTILE_NAME,
-        "torrens title show alice.names.example",
-    ]);
+    browser.shows(&["Owner’s key", "History", HOSTILE_TEXT, HOSTILE_NAME, "torrens title show alice.names.example"]);
     nothing_is_inaccessible(&mut browser);
 
     steps.next("a name that nobody has");
     browser.eval(&format!("location.hash = '#/' + encodeURIComponent({HOSTILE_TEXT:?} + '.names.example')"));
-    browser.shows(&[HOSTILE_TEXT, "Nobody holds this name."]);
+    browser.shows(&[HOSTILE_TEXT, "This name is not registered."]);
     browser.eval("location.hash = '#/m\u{fc}nchen.names.example'");
     browser.shows(&["torrens title register xn--mnchen-3ya.names.example --key my.key"]);
     steps.next("a zone");
     browser.eval("location.hash = '#/names.example'");
-    browser.shows(&["A zone of this network", "hostmaster.names.example.", "torrens check names.example"]);
+    browser.shows(&["A zone served by this cluster", "hostmaster.names.example.", "torrens check names.example"]);
     nothing_is_inaccessible(&mut browser);
     browser.eval("location.hash = '#/alice.names.example'");
     browser.shows(&["Owner’s key"]);
@@ -72,15 +70,15 @@ fn people_see_the_network_and_a_name_as_they_change() {
 
     steps.next("a replica is killed");
     browser.eval("location.hash = ''");
-    browser.shows(&["All four replicas answer."]);
+    browser.shows(&["All four replicas are online."]);
     bed.kill_replica(2);
-    browser.shows(&["Three of four replicas answer.", "does not answer"]);
+    browser.shows(&["Three of four replicas are online.", "offline"]);
 
     steps.next("another one hangs: its links stay for a while");
     signal(bed.pid(3), "STOP");
-    browser.shows(&["Two of four replicas answer."]);
+    browser.shows(&["Two of four replicas are online."]);
     signal(bed.pid(3), "CONT");
-    browser.shows(&["Three of four replicas answer."]);
+    browser.shows(&["Three of four replicas are online."]);
     assert_eq!(browser.eval("neverLeft"), true, "without a reload");
 
     steps.next("what the browser noted");

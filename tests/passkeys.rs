@@ -39,7 +39,7 @@ fn a_passkey_owns_a_name() {
                          "isUserVerified": true, "automaticPresenceSimulation": true });
     browser.call("WebAuthn.addVirtualAuthenticator", json!({ "options": device }));
 
-    confirmed(&mut browser, &bed, torrens().args(["key", "passkey", "--out", "me.passkey"]), "Make a passkey");
+    confirmed(&mut browser, &bed, torrens().args(["key", "passkey", "--out", "me.passkey"]), "Create a passkey");
     let run = |arguments: &str| {
         let mut command = torrens();
         command.env("XDG_STATE_HOME", bed.folder.path()).args(arguments.split_whitespace());

@@ -28,14 +28,14 @@ fn a_stolen_key_takes_no_locked_name_and_a_lost_one_is_recovered() {
     // The thief of the owner's key asks for the name, and the lock objects.
     let offered = bed.run(&format!("title transfer {NAME} --key alice.key --to {thief}")).ok();
     assert!(offered.contains("Nothing has changed yet") && offered.contains("--key lock.key"), "{offered}");
-    bed.run(&format!("title accept {NAME} --key thief.key")).refused("waits until");
+    bed.run(&format!("title accept {NAME} --key thief.key")).refused("is pending until");
     let delegate = format!("title protect {NAME} --key alice.key --delegate {new}=_acme-challenge:TXT");
     let asked = bed.run(&delegate).ok();
     assert!(asked.contains("Nothing has changed yet") && asked.contains("title complete"), "{asked}");
     assert!(!bed.run(&format!("{delegate} --key lock.key")).ok().contains("Nothing has changed"));
     bed.run(&format!("title transfer {NAME} --key alice.key --to {thief}")).ok();
     bed.run(&format!("title cancel {NAME} --key lock.key")).ok();
-    bed.run(&format!("title accept {NAME} --key thief.key")).refused("offered to nobody");
+    bed.run(&format!("title accept {NAME} --key thief.key")).refused("has no pending transfer offer");
     // Lock and recovery name a new key at once.
     bed.run(&format!("title rekey {NAME} --key lock.key --key recovery.key --new-key new.key")).ok();
     assert_eq!(owner(&bed), new);
@@ -44,7 +44,7 @@ fn a_stolen_key_takes_no_locked_name_and_a_lost_one_is_recovered() {
 
     // That one is lost. Nobody objects.
     let said = bed.run(&format!("title rekey {NAME} --key recovery.key --new-key newer.key")).ok();
-    assert!(said.contains("if nobody objects"), "{said}");
+    assert!(said.contains("unless the change is cancelled"), "{said}");
     assert_eq!(owner(&bed), new);
     eventually("it has waited long enough", || {
         let run = bed.run(&format!("title complete {NAME} --key newer.key"));
@@ -61,13 +61,13 @@ fn two_of_three_people_sign_each_on_a_machine_of_their_own() {
     let owners = format!("--owner {alice} --owner {bob} --owner {carol} --needed 2");
     bed.run(&format!("title protect {NAME} --key alice.key --key bob.key {owners}")).ok();
     let set = |more: &str| bed.run_with(&format!("title set {NAME} --key alice.key {more}"), &["www A 192.0.2.1"]);
-    set("").refused("have to together");
+    set("").refused("are required: collect the missing signatures");
 
     let draft = set(&format!("--cosigner {carol}")).ok();
     let line = draft.split_whitespace().find(|word| word.starts_with("torrens-operation:")).unwrap();
     let shown = bed.run(&format!("title sign {line} --key carol.key --show")).ok();
     assert!(shown.contains("www.alice.names.example. 3600 A 192.0.2.1"), "{shown}");
-    bed.run(&format!("title sign {line} --key bob.key")).refused("not among those");
+    bed.run(&format!("title sign {line} --key bob.key")).refused("not one of this operation's signers");
     let unasked = bed.run(&format!("title sign {line} --key carol.key"));
     assert!(unasked.err.contains("www.alice.names.example. 3600 A 192.0.2.1"), "{}", unasked.err);
     unasked.wrong("add --yes");
@@ -83,7 +83,7 @@ fn a_servers_key_changes_what_it_is_for_and_nothing_else() {
     bed.run(&format!("title register {NAME} --key alice.key")).ok();
     bed.run(&format!("title protect {NAME} --key alice.key --delegate {server}=_acme-challenge:TXT")).ok();
     bed.run_with(&format!("title set {NAME} --key server.key"), &["_acme-challenge 60 TXT x"]).ok();
-    bed.run_with(&format!("title set {NAME} --key server.key"), &["www A 192.0.2.66"]).refused("some records");
+    bed.run_with(&format!("title set {NAME} --key server.key"), &["www A 192.0.2.66"]).refused("the delegated key");
 }
 
 #[test]
@@ -112,11 +112,11 @@ fn a_document_is_witnessed_and_a_name_given_back_is_free() {
     let history = bed.run(&format!("title history {NAME}")).ok();
     assert!(history.contains("ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"), "{history}");
     bed.run(&format!("title release {NAME} --key alice.key")).ok();
-    bed.run(&format!("title show {NAME}")).refused("nobody holds");
+    bed.run(&format!("title show {NAME}")).refused("is not registered");
     bed.run(&format!("title register {NAME} --key bob.key")).ok();
     assert_eq!(owner(&bed), bob);
     bed.run_with(&format!("title set {NAME} --key bob.key"), &["www A 192.0.2.1"]).ok();
-    assert!(bed.run(&format!("title history {NAME}")).ok().contains("given back"));
+    assert!(bed.run(&format!("title history {NAME}")).ok().contains("released"));
 }
 
 /// Such a key as security keys, smart cards and TPMs have, in the one place where nobody can read it that a test has.
@@ -171,22 +171,26 @@ fn a_thief_with_the_owners_key_asks_for_the_name_and_the_owner_cancels() {
     let approvals: Vec<String> = (0..3).map(approve).collect();
     bed.run(&format!("network change {}", approvals.join(" "))).ok();
     let history = bed.run(&format!("title history {NAME}")).ok();
-    assert!(history.contains("decisions over titles wait otherwise") && history.contains("decision-delay 5d"));
+    assert!(history.contains("delays for title changes are updated") && history.contains("decision-delay 5d"));
 
     // The thief has a copy of Alice's key.
     eventually("it is in force", || {
         let said = bed.run(&format!("title transfer {NAME} --key alice.key --to {thief}")).ok();
-        if said.contains("this waits until") { Ok(()) } else { Err(said) }
+        if said.contains("the change is pending until") { Ok(()) } else { Err(said) }
     });
-    bed.run(&format!("title accept {NAME} --key thief.key")).refused("waits until");
+    bed.run(&format!("title accept {NAME} --key thief.key")).refused("is pending until");
     let card = bed.run(&format!("title show {NAME}")).ok();
-    assert!(card.contains("one key     waits 5d") && card.contains("asked for by owners"), "{card}");
+    assert!(
+        card.contains("single key  transfers and key changes signed by one key are delayed by 5d")
+            && card.contains("requested by owners"),
+        "{card}"
+    );
     bed.run(&format!("title cancel {NAME} --key alice.key")).ok();
-    bed.run(&format!("title accept {NAME} --key thief.key")).refused("offered to nobody");
+    bed.run(&format!("title accept {NAME} --key thief.key")).refused("has no pending transfer offer");
     let said = bed.run(&format!("title release {NAME} --key alice.key")).ok();
-    assert!(said.contains("will be free if nobody objects"), "{said}");
+    assert!(said.contains("is pending and can be cancelled"), "{said}");
     let card = bed.run(&format!("title show {NAME}")).ok();
-    assert!(card.contains("given back, for anybody to register"), "{card}");
+    assert!(card.contains("released, available for registration"), "{card}");
     bed.run(&format!("title protect {NAME} --key alice.key --recovery {recovery}")).ok();
     assert_eq!(owner(&bed), alice);
 }

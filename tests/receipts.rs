@@ -56,11 +56,11 @@ fn every_outcome_and_every_history_is_proven_by_a_file() {
     bed.run(&format!("title prove {ALICE} --out title")).ok();
     bed.run(&format!("title prove {ALICE} --history --out history")).ok();
     bed.run("title prove carol.names.example --out free").ok();
-    bed.run("title prove www.alice.names.example --out none").wrong("nobody can hold www.alice.names.example.");
+    bed.run("title prove www.alice.names.example --out none").wrong("www.alice.names.example. cannot be registered");
     let refused = field(&bed, "refused", "subject");
     bed.run(&format!("title prove --operation {refused} --out later")).ok();
     let none = bed.run(&format!("title prove --operation {} --out none", "0".repeat(64)));
-    assert!(none.code == 3 && none.err.contains("no operation with this digest"), "{none:?}");
+    assert!(none.code == 3 && none.err.contains("has not executed an operation with this digest"), "{none:?}");
     eventually("the watcher has heard of all", || {
         let lines = fs::read_to_string(&watched).unwrap();
         if lines.lines().count() == 5 && lines.contains("transferred from") { Ok(()) } else { Err(lines) }
@@ -70,23 +70,24 @@ fn every_outcome_and_every_history_is_proven_by_a_file() {
 
     let proven = |receipt: &str, what: &str| {
         let said = verify(&bed, receipt, &[]).ok();
-        assert!(said.contains(what) && said.contains("a quorum of the replicas"), "{receipt}: {said}");
+        assert!(said.contains(what) && said.contains("signed by a quorum of cluster"), "{receipt}: {said}");
     };
     proven("registered", "to register it, signed by ed25519:");
     proven("refused", "refused (name-taken)");
     proven("later", "refused (name-taken)");
     proven("again", "to set records: alice.names.example. TXT");
-    proven("accepted", "to take it over");
+    proven("accepted", "to accept its transfer");
     proven("title", &bob);
-    proven("free", "Nobody held carol.names.example.");
+    proven("free", "carol.names.example. was not registered");
     proven("history", "transferred from");
     let shows = verify(&bed, "history", &["--not-transferred", "2020-01-01", "2020-01-02"]);
-    shows.refused("nobody held the name before");
+    shows.refused("the name was not registered before");
     let (held, last) = (field(&bed, "again", "agreed_time"), field(&bed, "history", "agreed_time"));
     let said = verify(&bed, "history", &["--not-transferred", &held, &held]).ok();
     assert!(said.starts_with("Not transferred from"), "{said}");
-    verify(&bed, "history", &["--not-transferred", &held, &last]).refused("it was transferred at");
-    verify(&bed, "history", &["--not-transferred", "2100-01-01", &held]).wrong("comes after");
+    verify(&bed, "history", &["--not-transferred", &held, &last])
+        .refused("the name was transferred or re-registered at");
+    verify(&bed, "history", &["--not-transferred", "2100-01-01", &held]).wrong("specify the earlier time first");
 
     forgeries_are_refused(&bed);
 
@@ -103,10 +104,10 @@ fn forgeries_are_refused(bed: &Testbed) {
     let mut rows: Vec<&str> = rest.split_inclusive('\n').collect();
     rows.remove(3);
     fs::write(bed.file("forged"), format!("{head}\"rows\": [\n{}", rows.concat())).unwrap();
-    verify(bed, "forged", &[]).refused("operation 3 of the title is missing");
+    verify(bed, "forged", &[]).refused("operation 3 is missing from the title's history");
     let title = fs::read_to_string(bed.file("title")).unwrap();
     fs::write(bed.file("forged"), title.replace(ALICE, "carol.names.example.")).unwrap();
-    verify(bed, "forged", &[]).refused("the title is not what is under the root");
+    verify(bed, "forged", &[]).refused("the title does not match the signed state root");
     fs::copy("tests/golden/refusal.receipt", bed.file("forged")).unwrap();
-    verify(bed, "forged", &[]).refused("of the network 1111");
+    verify(bed, "forged", &[]).refused("is from cluster 1111");
 }

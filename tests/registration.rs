@@ -50,7 +50,7 @@ fn names_are_paid_for_or_given_to_the_invited_and_operators_change_that_for_all_
     let codes: Vec<&str> = codes.lines().collect();
     let register = |name: &str, code: &str| bed.run(&format!("title register {name}.{ZONE} --key bob.key {code}"));
     register("bob", &format!("--invitation {}", codes[0])).ok();
-    register("robert", &format!("--invitation {}", codes[0])).refused("used this invitation already");
+    register("robert", &format!("--invitation {}", codes[0])).refused("invitation has already been used");
 
     let watched = bed.folder.path().join("watched");
     let mut watch = torrens();
@@ -59,7 +59,7 @@ fn names_are_paid_for_or_given_to_the_invited_and_operators_change_that_for_all_
     let _watching = Process::start(&mut watch, &bed.folder.path().join("watch.log"));
 
     let propose = |options: &[&str]| bed.run_with(&format!("network propose {ZONE} --after 8s"), options);
-    propose(&["source = \"primary\""]).wrong("was fixed when keys were dealt");
+    propose(&["source = \"primary\""]).wrong("was fixed when the cluster was created");
     propose(&["validity = \"1d\""]).wrong("renew them before they expire");
     assert_eq!(freshness(&bed, 0), ("\"interval=600\"".into(), "3600".into()));
     let options = ["open-to = \"invited\"", "validity = \"2d\"", "max-ttl = \"10m\"", "heartbeat = \"5s\""];
@@ -69,17 +69,17 @@ fn names_are_paid_for_or_given_to_the_invited_and_operators_change_that_for_all_
     let change = |approvals: &[String]| bed.run(&format!("network change {}", approvals.join(" ")));
     change(&approvals[..2]).refused("too few");
     change(&approvals[..3]).ok();
-    change(&approvals[1..]).refused("have changed since this was drafted");
+    change(&approvals[1..]).refused("has changed since this proposal was drafted");
     let [history, card, status] = ["title history", "title show", "status"].map(|command| {
         let name = if command == "status" { String::new() } else { format!("alice.{ZONE}") };
         bed.run(&format!("{command} {name}")).ok()
     });
-    assert!(history.contains("another policy from") && history.contains("validity 2d"), "{history}");
+    assert!(history.contains("zone policy changes at") && history.contains("validity 2d"), "{history}");
     assert!([&card, &status].iter().all(|said| said.contains("on: open-to invited, price 1s")), "{card}{status}");
 
     eventually("whoever watches a name hears of it", || {
         let heard = fs::read_to_string(&watched).unwrap();
-        if heard.contains("another policy from") { Ok(()) } else { Err(heard) }
+        if heard.contains("zone policy changes at") { Ok(()) } else { Err(heard) }
     });
 
     eventually("the terms are in force", || {
@@ -94,6 +94,6 @@ fn names_are_paid_for_or_given_to_the_invited_and_operators_change_that_for_all_
             if seen == ("\"interval=5\"".into(), "600".into()) { Ok(()) } else { Err(format!("{replica}: {seen:?}")) }
         });
     }
-    register("carol", "").refused("for those whom its registry invites");
+    register("carol", "").refused("requires an invitation");
     register("carol", &format!("--invitation {}", codes[1])).ok();
 }

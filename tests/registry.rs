@@ -193,7 +193,7 @@ fn what_the_registry_changes_at_its_primary_is_signed_by_the_cluster_and_nothing
     bed.start_again();
     steps.next("replicas that follow the primary");
     bed.key("alice");
-    bed.run("title register alice.names.example. --key alice.key").refused("ask the registry");
+    bed.run("title register alice.names.example. --key alice.key").refused("contact the registry");
     assert!(dig(bed.dns(0), &format!("+norecurse www.{ZONE} KEY")).answers.is_empty(), "no keys of owners");
 
     primary.serve(1, "1", "fresh A 192.0.2.9\n");

@@ -15,16 +15,16 @@ fn a_name_that_nobody_renews_leaves_the_dns_and_is_for_whoever_is_next() {
     let (_, bob) = (bed.key("alice"), bed.key("bob"));
     let [lapsing, kept] = ["alice.names.example.", "kept.names.example."];
     let said = bed.run(&format!("title register {kept} --key alice.key")).ok();
-    assert!(said.contains("is yours until"), "{said}");
+    assert!(said.contains("is registered until"), "{said}");
     // For five minutes.
     for _ in 0..9 {
         bed.run(&format!("title renew {kept} --key alice.key")).ok();
     }
     bed.run(&format!("title register {lapsing} --key alice.key")).ok();
-    bed.run("network propose names.example. --after 2d grace=1").wrong("promise a notice of 7 days");
+    bed.run("network propose names.example. --after 2d grace=1").wrong("has a notice period of 7 days");
     let keys = |name: &str| dig(bed.dns(1), &format!("+norecurse {name} KEY")).data("KEY");
     eventually("it is gone", || if keys(lapsing).is_empty() { Ok(()) } else { Err(format!("{:?}", keys(lapsing))) });
-    bed.run(&format!("title renew {lapsing} --key alice.key")).refused("nobody holds");
+    bed.run(&format!("title renew {lapsing} --key alice.key")).refused("is not registered");
     bed.run(&format!("title register {lapsing} --key bob.key")).ok();
     assert_eq!(bed.json(&format!("title show {lapsing}"), &[])["title"]["owner"], bob);
     let history = bed.run(&format!("title history {lapsing}")).ok();

@@ -68,7 +68,7 @@ fn stock_clients_have_documents_witnessed_while_one_replica_is_down_and_one_lies
     assert_eq!(field(&bed, "second", "Ordering:"), "yes");
 
     let said = bed.run("notarise bed/will.txt").ok();
-    assert!(said.contains("will.txt was there at "), "{said}");
+    assert!(said.contains("Timestamped bed/will.txt at "), "{said}");
     verify("-data will.txt -in will.txt.tsr").ok();
     no_byte_of_a_receipt_can_be_another(&bed);
 

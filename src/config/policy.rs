@@ -295,7 +295,7 @@ mod tests {
         assert_eq!(changed("price = \"on\"\nvalidity = \"9d\"", base), Ok(expected));
         assert_eq!(changed("", base), Ok(base));
         for (text, expected) in [
-            ("source = \"primary\"", "was fixed when keys were dealt"),
+            ("source = \"primary\"", "was fixed when the cluster was created"),
             ("validity = \"1d\"", "renew them before they expire"),
             ("cost = 1", "unknown field `cost`"),
         ] {
@@ -312,14 +312,23 @@ mod tests {
             ("[default]\nmax-ttl = \"off\"", "policy.toml:2: \"off\" is not a duration"),
             ("\n[default]\nmax-ttl = \"1w\"", "policy.toml:2: TTLs of up to 604800 s"),
             ("[zone.\"a..b\"]\nvalidity = 1", "policy.toml:1: a..b: "),
-            ("[zone.a]\nvalidity = \"1d\"", "policy.toml:1: signatures valid for 86400 s and renewed after 86400 s"),
+            (
+                "[zone.a]\nvalidity = \"1d\"",
+                "policy.toml:1: signatures are valid for 86400 s but renewed only after 86400 s",
+            ),
             ("[default]\nvalid = 1", "policy.toml:2: unknown field `valid`"),
             ("[default]\nopen-to = \"friends\"", "policy.toml:2: unknown variant `friends`"),
-            ("[default]\nprice = \"2h\"", "policy.toml:1: a price of 7200 s"),
-            ("[default]\nprice = \"on\"\nnames-per-day = 0", "policy.toml:1: a price without a number"),
+            ("[default]\nprice = \"2h\"", "policy.toml:1: a proof-of-work price of 7200 s"),
+            (
+                "[default]\nprice = \"on\"\nnames-per-day = 0",
+                "policy.toml:1: a proof-of-work price requires a target registration rate",
+            ),
             ("[default]\ndecision-delay = \"1y\"", "policy.toml:2: \"1y\" is not a duration"),
             ("[default]\ndecision-delay = \"100d\"", "policy.toml:1: a delay of 8640000 s"),
-            ("[default]\nleast-delay = \"2d\"\nlongest-delay = \"1d\"", "policy.toml:1: owners could choose no delay"),
+            (
+                "[default]\nleast-delay = \"2d\"\nlongest-delay = \"1d\"",
+                "policy.toml:1: owners could not choose any delay",
+            ),
             ("[zone.a]\n[zone.\"A.\"]", "policy.toml:"),
         ] {
             let error = read(text).unwrap_err();

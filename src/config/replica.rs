@@ -423,7 +423,7 @@ key = "replica0.example."
         ReplicaConfig { data: "data".into(), ..config.clone() }.write(&copy).unwrap();
         assert_eq!(ReplicaConfig::read(&copy).unwrap(), config);
         assert!(fs::read_to_string(&copy).unwrap().contains("\ndns = \"127.0.0.1:5300\"\n"));
-        assert!(config.write(&copy).unwrap_err().to_string().contains("not overwritten"));
+        assert!(config.write(&copy).unwrap_err().to_string().contains("will not be overwritten"));
     }
 
     #[test]

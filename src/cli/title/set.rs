@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(line, "_dmarc.alice.names.example. 3600 TXT \"v=DMARC1;\" \"p=reject\"");
         let (line, warning) = shown("@ MX 10 mail.example.org");
         assert_eq!(line, "alice.names.example. 3600 MX 10 mail.example.org.alice.names.example.");
-        assert!(warning.contains("write mail.example.org. if it is a whole name"), "{warning}");
+        assert!(warning.contains("write mail.example.org. if it is fully qualified"), "{warning}");
         assert_eq!(shown("@ MX 10 mail").1, "");
     }
 

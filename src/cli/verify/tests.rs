@@ -329,5 +329,8 @@ fn a_receipt_tells_when_a_title_ends_and_those_of_earlier_releases_say_nothing_o
     world.write(ended.rows);
     let history = verify(&world.receipt(Subject::History(name(ALICE))).to_text(), &cluster()).unwrap();
     let said = report(&history, &cluster()).text;
-    assert!(said.contains("its term is over") && said.contains("Published: nothing"), "{said}");
+    assert!(
+        said.contains("expired: its records are no longer published") && said.contains("Published: nothing"),
+        "{said}"
+    );
 }

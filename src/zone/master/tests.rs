@@ -99,19 +99,15 @@ fn errors_name_file_and_line_and_say_what_to_write() {
         ("$ORIGIN\n", 4, "expected $ORIGIN NAME."),
         ("www TXT (\n\"a\"\n", 4, "unmatched opening parenthesis"),
         ("www TXT \"a\n", 4, "unterminated string"),
-        ("www A 192.0.2.1\nwww CNAME @\n", 5, "A stands beside CNAME"),
-        ("www CNAME a\nwww CNAME b\n", 4, "only one such record"),
+        ("www A 192.0.2.1\nwww CNAME @\n", 5, "a CNAME cannot coexist with A records"),
+        ("www CNAME a\nwww CNAME b\n", 4, "only one record of this type"),
         ("@ SOA ns h 2 2 3 4 5\n", 4, "duplicate SOA record (the first is on line 2)"),
         ("sub SOA ns h 2 2 3 4 5\n", 4, "SOA records at both example. and sub.example."),
         ("www TYPE250 \\# 0\n", 4, "TSIG records cannot be set"),
         ("@ DNAME other.\n", 4, "DNAME record at the apex"),
         ("*.sub NS ns\n", 4, "a wildcard cannot delegate"),
         ("$INCLUDE more.zone\n", 4, "cannot read zones/more.zone: there is no zones/more.zone; also tried more.zone"),
-        (
-            "ex\u{e4}mple A 192.0.2.1\n",
-            4,
-            "\"ex\u{e4}mple\" is not written as it stands in the DNS: write xn--exmple-cua",
-        ),
+        ("ex\u{e4}mple A 192.0.2.1\n", 4, "\"ex\u{e4}mple\" is not ASCII: write xn--exmple-cua"),
         ("www CNAME \"a\"\n", 4, "write it without quotes"),
     ] {
         let error = with_head(text).unwrap_err();
@@ -143,7 +139,7 @@ fn oddities_are_left_out_or_changed_with_a_warning_each_and_the_zone_is_served()
             "skipped: a DS record requires a delegation, but www.example. has no NS",
         ),
         ("@ DS 1 15 2 ".to_string() + digest, "skipped: DS records belong in the parent zone"),
-        (format!("a.www {key}"), "skipped: KEY at a.www.example.: the service publishes the key of the title's owner"),
+        (format!("a.www {key}"), "skipped: KEY at a.www.example.: the cluster publishes the title owner's key"),
         (format!("@ {key}"), "skipped: KEY at example."),
         ("old DNAME www\nx.old A 192.0.2.1".into(), "skipped: x.old.example. A is occluded by a DNAME record"),
         ("www 2w A 192.0.2.1".into(), "TTL of 1209600 s lowered to the maximum, 604800"),
@@ -229,7 +225,7 @@ fn a_zone_has_a_soa_and_ns_at_its_apex_and_an_origin_for_relative_names() {
     let errors = parse_zone(without_origin, "x", None, &mut no_files).unwrap_err();
     let lines: Vec<usize> = errors.iter().map(|error| error.line).collect();
     assert_eq!(lines, [2, 4], "what is missing above is said once: {errors}");
-    assert!(errors.to_string().contains("no origin is known: write $ORIGIN"), "{errors}");
+    assert!(errors.to_string().contains("no origin is known: add an $ORIGIN line"), "{errors}");
     let error = zone(" A 192.0.2.1").unwrap_err();
     assert!(error.message.contains("start it with a name"), "{error}");
     let error = zone("@ NS ns").unwrap_err();
@@ -239,7 +235,7 @@ fn a_zone_has_a_soa_and_ns_at_its_apex_and_an_origin_for_relative_names() {
 #[test]
 fn more_records_at_a_name_than_an_answer_can_hold_are_refused() {
     let many: String = (0..101).map(|i| format!("www A 192.0.2.{i}\n")).collect();
-    assert!(with_head(&many).unwrap_err().message.contains("101 records, of which 100 are allowed"));
+    assert!(with_head(&many).unwrap_err().message.contains("101 records exceed the limit of 100 per RRset"));
 }
 
 #[test]
