@@ -18,7 +18,6 @@ mod check;
 mod clocks;
 mod command_line;
 mod defence;
-mod delays;
 mod differential;
 mod disks;
 mod dns_corpus;

@@ -1,12 +1,12 @@
 //! A replica that was down while the others went on: the benchmark's small form.
 
-#[path = "../benches/load/recovery/mod.rs"]
-mod benchmark;
+use crate::support::process::Run;
+use crate::support::testbed::torrens;
 
-#[tokio::test]
-async fn a_replica_that_missed_20000_operations_rejoins_at_a_signed_head_with_a_veterans_rows() {
-    let measured = benchmark::Args { operations: 20_000, titles: 500 }.run().await;
-    let report = measured.unwrap_or_else(|failure| panic!("{failure:?}")).json;
+#[test]
+fn a_replica_that_missed_20000_operations_rejoins_at_a_signed_head_with_a_veterans_rows() {
+    let out = Run::of(torrens().args("bench recovery --operations 20000 --titles 500 --json".split(' '))).ok();
+    let report: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(report["equal"], true, "{report}");
     let (answered, without) = (&report["answered_meanwhile"], &report["without_data"]);
     assert!(answered.as_u64().unwrap() > 0 && *without == 0, "it serves what it had: {report}");

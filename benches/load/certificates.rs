@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use torrens::ca::certificate::assemble;
 use torrens::ca::crl::Reason;
 use torrens::ca::{self, Place, Request};
+use torrens::cli::bench::network::deal;
+use torrens::cli::bench::start::Process;
 use torrens::cli::bench::{bar, broken, round};
 use torrens::cli::output::{Failure, Report};
 use torrens::codec;
@@ -34,9 +36,6 @@ use torrens::store::{Batch, Durability, Read, Store};
 use torrens::time::Timestamp;
 use torrens::zone::master::parse_zone;
 use torrens::zone::name::Name;
-
-use crate::recovery::deal;
-use crate::start::Process;
 
 /// Measure a replica's memory use with many certificates, and CRL cost with 1 % and 100 % of them revoked
 #[derive(Debug, clap::Args)]
@@ -168,7 +167,7 @@ impl Network {
     pub fn resident_mib(&self) -> anyhow::Result<u64> {
         let home = self.folder.join("replica-0");
         let config = ReplicaConfig::read(&home.join("replica.toml"))?;
-        Ok(Process::start(&home)?.resident(config.listen.http)? / 1024)
+        Ok(Process::start(Path::new(crate::TORRENS), &home)?.resident(config.listen.http)? / 1024)
     }
 
     /// The state as a replica reads it at its start.

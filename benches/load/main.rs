@@ -5,15 +5,12 @@
 
 mod abuse;
 mod certificates;
-mod delays;
 mod flood;
-mod order;
 mod orders;
-mod recovery;
-mod start;
 mod titles;
 mod wildcard;
 
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -24,6 +21,9 @@ use torrens::cli::{self, Failure, Report, output};
 
 /// The program, built as this one is.
 const TORRENS: &str = env!("CARGO_BIN_EXE_torrens");
+
+/// Benchmarks that are hidden subcommands of `torrens bench`.
+const FORWARDED: [&str; 4] = ["order", "delays", "recovery", "start"];
 
 /// Of the testbeds that are measured.
 const REPLICAS: usize = 4;
@@ -42,7 +42,7 @@ async fn on_testbed(
 
 /// Load tests and benchmarks for Torrens
 #[derive(Debug, Parser)]
-#[command(name = "load")]
+#[command(name = "load", after_help = "The commands order, delays, recovery and start run `torrens bench COMMAND`.")]
 struct Cli {
     /// Print one JSON object instead of text
     #[arg(long, global = true)]
@@ -56,39 +56,34 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    Order(order::Args),
-    Delays(delays::Args),
-    Recovery(recovery::Args),
-    Start(start::Args),
     Certificates(certificates::Args),
     Titles(titles::Args),
     Abuse(abuse::Args),
     Flood(flood::Args),
     Orders(orders::Args),
     Wildcard(wildcard::Args),
-    #[command(hide = true)]
-    OrderNode(order::NodeArgs),
 }
 
 impl Command {
     async fn run(self) -> Result<Report, Failure> {
         match self {
-            Self::Order(args) => args.run().await,
-            Self::Delays(args) => args.run().await,
-            Self::Recovery(args) => args.run().await,
-            Self::Start(args) => args.run().await,
             Self::Certificates(args) => args.run().await,
             Self::Titles(args) => args.run().await,
             Self::Abuse(args) => args.run().await,
             Self::Flood(args) => args.run().await,
             Self::Orders(args) => args.run().await,
             Self::Wildcard(args) => args.run(),
-            Self::OrderNode(args) => args.run().await,
         }
     }
 }
 
 fn main() -> ExitCode {
+    let args: Vec<_> = std::env::args_os().skip(1).filter(|arg| arg != "--bench").collect();
+    if args.iter().find(|&arg| arg != "--json").is_some_and(|command| FORWARDED.iter().any(|name| command == name)) {
+        let error = std::process::Command::new(TORRENS).arg("bench").args(args).exec();
+        eprintln!("cannot run {TORRENS}: {error}");
+        return ExitCode::FAILURE;
+    }
     let Cli { json, command, .. } = Cli::parse();
     output::log_to_stderr();
     match command {

@@ -13,14 +13,13 @@ use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 use torrens::cli::bench::network::{Network, pids};
 use torrens::cli::bench::owner::{Owner, Title};
+use torrens::cli::bench::start::Process;
 use torrens::cli::bench::usage::{Cpu, is_running};
 use torrens::cli::bench::{bar, broken, round};
 use torrens::cli::output::{Failure, Report, table};
 use torrens::client::Cluster;
 use torrens::crypto::ed25519::SecretKey;
 use torrens::limits::{BENCH_PORT_BASE, MAX_SANS};
-
-use crate::start::Process;
 
 /// Compare the CPU cost of junk ACME orders for the attacker and for the replicas
 #[derive(Clone, Debug, clap::Args)]
@@ -154,7 +153,7 @@ fn restart_with_limits(folder: &Path, api: SocketAddr) -> anyhow::Result<Process
     while is_running(pid) {
         std::thread::sleep(Duration::from_millis(20));
     }
-    let mut replica = Process::start(&home)?;
+    let mut replica = Process::start(Path::new(crate::TORRENS), &home)?;
     replica.resident(api)?;
     Ok(replica)
 }

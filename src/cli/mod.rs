@@ -127,7 +127,7 @@ Examples:
     Status(status::Args),
     /// Benchmark a cluster or the DNS server
     #[command(subcommand, after_help = "Example:\n  torrens bench update --cluster demo/cluster.toml")]
-    Bench(bench::Command),
+    Bench(bench::AnyCommand),
     Simulate(simulate::Args),
     Testbed(testbed::TestbedArgs),
     /// Manage an operator's keys and approvals in a multi-operator cluster

@@ -4,15 +4,20 @@
 //! the replicas' processes by /proc, in microseconds for each operation; the load generator's own is told apart.
 //! Figures move from run to run and machine to machine: compare within one run.
 //!
-//! These are for operators. What measures parts of Torrens, for whoever changes it, is `benches/load`, with the same
-//! tools.
+//! [`Command`] lists the benchmarks for operators. The hidden subcommands and `benches/load` measure single components
+//! and are meant for developers.
 
 pub mod answer;
 mod cert;
+mod delays;
 pub mod link;
 pub mod network;
+mod order;
 pub mod owner;
+mod recovery;
 pub mod serve;
+#[doc(hidden)]
+pub mod start;
 mod update;
 pub mod usage;
 
@@ -35,6 +40,36 @@ impl Command {
             Self::Update(args) => args.run(Work::Updates).await,
             Self::Cert(args) => args.run().await,
             Self::Serve(args) => args.run().await,
+        }
+    }
+}
+
+/// Every subcommand of `torrens bench`, including the hidden component benchmarks.
+#[derive(Debug, clap::Subcommand)]
+pub(super) enum AnyCommand {
+    #[command(flatten)]
+    Listed(Command),
+    #[command(hide = true)]
+    Order(order::Args),
+    #[command(hide = true)]
+    OrderNode(order::NodeArgs),
+    #[command(hide = true)]
+    Delays(delays::Args),
+    #[command(hide = true)]
+    Recovery(recovery::Args),
+    #[command(hide = true)]
+    Start(start::Args),
+}
+
+impl AnyCommand {
+    pub(super) async fn run(self) -> Result<Report, Failure> {
+        match self {
+            Self::Listed(command) => command.run().await,
+            Self::Order(args) => args.run().await,
+            Self::OrderNode(args) => args.run().await,
+            Self::Delays(args) => args.run().await,
+            Self::Recovery(args) => args.run().await,
+            Self::Start(args) => args.run().await,
         }
     }
 }

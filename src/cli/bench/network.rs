@@ -6,7 +6,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::usage::{is_running, pid_in};
+use crate::committee::Committee;
 use crate::node::ceremony::cluster_file;
+use crate::node::ceremony::{Deal, Primes};
+use crate::signing::policy::Policy;
+use crate::zone::master::ZoneFile;
 
 pub struct Network {
     testbed: Child,
@@ -59,4 +63,16 @@ impl Drop for Network {
 /// The replicas' processes by their pid files in a testbed's directory; none for those that do not run.
 pub fn pids(folder: &Path, replicas: usize) -> Vec<Option<u32>> {
     (0..replicas).map(|id| pid_in(&folder.join(format!("replica-{id}/pid")))).collect()
+}
+
+/// Generates the keys of a four-replica cluster that serves `zone`. A debug build uses precomputed RSA primes; a
+/// release build searches for new ones, which takes minutes.
+pub fn deal(folder: &Path, zone: ZoneFile, port_base: u16, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
+    std::fs::create_dir_all(folder)?;
+    let zones = vec![(zone, Policy::default())];
+    #[cfg(debug_assertions)]
+    let primes = Primes::Fixture;
+    #[cfg(not(debug_assertions))]
+    let primes = Primes::Fresh;
+    Deal { directory: folder.into(), committee: Committee::new(4)?, zones, port_base, primes }.run(progress)
 }

@@ -1,4 +1,4 @@
-//! `cargo bench --bench load -- start`
+//! `torrens bench start`
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,28 +10,28 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use serde_json::json;
-use torrens::cli::bench::answer::query;
-use torrens::cli::bench::serve::{origin, read};
-use torrens::cli::bench::usage::resident_kib;
-use torrens::cli::bench::{bar, broken, round};
-use torrens::cli::output::{Failure, Report};
-use torrens::codec;
-use torrens::config::ReplicaConfig;
-use torrens::directory::Directory;
-use torrens::limits::{BENCH_PORT_BASE, MAX_UDP_RESPONSE, ROWS_AT_A_TIME};
-use torrens::replica::genesis::Genesis;
-use torrens::replica::machine::Machine;
-use torrens::replica::zones::signed_key;
-use torrens::rows::{Row, Table};
-use torrens::store::rocks::RocksStore;
-use torrens::store::tree::StateTree;
-use torrens::store::{Batch, Durability, Local, Read, Store};
-use torrens::zone::master::ZoneFile;
-use torrens::zone::name::Name;
-use torrens::zone::rrset::Rtype;
-use torrens::zone::signed::{RrsetRef, SignedZone};
 
-use crate::recovery::deal;
+use super::network::deal;
+use crate::cli::bench::answer::query;
+use crate::cli::bench::serve::{origin, read};
+use crate::cli::bench::usage::resident_kib;
+use crate::cli::bench::{bar, broken, round};
+use crate::cli::output::{Failure, Report};
+use crate::codec;
+use crate::config::ReplicaConfig;
+use crate::directory::Directory;
+use crate::limits::{BENCH_PORT_BASE, MAX_UDP_RESPONSE, ROWS_AT_A_TIME};
+use crate::replica::genesis::Genesis;
+use crate::replica::machine::Machine;
+use crate::replica::zones::signed_key;
+use crate::rows::{Row, Table};
+use crate::store::rocks::RocksStore;
+use crate::store::tree::StateTree;
+use crate::store::{Batch, Durability, Local, Read, Store};
+use crate::zone::master::ZoneFile;
+use crate::zone::name::Name;
+use crate::zone::rrset::Rtype;
+use crate::zone::signed::{RrsetRef, SignedZone};
 
 /// Measure a replica's start-up time with a large zone: until the first answer, and until fully loaded
 #[derive(Debug, clap::Args)]
@@ -40,7 +40,7 @@ Generates keys and fills the database of one of four replicas with a title and h
 as signed in the file. Then starts that replica alone and queries names across the zone sequentially.
 
 Example:
-  cargo bench --bench load -- start --zone example.signed --json")]
+  torrens bench start --zone example.signed --json")]
 pub struct Args {
     /// Zone file, with RRSIG and NSEC records
     #[arg(long, value_name = "FILE")]
@@ -102,7 +102,7 @@ impl Args {
         let config = ReplicaConfig::read(&home.join("replica.toml"))?;
         let questions = questions(zone);
         anyhow::ensure!(!questions.is_empty(), "{} has no A record to query", zone.apex());
-        let mut replica = Process::start(&home)?;
+        let mut replica = Process::start(&std::env::current_exe()?, &home)?;
         let outcome = replica.watch(config.listen.dns, config.listen.http, &questions, rows);
         bar.finish_and_clear();
         outcome
@@ -116,7 +116,7 @@ impl Args {
 }
 
 /// What an owner, or the registry, wrote at these names.
-fn records(zone: &SignedZone, of: impl Fn(&Name) -> bool) -> BTreeMap<(Name, Rtype), torrens::zone::rrset::Rrset> {
+fn records(zone: &SignedZone, of: impl Fn(&Name) -> bool) -> BTreeMap<(Name, Rtype), crate::zone::rrset::Rrset> {
     const MADE: [Rtype; 4] = [Rtype::NSEC, Rtype::DNSKEY, Rtype::RRSIG, Rtype::ZONEMD];
     let nodes = zone.nodes().map(|node| (node.owner().to_name(), node)).filter(|(name, _)| of(name));
     let written = nodes.flat_map(|(name, node)| {
@@ -175,9 +175,9 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn start(home: &Path) -> anyhow::Result<Self> {
+    pub fn start(program: &Path, home: &Path) -> anyhow::Result<Self> {
         let log = fs::File::create(home.join("log"))?;
-        let mut command = Command::new(crate::TORRENS);
+        let mut command = Command::new(program);
         command.arg("replica").arg("--dir").arg(home).arg("--until-stdin-ends");
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
         let began = Instant::now();

@@ -1,18 +1,20 @@
-//! `cargo bench --bench load -- delays`
+//! `torrens bench delays`
 
-pub mod model;
+mod model;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 use serde_json::{Value, json};
-use torrens::cli::bench::{bar, broken, cell, round};
-use torrens::cli::output::{Failure, Report, table};
-use torrens::committee::Committee;
-use torrens::order::WaveLength;
 
 use self::model::{DELAY, Links, Model, Ordered, Scheduler};
+use crate::cli::bench::{bar, broken, cell, round};
+use crate::cli::output::{Failure, Report, table};
+use crate::committee::Committee;
+use crate::order::WaveLength;
 
 /// Measure commit latency of the consensus protocol alone, in message delays of simulated time
 #[derive(Debug, clap::Args)]
@@ -27,35 +29,35 @@ expected: the mean of an idealized model of the same rule, without faults and wi
 With --regions, the replicas are spread over five cloud regions and results are in milliseconds.
 
 Examples:
-  cargo bench --bench load -- delays
-  cargo bench --bench load -- delays --replicas 7 --wave 5 --seeds 20
-  cargo bench --bench load -- delays --regions five")]
+  torrens bench delays
+  torrens bench delays --replicas 7 --wave 5 --seeds 20
+  torrens bench delays --regions five")]
 pub struct Args {
     /// Cluster sizes to measure
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "4,7,10,16")]
-    pub replicas: Vec<usize>,
+    replicas: Vec<usize>,
     /// Wave lengths to measure, in rounds: 4, 5 or both
     #[arg(long, value_name = "ROUNDS", value_delimiter = ',', default_value = "5,4", value_parser = wave)]
-    pub wave: Vec<WaveLength>,
+    wave: Vec<WaveLength>,
     /// Leaders per round
     #[arg(long, value_name = "N", default_value_t = 2)]
-    pub leaders: usize,
+    leaders: usize,
     /// Number of crashed or slow replicas, instead of f
     #[arg(long, value_name = "N")]
-    pub crashed: Option<usize>,
+    crashed: Option<usize>,
     /// Latencies between regions instead of uniform ones
     #[arg(long, value_name = "WHICH")]
-    pub regions: Option<Regions>,
+    regions: Option<Regions>,
     /// Runs per configuration, with seeds starting at 1
     #[arg(long, value_name = "N", default_value_t = 2)]
-    pub seeds: u64,
+    seeds: u64,
     /// How long operations arrive in each run, in message delays
     #[arg(long, value_name = "DELAYS", default_value_t = 600)]
-    pub length: u64,
+    length: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum Regions {
+enum Regions {
     /// Virginia, California, Stockholm, Tokyo, Sydney
     Five,
 }

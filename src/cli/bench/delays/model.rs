@@ -5,15 +5,16 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
-use torrens::codec;
-use torrens::committee::{Committee, ReplicaId};
-use torrens::crypto::coin;
-use torrens::crypto::digest::Digest;
-use torrens::crypto::ed25519::SecretKey;
-use torrens::limits::MAX_BLOCKS_ANSWER;
-use torrens::order::startup::Outcome;
-use torrens::order::{BlockRef, Commit, Effect, Order, OrderPublic, Recovered, VerifiedBlock, WaveLength};
-use torrens::time::Timestamp;
+
+use crate::codec;
+use crate::committee::{Committee, ReplicaId};
+use crate::crypto::coin;
+use crate::crypto::digest::Digest;
+use crate::crypto::ed25519::SecretKey;
+use crate::limits::MAX_BLOCKS_ANSWER;
+use crate::order::startup::Outcome;
+use crate::order::{BlockRef, Commit, Effect, Order, OrderPublic, Recovered, VerifiedBlock, WaveLength};
+use crate::time::Timestamp;
 
 /// Virtual time of the mean message delay.
 pub const DELAY: u64 = 100_000;

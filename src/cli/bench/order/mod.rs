@@ -1,4 +1,4 @@
-//! `cargo bench --bench load -- order`
+//! `torrens bench order`
 //!
 //! What dominates (profiles of four replicas on a busy machine of two cores; parts of the CPU time of all processes):
 //! at 400 operations a second, where rounds follow each other without a pause, elliptic curves 41 %, links with TLS 18,
@@ -6,7 +6,7 @@
 //! 3, hashing 2. Of the curves' time in a round, about 310 µs for each replica, a third each goes into three signatures
 //! of blocks, the own share of the coin and the check of two others. What a round costs does not depend on how much it
 //! carries, so an operation's part falls with the load, and under load rounds keep a distance
-//! ([`torrens::node::pace`]). What every operation costs is hashing, copies and RocksDB, which writes it three times
+//! ([`crate::node::pace`]). What every operation costs is hashing, copies and RocksDB, which writes it three times
 //! (log, flush, compaction): at 20,000 a second curves have 26 %, RocksDB 23.
 //!
 //! Memory: 27 MiB at the start, 50 a minute later (names of blocks up to the order's depth, write buffers), 55 after
@@ -29,16 +29,16 @@ use std::time::Duration;
 use clap::ValueEnum as _;
 use rand_core::OsRng;
 use serde_json::{Value, json};
-use torrens::cli::bench::usage::Cpu;
-use torrens::cli::bench::{Spread, bar, broken, cell, round};
-use torrens::cli::output::{Exit, Failure, Report, table};
-use torrens::committee::{Committee, ReplicaId};
-use torrens::crypto::coin;
-use torrens::crypto::ed25519::SecretKey;
-use torrens::limits::{BENCH_PORT_BASE, BENCH_WARM_UP_S, PAYLOAD_FOR_OPERATIONS};
 
 pub use self::node::Args as NodeArgs;
 use self::node::{Measured, Setup};
+use crate::cli::bench::usage::Cpu;
+use crate::cli::bench::{Spread, bar, broken, cell, round};
+use crate::cli::output::{Exit, Failure, Report, table};
+use crate::committee::{Committee, ReplicaId};
+use crate::crypto::coin;
+use crate::crypto::ed25519::SecretKey;
+use crate::limits::{BENCH_PORT_BASE, BENCH_WARM_UP_S, PAYLOAD_FOR_OPERATIONS};
 
 /// What the slow peer waits after each message: the others send it fifty times as many.
 const SLOW_PEER_PAUSE: Duration = Duration::from_millis(50);
@@ -49,15 +49,15 @@ const MAX_GROWTH_KIB: u64 = 64 * 1024;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 commit: latency from an operation's scheduled submission until the receiving replica orders it.
-rounds: rounds from the block that carries it until commit; 4.5 with 4 replicas and equal delays (see `delays`).
+rounds: rounds from the block that carries it until commit; 4.5 with 4 replicas and equal delays (see `torrens bench delays`).
 CPU: microseconds per operation, summed over all replicas.
 RSS, grown: the largest resident memory of any replica, sampled ten times per run, and its growth since the start.
 
 Example:
-  cargo bench --bench load -- order --replicas 7 --rate 400,5000
-  cargo bench --bench load -- order --rate 400 --link-delay 25
-  cargo bench --bench load -- order --rate 2000 --minutes 10
-  cargo bench --bench load -- order --rate 2000 --minutes 10 --slow-peer dead")]
+  torrens bench order --replicas 7 --rate 400,5000
+  torrens bench order --rate 400 --link-delay 25
+  torrens bench order --rate 2000 --minutes 10
+  torrens bench order --rate 2000 --minutes 10 --slow-peer dead")]
 pub struct Args {
     /// Number of replica processes
     #[arg(long, value_name = "N", default_value_t = 4)]
@@ -143,7 +143,7 @@ impl Args {
         let healthy = self.healthy(committee);
         for setup in self.deal(committee, rate, folder) {
             let mut command = Command::new(std::env::current_exe()?);
-            command.arg("order-node").stdin(Stdio::piped()).stdout(Stdio::piped());
+            command.args(["bench", "order-node"]).stdin(Stdio::piped()).stdout(Stdio::piped());
             nodes.0.push(command.spawn()?);
             let child = nodes.0.last_mut().expect("just pushed");
             let mut line = serde_json::to_vec(&setup)?;

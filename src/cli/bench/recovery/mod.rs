@@ -1,4 +1,4 @@
-//! `cargo bench --bench load -- recovery`
+//! `torrens bench recovery`
 
 mod node;
 
@@ -12,30 +12,28 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
-use torrens::cli::bench::{bar, broken, round};
-use torrens::cli::local_time;
-use torrens::cli::output::{Failure, Report};
-use torrens::committee::{Committee, ReplicaId};
-use torrens::config::ReplicaConfig;
-use torrens::crypto::digest::{Digest, hash};
-use torrens::crypto::ed25519::SecretKey;
-use torrens::directory::Directory;
-use torrens::directory::operation::{Action, Operation, RecordChange, SignedOperation};
-use torrens::directory::rules::Rules;
-use torrens::dns::{Requestor, Settings, Transport, respond};
-use torrens::limits::{BENCH_PORT_BASE, OPERATION_VALIDITY_MS};
-use torrens::node::ceremony::{Deal, Primes};
-use torrens::replica::admission;
-use torrens::replica::genesis::Genesis;
-use torrens::signing::policy::Policy;
-use torrens::store::Read;
-use torrens::store::rocks::RocksStore;
-use torrens::time::Timestamp;
-use torrens::zone::master::ZoneFile;
-use torrens::zone::name::Name;
-use torrens::zone::rrset::{Rrset, Rtype};
 
 use self::node::{Input, Links, PATIENCE, Shown};
+use super::network::deal;
+use crate::cli::bench::{bar, broken, round};
+use crate::cli::local_time;
+use crate::cli::output::{Failure, Report};
+use crate::committee::ReplicaId;
+use crate::config::ReplicaConfig;
+use crate::crypto::digest::{Digest, hash};
+use crate::crypto::ed25519::SecretKey;
+use crate::directory::Directory;
+use crate::directory::operation::{Action, Operation, RecordChange, SignedOperation};
+use crate::directory::rules::Rules;
+use crate::dns::{Requestor, Settings, Transport, respond};
+use crate::limits::{BENCH_PORT_BASE, OPERATION_VALIDITY_MS};
+use crate::replica::admission;
+use crate::replica::genesis::Genesis;
+use crate::store::Read;
+use crate::store::rocks::RocksStore;
+use crate::time::Timestamp;
+use crate::zone::name::Name;
+use crate::zone::rrset::{Rrset, Rtype};
 
 /// Measure how long one of four replicas takes to rejoin after missing many operations
 #[derive(Debug, clap::Args)]
@@ -45,14 +43,14 @@ thousand titles; one in ten changes the zone, so that signing does not dominate.
 root is recomputed independently after each of 1,000 more commits and must match that of a replica that stayed up.
 
 Example:
-  cargo bench --bench load -- recovery --operations 20000 --json")]
+  torrens bench recovery --operations 20000 --json")]
 pub struct Args {
     /// Operations that the replica misses
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
-    pub operations: u64,
+    operations: u64,
     /// Number of titles that the operations cycle through
     #[arg(long, value_name = "N", default_value_t = 1000)]
-    pub titles: u64,
+    titles: u64,
 }
 
 /// Commits after which roots are compared.
@@ -240,22 +238,10 @@ fn still_serves(shown: &Shown) -> bool {
     answer.len() > 12 && answer[3] & 0x0f == 0 && answer[7] >= 2
 }
 
-/// Makes the keys of a network of four that serves this zone. A debug build has the primes of its authority's key at
-/// hand; others search them for minutes.
-pub fn deal(folder: &Path, zone: ZoneFile, port_base: u16, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
-    fs::create_dir_all(folder)?;
-    let zones = vec![(zone, Policy::default())];
-    #[cfg(debug_assertions)]
-    let primes = Primes::Fixture;
-    #[cfg(not(debug_assertions))]
-    let primes = Primes::Fresh;
-    Deal { directory: folder.into(), committee: Committee::new(4)?, zones, port_base, primes }.run(progress)
-}
-
 impl World {
     fn deal(folder: &Path, titles: u64, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Self> {
-        let zone = include_str!("../../../zones/names.example.zone");
-        let zone = torrens::zone::master::parse_zone(zone, "names.example.zone", None, &mut |name| {
+        let zone = include_str!("../../../../zones/names.example.zone");
+        let zone = crate::zone::master::parse_zone(zone, "names.example.zone", None, &mut |name| {
             Err(format!("{name}: nothing to include from"))
         })?;
         let apex = zone.apex.clone();

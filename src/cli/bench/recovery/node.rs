@@ -11,26 +11,27 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use rand_core::{OsRng, RngCore};
-use torrens::cli::local_time;
-use torrens::committee::{ReplicaId, ReplicaSet};
-use torrens::config::{ReplicaConfig, SecretBundle};
-use torrens::crypto::digest::Digest;
-use torrens::limits::{CORE_BATCH, CORE_INPUTS, RETRY_INTERVAL};
-use torrens::node::run::{Conduct, recover};
-use torrens::node::takeover::{Preparing, Restart};
-use torrens::replica::admission::Submission;
-use torrens::replica::genesis::Genesis;
-use torrens::replica::heads::Head;
-use torrens::replica::message::{PeerMessage, StatePart};
-use torrens::replica::shell::{Shell, Todo};
-use torrens::replica::sync::{self, SyncProgress};
-use torrens::replica::{Effect, NotVotedFor, Replica};
-use torrens::rows::Row;
-use torrens::store::rocks::{RocksReader, RocksStore};
-use torrens::store::serve::{StateServer, tree_of};
-use torrens::store::tree::StateTree;
-use torrens::store::view::View;
-use torrens::store::{Read, Store};
+
+use crate::cli::local_time;
+use crate::committee::{ReplicaId, ReplicaSet};
+use crate::config::{ReplicaConfig, SecretBundle};
+use crate::crypto::digest::Digest;
+use crate::limits::{CORE_BATCH, CORE_INPUTS, RETRY_INTERVAL};
+use crate::node::run::{Conduct, recover};
+use crate::node::takeover::{Preparing, Restart};
+use crate::replica::admission::Submission;
+use crate::replica::genesis::Genesis;
+use crate::replica::heads::Head;
+use crate::replica::message::{PeerMessage, StatePart};
+use crate::replica::shell::{Shell, Todo};
+use crate::replica::sync::{self, SyncProgress};
+use crate::replica::{Effect, NotVotedFor, Replica};
+use crate::rows::Row;
+use crate::store::rocks::{RocksReader, RocksStore};
+use crate::store::serve::{StateServer, tree_of};
+use crate::store::tree::StateTree;
+use crate::store::view::View;
+use crate::store::{Read, Store};
 
 pub enum Input {
     Message(ReplicaId, PeerMessage),
@@ -206,7 +207,7 @@ impl Node {
     fn check(&mut self, rows: &[Row]) {
         let Some(tree) = self.checker.as_mut().filter(|_| !rows.is_empty()) else { return };
         rows.iter().for_each(|row| tree.apply(row));
-        let height = torrens::replica::progress::Progress::in_rows(rows).map(|progress| progress.height);
+        let height = crate::replica::progress::Progress::in_rows(rows).map(|progress| progress.height);
         if let Some(height) = height {
             self.shown.roots.lock().expect("as above").insert(height, tree.root());
         }

@@ -1,14 +1,12 @@
-//! Message delays to commit: the benchmark's small form.
-
-#[path = "../benches/load/delays/mod.rs"]
-mod benchmark;
+//! Short runs of the commit latency model.
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
-use torrens::committee::Committee;
-use torrens::order::WaveLength;
 
-use benchmark::model::{DELAY, Links, Model, Ordered, Scheduler};
+use super::Args;
+use super::model::{DELAY, Links, Model, Ordered, Scheduler};
+use crate::committee::Committee;
+use crate::order::WaveLength;
 
 fn ordered(scheduler: Scheduler, seed: u64) -> Ordered {
     let committee = Committee::new(4).unwrap();
@@ -36,7 +34,7 @@ fn one_seed_is_one_run() {
 #[tokio::test]
 async fn the_table_has_a_line_for_each_committee_and_wave() {
     let (replicas, wave) = (vec![4, 7], vec![WaveLength::Five]);
-    let args = benchmark::Args { replicas, wave, leaders: 2, crashed: None, regions: None, seeds: 1, length: 10 };
+    let args = Args { replicas, wave, leaders: 2, crashed: None, regions: None, seeds: 1, length: 10 };
     let report = args.run().await.unwrap();
     assert_eq!(report.text.lines().count(), 3, "{}", report.text);
     assert_eq!(report.json["rows"][1]["runs"]["all"]["delivered_percent"], 100.0, "{}", report.json);
