@@ -17,6 +17,7 @@ mod challenges;
 mod check;
 mod clocks;
 mod command_line;
+mod compat;
 mod defence;
 mod differential;
 mod disks;

@@ -12,6 +12,10 @@ use serde::{Deserialize, Serialize};
 pub use self::tsig_key::{TsigAlgorithm, TsigKey};
 use crate::zone::name::Name;
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use self::Subnet as Network;
+
 /// An address, or a CIDR prefix such as `192.0.2.0/24`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]

@@ -18,7 +18,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage, KeyUsages, NameConstraints, SubjectKeyIdentifier};
 use x509_cert::name::Name as DistinguishedName;
 
-use super::authority::{Authority, rsa_key_bytes};
+use super::authority::rsa_key_bytes;
 use super::authorize::{Hostname, NotHostname};
 use super::profile::{BadTime, Period, Serial};
 use super::public_key::{BadKey, KeyType, check_public_key};
@@ -28,6 +28,10 @@ use super::{certificate, encoding};
 use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_CONSTRAINED_ZONES, RSA_AUTHORITY_BYTES};
 use crate::zone::name::Name;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::authority::Authority;
 
 const SERIAL_DOMAIN: &str = "torrens v1 authority serial";
 

@@ -58,7 +58,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use super::dns::{Dns, DnsToWrite, EncryptedDns};
+use super::dns::{Dns, DnsToWrite};
 use super::file::Fault;
 use super::http::Http;
 use super::listen::{Addresses, EncryptedListen, ListenTable, check_overlaps};
@@ -68,6 +68,10 @@ use super::{ConfigError, file};
 use crate::access::Subnet;
 use crate::committee::ReplicaId;
 use crate::limits::{MAX_DNS_WORKERS, MAX_REPLICAS};
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::dns::EncryptedDns;
 
 /// A replica's configuration. Where a listen setting is a list, this type holds only its first address.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -50,3 +50,9 @@ pub mod update;
 pub mod work;
 
 pub use state::Directory;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use crate::time::Timestamp;
+#[doc(hidden)]
+pub use crate::zone::{differences, master, name, name_ref, rdata, records, rrset, signed as zone};

@@ -18,6 +18,10 @@ use std::net::IpAddr;
 use siphasher::sip::SipHasher24;
 use zeroize::Zeroizing;
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use self::CookieSecrets as CookieSecret;
+
 /// Bytes of a client cookie.
 pub const CLIENT_COOKIE: usize = 8;
 /// Bytes of a whole cookie as this server makes them.

@@ -76,6 +76,10 @@ use crate::store::view::View;
 use crate::zone::name_ref::NameBuffer;
 pub use crate::zone::wire::Rcode;
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use self::requestor::Requestor as Client;
+
 /// Where transports read the newest published view.
 pub type ViewHandle = Arc<ArcSwap<View>>;
 

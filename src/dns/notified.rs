@@ -16,6 +16,10 @@ use crate::zone::wire::HEADER;
 use crate::zone::wire::Rcode;
 use crate::zone::wire::Reader;
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::requestor::NotifyingPrimary as Primary;
+
 /// Opcode 4, in its place of a header's third byte.
 const NOTIFY: u8 = 0x20;
 const OPCODE: u8 = 0x78;

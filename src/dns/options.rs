@@ -8,6 +8,10 @@ use super::response::Transport;
 use crate::limits::DNS_STREAM_IDLE_SECONDS;
 use crate::zone::wire::{Edns, ExtendedError};
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::requestor::{Requestor as Client, Settings};
+
 const NSID: u16 = 3;
 const COOKIE_CODE: u16 = 10;
 pub(super) const KEEPALIVE: u16 = 11;

@@ -14,7 +14,11 @@ use super::tsig::TSIG;
 use crate::limits::MAX_QUERY_RECORDS;
 use crate::zone::name_ref::{NameBuffer, NameRef};
 use crate::zone::rrset::Rtype;
-use crate::zone::wire::{CLASS_IN, Edns, HEADER, Malformed, Rcode, Reader};
+use crate::zone::wire::{Malformed, Rcode, Reader};
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use crate::zone::wire::{CLASS_CHAOS, CLASS_IN, Edns, HEADER};
 
 /// One question and what came with it.
 #[derive(Clone, Debug)]

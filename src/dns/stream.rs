@@ -22,7 +22,6 @@ use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::connections::{Activity, serve_connections_on};
-use super::exchange::Privacy;
 use super::transfer::{self, Transfer};
 use super::{Server, Transport, query, seconds_now, update};
 use crate::limits::{
@@ -31,6 +30,10 @@ use crate::limits::{
 };
 use crate::net::TcpListeners;
 use crate::zone::name_ref::NameBuffer;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::exchange::Privacy;
 
 /// Serves one connection until the client ends it or oversteps a limit.
 pub async fn serve_stream<S>(mut stream: S, client: IpAddr, server: &Server, activity: &Activity, privacy: Privacy)

@@ -39,6 +39,10 @@ use crate::zone::rrset::Rtype;
 use crate::zone::signed::{NodeRef, SignedZone};
 use crate::zone::wire::HEADER;
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::requestor::Counts;
+
 // One record more than fills a message still fits into it: its owner, ten bytes, its RDATA; and TSIG.
 const _: () = assert!(TRANSFER_MESSAGE + MAX_NAME + 10 + MAX_RDATA + MAX_TSIG_RECORD <= MAX_STREAM_MESSAGE);
 

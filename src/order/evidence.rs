@@ -24,6 +24,10 @@ use crate::limits::MAX_PROOFS_PER_CULPRIT;
 use crate::mutants::{Mutant, planted};
 use crate::rows::{Row, Table, TableRows};
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use self::Misbehaviour as Misdeed;
+
 const ACCUSATION: u8 = 0;
 const PROOF: u8 = 1;
 

@@ -16,7 +16,7 @@ use super::accept::Acceptor;
 use super::counters::{Count, MeshCounters};
 use super::dial::Dialer;
 use super::outbox::Class;
-use super::shared::{NoLink, Peer, Shared, Sink};
+use super::shared::{NoLink, Peer, Shared};
 use super::tls::{self, Pinned};
 use crate::committee::{ReplicaId, ReplicaSet};
 use crate::config::listen::Addresses;
@@ -24,6 +24,10 @@ use crate::crypto::digest::Digest;
 use crate::crypto::ed25519::{PublicKey, SecretKey};
 use crate::net::{self, Binding, TcpListeners};
 use crate::replica::message::{MessageError, PeerMessage};
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::shared::{PeerEvent, Sink, Slot};
 
 /// Connections that the kernel queues on each peer listener.
 const BACKLOG: u32 = 1024;

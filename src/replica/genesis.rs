@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::authorities::{AuthorityPublic, RootPublic};
-use crate::ca::Authority;
+use crate::ca;
 use crate::ca::root::AuthorityError;
 use crate::codec::{self, CodecError};
 use crate::committee::{Committee, ReplicaSet};
@@ -24,6 +24,10 @@ use crate::time::Timestamp;
 use crate::zone::master::ZoneFile;
 use crate::zone::name::Name;
 use crate::zone::rrset::{Rrset, Rtype};
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::authorities::AuthorityPublic as Authority;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Genesis {
@@ -234,11 +238,11 @@ impl Genesis {
     }
 
     /// The authority that signs certificates, if its own certificate is one that follows from the root's.
-    pub fn signing_authority(&self) -> Result<Authority, AuthorityError> {
+    pub fn signing_authority(&self) -> Result<ca::Authority, AuthorityError> {
         let (certificate, crl_urls) = (&self.authority.certificate, self.crl_urls.clone());
         let authority = match &self.root {
-            Some(root) => Authority::issued_by(&Authority::from_certificate(&root.certificate)?, certificate),
-            None => Authority::from_certificate(certificate),
+            Some(root) => ca::Authority::issued_by(&ca::Authority::from_certificate(&root.certificate)?, certificate),
+            None => ca::Authority::from_certificate(certificate),
         };
         Ok(authority?.with_crl_urls(crl_urls))
     }

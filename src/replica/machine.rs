@@ -49,7 +49,7 @@ use super::inceptions::Inceptions;
 use super::outcome::Outcomes;
 use super::payload::Payload;
 use super::primary::{Ballot, Candidate, Part, Taken, Vote};
-use super::progress::{DamagedState, PROGRESS_ROW, Progress};
+use super::progress::PROGRESS_ROW;
 use super::revocations::Revocations;
 use super::rsa::AuthorityKey;
 use super::sealed::Sealed;
@@ -82,6 +82,10 @@ pub use self::accounts::check_challenge;
 pub(super) use self::orders::since_rules;
 pub use self::orders::{judge_account, not_allowed};
 pub use self::snapshot::Snapshot;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::progress::{DamagedState, Progress};
 
 pub struct Machine {
     network: Digest,

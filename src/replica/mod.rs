@@ -48,6 +48,8 @@ pub mod published;
 mod receiving;
 pub mod recovery;
 pub mod refusal;
+#[doc(hidden)]
+pub mod report;
 pub mod revocations;
 pub mod rsa;
 pub mod sealed;
@@ -105,6 +107,10 @@ use crate::store::{Batch, OwnRecord};
 use crate::time::Timestamp;
 use crate::zone::master::ZoneFile;
 use crate::zone::name::Name;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use self::admission as door;
 
 /// One replica.
 pub struct Replica {

@@ -8,7 +8,7 @@ use super::genesis::Genesis;
 use super::heads::{SCHEDULE_KEY, Schedule, SignedHead, Stored};
 use super::machine::Machine;
 use super::progress::{DamagedState, PROGRESS_ROW, Progress};
-use super::published::{self, Outdated, RecoverError};
+use super::published::{self, Outdated};
 use super::sync::Staged;
 use crate::codec;
 use crate::committee::ReplicaId;
@@ -23,6 +23,10 @@ use crate::store::view::View;
 use crate::store::{Batch, Durability, Local, Store, StoreError};
 use crate::zone::name::Name;
 use crate::zone::signed::SignedZone;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use super::published::RecoverError;
 
 /// State and order as the disk has them, executed up to where it was written down.
 pub struct Recovery {

@@ -15,12 +15,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::crypto::digest::Digest;
-use crate::crypto::merkle::{
-    BUCKETS, BucketDigest, Proof, bucket_of, is_next_of_page, node, page_content, place, row_content,
-};
+use crate::crypto::merkle::{bucket_of, is_next_of_page, node, page_content, place, row_content};
 use crate::limits::{CHANGES_BYTES, CHANGES_REMEMBERED, CHANGES_WRITTEN, STATE_BUCKET_BITS};
 use crate::rows::{Row, Table, row_bytes};
 use crate::store::Local;
+
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use crate::crypto::merkle::{BUCKETS, BucketDigest, Proof, bucket, root_of};
+#[doc(hidden)]
+pub use crate::rows::{CopiedRow, read_rows, write_row};
 
 /// All rows of the state, as digests.
 #[derive(Clone)]

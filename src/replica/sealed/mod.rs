@@ -58,6 +58,10 @@ use crate::crypto::digest::Digest;
 use crate::limits::{MAX_CHECKED_ENVELOPES, MAX_SEALED_WAITING};
 use crate::mutants::{Mutant, planted};
 
+// Deprecated paths from release e43a5b6.
+#[doc(hidden)]
+pub use self::Misbehaviour as Misdeed;
+
 /// Ordinal of an envelope among those that passed their check, in the order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct Ticket(pub u64);
