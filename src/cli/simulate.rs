@@ -15,62 +15,62 @@ use crate::sim::adversary::{STRATEGIES, Strategy};
 use crate::sim::run::{self, Totals, run_many};
 use crate::sim::{Keyring, Options, Primes, twins};
 
-/// Run whole replicas under virtual time, with everything that can go wrong drawn from a seed
+/// Run deterministic simulations of a cluster, with faults generated from a seed
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
-  torrens simulate --seed 7                        one universe, in detail
-  torrens simulate --seed 0 --seeds 2000           many; the first that fails prints the line that replays it
-  torrens simulate --seed 0 --minutes 60           as many as an hour holds
-  torrens simulate --seed 7 --adversary twins      with this kind of corrupt replica
+  torrens simulate --seed 7                        one run, with details
+  torrens simulate --seed 0 --seeds 2000           many runs; prints a replay command for each failure
+  torrens simulate --seed 0 --minutes 60           run for an hour
+  torrens simulate --seed 7 --adversary twins      choose the Byzantine strategy
   torrens simulate --seed 7 --structure config/classes-9.toml
-                                                   one of its fail-prone sets is corrupt
-  torrens simulate --twins --count 5000            scenarios of the Twins family, drawn by the seed
-  torrens simulate --twins --from 0 --count 50000  those with these numbers
-  torrens simulate --list                          what kinds there are")]
+                                                   make one fail-prone set Byzantine
+  torrens simulate --twins --count 5000            a random sample of Twins scenarios
+  torrens simulate --twins --from 0 --count 50000  a range of Twins scenarios
+  torrens simulate --list                          list the Byzantine strategies")]
 pub struct Args {
-    /// The first seed
+    /// First seed
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// How many seeds
+    /// Number of seeds to run
     #[arg(long, default_value_t = 1, conflicts_with = "minutes")]
     seeds: u64,
-    /// Go on for so many minutes
+    /// Run for this many minutes
     #[arg(long)]
     minutes: Option<u64>,
-    /// Replicas; drawn from the seed if left out
+    /// Number of replicas [default: chosen by the seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=16))]
     replicas: Option<u8>,
-    /// Which replicas there are, and which may fail together; corrupt are those of one such set
+    /// Fault structure file; the replicas of one fail-prone set are Byzantine
     #[arg(long, value_name = "FILE", conflicts_with = "replicas")]
     structure: Option<PathBuf>,
-    /// Real signatures under heads, and every share checked by every replica, as one seed in fifty has them
+    /// Use real state root signatures and verify every share (otherwise done for one seed in 50)
     #[arg(long)]
     real: bool,
-    /// The strategy of every corrupt replica; drawn from the seed if left out
+    /// Strategy of all Byzantine replicas [default: chosen by the seed]
     #[arg(long, value_parser = strategy)]
     adversary: Option<&'static Strategy>,
-    /// End each run after so many events
+    /// Stop each run after this many events
     #[arg(long)]
     steps: Option<u64>,
-    /// Scenarios of the Twins family instead: four replicas and a twin of one, partitions in three rounds, all coins
+    /// Run Twins scenarios: one of four replicas is duplicated, and partitions and coins vary over three rounds
     #[arg(long, conflicts_with_all = ["replicas", "structure", "real", "adversary", "steps", "seeds"])]
     twins: bool,
-    /// The first scenario's number, and those that follow it; drawn from the seed if left out
+    /// Run consecutive scenarios from this number [default: a sample chosen by the seed]
     #[arg(long, value_name = "NUMBER", requires = "twins")]
     from: Option<u64>,
-    /// How many scenarios
+    /// Number of scenarios
     #[arg(long, default_value_t = 1000, requires = "twins")]
     count: u64,
-    /// Threads; as many as the machine has cores if left out
+    /// Number of threads [default: one per core]
     #[arg(long)]
     threads: Option<usize>,
-    /// List the strategies of corrupt replicas
+    /// List the Byzantine strategies
     #[arg(long)]
     list: bool,
 }
 
 fn strategy(name: &str) -> Result<&'static Strategy, String> {
-    Strategy::find(name).ok_or_else(|| "no strategy of this name: see `torrens simulate --list`".to_owned())
+    Strategy::find(name).ok_or_else(|| "unknown strategy; run `torrens simulate --list`".to_owned())
 }
 
 impl Args {
@@ -101,13 +101,13 @@ impl Args {
         Ok(many(&totals, &options, started.elapsed()))
     }
 
-    /// Keys of simulated networks. Without primes at hand the first network takes minutes, and says so.
+    /// Keys for the simulated clusters. A release build has no precomputed primes and must generate them.
     fn keyring(&self) -> Keyring {
         let primes = Primes::at_hand();
         if primes.take_long() {
             let _ = writeln!(
                 std::io::stderr(),
-                "looking for two safe primes for the keys of the simulated networks: some minutes, once"
+                "generating two safe primes for the simulated CA key; this takes a few minutes"
             );
         }
         Keyring::new(primes)
@@ -173,7 +173,7 @@ impl Args {
 
 fn twins_report(outcomes: &twins::Outcomes, took: Duration) -> Report {
     let mut text = format!(
-        "{} scenarios of {} in {:.1} s: {} commits, {} blocks ordered, the twins accused in {}\n",
+        "{} scenarios of {} in {:.1} s: {} commits, {} blocks ordered, equivocation detected in {} scenarios\n",
         outcomes.scenarios,
         twins::SCENARIOS,
         took.as_secs_f64(),
@@ -207,7 +207,7 @@ fn hours(ms: u64) -> String {
 }
 
 fn list() -> Report {
-    let text = table(["strategy", "what it does"], STRATEGIES.iter().map(|s| [s.name.to_owned(), s.about.to_owned()]));
+    let text = table(["strategy", "description"], STRATEGIES.iter().map(|s| [s.name.to_owned(), s.about.to_owned()]));
     let json = STRATEGIES.iter().map(|s| json!({ "name": s.name, "about": s.about })).collect::<Vec<_>>();
     Report::accepted(text, Value::Array(json))
 }
@@ -215,8 +215,8 @@ fn list() -> Report {
 fn one(report: &run::Report, options: &Options) -> Report {
     let mut text = format!("seed {}: {} replicas, ", report.seed, report.replicas);
     let _ = match report.adversaries.as_slice() {
-        [] => writeln!(text, "none corrupt, {} network", report.scheduler),
-        names => writeln!(text, "corrupt: {}, {} network", names.join(", "), report.scheduler),
+        [] => writeln!(text, "none Byzantine, {} network", report.scheduler),
+        names => writeln!(text, "Byzantine: {}, {} network", names.join(", "), report.scheduler),
     };
     let _ = writeln!(
         text,
@@ -237,7 +237,7 @@ fn one(report: &run::Report, options: &Options) -> Report {
     Report { exit, text, json: to_json(report, options) }
 }
 
-/// What did not hold, and the line that replays it.
+/// The violated invariant and the command that replays the run.
 fn failed(report: &run::Report, options: &Options) -> String {
     let Some(violation) = &report.violation else { return String::new() };
     format!("FAILED {}: {}\nreplay: {}\n", violation.checker, violation.what, report.replay(options))
@@ -277,14 +277,14 @@ fn many(totals: &Totals, options: &Options, took: Duration) -> Report {
         counts.iter().map(|(what, times)| ((*what).to_owned(), *times)).collect::<BTreeMap<_, _>>()
     };
     let groups = [
-        ("committee", sizes),
+        ("cluster size", sizes),
         ("network", named(&totals.schedulers)),
-        ("what happened", named(&totals.counts)),
-        ("corrupt", named(&totals.adversaries)),
+        ("event", named(&totals.counts)),
+        ("Byzantine strategy", named(&totals.adversaries)),
     ];
     for (what, counts) in &groups {
         let rows = counts.iter().map(|(what, times)| [what.clone(), times.to_string()]);
-        text += &format!("\n{}", table([*what, "times"], rows));
+        text += &format!("\n{}", table([*what, "count"], rows));
     }
     for report in &totals.failed {
         let _ = write!(text, "\n{}", failed(report, options));

@@ -3,12 +3,13 @@
 use super::{Work, update};
 use crate::cli::output::{Failure, Report};
 
-/// Owners ask for certificates, over and over, and wait for each.
+/// Measure certificate issuance throughput and latency
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-ordered: from submission until f + 1 replicas report the same outcome.
-signed: from submission until a replica has the certificate.
-A name has up to 64 certificates that hold: with --names 200, this ends after 12,800.
+Latency columns:
+  ordered  from submission until f + 1 replicas report the same outcome
+  signed   from submission until a replica has the certificate
+A title can have 64 valid certificates, so a run with --names 200 stops after 12,800.
 
 Examples:
   torrens bench cert

@@ -72,7 +72,7 @@ impl Link {
                 _ => return Err(format!("{status}: {}", String::from_utf8_lossy(&body))),
             }
         }
-        Err(format!("not {word} in time"))
+        Err(format!("timed out waiting until the operation was {word}"))
     }
 
     pub async fn read<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, String> {
@@ -109,7 +109,7 @@ impl Link {
 
     fn late(&mut self) -> String {
         self.connection = None;
-        format!("{}: no answer in time", self.host)
+        format!("{}: request timed out", self.host)
     }
 
     async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<(StatusCode, Bytes), String> {
@@ -136,5 +136,5 @@ async fn connect(host: &str) -> Result<SendRequest<Full<Bytes>>, String> {
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(body).map_err(|error| format!("an answer that cannot be read: {error}"))
+    serde_json::from_slice(body).map_err(|error| format!("invalid response: {error}"))
 }

@@ -33,7 +33,7 @@ impl Network {
         // From here on, dropping it cleans up.
         let network = Self { testbed, folder, replicas };
         let ready = BufReader::new(stdout).lines().any(|line| line.is_ok_and(|line| line == "ready"));
-        anyhow::ensure!(ready, "the testbed ended before its replicas were ready: see above");
+        anyhow::ensure!(ready, "the testbed exited before it was ready; see the errors above");
         Ok(network)
     }
 

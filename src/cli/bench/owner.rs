@@ -89,7 +89,7 @@ impl Owner {
         let server = self.cluster.replicas[by.index()].dns;
         while self.resolver.addresses(server, &self.zone, &title.name).await? != [address] {
             if Instant::now() > deadline {
-                return Err(format!("{}: said to be visible, but {server} does not serve it", title.name));
+                return Err(format!("{}: reported as visible, but {server} does not serve it", title.name));
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
@@ -103,7 +103,7 @@ impl Owner {
         let link = self.links.get_mut(&by).expect("it was just used");
         let report = link.outcome(&digest, Until::Visible, started + deadline()).await?;
         if !report.visible {
-            return Err("no certificate in time".into());
+            return Err("timed out waiting for the certificate".into());
         }
         Ok(Sample { at: Instant::now(), ordered, answered: started.elapsed() })
     }
@@ -129,7 +129,9 @@ impl Owner {
                 let link = self.links.remove(&id).unwrap_or_else(fresh);
                 tasks.spawn(carry(id, link, bytes.clone(), digest, started + deadline()));
             }
-            let Some(Ok((id, link, report))) = tasks.join_next().await else { return Err("a task broke".into()) };
+            let Some(Ok((id, link, report))) = tasks.join_next().await else {
+                return Err("a request task failed".into());
+            };
             self.links.insert(id, link);
             match report {
                 Ok(report) => reports.push((id, report)),

@@ -20,29 +20,30 @@ use crate::zone::name::Name;
 use crate::zone::rrset::{Rrset, Rtype};
 use crate::zone::signed::{RrsetRef, SignedRrset, SignedZone};
 
-/// The DNS server alone, over zones that somebody else signed: what is set beside Knot and NSD
+/// Run only the DNS server on pre-signed zones, for comparison with Knot or NSD
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Everything but the zone's origin is what a replica runs: the view, the answers, the sockets. Whoever is on this machine may
-transfer the zones. It ends on SIGTERM.
+This runs the same query path and sockets as a replica. Zone transfers are allowed from loopback
+addresses. The server stops on SIGTERM.
 
 Examples:
   torrens bench serve --zone example.signed --listen 127.0.0.1:5300
   torrens bench serve --zone root.zone --origin . --listen 127.0.0.1:5300 --workers 2
   torrens bench serve --zone example.signed --listen 127.0.0.1:5300 --updates 500")]
 pub struct Args {
-    /// Master file of a zone, with RRSIG and NSEC records; several are served together
+    /// Zone file with RRSIG and NSEC records (repeatable)
     #[arg(long, value_name = "FILE", required = true)]
     zone: Vec<PathBuf>,
-    /// What relative names in the files are relative to
+    /// Origin for relative names in the zone files
     #[arg(long, value_name = "NAME", default_value = ".", value_parser = origin)]
     origin: Name,
+    /// Address to listen on, over UDP and TCP
     #[arg(long, value_name = "ADDRESS:PORT")]
     listen: SocketAddr,
-    /// Sockets and threads for UDP
+    /// Number of UDP sockets and threads
     #[arg(long, value_name = "N", default_value_t = 1)]
     workers: usize,
-    /// Versions published a second meanwhile, each with one name changed; signatures are not made anew
+    /// Zone versions to publish per second; each changes one name and is not re-signed
     #[arg(long, value_name = "N", default_value_t = 0)]
     updates: u32,
 }
@@ -119,7 +120,7 @@ impl Args {
         let udp = dns::udp::UdpServer::start(self.listen, self.workers, &server).map_err(broken)?;
         let listener = TcpListener::bind(udp.address()).await.map_err(broken)?;
         let tcp = tokio::spawn(dns::stream::serve_tcp(listener, server));
-        eprintln!("{served} at {} after {:.1} s", udp.address(), begin.elapsed().as_secs_f64());
+        eprintln!("serving {served} on {} (loaded in {:.1} s)", udp.address(), begin.elapsed().as_secs_f64());
         stop.recv().await;
         tcp.abort();
         Ok(Report::accepted("", serde_json::Value::Null))

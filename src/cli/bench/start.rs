@@ -33,22 +33,22 @@ use crate::zone::name::Name;
 use crate::zone::rrset::Rtype;
 use crate::zone::signed::{RrsetRef, SignedZone};
 
-/// Measure a replica's start-up time with a large zone: until the first answer, and until fully loaded
+/// Measure the time from replica start to the first answer and to the fully loaded state
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Generates keys and fills the database of one of four replicas with a title and history for each name, and with the zone
-as signed in the file. Then starts that replica alone and queries names across the zone sequentially.
+The benchmark fills one replica's database with a title for each name and with the signed zone. It then
+starts that replica alone and queries names from across the zone.
 
 Example:
   torrens bench start --zone example.signed --json")]
 pub struct Args {
-    /// Zone file, with RRSIG and NSEC records
+    /// Zone file with RRSIG and NSEC records
     #[arg(long, value_name = "FILE")]
     zone: PathBuf,
-    /// Origin for relative names in the file
+    /// Origin for relative names in the zone file
     #[arg(long, value_name = "NAME", default_value = ".", value_parser = origin)]
     origin: Name,
-    /// Create the replica's directory here and keep it
+    /// Create the replica's files in this directory and keep them
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
     /// DNS port of the replica
@@ -135,7 +135,7 @@ fn fill(home: &Path, zone: &SignedZone, bar: &ProgressBar) -> anyhow::Result<u64
         // Kept from an earlier run.
         return Ok(0);
     }
-    bar.set_message("creating a title for each name");
+    bar.set_message("creating titles");
     let file = ZoneFile { apex: zone.apex().clone(), records: records(zone, |_| true) };
     let (_, titles) = Directory::genesis(vec![file], genesis.registry, genesis.created)?;
     let (_, start) = Machine::genesis(&genesis)?;
@@ -188,7 +188,7 @@ impl Process {
     pub fn resident(&mut self, http: SocketAddr) -> anyhow::Result<u64> {
         while !has_read_all(http) {
             anyhow::ensure!(self.child.try_wait()?.is_none(), "the replica exited");
-            anyhow::ensure!(self.began.elapsed() < PATIENCE, "the replica is not up after {PATIENCE:?}");
+            anyhow::ensure!(self.began.elapsed() < PATIENCE, "the replica did not start within {PATIENCE:?}");
             std::thread::sleep(Duration::from_millis(100));
         }
         Ok(resident_kib(self.child.id()))
@@ -205,11 +205,9 @@ impl Process {
         socket.set_read_timeout(Some(Duration::from_millis(20)))?;
         let (mut first, mut asked, mut answered) = (None, 0, 0);
         for question in questions.iter().cycle() {
-            anyhow::ensure!(self.began.elapsed() < PATIENCE, "the replica is not up after {PATIENCE:?}");
+            anyhow::ensure!(self.began.elapsed() < PATIENCE, "the replica did not start within {PATIENCE:?}");
             if let Some(status) = self.child.try_wait()? {
-                anyhow::bail!(
-                    "the replica exited ({status}): keep its directory with --keep, and see the file `log` there"
-                );
+                anyhow::bail!("the replica exited ({status}); run with --keep DIR and read DIR/replica-0/log");
             }
             let has_answer = ask(&socket, dns, question);
             if has_answer {
@@ -273,7 +271,7 @@ fn report(names: usize, outcome: &Outcome) -> Report {
         "asked_meanwhile": asked, "answered_meanwhile": answered, "resident_mib": mib,
     });
     let text = format!(
-        "{names} names: first answer after {} s, fully loaded after {} s\nanswered {answered} of {asked} queries meanwhile\n\
+        "{names} names: first answer after {} s, state loaded after {} s\nanswered {answered} of {asked} queries while loading\n\
          resident memory: {mib} MiB\n",
         seconds(first),
         seconds(whole),

@@ -24,36 +24,39 @@ use crate::crypto::ed25519::SecretKey;
 use crate::http::report::{Answer, StatusReport};
 use crate::limits::{BENCH_PORT_BASE, BENCH_REGISTER_WORKERS, BENCH_WARM_UP_S};
 
-/// Owners replace their A records, over and over; each new answer is validated.
+/// Measure the throughput and latency of record updates
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-ordered: from submission until f + 1 replicas report the same outcome.
-answer: from submission until a replica answers with the new record over DNS and its signature verifies.
-CPU: microseconds for each update, user + system, over all replicas; that of this load generator is apart.
+Each client repeatedly replaces an A record and validates the new DNS answer.
+
+Columns:
+  ordered  latency from submission until f + 1 replicas report the same outcome
+  answer   latency from submission until a replica serves the record with a valid RRSIG
+  CPU      user and system time per update over all replicas, excluding the load generator
 
 Examples:
   torrens bench update
   torrens bench update --cluster demo/cluster.toml --concurrency 64 --seconds 30 --json")]
 pub struct Args {
-    /// The cluster's file; without it, a testbed is started for the time of the measurement
+    /// Cluster file [default: start a temporary testbed]
     #[arg(long, value_name = "FILE")]
     cluster: Option<PathBuf>,
-    /// The testbed's directory, where the replicas' pid files are [default: where the cluster's file is]
+    /// Testbed directory with the replicas' PID files [default: the cluster file's directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Owners that update at the same time, each the next when the last is answered; several are measured in turn
+    /// Number of concurrent clients; each value in a list is a separate run
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "1,64")]
     concurrency: Vec<usize>,
-    /// Seconds measured for each
+    /// Duration of each run
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     seconds: u64,
-    /// Titles registered beforehand and updated in turn
+    /// Number of titles to register and use
     #[arg(long, value_name = "N", default_value_t = 200)]
     names: usize,
-    /// Replicas of the testbed that is started
+    /// Number of replicas in the temporary testbed
     #[arg(long, value_name = "N", default_value_t = 4)]
     replicas: usize,
-    /// First port of the testbed that is started
+    /// First port of the temporary testbed
     #[arg(long, value_name = "P", default_value_t = BENCH_PORT_BASE)]
     port_base: u16,
 }
@@ -62,7 +65,9 @@ impl Args {
     pub async fn run(self, work: Work) -> Result<Report, Failure> {
         let most = self.concurrency.iter().copied().max().unwrap_or(0);
         if self.concurrency.contains(&0) || most > self.names || self.seconds == 0 {
-            return Err(Failure::Usage("as many names as concurrent owners at least, and a second to measure".into()));
+            return Err(Failure::Usage(
+                "--concurrency must be between 1 and --names, and --seconds must be at least 1".into(),
+            ));
         }
         let network = match &self.cluster {
             Some(_) => None,
@@ -163,7 +168,7 @@ impl Bench {
 
     /// Warms up, measures, and gives the titles back.
     async fn load(&self, titles: Vec<Title>, concurrency: usize, seconds: u64) -> Result<(Vec<Title>, Run), Failure> {
-        self.bar.set_message(format!("{concurrency} at a time"));
+        self.bar.set_message(format!("{concurrency} concurrent clients"));
         let from = Instant::now() + Duration::from_secs(BENCH_WARM_UP_S);
         let until = from + Duration::from_secs(seconds);
         let mut tasks = JoinSet::new();
@@ -222,7 +227,7 @@ impl Bench {
             Work::Certificates => ("certificates/s", "signed p50"),
         };
         let header = [
-            "at a time",
+            "clients",
             rate,
             "ordered p50",
             "p99 ms",
@@ -241,7 +246,7 @@ impl Bench {
             text += &format!("{count} × {what}\n");
         }
         if self.pids.len() < self.cluster.replicas.len() {
-            text += "CPU and RSS are of the replicas whose pid files are in --dir and that run here, not of all.\n";
+            text += "CPU and RSS cover only the local replicas that have a PID file in --dir.\n";
         }
         let runs: Vec<Value> = runs.iter().map(Run::json).collect();
         let json = json!({

@@ -16,42 +16,44 @@ use crate::cli::output::{Failure, Report, table};
 use crate::committee::Committee;
 use crate::order::WaveLength;
 
-/// Measure commit latency of the consensus protocol alone, in message delays of simulated time
+/// Measure commit latency in message delays, in virtual time
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Uses the real blocks, common coin and commit rule. CPU, disk and bandwidth are free, so only sequential messages count.
-Each message takes 0.5 to 1.5 delays. Each replica receives one operation per ten delays. Latency runs from an
-operation's arrival at a replica until that replica orders it.
+The model runs the real blocks, coin and commit rule, with no CPU, disk or bandwidth cost. A message
+takes 0.5 to 1.5 delays. Each replica receives one operation every ten delays. Latency runs from an
+operation's arrival until that replica orders it.
 
-crashed: f replicas never run.  slow: messages from f replicas take five times as long.
-starved: the scheduler delays the block of the would-be round-robin leader by 30 delays.
-expected: the mean of an idealized model of the same rule, without faults and with f replicas crashed.
-With --regions, the replicas are spread over five cloud regions and results are in milliseconds.
+Columns:
+  crashed   f replicas never start
+  slow      messages from f replicas take five times as long
+  starved   the scheduler holds back the block of a round-robin leader for 30 delays
+  expected  the mean in an idealized model of the commit rule
+With --regions, latencies are in milliseconds.
 
 Examples:
   torrens bench delays
   torrens bench delays --replicas 7 --wave 5 --seeds 20
   torrens bench delays --regions five")]
 pub struct Args {
-    /// Cluster sizes to measure
+    /// Number of replicas; each value in a list is a separate run
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "4,7,10,16")]
     replicas: Vec<usize>,
-    /// Wave lengths to measure, in rounds: 4, 5 or both
+    /// Rounds per wave, 4 or 5; each value in a list is a separate run
     #[arg(long, value_name = "ROUNDS", value_delimiter = ',', default_value = "5,4", value_parser = wave)]
     wave: Vec<WaveLength>,
     /// Leaders per round
     #[arg(long, value_name = "N", default_value_t = 2)]
     leaders: usize,
-    /// Number of crashed or slow replicas, instead of f
+    /// Number of crashed or slow replicas [default: f]
     #[arg(long, value_name = "N")]
     crashed: Option<usize>,
-    /// Latencies between regions instead of uniform ones
+    /// Use latencies between cloud regions instead of uniform ones
     #[arg(long, value_name = "WHICH")]
     regions: Option<Regions>,
-    /// Runs per configuration, with seeds starting at 1
+    /// Number of seeds per configuration
     #[arg(long, value_name = "N", default_value_t = 2)]
     seeds: u64,
-    /// How long operations arrive in each run, in message delays
+    /// Duration of the load, in message delays
     #[arg(long, value_name = "DELAYS", default_value_t = 600)]
     length: u64,
 }
@@ -88,7 +90,7 @@ struct Row {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         if self.seeds == 0 || self.length == 0 || self.leaders == 0 {
-            return Err(Failure::Usage("--seeds, --length and --leaders must be positive".into()));
+            return Err(Failure::Usage("--seeds, --length and --leaders must be at least 1".into()));
         }
         let measured = tokio::task::spawn_blocking(move || self.measure().map(|rows| self.report(&rows)));
         measured.await.map_err(broken)?
@@ -104,7 +106,7 @@ impl Args {
                 let affected = self.crashed.unwrap_or(committee.faults());
                 if affected > committee.faults() {
                     return Err(Failure::Usage(format!(
-                        "{replicas} replicas tolerate only {} faults",
+                        "--crashed must be at most {} with {replicas} replicas",
                         committee.faults()
                     )));
                 }

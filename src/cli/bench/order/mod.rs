@@ -45,13 +45,15 @@ const SLOW_PEER_PAUSE: Duration = Duration::from_millis(50);
 /// KiB by which the others may grow meanwhile: their queues towards it, and what they keep for it to pull.
 const MAX_GROWTH_KIB: u64 = 64 * 1024;
 
-/// Measure consensus throughput and latency with real blocks, connections and disk, but no registry or signing
+/// Measure consensus alone: real blocks, coin, links and disk, without execution or zone signing
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-commit: latency from an operation's scheduled submission until the receiving replica orders it.
-rounds: rounds from the block that carries it until commit; 4.5 with 4 replicas and equal delays (see `torrens bench delays`).
-CPU: microseconds per operation, summed over all replicas.
-RSS, grown: the largest resident memory of any replica, sampled ten times per run, and its growth since the start.
+Columns:
+  commit  latency from an operation's scheduled arrival until the receiving replica orders it
+  rounds  rounds from proposal to commit; 4.5 with four replicas and equal delays
+  CPU     time per operation over all replicas
+  RSS     peak resident memory of any replica, sampled ten times per run
+  growth  increase in RSS since the start of the run
 
 Example:
   torrens bench order --replicas 7 --rate 400,5000
@@ -62,25 +64,25 @@ pub struct Args {
     /// Number of replica processes
     #[arg(long, value_name = "N", default_value_t = 4)]
     replicas: usize,
-    /// Operation size in bytes
+    /// Size of each operation
     #[arg(long, value_name = "BYTES", default_value_t = 300)]
     size: usize,
-    /// Offered loads to measure, in operations per second across all replicas
+    /// Total operations offered per second; each value in a list is a separate run
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "400,5000,20000")]
     rate: Vec<u32>,
-    /// Seconds to measure each load
+    /// Duration of each run
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     seconds: u64,
-    /// Minutes to measure each load instead, to check that memory use is stable
+    /// Duration of each run in minutes, for observing memory growth
     #[arg(long, value_name = "MINUTES", conflicts_with = "seconds")]
     minutes: Option<u64>,
-    /// One-way latency to add between replicas, in milliseconds
+    /// One-way delay added between replicas
     #[arg(long, value_name = "MS", default_value_t = 0)]
     link_delay: u64,
-    /// Make the last replica lag or die; fail if the memory use of the others grows by more than 64 MiB
+    /// Slow down or kill the last replica; fail if another replica's memory grows by more than 64 MiB
     #[arg(long, value_name = "HOW", num_args = 0..=1, default_missing_value = "slow")]
     slow_peer: Option<SlowPeer>,
-    /// First port, allocated as in a testbed
+    /// First port, as for a testbed
     #[arg(long, value_name = "P", default_value_t = BENCH_PORT_BASE)]
     port_base: u16,
 }
@@ -88,9 +90,9 @@ pub struct Args {
 /// What is wrong with the last replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 enum SlowPeer {
-    /// It processes twenty messages per second.
+    /// Process 20 messages per second
     Slow,
-    /// It is killed when the load starts and is not restarted.
+    /// Kill the replica when the load starts
     Dead,
 }
 
@@ -107,11 +109,11 @@ impl Args {
         let committee = Committee::new(self.replicas).map_err(broken)?;
         if !(8..=PAYLOAD_FOR_OPERATIONS).contains(&self.size) || self.seconds == 0 || self.rate.contains(&0) {
             return Err(Failure::Usage(format!(
-                "the operation size must be 8 to {PAYLOAD_FOR_OPERATIONS} bytes, and rates and durations must be positive"
+                "--size must be between 8 and {PAYLOAD_FOR_OPERATIONS}; --rate and the duration must be at least 1"
             )));
         }
         if usize::from(self.port_base) + 20 * self.replicas > usize::from(u16::MAX) {
-            return Err(Failure::Usage("the port base is too high for this number of replicas".into()));
+            return Err(Failure::Usage("--port-base is too high for this number of replicas".into()));
         }
         let measured = tokio::task::spawn_blocking(move || self.measure(&committee).map(|runs| self.report(&runs)));
         tokio::select! {
@@ -160,7 +162,7 @@ impl Args {
         for output in outputs {
             let mut line = String::new();
             BufReader::new(output).read_line(&mut line)?;
-            anyhow::ensure!(!line.is_empty(), "a node exited without results: see above");
+            anyhow::ensure!(!line.is_empty(), "a replica exited without a result; see the errors above");
             measured.push(serde_json::from_str(&line)?);
         }
         Ok(measured)
@@ -211,12 +213,12 @@ impl Args {
             "rounds/s",
             "commits/s",
             "RSS MiB",
-            "grown MiB",
+            "growth MiB",
         ];
         let mut text = table(header, runs.iter().map(Run::row));
         for run in runs.iter().filter(|_| self.slow_peer.is_some() || self.minutes.is_some()) {
             let tenths: Vec<String> = run.resident_kib().iter().map(|kib| (kib / 1024).to_string()).collect();
-            let _ = writeln!(text, "RSS MiB at {}/s, after each tenth of the run: {}", run.rate, tenths.join(" "));
+            let _ = writeln!(text, "RSS MiB at {}/s, ten samples: {}", run.rate, tenths.join(" "));
         }
         let too_much = |run: &Run| self.slow_peer.is_some() && run.grown_kib() > MAX_GROWTH_KIB;
         let exit = if runs.iter().any(too_much) { Exit::Refused } else { Exit::Accepted };

@@ -147,7 +147,7 @@ impl Node {
         let committee = Committee::new(setup.identities.len())?;
         let me = ReplicaId(setup.me);
         let public = Arc::new(OrderPublic::new(committee, network, 0, setup.identities.clone(), setup.coin.clone())?);
-        let coin = CoinSecret::from_bytes(&setup.coin_share).context("no coin share")?;
+        let coin = CoinSecret::from_bytes(&setup.coin_share).context("invalid coin share")?;
         let identity = Arc::new(SecretKey::from_seed(&setup.identity));
         let (mut order, _) = Order::new(Arc::clone(&public), me, identity, coin, Recovered::empty());
         let startup = order.begin_start(Some(0), [setup.me; 32]);

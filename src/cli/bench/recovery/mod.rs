@@ -35,20 +35,20 @@ use crate::time::Timestamp;
 use crate::zone::name::Name;
 use crate::zone::rrset::{Rrset, Rtype};
 
-/// Measure how long one of four replicas takes to rejoin after missing many operations
+/// Measure how long a replica takes to catch up after an outage
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Runs complete replicas, with RocksDB and real keys, in one process, connected by channels. Operations cycle through a
-thousand titles; one in ten changes the zone, so that signing does not dominate. After the replica rejoins, its state
-root is recomputed independently after each of 1,000 more commits and must match that of a replica that stayed up.
+Four replicas run in one process, with RocksDB and real keys, connected by channels. One operation in
+ten changes the zone, so that signing does not dominate. After the replica rejoins, the benchmark
+recomputes its state root for 1,000 commits and compares it with that of a replica that stayed up.
 
 Example:
   torrens bench recovery --operations 20000 --json")]
 pub struct Args {
-    /// Operations that the replica misses
+    /// Number of operations that the replica misses
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     operations: u64,
-    /// Number of titles that the operations cycle through
+    /// Number of titles to update
     #[arg(long, value_name = "N", default_value_t = 1000)]
     titles: u64,
 }
@@ -84,7 +84,7 @@ struct World {
 
 struct Outcome {
     missed: Duration,
-    /// When it knew what to copy, had all of it, and had read it back and joined.
+    /// When it knew what to copy, had all of it, and loaded it and joined.
     listed: Duration,
     copied: Duration,
     joined: Duration,
@@ -100,7 +100,7 @@ struct Outcome {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         if self.operations == 0 || self.titles == 0 {
-            return Err(Failure::Usage("--operations and --titles must be positive".into()));
+            return Err(Failure::Usage("--operations and --titles must be at least 1".into()));
         }
         let done = tokio::task::spawn_blocking(move || {
             let folder = std::env::temp_dir().join(format!("torrens-bench-recovery-{}", std::process::id()));
@@ -164,7 +164,7 @@ impl Args {
         world.wait(|world| world.position(AWAY) >= target)?;
         let caught_up = back.elapsed();
 
-        bar.set_message("comparing roots after each commit");
+        bar.set_message("comparing state roots after each commit");
         for id in [VETERAN, AWAY] {
             world.tell(id, Input::Compare)?;
         }
@@ -194,11 +194,11 @@ impl Args {
             "copied_bytes": bytes, "rows": rows, "commits_compared": commits,
             "answered_meanwhile": answered.0, "without_data": answered.1, "equal": equal,
         });
-        let verdict = if *equal { "all match" } else { "MISMATCH" };
+        let verdict = if *equal { "equal" } else { "DIFFERENT" };
         let text = format!(
-            "missed {} operations in {} s\nlisted the state to sync after {} s, copied {:.1} MiB after {} s, verified it and \
-             joined at a signed state root after {} s (now {rows} rows)\nanswered {} of {} queries from its old state meanwhile\n\
-             caught up after {} s\nroots over {commits} further commits: {verdict}\n",
+            "missed {} operations in {} s\nreceived the manifest after {} s, downloaded {:.1} MiB after {} s, loaded it and joined \
+             after {} s ({rows} rows)\nanswered {} of {} queries from its old state meanwhile\n\
+             caught up after {} s\nstate roots over {commits} further commits: {verdict}\n",
             self.operations,
             seconds(missed),
             seconds(listed),
@@ -292,7 +292,7 @@ impl World {
     fn tell(&self, id: ReplicaId, input: Input) -> anyhow::Result<()> {
         let link = self.links.read().expect("no panic while it is held").get(&id).cloned();
         let sent = link.is_some_and(|link| link.send(input).is_ok());
-        anyhow::ensure!(sent, "{id} has exited: see above");
+        anyhow::ensure!(sent, "{id} has exited; see the errors above");
         Ok(())
     }
 
@@ -350,7 +350,7 @@ impl World {
     fn wait(&self, reached: impl Fn(&Self) -> bool) -> anyhow::Result<()> {
         let began = Instant::now();
         while !reached(self) {
-            anyhow::ensure!(began.elapsed() < PATIENCE, "the cluster has stalled");
+            anyhow::ensure!(began.elapsed() < PATIENCE, "the cluster stopped making progress");
             let ended = self.threads.iter().find(|(_, thread)| thread.is_finished());
             anyhow::ensure!(ended.is_none(), "a replica exited: {:?}", ended.map(|(id, _)| id));
             std::thread::sleep(Duration::from_millis(1));

@@ -280,7 +280,7 @@ impl Shell for Node {
     }
 
     fn diverged(&mut self, ours: Head, theirs: Head) -> anyhow::Result<()> {
-        anyhow::bail!("diverged: computed {ours:?}, but the cluster signed {theirs:?}")
+        anyhow::bail!("state diverged: local {ours:?}, signed {theirs:?}")
     }
 
     fn outdated(&mut self, rules: u16) -> anyhow::Result<()> {
@@ -288,11 +288,11 @@ impl Shell for Node {
     }
 
     fn fault(&mut self, culprit: ReplicaId, what: &str) -> anyhow::Result<()> {
-        anyhow::bail!("unexpected fault report for {culprit}: {what}")
+        anyhow::bail!("{culprit} was reported as faulty: {what}")
     }
 
     fn not_voted_for(&mut self, error: NotVotedFor) -> anyhow::Result<()> {
-        anyhow::bail!("unexpected error about a primary: {error}")
+        anyhow::bail!("unexpected zone transfer error: {error}")
     }
 }
 
