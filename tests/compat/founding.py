@@ -1,0 +1,35 @@
+"""Founds a cluster as operators do: member cards, a plan, and distributed key generation."""
+
+import shutil
+
+from harness import REPLICAS, ROOT, expect
+
+
+def found(cluster, planner, members):
+    """`planner` writes the plan. `members[i]` writes the card of replica i and joins with it."""
+    for replica, cli in zip(REPLICAS, members):
+        dns, http = cluster.dns_port(replica), cluster.http_port(replica)
+        ports = f"--dns-port {dns} --http-port {http} --peers-port {http + 1}"
+        cli(f"operator new --name member-{replica} --address 127.0.0.1 {ports} --dir replica-{replica}")
+        shutil.copy(cluster / f"replica-{replica}/card", cluster / f"member-{replica}.card")
+    shutil.copy(ROOT / "zones/names.example.zone", cluster.directory)
+    (cluster / "policy.toml").write_text('[default]\nprice = "off"\n')
+    plan(planner, "plan.toml")
+
+    joining = [
+        cluster.spawn(f"join-{i}", cli.binary, *f"network join plan.toml --fixture-primes --dir replica-{i}".split())
+        for i, cli in zip(REPLICAS, members)
+    ]
+    try:
+        expect([process.wait(300) for process in joining], [0] * 4, "exit codes of `network join`")
+    finally:
+        for process in joining:
+            process.kill()
+    files = {(cluster / f"replica-{replica}/cluster.toml").read_text() for replica in REPLICAS}
+    expect(len(files), 1, "distinct cluster.toml files")
+    (cluster / "cluster.toml").write_text(files.pop())
+
+
+def plan(cli, out):
+    cards = " ".join(f"--member member-{replica}.card" for replica in REPLICAS)
+    return cli(f"network plan {cards} --zone names.example.zone --policy policy.toml --out {out}")

@@ -1,0 +1,164 @@
+"""Upgrades a cluster replica by replica under write load. `make compat` runs this.
+
+Usage: upgrade.py OLD_BINARY NEW_BINARY PORT_BASE
+"""
+
+import shutil
+import sys
+import tempfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import exchange
+import founding
+import records
+import refusals
+from harness import REPLICAS, ZONE, Cli, Cluster, eventually, expect, step
+
+
+class Writer:
+    """Adds records to a title of its own until it is stopped, and remembers the confirmed ones."""
+
+    def __init__(self, cli, pool):
+        self.cli, self.title, self.confirmed, self.unconfirmed = cli, f"load-{cli.name}.{ZONE}", [], 0
+        self.stopped = threading.Event()
+        cli(f"title register {self.title} --key carol.key")
+        self.task = pool.submit(self.write)
+
+    def write(self):
+        # A title holds at most 512 RRsets.
+        for number in range(500):
+            done = self.cli.run(f"title set {self.title} --key carol.key", f"n{number} 60 TXT {number}", exit_code=None)
+            if done.returncode == 0:
+                self.confirmed.append(f'n{number}.{self.title} 60 IN TXT "{number}"')
+            else:
+                # Exit code 3: the operation was not confirmed in time, and may or may not execute.
+                expect(done.returncode, 3, f"exit code under load\n{done.stderr}")
+                self.unconfirmed += 1
+            if self.stopped.wait(2):
+                return
+
+    def await_write(self):
+        count = len(self.confirmed)
+        eventually(lambda: expect(self.task.done() or len(self.confirmed) > count, True, "a new confirmed write"))
+        if self.task.done():
+            self.task.result()
+            raise AssertionError("the load ended before the upgrade did")
+
+    def check(self, reader):
+        confirmed = set(self.confirmed)
+        lost = confirmed - set(reader(f"title show {self.title}")["title"]["records"])
+        expect(lost, set(), "lost writes")
+
+
+def check_stage(label, clis, writers):
+    for writer in writers:
+        writer.await_write()
+    for cli in clis:
+        records.check(cli)
+        records.check_write(cli, f"{label}-{cli.name}")
+        for writer in writers:
+            writer.check(cli)
+    records.check_dns(clis[0], f"www.{records.ALICE}", "A", "192.0.2.7")
+    records.order_with_certbot(clis[0].cluster, label)
+
+
+def check_refusals(clis):
+    refusals.check_admission(clis[0].cluster)
+    for cli in clis:
+        refusals.check(cli)
+
+
+def check_mixed_cluster(cluster, old, new):
+    """Replicas 0 and 1 are new, and replicas 2 and 3 are old."""
+    step("2 old + 2 new: refusals")
+    check_refusals((old, new))
+    for replica, cli in ((1, new), (2, old)):
+        step(f"2 old + 2 new: refusals with one {cli.name} replica down")
+        cluster.stop(replica)
+        check_refusals((old, new))
+        cluster.start(replica, cli)
+        cluster.await_ready()
+    step("2 old + 2 new: each version reads the other's receipts, drafts, approvals and plans")
+    exchange.check(old, new, 5001)
+    exchange.check(new, old, 5002)
+
+
+def upgrade(cluster, old, new, writers):
+    step("4 old replicas")
+    check_stage("stage0", (old, new), writers)
+    for replica in REPLICAS:
+        step(f"upgrading replica {replica}")
+        cluster.stop(replica)
+        for writer in writers:
+            writer.await_write()
+        cluster.start(replica, new)
+        cluster.await_ready()
+        check_stage(f"stage{replica + 1}", (old, new), writers)
+        if replica == 1:
+            check_mixed_cluster(cluster, old, new)
+    step("4 new replicas: refusals")
+    check_refusals((old, new))
+
+    step("restoring the old backup with the new binary")
+    expect(new("backup --verify backup")["keys"], "valid", "keys in the backup")
+    cluster.stop(3)
+    shutil.rmtree(cluster / "replica-3")
+    shutil.copytree(cluster / "backup", cluster / "replica-3")
+    cluster.start(3, new)
+    cluster.await_ready()
+    # Consensus now needs the restored replica.
+    cluster.stop(2)
+    check_stage("restored", (old, new), writers)
+
+
+def check_upgrade(cluster, old, new):
+    step("founding a cluster with the old binary")
+    founding.found(cluster, old, [old] * 4)
+    for replica in REPLICAS:
+        cluster.start(replica, old)
+    cluster.await_ready()
+    step("creating titles, certificates, revocations, an ACME account, receipts and a backup")
+    records.create(old)
+    exchange.create_shared_title(old)
+    eventually(lambda: old("backup --dir replica-3 --out backup"))
+
+    writers = []
+    with ThreadPoolExecutor() as pool:
+        try:
+            for cli in (old, new):
+                writers.append(Writer(cli, pool))
+            upgrade(cluster, old, new, writers)
+        finally:
+            for writer in writers:
+                writer.stopped.set()
+    for writer in writers:
+        writer.task.result()
+        writer.check(new)
+        step(f"{writer.cli.name} CLI: {len(writer.confirmed)} confirmed writes kept, {writer.unconfirmed} timeouts")
+
+
+def check_mixed_founding(cluster, planner, old, new):
+    step(f"founding a cluster of 2 old + 2 new members from a plan by the {planner.name} binary")
+    members = [old, new, old, new]
+    founding.found(cluster, planner, members)
+    for replica, cli in zip(REPLICAS, members):
+        cluster.start(replica, cli)
+    cluster.await_ready()
+    records.check_dns(planner, ZONE, "NS", ZONE)
+
+
+def main(old_binary, new_binary, port_base):
+    scenarios = [
+        check_upgrade,
+        lambda cluster, old, new: check_mixed_founding(cluster, old, old, new),
+        lambda cluster, old, new: check_mixed_founding(cluster, new, old, new),
+    ]
+    for scenario in scenarios:
+        with tempfile.TemporaryDirectory() as directory, Cluster(directory, int(port_base)) as cluster:
+            scenario(cluster, Cli("old", old_binary, cluster), Cli("new", new_binary, cluster))
+    step("compatible")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
