@@ -1,14 +1,15 @@
-# make demo   four replicas on this machine, serving a small signed zone; with ZONES=FILE yours. DEMO_DIR=DIR is where they live,
-#             PORT_BASE=P their first port
-# make test   every test, with real resolvers and clients
-# make simulate  2,000 universes of whole replicas, each from a seed
-# make twins  a sample of the Twins family: one replica twice, every partition and coin of three rounds
-# make mutants  planted bugs: which checker finds each, after how many seeds
-# make golden  writes down the rules as they are now: when they were changed on purpose
-# make lint   what has to be clean before a commit
-# make bench  measures parts; benches/README.md has the figures of whole networks
-# make release  the program as packages have it: linked as a whole, which takes twice as long
-# make deb    a Debian package: `apt install` takes it
+# make demo            run four replicas on this machine (options: ZONES=FILE, DEMO_DIR=DIR, PORT_BASE=PORT)
+# make test            run all tests, including those with real resolvers and clients
+# make compat          upgrade a cluster from release 5139d82 under load (needs the git history)
+# make compat-fixture  regenerate the files from that release that `make test` checks
+# make simulate        run 2,000 deterministic simulations of a cluster (options: SEED=N, SEEDS=N)
+# make twins           run a sample of Twins scenarios, in which one replica is duplicated
+# make mutants         check that the simulators detect deliberately injected bugs
+# make golden          regenerate the golden files after an intended protocol change
+# make lint            run rustfmt, clippy and rustdoc
+# make bench           run the microbenchmarks
+# make release         build the binary for packages, with link-time optimization
+# make deb             build a Debian package
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
@@ -16,31 +17,34 @@ SHELL := /bin/bash
 BUNDLED ?= $(shell command -v apt-get >/dev/null || pkg-config --atleast-version=7.8 rocksdb 2>/dev/null || echo 1)
 
 PACKAGES := build-essential $(if $(BUNDLED),,librocksdb-dev) clang libclang-dev pkg-config bind9-dnsutils bind9-utils unbound openssl curl procps
-# What the tests set beside ours, and nothing else needs.
+# Servers, clients and tools that only the tests need.
 TEST_PACKAGES := bind9 nsd knot knot-dnsutils knot-dnssecutils ldnsutils pdns-server pdns-backend-bind iproute2 zsh fish groff-base chromium systemd prometheus certbot python3-certbot-dns-rfc2136 lego caddy acme-tiny uacme dehydrated gnutls-bin libnss3-tools nginx-light openssh-client pebble python3-venv softhsm2 faketime
 
-# `.cargo/config.toml` has RocksDB from the distribution. BUNDLED=1 compiles the crate's own instead, for half an hour.
+# `.cargo/config.toml` links the system RocksDB. BUNDLED=1 compiles the bundled one, which takes about half an hour.
 ifneq ($(BUNDLED),)
 export ROCKSDB_COMPILE := 1
 endif
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
-# Verifies certificates as Python programs do, which the package of Debian 12 cannot yet, and lints them.
+# A virtual environment for the Python tests. Debian 12's `cryptography` is too old to verify certificate chains.
 PYTHON := $(TARGET_DIR)/tmp/python
-# A FIDO security key in software. Its package is unpacked and not installed: it wants an SSH server.
+# A software FIDO security key. The package is only unpacked, because installing it would pull in an SSH server.
 SECURITY_KEY := $(TARGET_DIR)/tmp/security-key
 
 DEMO_DIR ?= demo
 SEED ?= 0
 SEEDS ?= 2000
 SCENARIOS ?= 2000
+# The release that `make compat` upgrades from, and the first of the 80 ports that it uses.
+OLD_RELEASE := 5139d82
+COMPAT_PORT_BASE ?= 25000
 
-.PHONY: help setup demo build release deb test simulate twins mutants golden lint bench
+.PHONY: help setup demo build release deb test compat compat-fixture simulate twins mutants golden lint bench
 
 help:
 	@sed -n '/^SHELL/q; s/^# //p' Makefile
 
 # Installs missing packages with apt. Without apt, lists them.
-WANTED = $(PACKAGES) $(if $(filter test compat,$(MAKECMDGOALS)),$(TEST_PACKAGES))
+WANTED = $(PACKAGES) $(if $(filter test compat compat-fixture,$(MAKECMDGOALS)),$(TEST_PACKAGES))
 setup:
 	@if ! command -v apt-get >/dev/null; then \
 	  echo "apt-get was not found. The build needs a C++20 compiler, libclang, pkg-config, and RocksDB 7.8 or later"; \
@@ -57,7 +61,7 @@ setup:
 	fi
 	@command -v cargo >/dev/null || { echo "Rust is missing: install cargo 1.95 or later"; exit 1; }
 
-# For packages and for measuring: linked as a whole, which takes twice as long.
+# For packages and benchmarks. Link-time optimization doubles the build time.
 release: setup
 	cargo build --profile dist
 
@@ -75,6 +79,16 @@ build: setup
 test: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
 	cargo test $(TESTS)
 
+# Selecting a test gives the dependencies the same features as in `make test`, so that they are compiled only once.
+compat: setup $(PYTHON)/ready
+	cargo build --bin torrens --test allocations
+	old=$$(tests/compat/build_release.sh $(OLD_RELEASE)) && \
+	  $(PYTHON)/bin/python -B tests/compat/upgrade.py "$$old" $(TARGET_DIR)/debug/torrens $(COMPAT_PORT_BASE)
+
+compat-fixture: setup $(PYTHON)/ready
+	old=$$(tests/compat/build_release.sh $(OLD_RELEASE)) && \
+	  $(PYTHON)/bin/python -B tests/compat/generate.py "$$old" $(COMPAT_PORT_BASE)
+
 $(PYTHON)/ready: Makefile | setup
 	python3 -m venv $(PYTHON)
 	$(PYTHON)/bin/pip install --quiet cryptography==51.0.1 pkilint==0.13.3 blake3==1.0.12 jsonschema==4.26.0
@@ -85,21 +99,21 @@ $(SECURITY_KEY)/ready: Makefile | setup
 	cd $(SECURITY_KEY) && apt-get download -q openssh-tests && dpkg -x openssh-tests_*.deb . && rm openssh-tests_*.deb
 	touch $@
 
-# Whole replicas under virtual time, one universe for each seed. In CI the build is that of `make test`.
+# One simulation run per seed, in virtual time. Uses the same debug build as `make test`.
 simulate: setup
 	cargo run --quiet -- simulate --seed $(SEED) --seeds $(SEEDS)
 
 twins: setup
 	cargo run --quiet -- simulate --twins --seed $(SEED) --count $(SCENARIOS)
 
-# Prints a line for each as it is found; `src/mutants.rs` says how to choose some.
+# Prints a line for each detected bug. `src/mutants.rs` explains how to select a subset.
 mutants: setup
 	cargo test --lib --features mutants no_planted_bug_survives -- --nocapture
 
 golden: setup
 	TORRENS_WRITE_GOLDEN=1 cargo test --lib a_change_of_the_rules
 
-# The second time without what only debug builds have.
+# The second clippy run checks the code as release builds see it, without debug assertions.
 lint: setup
 	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
