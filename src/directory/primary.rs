@@ -21,14 +21,15 @@ use serde::{Deserialize, Serialize};
 use super::genesis::registry_title;
 use super::state::{Directory, ZoneRegistry, history_key, title_key};
 use super::title::Title;
-use crate::codec::{self, CodecError};
-use crate::limits::{MAX_CHANGES, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, MAX_ZONE_RECORDS};
+use crate::codec;
+use crate::limits::MAX_CHANGES;
 use crate::rows::{Row, Table};
 use crate::time::Timestamp;
-use crate::zone::master::{ZoneFile, check_contents, check_place, left_out};
+use crate::zone::master::ZoneFile;
+use crate::zone::master::transferred::check_allowed;
+pub use crate::zone::master::transferred::{ContentError, TitleTooLarge};
 use crate::zone::name::Name;
-use crate::zone::rdata::{RdataError, check_rdata};
-use crate::zone::records::{self, LabelTooLarge, RecordsError, check_labels};
+use crate::zone::records::{self, check_labels};
 use crate::zone::rrset::{Rrset, Rtype};
 
 /// Who says what is in a zone.
@@ -57,102 +58,6 @@ pub struct Update {
     apex: BTreeMap<Rtype, Rrset>,
     /// Records by title; none left: the title goes.
     titles: BTreeMap<Name, BTreeMap<(Name, Rtype), Rrset>>,
-}
-
-/// Why a primary's zone cannot be taken over.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum ContentError {
-    #[error("{0} is not a zone transferred from a primary server")]
-    NoPrimary(Name),
-    #[error("malformed zone changes: {0}")]
-    Codec(#[from] CodecError),
-    #[error("the changes are not in canonical order, or delete records that do not exist")]
-    NotCanonical,
-    #[error("the zone has more than {MAX_ZONE_RECORDS} records: delegate part of it")]
-    TooManyRecords,
-    #[error("{name} {rtype}: {why}")]
-    Place { name: Name, rtype: Rtype, why: String },
-    #[error("{name} {rtype}: {why}")]
-    Rdata { name: Name, rtype: Rtype, why: RdataError },
-    #[error("{0}")]
-    Records(#[from] RecordsError),
-    #[error(transparent)]
-    LabelTooLarge(#[from] LabelTooLarge),
-    #[error("{0} is reserved for the heartbeat record: use another name")]
-    Reserved(Name),
-    #[error("the apex has no {0} record")]
-    Missing(Rtype),
-}
-
-/// More beneath a label than a title may have.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "{title} and its subdomains have {rrsets} RRsets totalling {bytes} bytes, but a title is limited to \
-     {MAX_RRSETS_PER_TITLE} RRsets and {MAX_TITLE_BYTES} bytes: delegate it as a separate zone, or transfer the zone \
-     from a primary (`source` in the policy)"
-)]
-pub struct TitleTooLarge {
-    pub title: Name,
-    pub rrsets: usize,
-    pub bytes: usize,
-}
-
-/// Types that are dropped wherever they stand, and those dropped at the apex only.
-const DROPPED: [Rtype; 5] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3, Rtype::NSEC3PARAM, Rtype::ZONEMD];
-const DROPPED_AT_APEX: [Rtype; 3] = [Rtype::DNSKEY, Rtype::CDS, Rtype::CDNSKEY];
-
-impl ZoneFile {
-    /// The zone that these records make, signed or not, as a transfer brings them: owner, type, TTL, uncompressed
-    /// RDATA. Equal records may come twice, as the SOA record does.
-    pub fn from_records(
-        apex: Name,
-        records: impl IntoIterator<Item = (Name, Rtype, u32, Vec<u8>)>,
-    ) -> Result<Self, ContentError> {
-        let mut collected = BTreeMap::<(Name, Rtype), (u32, Vec<Vec<u8>>)>::new();
-        for (at, (name, rtype, ttl, rdata)) in records.into_iter().enumerate() {
-            if at >= MAX_ZONE_RECORDS {
-                return Err(ContentError::TooManyRecords);
-            }
-            if DROPPED.contains(&rtype) || name == apex && DROPPED_AT_APEX.contains(&rtype) {
-                continue;
-            }
-            let rdata = check_rdata(rtype, &rdata);
-            let rdata = rdata.map_err(|why| ContentError::Rdata { name: name.clone(), rtype, why })?;
-            let (lowest, rdatas) = collected.entry((name, rtype)).or_insert((ttl, Vec::new()));
-            *lowest = ttl.min(*lowest);
-            rdatas.push(rdata);
-        }
-        let rrset = |((name, rtype), (ttl, rdatas))| ((name, rtype), Rrset::new(rtype, ttl, rdatas));
-        let mut records: BTreeMap<(Name, Rtype), Rrset> = collected.into_iter().map(rrset).collect();
-        for (key, _) in left_out(records.keys(), &apex) {
-            // A primary that sends what lies elsewhere is not the one that was meant.
-            if key.0.is_within(&apex) {
-                records.remove(&key);
-            }
-        }
-        for (name, rtype) in records.keys() {
-            check_allowed(name, *rtype, &apex)?;
-        }
-        for rtype in [Rtype::SOA, Rtype::NS] {
-            records.get(&(apex.clone(), rtype)).ok_or(ContentError::Missing(rtype))?;
-        }
-        check_contents(&records, &apex)?;
-        check_labels(&records, &apex)?;
-        Ok(Self { apex, records })
-    }
-
-    /// Whether there is no more beneath any label than its owner could set, as in a zone whose names have owners.
-    pub fn check_titles(&self) -> Result<(), TitleTooLarge> {
-        match records::first_over(&self.records, &self.apex, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES) {
-            Some((title, rrsets, bytes)) => Err(TitleTooLarge { title, rrsets, bytes }),
-            None => Ok(()),
-        }
-    }
-
-    /// SERIAL of its SOA record; 0 if there is none.
-    pub fn serial(&self) -> u32 {
-        self.records.get(&(self.apex.clone(), Rtype::SOA)).and_then(Rrset::serial).unwrap_or(0)
-    }
 }
 
 impl Changes {
@@ -316,17 +221,5 @@ impl Title {
         self.is_held()
             && !self.name.is_wildcard()
             && directory.zones().get(&self.zone).is_none_or(|zone| zone.source == ZoneSource::Titles)
-    }
-}
-
-/// Whether the service takes an RRset of this type at this name over.
-fn check_allowed(name: &Name, rtype: Rtype, apex: &Name) -> Result<(), ContentError> {
-    let place = |why: String| ContentError::Place { name: name.clone(), rtype, why };
-    check_place(name, rtype, apex).map_err(place)?;
-    let made_here = name == apex && DROPPED_AT_APEX.contains(&rtype);
-    let why = records::why_not_allowed(rtype).filter(|_| name != apex || rtype != Rtype::SOA);
-    match why.or(made_here.then_some("the cluster generates this record")) {
-        Some(why) => Err(place(why.into())),
-        None => Ok(()),
     }
 }

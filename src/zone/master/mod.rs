@@ -24,6 +24,7 @@ mod signed;
 mod tests;
 mod text;
 pub(super) mod token;
+pub(crate) mod transferred;
 
 use std::collections::BTreeMap;
 
