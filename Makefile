@@ -8,6 +8,7 @@
 # make golden          regenerate the golden files after an intended protocol change
 # make lint            run rustfmt, clippy and rustdoc
 # make bench           run the microbenchmarks
+# make compare         benchmark against BIND, Knot, NSD and Pebble
 # make release         build the binary for packages, with link-time optimization
 # make deb             build a Debian package
 SHELL := /bin/bash
@@ -38,13 +39,14 @@ SCENARIOS ?= 2000
 OLD_RELEASE := 5139d82
 COMPAT_PORT_BASE ?= 25000
 
-.PHONY: help setup demo build release deb test compat compat-fixture simulate twins mutants golden lint bench
+.PHONY: help setup demo build release deb test compat compat-fixture simulate twins mutants golden lint bench compare
 
 help:
 	@sed -n '/^SHELL/q; s/^# //p' Makefile
 
 # Installs missing packages with apt. Without apt, lists them.
-WANTED = $(PACKAGES) $(if $(filter test compat compat-fixture,$(MAKECMDGOALS)),$(TEST_PACKAGES))
+WANTED = $(PACKAGES) $(if $(filter test compat compat-fixture,$(MAKECMDGOALS)),$(TEST_PACKAGES)) \
+  $(if $(filter compare,$(MAKECMDGOALS)),bind9 knot nsd dnsperf pebble python3-acme)
 setup:
 	@if ! command -v apt-get >/dev/null; then \
 	  echo "apt-get was not found. The build needs a C++20 compiler, libclang, pkg-config, and RocksDB 7.8 or later"; \
@@ -67,7 +69,7 @@ release: setup
 
 deb: release
 	deploy/package.sh $(TARGET_DIR)/dist/torrens $(TARGET_DIR)/torrens.deb
-	@echo "$(TARGET_DIR)/torrens.deb: deploy/README.md says how to start it"
+	@echo "$(TARGET_DIR)/torrens.deb: docs/deployment.md explains how to start it"
 
 demo: setup
 	cargo build --release --bin torrens
@@ -106,19 +108,23 @@ simulate: setup
 twins: setup
 	cargo run --quiet -- simulate --twins --seed $(SEED) --count $(SCENARIOS)
 
-# Prints a line for each detected bug. `src/mutants.rs` explains how to select a subset.
+# Prints a line for each detected bug. `src/core/mutants.rs` explains how to select a subset.
 mutants: setup
-	cargo test --lib --features mutants no_planted_bug_survives -- --nocapture
+	cargo test -p torrens-sim --features mutants no_planted_bug_survives -- --nocapture
 
 golden: setup
-	TORRENS_WRITE_GOLDEN=1 cargo test --lib a_change_of_the_rules
+	TORRENS_WRITE_GOLDEN=1 cargo test -p torrens-replica a_change_of_the_rules
 
-# The second clippy run checks the code as release builds see it, without debug assertions.
+# The later clippy runs check the code without debug assertions, as release builds see it, and the owner-only build.
 lint: setup
 	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
 	cargo clippy -- -C debug-assertions=off -D warnings
+	cargo clippy -p torrens --no-default-features -- -D warnings
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --quiet --no-deps --document-private-items
 
 bench: setup
 	cargo bench
+
+compare: release
+	/usr/bin/python3 -B benches/compare $(TARGET_DIR)/dist/torrens

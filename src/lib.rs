@@ -71,32 +71,25 @@
 //! they have no clock, socket, disk, thread or hash-map order. Start reading at [`order`], then [`directory`], then
 //! [`replica`].
 
-pub mod access;
-pub mod agent;
-pub mod ca;
-pub mod ceremony;
 pub mod cli;
-pub mod client;
-pub mod codec;
-pub mod committee;
-pub mod config;
-pub mod crypto;
-pub mod directory;
-pub mod dns;
-pub mod http;
 pub mod limits;
-mod metrics;
-pub mod mutants;
-mod net;
-pub mod node;
-pub mod order;
-pub mod peer;
+#[cfg(feature = "server")]
+#[path = "facade/replica.rs"]
 pub mod replica;
-pub mod rows;
-pub mod signing;
-pub mod sim;
-pub mod store;
-mod text;
-mod throttle;
-pub mod time;
-pub mod zone;
+
+pub use torrens_agent as agent;
+#[cfg(feature = "server")]
+pub use torrens_ceremony as ceremony;
+pub use torrens_client as client;
+pub use torrens_core::{codec, committee, crypto, mutants, rows, time};
+pub use torrens_dns as dns;
+pub use torrens_order as order;
+pub use torrens_registry::{ca, directory, signing};
+#[cfg(feature = "server")]
+pub use torrens_server::{config, http, node, peer};
+#[cfg(feature = "server")]
+pub use torrens_sim as sim;
+#[cfg(feature = "server")]
+pub use torrens_store as store;
+pub use torrens_zone as zone;
+pub use torrens_zone::access;

@@ -8,8 +8,8 @@ use hickory_server::server::{Request, RequestHandler, ResponseHandler, ResponseI
 
 use super::Agent;
 use super::response::Response;
-use crate::dns::Transport;
 use crate::limits::MAX_UDP_RESPONSE;
+use torrens_dns::Transport;
 
 #[async_trait::async_trait]
 impl RequestHandler for Agent {

@@ -11,7 +11,7 @@
 //!
 //! - [`handler`] implements `hickory-server`'s `RequestHandler`, and [`serve`] has the listeners that call it.
 //! - [`response`] encodes responses with Hickory before they are signed.
-//! - [`crate::zone::update`] parses an update, and [`crate::directory::update`] checks its prerequisites and applies
+//! - [`torrens_zone::update`] parses an update, and [`torrens_registry::directory::update`] checks its prerequisites and applies
 //!   it. Replicas use the same functions.
 //! - [`recent`] detects retransmitted and replayed updates.
 //! - [`view`] fetches the records for queries and zone transfers.
@@ -26,6 +26,8 @@
 //! - A client with the TSIG secret may change everything that the agent's keys may change (RFC 2136 §3.3).
 
 mod handler;
+#[doc(hidden)]
+pub mod limits;
 mod owner;
 mod recent;
 mod response;
@@ -43,22 +45,22 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use hickory_proto::ProtoError;
 
-use crate::access::{Access, Subnet, TsigKey};
-use crate::client::Client;
-use crate::crypto::ed25519::SecretKey;
-use crate::dns::query::{self, Query};
-use crate::dns::response::{refuse, room};
-use crate::dns::transfer::Transfer;
-use crate::dns::tsig::{self, Session};
-use crate::dns::update::reply;
-use crate::dns::{Rcode, Replied, Requestor, Settings, Transport, answer, respond, seconds_now};
 use crate::limits::UPDATE_TURNS;
-use crate::store::view::View;
-use crate::zone::name::Name;
-use crate::zone::name_ref::NameBuffer;
-use crate::zone::update::{self, Refusal, Signature, UPDATE};
-use crate::zone::wire::HEADER;
 use recent::{Heard, Recent};
+use torrens_client::Client;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_dns::query::{self, Query};
+use torrens_dns::response::{refuse, room};
+use torrens_dns::transfer::Transfer;
+use torrens_dns::tsig::{self, Session};
+use torrens_dns::update::reply;
+use torrens_dns::{Rcode, Replied, Requestor, Settings, Transport, answer, respond, seconds_now};
+use torrens_zone::access::{Access, Subnet, TsigKey};
+use torrens_zone::name::Name;
+use torrens_zone::name_ref::NameBuffer;
+use torrens_zone::update::{self, Refusal, Signature, UPDATE};
+use torrens_zone::view::View;
+use torrens_zone::wire::HEADER;
 
 /// Answers DNS requests on behalf of an owner.
 pub struct Agent {

@@ -4,22 +4,22 @@
 use std::time::Duration;
 
 use super::Agent;
-use crate::client::cluster::Zone;
-use crate::client::{Refused, Submission, came_too_late};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, RecordChange};
-use crate::directory::publish::owner_keys;
-use crate::directory::update::{Records, Scope, apply, check, names};
-use crate::http::report::protection::ProtectionReport;
-use crate::http::report::{OperationResult, TitleReport};
 use crate::limits::{MAX_OPERATION, MAX_UPDATE_TRIES, SEEN_EVERYWHERE_MS, UPDATE_TURNS};
-use crate::replica::refusal::GROWS_TOO_FAST;
-use crate::time::Timestamp;
-use crate::zone::master::parse_records;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::update::{Refusal, Update};
-use crate::zone::wire::Rcode;
+use torrens_client::cluster::Zone;
+use torrens_client::report::protection::ProtectionReport;
+use torrens_client::report::{OperationResult, TitleReport};
+use torrens_client::{Refused, Submission, came_too_late};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_registry::directory::publish::owner_keys;
+use torrens_registry::directory::update::{Records, Scope, apply, check, names};
+use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
+use torrens_zone::master::parse_records;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::update::{Refusal, Update};
+use torrens_zone::wire::Rcode;
 
 fn refuse<T>(why: impl Into<String>) -> Result<T, Refusal> {
     Err(Refusal::new(Rcode::REFUSED, why))

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_REMEMBERED_UPDATES, TSIG_FUDGE_SECONDS};
+use torrens_core::crypto::digest::{Digest, hash};
 
 /// Seconds in which a signed message may be taken for new: as much too early as too late (RFC 8945 §5.2.3).
 const MEMORY: u32 = 2 * TSIG_FUDGE_SECONDS as u32;

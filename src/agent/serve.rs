@@ -22,14 +22,15 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::{Agent, handler};
-use crate::dns::connections::{Activity, serve_connections};
 use crate::limits::{
     AGENT_BACKLOG, AGENT_BIND_ATTEMPTS, DNS_STREAM_IDLE_SECONDS, MAX_AGENT_DATAGRAMS, MAX_AGENT_MESSAGE,
     MAX_AGENT_TRANSFER_MESSAGES,
 };
+use torrens_dns::connections::{Activity, serve_connections};
 
 /// Binds UDP and TCP to the same address and port. `only_v6` keeps an IPv6 wildcard from also taking the IPv4 port.
-pub(crate) fn bind(address: SocketAddr, only_v6: bool) -> io::Result<(UdpSocket, TcpListener)> {
+#[doc(hidden)]
+pub fn bind(address: SocketAddr, only_v6: bool) -> io::Result<(UdpSocket, TcpListener)> {
     // With port 0, the port that the system picks for UDP may be in use for TCP.
     if address.port() == 0
         && let Some(sockets) = (1..AGENT_BIND_ATTEMPTS).find_map(|_| bind_once(address, only_v6).ok())

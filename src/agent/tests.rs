@@ -4,16 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Agent;
-use crate::access::TsigKey;
-use crate::client::Client;
-use crate::client::cluster::tests::cluster_of;
-use crate::client::seen::Seen;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::update::testing::{ANY, add, bare, message, name};
-use crate::dns::tsig::Session;
-use crate::dns::{Transport, seconds_now};
-use crate::zone::rrset::Rtype;
-use crate::zone::wire::Rcode;
+use torrens_client::Client;
+use torrens_client::cluster::tests::cluster_of;
+use torrens_client::seen::Seen;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_dns::tsig::Session;
+use torrens_dns::{Transport, seconds_now};
+use torrens_registry::directory::update::testing::{ANY, add, bare, message, name};
+use torrens_zone::access::TsigKey;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::wire::Rcode;
 
 fn key(secret: &str) -> Arc<TsigKey> {
     Arc::new(TsigKey::parse(&format!("hmac-sha256:torrens-agent:{secret}")).unwrap())

@@ -18,8 +18,8 @@ use data_encoding::BASE64;
 use rand_core::{OsRng, RngCore};
 use zeroize::Zeroizing;
 
-use crate::access::TsigKey;
-use crate::config::{ConfigError, file, tsig_keys};
+use torrens_client::files::{ConfigError, file, tsig_keys};
+use torrens_zone::access::TsigKey;
 
 /// As tools know the key.
 const NAME: &str = "torrens-agent";

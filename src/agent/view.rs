@@ -11,17 +11,17 @@ use std::sync::Arc;
 
 use super::Agent;
 use super::owner::{key_record, records_of, title_of};
-use crate::client::cluster::Zone;
-use crate::directory::update::Records;
-use crate::dns::Rcode;
-use crate::dns::query::Query;
-use crate::http::report::TitleReport;
-use crate::store::view::View;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{SignedRrset, SignedZone};
-use crate::zone::update::Refusal;
-use crate::zone::wire::CLASS_IN;
+use torrens_client::cluster::Zone;
+use torrens_client::report::TitleReport;
+use torrens_dns::Rcode;
+use torrens_dns::query::Query;
+use torrens_registry::directory::update::Records;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{SignedRrset, SignedZone};
+use torrens_zone::update::Refusal;
+use torrens_zone::view::View;
+use torrens_zone::wire::CLASS_IN;
 
 impl Agent {
     /// What holds the answer; nothing, if the name lies in no zone of the network.

@@ -9,7 +9,8 @@ use super::Card;
 use super::card::Facts;
 
 /// Whether other hosts could reach a machine at `ip`.
-pub(crate) fn is_reachable(ip: IpAddr) -> bool {
+#[doc(hidden)]
+pub fn is_reachable(ip: IpAddr) -> bool {
     !is_loopback(ip) && is_usable(ip)
 }
 
@@ -26,7 +27,8 @@ fn is_usable(ip: IpAddr) -> bool {
 }
 
 /// Whether `host` is a name that always means this machine (RFC 6761 §6.3).
-pub(crate) fn is_localhost(host: &str) -> bool {
+#[doc(hidden)]
+pub fn is_localhost(host: &str) -> bool {
     host.trim_end_matches('.').rsplit('.').next().is_some_and(|label| label.eq_ignore_ascii_case("localhost"))
 }
 
@@ -36,7 +38,8 @@ fn literal(address: &str) -> Option<IpAddr> {
 }
 
 /// Checks the addresses of one member.
-pub(crate) fn check_member(facts: &Facts) -> Result<(), String> {
+#[doc(hidden)]
+pub fn check_member(facts: &Facts) -> Result<(), String> {
     let dns = facts.dns.ip();
     let mut literals = [Some(dns), literal(&facts.http), literal(&facts.peers)].into_iter().flatten();
     if let Some(ip) = literals.find(|&ip| !is_usable(ip)) {
@@ -54,7 +57,8 @@ pub(crate) fn check_member(facts: &Facts) -> Result<(), String> {
 }
 
 /// Checks the addresses of all members. Loopback addresses are allowed only if every member has one.
-pub(crate) fn check_cluster(members: &[Card]) -> Result<(), String> {
+#[doc(hidden)]
+pub fn check_cluster(members: &[Card]) -> Result<(), String> {
     const REMEDY: &str = "That member must create a new card with an address that other hosts can reach \
                           (`torrens operator new --address` or `--dns-address`)";
     for Card { facts, .. } in members {
@@ -74,7 +78,8 @@ pub(crate) fn check_cluster(members: &[Card]) -> Result<(), String> {
 }
 
 /// A warning if one member accepts peer connections only over IPv4 and another only over IPv6.
-pub(crate) fn family_warning(members: &[Card]) -> Option<String> {
+#[doc(hidden)]
+pub fn family_warning(members: &[Card]) -> Option<String> {
     let find = |ipv4| {
         let has_family = |card: &&Card| literal(&card.facts.peers).is_some_and(|ip| ip.is_ipv4() == ipv4);
         members.iter().find(has_family).map(|card| &card.facts.name)
@@ -91,7 +96,7 @@ mod tests {
     use rand_core::OsRng;
 
     use super::*;
-    use crate::ceremony::MemberKeys;
+    use crate::MemberKeys;
 
     /// Cards for members given as `HOST=DNS_HOST`, or as `HOST` if both are the same.
     fn cards(members: &str) -> Vec<Card> {

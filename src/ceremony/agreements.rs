@@ -11,8 +11,8 @@
 use super::plan::Plan;
 use super::protocol::Agreement;
 use super::statement::{Statement, has_said};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::Signature;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::Signature;
 
 /// The text with these signatures, by id.
 pub fn write(plan: &Plan, network: Digest, agreements: &[Agreement]) -> String {

@@ -8,14 +8,14 @@ use rand_core::CryptoRngCore;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::ca::root::AuthorityError;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::dealing::transport::Shared;
-use crate::crypto::dealing::{Complaint, Ephemeral, TransportKey, TransportSecret};
-use crate::crypto::digest::Digest;
-use crate::crypto::shoup::{RsaPublic, RsaSecret};
 use crate::limits::RSA_AUTHORITY_BYTES;
-use crate::replica::authorities::{AuthorityPublic, DealtRsa, Facts, RootPublic, certify, certify_dealt};
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::dealing::transport::Shared;
+use torrens_core::crypto::dealing::{Complaint, Ephemeral, TransportKey, TransportSecret};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::shoup::{RsaPublic, RsaSecret};
+use torrens_machine::authorities::{AuthorityPublic, DealtRsa, Facts, RootPublic, certify, certify_dealt};
+use torrens_registry::ca::root::AuthorityError;
 
 /// What its dealer hands out of one key.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -109,7 +109,7 @@ impl AuthorityDealing {
         self.shares[member.index()][40] ^= 1;
     }
 
-    /// As [`crate::crypto::dealing::Checked::is_just`].
+    /// As [`torrens_core::crypto::dealing::Checked::is_just`].
     pub fn is_just(&self, member: ReplicaId, key: &TransportKey, complaint: &Complaint, place: &Digest) -> bool {
         let shared = complaint.shared(key, &self.ephemeral.key, place);
         shared.is_some_and(|shared| self.read(member, &shared, place).is_none())

@@ -10,11 +10,12 @@ use data_encoding::BASE64URL_NOPAD;
 use rand_core::CryptoRngCore;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::crypto::dealing::{TransportKey, TransportSecret};
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
 use crate::limits::{MAX_CARD, MAX_HOST_NAME, MAX_NAME_DIGITS, MAX_OPERATOR_NAME};
+use torrens_core::codec;
+use torrens_core::crypto::dealing::{TransportKey, TransportSecret};
+pub use torrens_core::crypto::digest::fingerprint;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
 
 const PREFIX: &str = "torrens-member:";
 const VERSION: u8 = 1;
@@ -168,12 +169,6 @@ impl Card {
     pub fn fingerprint(&self) -> String {
         fingerprint(&hash("torrens v1 member fingerprint", &[self.to_string().as_bytes()]))
     }
-}
-
-/// The first ten bytes of a digest, as one reads them out.
-pub fn fingerprint(digest: &Digest) -> String {
-    let groups = digest.0[..10].chunks(2).map(|group| data_encoding::HEXLOWER.encode(group));
-    groups.collect::<Vec<_>>().join(" ")
 }
 
 impl fmt::Display for Card {

@@ -8,22 +8,22 @@ use zeroize::Zeroizing;
 
 use super::authority::{self, AuthorityDealing};
 use super::plan::Plan;
-use crate::ca::root::AuthorityError;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::bls::dealing::PublicKeys;
-use crate::crypto::bls::{HeadPublic, SealingPublic};
-use crate::crypto::coin::CoinPublic;
-use crate::crypto::dealing::{
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::dealing::PublicKeys;
+use torrens_core::crypto::bls::{HeadPublic, SealingPublic};
+use torrens_core::crypto::coin::CoinPublic;
+use torrens_core::crypto::dealing::{
     self, Checked, Complaint, Dealing, DealtKey, Edwards, Group, Ristretto, TransportSecret, add_up, add_up_shares,
 };
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::frost::FrostPublic;
-use crate::crypto::lsss::Sharing;
-use crate::crypto::shoup::RsaPublic;
-use crate::replica::authorities::{AuthorityPublic, DealtRsa, RootPublic};
-use crate::replica::genesis::{Genesis, GenesisZone};
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::frost::FrostPublic;
+use torrens_core::crypto::lsss::Sharing;
+use torrens_core::crypto::shoup::RsaPublic;
+use torrens_machine::authorities::{AuthorityPublic, DealtRsa, RootPublic};
+use torrens_machine::genesis::{Genesis, GenesisZone};
+use torrens_registry::ca::root::AuthorityError;
+use torrens_zone::name::Name;
 
 /// Which of the keys that are made together.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

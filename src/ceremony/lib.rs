@@ -4,7 +4,7 @@
 //! [`Plan`], with the zones and with who may fail together; all members run the same plan, and each gets the same
 //! [`Genesis`] and its own shares. Every message is signed by its author and bound to the plan. In turn each member
 //!
-//! 1. makes one dealing of each key ([`crate::crypto::dealing`]), stores it, and *commits* to it by its digest;
+//! 1. makes one dealing of each key ([`torrens_core::crypto::dealing`]), stores it, and *commits* to it by its digest;
 //! 2. stores everybody's commitments, with their signatures, and says that it has *seen* them: whoever committed to two
 //!    things is found out;
 //! 3. *deals*, once all have seen the same. So nobody chose its part after it saw others';
@@ -34,15 +34,18 @@
 //! could keep all of them. Each share leaves it encrypted to its member, the dealing is part of what all agree to, and
 //! the rest is wiped. That the others can sign without the dealer is tried before anybody agrees.
 //!
-//! There are two: that of the authority which signs day by day, and the root's above it ([`crate::ca::issuing`]), whose
+//! There are two: that of the authority which signs day by day, and the root's above it ([`torrens_registry::ca::issuing`]), whose
 //! shares are for drawers. What the root signs, the dealer has it sign, and all check: there is one RSA signature under
 //! a certificate, whoever makes it.
 
-pub(crate) mod addresses;
+#[doc(hidden)]
+pub mod addresses;
 pub mod agreements;
 pub mod authority;
 pub mod card;
 pub mod keys;
+#[doc(hidden)]
+pub mod limits;
 pub mod plan;
 pub mod protocol;
 pub mod statement;
@@ -54,4 +57,4 @@ pub use self::card::{Card, MemberKeys};
 pub use self::plan::Plan;
 pub use self::protocol::{Ceremony, Effect, Outcome};
 #[cfg(doc)]
-use crate::replica::genesis::Genesis;
+use torrens_machine::genesis::Genesis;

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use super::card::{Card, fingerprint};
-use crate::ca::root::AuthorityError;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::dealing::TransportKey;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::rules;
 use crate::limits::MAX_PLANNED_ZONES;
-use crate::replica::authorities;
-use crate::replica::genesis::{GenesisError, check_policy, crl_urls};
-use crate::signing::policy::Policy;
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::dealing::TransportKey;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::authorities;
+use torrens_machine::genesis::{GenesisError, check_policy, crl_urls};
+use torrens_registry::ca::root::AuthorityError;
+use torrens_registry::directory::rules;
+use torrens_registry::signing::policy::Policy;
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
 
 /// A plan as it was read. Members whose plans differ by a byte have different [`Plan::digest`]s, and come to nothing
 /// together.

@@ -9,14 +9,14 @@ use super::keys::{self, Bundle, Bundles, Flaw, Key, Shares};
 use super::plan::Plan;
 use super::statement::{Commitments, KINDS, Signed, Statement, digest_of, has_said, session_of};
 use super::trial;
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::dealing::Complaint;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::Signature;
-use crate::crypto::shoup::{RsaPublic, RsaShare};
 use crate::limits::MAX_CEREMONY_MESSAGE;
-use crate::replica::genesis::Genesis;
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::dealing::Complaint;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::crypto::shoup::{RsaPublic, RsaShare};
+use torrens_machine::genesis::Genesis;
 
 /// What the keys came to: to be stored before it is agreed to.
 pub struct Outcome {

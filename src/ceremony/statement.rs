@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use super::keys::{Bundle, Key};
 use super::plan::Plan;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::dealing::Complaint;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use crate::crypto::shoup::RsaShare;
 use crate::limits::MAX_CEREMONY_MESSAGE;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::dealing::Complaint;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::crypto::shoup::RsaShare;
 
 /// What everybody committed to, by id: the digests of their bundles, with their signatures.
 pub type Commitments = Vec<(Digest, Signature)>;
@@ -59,7 +59,7 @@ impl Statement {
 pub struct Signed {
     pub author: ReplicaId,
     /// Encoded: what is signed are these bytes.
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     pub statement: Vec<u8>,
     pub signature: Signature,
 }

@@ -1,7 +1,7 @@
 //! Whether the shares of the authorities' keys sign.
 //!
 //! That they are on one polynomial is checked where they are dealt, in the exponent of one number v
-//! ([`crate::crypto::shoup`]). That says it of every message only if v generates all squares modulo N, so if N is a
+//! ([`torrens_core::crypto::shoup`]). That says it of every message only if v generates all squares modulo N, so if N is a
 //! product of safe primes, which nobody can see. A dealer that takes a p where p − 1 has a small factor r, and a v
 //! whose order does not, can add to each share what v does not show: they pass every check, and make no signature.
 //!
@@ -16,10 +16,10 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 use zeroize::Zeroizing;
 
-use crate::committee::ReplicaId;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::shoup::{RsaPublic, RsaSecret, RsaShare};
 use crate::limits::SHARE_TRIALS;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::shoup::{RsaPublic, RsaSecret, RsaShare};
 
 /// Debug builds have no keys that anybody relies on.
 const TRIALS: u32 = if cfg!(debug_assertions) { 2 } else { SHARE_TRIALS };
@@ -84,7 +84,7 @@ mod memory {
     use serde::Serialize;
 
     use super::{Digest, ReplicaId, RsaShare, hash};
-    use crate::codec;
+    use torrens_core::codec;
 
     pub static SHARES: Memory<Option<Vec<RsaShare>>> = Memory(Mutex::new(BTreeMap::new()));
     pub static VERDICTS: Memory<Result<(), Option<ReplicaId>>> = Memory(Mutex::new(BTreeMap::new()));

@@ -1,4 +1,4 @@
-//! `torrens agent`: runs [`crate::agent`] in the foreground.
+//! `torrens agent`: runs [`torrens_agent`] in the foreground.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -10,11 +10,11 @@ use serde_json::Value;
 
 use super::cluster::{ClusterArgs, absolute_name};
 use super::output::{Failure, Report};
-use super::replica::stop;
-use crate::agent::{Agent, serve, tools};
-use crate::client::{keyfile, seen};
-use crate::crypto::ed25519::SecretKey;
-use crate::zone::name::Name;
+use super::signals::stop;
+use torrens_agent::{Agent, serve, tools};
+use torrens_client::{keyfile, seen};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_zone::name::Name;
 
 /// Run a local RFC 2136 server for certbot, lego, external-dns, octodns and nsupdate
 #[derive(Debug, clap::Args)]

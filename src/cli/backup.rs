@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::json;
 
 use super::output::{Failure, Report};
-use crate::node::backup::{self, Keys, Verified};
+use torrens_server::node::backup::{self, Keys, Verified};
 
 const NO_KEYS: &str =
     "The backup has no secrets.key. Back up that file separately; the package keeps it in /etc/torrens.\n";

@@ -19,16 +19,16 @@ use self::request::Request;
 use super::cluster::{absolute_name, authority_file};
 use super::operation::{Accepted, Done, Owner, OwnerArgs, local_time};
 use super::output::{Exit, Failure, Report, date};
-use crate::ca::Uses;
-use crate::ca::certificate::to_pem;
-use crate::ca::crl::{serial_of, serial_text};
-use crate::client::input::{self, InputError};
-use crate::client::{Client, Cluster};
-use crate::directory::operation::{Action, Side};
 use crate::limits::MAX_CERTIFICATE_DAYS;
-use crate::replica::certificates::uses_of;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::input::{self, InputError};
+use torrens_client::{Client, Cluster};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Uses;
+use torrens_registry::ca::certificate::to_pem;
+use torrens_registry::ca::crl::{serial_of, serial_text};
+use torrens_registry::directory::operation::{Action, Side};
+use torrens_registry::protocol::uses_of;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

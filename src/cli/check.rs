@@ -10,12 +10,12 @@ use super::ds;
 use super::operation::local_time;
 use super::output::{Exit, Failure, Report, date, table};
 use super::status::checks;
-use crate::client::check::{Finding, Server, Verdict, replicas};
-use crate::client::health::{Check, Level};
-use crate::client::seen::Seen;
-use crate::client::{Client, Cluster};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::check::{Finding, Server, Verdict, replicas};
+use torrens_client::health::{Check, Level};
+use torrens_client::seen::Seen;
+use torrens_client::{Client, Cluster};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

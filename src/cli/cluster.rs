@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::output::Failure;
-use crate::client::seen::Seen;
-use crate::client::{Client, Cluster};
-use crate::crypto::ed25519::PublicKey;
-use crate::zone::name::Name;
+use torrens_client::seen::Seen;
+use torrens_client::{Client, Cluster};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_zone::name::Name;
 
 /// The environment's word for `--cluster`.
 pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::output::Report;
-use crate::client::signer::{Signer, SignerError};
-use crate::codec;
-use crate::crypto::ed25519::{PublicKey, Signature};
-use crate::crypto::p256::HardwareKey;
-use crate::directory::operation::{Action, Operation, RecordChange, SignedOperation};
-use crate::http::report::asked_for;
 use crate::limits::MAX_OPERATION;
-use crate::zone::rdata::rdata_to_text;
+use torrens_client::report::asked_for;
+use torrens_client::signer::{Signer, SignerError};
+use torrens_core::codec;
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_core::crypto::p256::HardwareKey;
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
+use torrens_zone::rdata::rdata_to_text;
 
 const PREFIX: &str = "torrens-operation:";
 

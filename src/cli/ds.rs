@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use super::cluster::{CLUSTER_FILE, absolute_name, file_or_default};
 use super::output::{Failure, Report};
-use crate::client::Cluster;
-use crate::client::cluster::Zone;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::DNSKEY_TTL;
-use crate::signing::rrsig::{dnskey_text, ds_text};
-use crate::zone::name::Name;
+use torrens_client::Cluster;
+use torrens_client::cluster::Zone;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::signing::rrsig::{dnskey_text, ds_text};
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

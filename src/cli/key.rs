@@ -8,11 +8,11 @@ use serde_json::json;
 
 use super::cluster::absolute_name;
 use super::output::{Failure, Report};
-use crate::client::keyfile::{self, bind};
-use crate::client::passkey::Passkey;
-use crate::client::signer::{Signer, SignerError, ask_to_open};
-use crate::crypto::ed25519::SecretKey;
-use crate::zone::name::Name;
+use torrens_client::keyfile::{self, bind};
+use torrens_client::passkey::Passkey;
+use torrens_client::signer::{Signer, SignerError, ask_to_open};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

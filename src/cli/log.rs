@@ -19,9 +19,9 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter}
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::config::replica::LogLevel;
 use crate::limits::{LOG_BURST, LOG_LINE_SECONDS};
-use crate::throttle::{Limit, TokenBucket, nanos};
+use torrens_core::throttle::{Limit, TokenBucket, nanos};
+use torrens_server::config::replica::LogLevel;
 
 /// Logs from now on; `TORRENS_LOG` overrules the level.
 pub fn start(level: LogLevel) {

@@ -11,7 +11,9 @@
 //! | 4 to 8 | The verdict of `torrens check`. |
 
 mod agent;
+#[cfg(feature = "server")]
 mod backup;
+#[cfg(feature = "server")]
 pub mod bench;
 mod cert;
 mod check;
@@ -20,22 +22,30 @@ mod completions;
 mod draft;
 mod ds;
 mod key;
+#[cfg(feature = "server")]
 mod log;
 mod man;
+#[cfg(feature = "server")]
 mod network;
 mod notarise;
 mod operation;
+#[cfg(feature = "server")]
 mod operator;
 pub mod output;
 mod registry;
+#[cfg(feature = "server")]
 mod replica;
 mod seams;
+mod signals;
+#[cfg(feature = "server")]
 mod simulate;
 mod status;
+#[cfg(feature = "server")]
 mod testbed;
 mod title;
 mod trust;
 mod verify;
+#[cfg(feature = "server")]
 mod zone;
 
 #[cfg(test)]
@@ -44,7 +54,7 @@ mod tests;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use rustix::process::{DumpableBehavior, Resource, Rlimit, set_dumpable_behavior, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit};
 
 pub use operation::local_time;
 pub use output::{Exit, Failure, Report};
@@ -110,6 +120,7 @@ Examples:
   torrens zone check zones/names.example.zone
   torrens zone export /var/lib/torrens --out zones"
     )]
+    #[cfg(feature = "server")]
     Zone(zone::Command),
     /// Print the DS records to publish in the parent zones
     Ds(ds::Args),
@@ -122,13 +133,17 @@ Examples:
   torrens trust show"
     )]
     Trust(trust::Command),
+    #[cfg(feature = "server")]
     Backup(backup::Args),
     /// Show the cluster's health, any problems and how to fix them
     Status(status::Args),
     /// Benchmark a cluster or the DNS server
     #[command(subcommand, after_help = "Example:\n  torrens bench update --cluster demo/cluster.toml")]
+    #[cfg(feature = "server")]
     Bench(bench::AnyCommand),
+    #[cfg(feature = "server")]
     Simulate(simulate::Args),
+    #[cfg(feature = "server")]
     Testbed(testbed::TestbedArgs),
     /// Manage an operator's keys and approvals in a multi-operator cluster
     #[command(
@@ -138,6 +153,7 @@ Examples:
   torrens operator new --name \"Example Org\" --address torrens.example.org --dir /var/lib/torrens
   torrens operator approve draft --dir /var/lib/torrens"
     )]
+    #[cfg(feature = "server")]
     Operator(operator::Command),
     /// Create invitations to register names in a zone
     #[command(subcommand, after_help = "Example:\n  torrens registry invite names.example. --key registry.key")]
@@ -150,7 +166,9 @@ Examples:
   torrens network show plan.toml
   torrens network propose names.example. 'heartbeat = \"1m\"' > draft"
     )]
+    #[cfg(feature = "server")]
     Network(network::Command),
+    #[cfg(feature = "server")]
     Replica(replica::ReplicaArgs),
     /// Print a shell completion script
     Completions(completions::Args),
@@ -168,18 +186,25 @@ impl Command {
             Self::Notarise(args) => args.run().await,
             Self::Agent(args) => args.run().await,
             Self::Check(args) => args.run().await,
+            #[cfg(feature = "server")]
             Self::Zone(command) => command.run(),
             Self::Ds(args) => args.run(),
             Self::Trust(command) => command.run().await,
+            #[cfg(feature = "server")]
             Self::Backup(args) => args.run(),
             Self::Status(args) => args.run().await,
+            #[cfg(feature = "server")]
             Self::Bench(command) => command.run().await,
+            #[cfg(feature = "server")]
             Self::Simulate(args) => args.run(),
             Self::Completions(args) => args.run(),
             Self::Man(args) => args.run(),
+            #[cfg(feature = "server")]
             Self::Operator(command) => command.run(),
+            #[cfg(feature = "server")]
             Self::Network(command) => command.run().await,
             Self::Registry(command) => command.run(),
+            #[cfg(feature = "server")]
             Self::Testbed(_) | Self::Replica(_) => unreachable!("servers are run by `main`"),
         }
     }
@@ -190,8 +215,11 @@ impl Command {
 /// none then. Where so much is not allowed, the process is marked, which keeps debuggers and other readers of /proc
 /// away too.
 fn forbid_core_dumps() -> rustix::io::Result<()> {
-    setrlimit(Resource::Core, Rlimit { current: Some(1), maximum: Some(1) })
-        .or_else(|_| set_dumpable_behavior(DumpableBehavior::NotDumpable))
+    let limited = setrlimit(Resource::Core, Rlimit { current: Some(1), maximum: Some(1) });
+    #[cfg(target_os = "linux")]
+    let limited =
+        limited.or_else(|_| rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable));
+    limited
 }
 
 /// Parses the command line, runs the command, prints its result.
@@ -200,12 +228,15 @@ pub fn main() -> ExitCode {
     if let Err(error) = forbid_core_dumps() {
         eprintln!("warning: cannot disable core dumps, so a crash may write keys to disk: {error}");
     }
-    let command = match cli.command {
+    let command = cli.command;
+    #[cfg(feature = "server")]
+    let command = match command {
         // It logs as its configuration says.
         Command::Replica(args) => return output::print_served(args.run()),
         command => command,
     };
     output::log_to_stderr();
+    #[cfg(feature = "server")]
     let command = match command {
         Command::Testbed(args) => return output::print_served(args.run()),
         command => command,

@@ -13,24 +13,25 @@ use serde_json::{Value, json};
 
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report, table};
-use crate::ceremony::{Card, Plan, addresses};
-use crate::client::input::InputError;
-use crate::client::{Cluster, ReplicaWord, input, keyfile};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::config::rollback::Rollback;
-use crate::config::{self, plan, root_share, zone::Source};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::primary::ZoneSource;
-use crate::directory::rules::{self, Approval, Upgrade};
-use crate::directory::terms::OpenTo;
 use crate::limits::{CEREMONY_CLOCK_SKEW, MAX_CONFIG_FILE};
-use crate::node::ceremony::{Primes, cluster_file};
-use crate::node::join::{Join, clean_up, has_joined};
-use crate::signing::policy::Policy;
-use crate::text::{decode_lossy, layout, normalize, token};
-use crate::time::Timestamp;
-use crate::zone::master::{Checked, ZoneFile};
-use crate::zone::name::Name;
+use torrens_ceremony::{Card, Plan, addresses};
+use torrens_client::files::rollback::Rollback;
+use torrens_client::input::InputError;
+use torrens_client::{Cluster, ReplicaWord, input, keyfile};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::text::{decode_lossy, layout, normalize, token};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::{self, Approval, Upgrade};
+use torrens_registry::directory::terms::OpenTo;
+use torrens_registry::signing::policy::Policy;
+use torrens_server::config::zone::Source;
+use torrens_server::config::{self, plan, root_share};
+use torrens_server::node::ceremony::{Primes, cluster_file};
+use torrens_server::node::join::{Join, clean_up, has_joined};
+use torrens_zone::master::{Checked, ZoneFile};
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::cert::Replacement;
 use super::cluster::{ClusterArgs, authority_file};
 use super::output::{Failure, Report, date};
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -12,19 +12,19 @@ use super::cert::Replacement;
 use super::cluster::{ClusterArgs, absolute_name, public_key};
 pub use super::draft::Draft;
 use super::output::{Exit, Failure, Report, date};
-use crate::client::came_too_late;
-pub use crate::client::local_time;
-use crate::client::signer::{Signer, sign_by_all};
-use crate::client::{Client, Cluster, Confirmed, Refused, Submission};
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::invitation::Invitation;
-use crate::directory::operation::{Action, SignedOperation};
-use crate::directory::protection::Protection;
-use crate::directory::refusal::Refusal;
-use crate::http::report::OperationResult;
-use crate::http::report::receipt::{Bytes, Subject};
 use crate::limits;
-use crate::zone::name::Name;
+use torrens_client::came_too_late;
+pub use torrens_client::local_time;
+use torrens_client::report::OperationResult;
+use torrens_client::report::receipt::{Bytes, Subject};
+use torrens_client::signer::{Signer, sign_by_all};
+use torrens_client::{Client, Cluster, Confirmed, Refused, Submission};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::invitation::Invitation;
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::protection::Protection;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 pub struct OwnerArgs {

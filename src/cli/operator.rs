@@ -10,18 +10,18 @@ use zeroize::Zeroizing;
 
 use super::network::find;
 use super::output::{Failure, Report};
-use crate::ceremony::card::Facts;
-use crate::ceremony::{Card, MemberKeys, addresses};
-use crate::committee::ReplicaId;
-use crate::config::{RootShare, SecretBundle, member};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::rules::{self, Approval};
-use crate::directory::terms::change::{TermsApproval, TermsChange};
 use crate::limits::MIN_PASSPHRASE;
-use crate::node::ceremony::GENESIS_FILE;
-use crate::node::passphrase;
-use crate::replica::genesis::Genesis;
+use torrens_ceremony::card::Facts;
+use torrens_ceremony::{Card, MemberKeys, addresses};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_machine::genesis::Genesis;
+use torrens_registry::directory::rules::{self, Approval};
+use torrens_registry::directory::terms::change::{TermsApproval, TermsChange};
+use torrens_server::config::{RootShare, SecretBundle, member};
+use torrens_server::node::ceremony::GENESIS_FILE;
+use torrens_server::node::passphrase;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

@@ -9,11 +9,11 @@ use clap::error::ContextKind;
 use comfy_table::{Table, presets};
 use serde_json::{Value, json};
 
-use crate::client::NotConfirmed;
-use crate::client::input::InputError;
-use crate::client::signer::SignerError;
-use crate::text::secret;
-use crate::time::Timestamp;
+use torrens_client::NotConfirmed;
+use torrens_client::input::InputError;
+use torrens_client::signer::SignerError;
+use torrens_core::text::secret;
+use torrens_core::time::Timestamp;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exit {

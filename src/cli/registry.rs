@@ -8,12 +8,12 @@ use serde_json::json;
 use super::cluster::{ClusterArgs, absolute_name};
 use super::local_time;
 use super::output::{Failure, Report};
-use crate::client::keyfile;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::invitation::InvitationCode;
-use crate::time::Timestamp;
-use crate::zone::master::parse_seconds;
-use crate::zone::name::Name;
+use torrens_client::keyfile;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::invitation::InvitationCode;
+use torrens_zone::master::parse_seconds;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

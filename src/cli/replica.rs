@@ -1,14 +1,13 @@
 //! `torrens replica`: one replica, in the foreground.
 
-use std::io::Read;
 use std::path::PathBuf;
 
-use tokio::signal::unix::{SignalKind, signal};
+use super::signals::stop;
 
 use super::log;
-use crate::config::ReplicaFile;
-use crate::node::clock::{self, ConfirmedDate};
-use crate::node::run::{self, Conduct};
+use torrens_server::config::ReplicaFile;
+use torrens_server::node::clock::{self, ConfirmedDate};
+use torrens_server::node::run::{self, Conduct};
 
 /// Run one replica in the foreground, until SIGTERM or Ctrl-C.
 #[derive(Debug, clap::Args)]
@@ -87,31 +86,5 @@ impl ReplicaArgs {
         }
         run::run_file(&self.dir, &file, conduct, self.passphrase_file.as_deref(), stop(self.until_stdin_ends))?;
         Ok(())
-    }
-}
-
-/// Completes at SIGTERM, SIGINT or, if asked, at the end of standard input.
-pub(super) async fn stop(until_stdin_ends: bool) {
-    let (Ok(mut terminate), Ok(mut interrupt)) = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()))
-    else {
-        return;
-    };
-    let stdin = async {
-        if until_stdin_ends {
-            let (ended, end) = tokio::sync::oneshot::channel();
-            // A thread of its own: the runtime would wait for a blocking task when it shuts down.
-            std::thread::spawn(move || {
-                let _ = std::io::stdin().read_to_end(&mut Vec::new());
-                let _ = ended.send(());
-            });
-            let _ = end.await;
-        } else {
-            std::future::pending::<()>().await;
-        }
-    };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-        () = stdin => {}
     }
 }

@@ -10,10 +10,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::{Value, json};
 
 use super::output::{Exit, Failure, Report, table};
-use crate::config;
-use crate::sim::adversary::{STRATEGIES, Strategy};
-use crate::sim::run::{self, Totals, run_many};
-use crate::sim::{Keyring, Options, Primes, twins};
+use torrens_server::config;
+use torrens_sim::adversary::{STRATEGIES, Strategy};
+use torrens_sim::run::{self, Totals, run_many};
+use torrens_sim::{Keyring, Options, Primes, twins};
 
 /// Run deterministic simulations of a cluster, with faults generated from a seed
 #[derive(Debug, clap::Args)]
@@ -309,12 +309,12 @@ fn many(totals: &Totals, options: &Options, took: Duration) -> Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::plan;
+    use torrens_sim::plan;
 
     #[test]
     fn the_structures_that_seeds_draw_are_those_of_the_ready_configurations() {
         let read = |name| config::structure::read(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("config").join(name));
-        let same = |name, drawn: crate::committee::Committee| {
+        let same = |name, drawn: torrens_core::committee::Committee| {
             let read = read(name).unwrap();
             assert!(read.fail_prone_sets() == drawn.fail_prone_sets() && read.len() == drawn.len());
         };

@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use super::cluster::{ClusterArgs, absolute_name};
 use super::local_time;
 use super::output::{Failure, Report, date, table};
-use crate::client::health::Check;
-use crate::client::liars::{Liars, Lie};
-use crate::client::troubles::{Trouble, troubles};
-use crate::client::{ReplicaWord, Status};
-use crate::committee::ReplicaId;
-use crate::http::report::Misbehaviour;
-use crate::zone::name::Name;
+use torrens_client::health::Check;
+use torrens_client::liars::{Liars, Lie};
+use torrens_client::report::Misbehaviour;
+use torrens_client::troubles::{Trouble, troubles};
+use torrens_client::{ReplicaWord, Status};
+use torrens_core::committee::ReplicaId;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

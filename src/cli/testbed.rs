@@ -12,21 +12,21 @@ use anyhow::{Context, anyhow, bail};
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::client::Cluster;
-use crate::client::probe::Probe;
-use crate::committee::{Committee, ReplicaId};
-use crate::config;
-use crate::config::replica::Listen;
-use crate::config::zone::Source;
-use crate::http::report::jobs::Job;
 use crate::limits::{JOB_LOG_INTERVAL, TESTBED_POLL};
-use crate::node::ceremony::{Deal, Primes, cluster_file, ports, zone_file_stem};
-use crate::node::clock::{self, ConfirmedDate};
-use crate::node::together::join_all;
-use crate::replica::recovery::stored_progress;
-use crate::store::rocks::{is_in_use, open_rows};
-use crate::zone::master::{Checked, ZoneFile, parse_zone};
-use crate::zone::name::Name;
+use torrens_client::Cluster;
+use torrens_client::probe::Probe;
+use torrens_client::report::jobs::Job;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_replica::recovery::stored_progress;
+use torrens_server::config;
+use torrens_server::config::replica::Listen;
+use torrens_server::config::zone::Source;
+use torrens_server::node::ceremony::{Deal, Primes, cluster_file, ports, zone_file_stem};
+use torrens_server::node::clock::{self, ConfirmedDate};
+use torrens_server::node::together::join_all;
+use torrens_store::rocks::{is_in_use, open_rows};
+use torrens_zone::master::{Checked, ZoneFile, parse_zone};
+use torrens_zone::name::Name;
 
 /// How the C library keeps memory that is free, as `deploy/torrens-replica.service` has it. By itself it has eight
 /// places for each processor to take memory from, and what is let go in one is used again there only: a replica builds

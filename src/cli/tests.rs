@@ -16,24 +16,24 @@ use tokio::net::TcpListener;
 
 use super::title::watch::tests::looks;
 use super::*;
-use crate::client::cluster::tests::{head_key, link_key, sealing_key};
-use crate::client::cluster::{Cluster, Replica, Zone};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::{PublicKey, SecretKey};
-use crate::directory::decide::admit;
-use crate::directory::operation::{Action, SignedOperation};
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::NEWEST;
-use crate::directory::title::{Event, HistoryEntry};
-use crate::http::report::jobs::{Job, Kind};
-use crate::http::report::*;
-use crate::http::{Backend, Entry, Rates, Tls, Unreadable, Until, router, serve};
-use crate::peer::tls::server_config_for_owners;
-use crate::replica::envelope::{self, Envelope};
-use crate::replica::refusal::AdmissionError;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::cluster::tests::{head_key, link_key, sealing_key};
+use torrens_client::cluster::{Cluster, Replica, Zone};
+use torrens_client::report::jobs::{Job, Kind};
+use torrens_client::report::*;
+use torrens_client::tls::server_config_for_owners;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::decide::admit;
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::directory::title::{Event, HistoryEntry};
+use torrens_registry::protocol::envelope::{self, Envelope};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_server::http::{Backend, Entry, Rates, Tls, Unreadable, Until, router, serve};
+use torrens_zone::name::Name;
 
 const NETWORK: Digest = Digest([0x11; 32]);
 /// Within the validity of the certificates in testdata.
@@ -356,7 +356,7 @@ impl Scene {
         fs::write(folder.join("ca.pem"), include_str!("testdata/ca.pem")).unwrap();
         fs::write(folder.join("alice.csr"), include_str!("testdata/alice.csr")).unwrap();
         for (file, seed) in [("alice.key", 1), ("bob.key", 2)] {
-            crate::client::keyfile::create(&folder.join(file), &SecretKey::from_seed(&[seed; 32])).unwrap();
+            torrens_client::keyfile::create(&folder.join(file), &SecretKey::from_seed(&[seed; 32])).unwrap();
         }
     }
 

@@ -6,11 +6,11 @@ use serde_json::json;
 
 use super::cluster::{ClusterArgs, anchors_file, authority_file, own_file};
 use super::output::{Failure, Report, table};
-use crate::ca::certificate::to_pem;
-use crate::client::fetch::fetch;
-use crate::client::{Cluster, input};
-use crate::config::file;
-use crate::config::rollback::Rollback;
+use torrens_client::fetch::fetch;
+use torrens_client::files::file;
+use torrens_client::files::rollback::Rollback;
+use torrens_client::{Cluster, input};
+use torrens_registry::ca::certificate::to_pem;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

@@ -8,13 +8,13 @@ use x509_cert::der::DateTime;
 use super::cluster::{CLUSTER_FILE, trust_file};
 use super::output::{Failure, Report, date};
 use super::title::{card, history_lines};
-use crate::client::receipt::{Fact, NotShown, Proven, verify_copy};
-use crate::client::{Cluster, input};
-use crate::directory::operation::SignedOperation;
-use crate::http::report::{HistoryLine, TitleReport, asked_for};
 use crate::limits::MAX_RECEIPT;
-use crate::replica::outcome::Outcome;
-use crate::time::Timestamp;
+use torrens_client::receipt::{Fact, NotShown, Proven, verify_copy};
+use torrens_client::report::{HistoryLine, TitleReport, asked_for};
+use torrens_client::{Cluster, input};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::protocol::outcome::Outcome;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::output::{Exit, Failure, Report};
-use crate::config::rollback::Rollback;
-use crate::config::zone::Source;
-use crate::replica::export::{Exported, export};
-use crate::store::rocks::open_rows;
-use crate::zone::master::{Checked, Findings};
-use crate::zone::name::Name;
+use torrens_client::files::rollback::Rollback;
+use torrens_replica::export::{Exported, export};
+use torrens_server::config::zone::Source;
+use torrens_store::rocks::open_rows;
+use torrens_zone::master::{Checked, Findings};
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -121,7 +121,7 @@ fn report(checked: &Checked) -> Report {
             let _ = writeln!(text, "and {} more {kind}s", findings.omitted());
         }
     }
-    let records = |zone: &crate::zone::master::ZoneFile| -> usize {
+    let records = |zone: &torrens_zone::master::ZoneFile| -> usize {
         zone.records.values().map(|rrset| rrset.rdatas().len()).sum()
     };
     let mut json = json!({ "errors": listed(errors), "warnings": listed(warnings) });

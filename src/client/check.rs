@@ -1,6 +1,6 @@
 //! Checks that every server of a zone serves authentic, current data. No server is trusted.
 //!
-//! The client queries each server over DNS for the SOA record and the heartbeat ([`crate::signing::heartbeat`]), and
+//! The client queries each server over DNS for the SOA record and the heartbeat ([`torrens_registry::signing::heartbeat`]), and
 //! validates both against the zone's DNSSEC key. From each replica it also fetches, over HTTP, the latest signed state
 //! root ([`super::head`]) and the self-reported height. The newest validly signed serial and state root are the
 //! reference for all servers, because no single server can forge them. A server that is not healthy gets one verdict:
@@ -27,15 +27,15 @@ use super::health::{dnssec, invalid_at};
 use super::question::{Proven, Reply, ask};
 use super::transport::Transport;
 use super::{Client, Cluster};
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::PublicKey;
-use crate::http::report::{Answer, StatusReport};
 use crate::limits::{CHECK_AGAIN_MS, HEARTBEAT_GRACE, MAX_ANSWER, MAX_ZONES_LOOKED_AT, REQUEST_TIMEOUT_MS};
-use crate::replica::heads::{Head, SignedHead};
-use crate::signing::heartbeat::{self, Heartbeat};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use crate::report::{Answer, StatusReport};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::protocol::head::{Head, SignedHead};
+use torrens_registry::signing::heartbeat::{self, Heartbeat};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 /// Who is asked.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -350,10 +350,10 @@ pub(super) fn overdue(heartbeat: Heartbeat, now: Timestamp) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::head::tests::{head, signed};
-    use crate::crypto::digest::Digest;
-    use crate::signing::rrsig::Validity;
-    use crate::zone::rrset::Rrset;
+    use crate::head::tests::{head, signed};
+    use torrens_core::crypto::digest::Digest;
+    use torrens_registry::signing::rrsig::Validity;
+    use torrens_zone::rrset::Rrset;
 
     const NOW: u64 = 1_800_000_000;
 

@@ -42,18 +42,18 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::input::{self, InputError};
-use crate::ca::Authority;
-use crate::ca::root::AuthorityError;
-use crate::ceremony::card::fingerprint;
-use crate::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
-use crate::crypto::bls::HeadKey;
-use crate::crypto::bls::sealing::SealingKey;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::{PublicKey, Signature};
-use crate::directory::place::title_of;
-use crate::directory::refusal::Refusal;
-use crate::text::{layout, line_at, normalize};
-use crate::zone::name::Name;
+use torrens_core::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::HeadKey;
+use torrens_core::crypto::bls::sealing::SealingKey;
+use torrens_core::crypto::digest::fingerprint;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_core::text::{layout, line_at, normalize};
+use torrens_registry::ca::Authority;
+use torrens_registry::ca::root::AuthorityError;
+use torrens_registry::directory::place::title_of;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::name::Name;
 
 /// A cluster as a client knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -114,7 +114,8 @@ impl Cluster {
     }
 
     /// Parses a copy whose whitespace may have changed in transit. Also returns the text that the signatures cover.
-    pub(crate) fn restore(text: &str, path: &Path) -> Result<(Self, String), InputError> {
+    #[doc(hidden)]
+    pub fn restore(text: &str, path: &Path) -> Result<(Self, String), InputError> {
         let parse = |text: &str| Self::parse(text).map(|cluster| (cluster, text.to_owned()));
         parse(text).or_else(|_| {
             let text = normalize(text);
@@ -375,15 +376,17 @@ fn value<T>(text: &Spanned<String>, form: &str, parse: impl FnOnce(&str) -> Opti
     parse(text.get_ref()).ok_or_else(|| (Some(text.span()), format!("\"{}\" is not {form}", text.get_ref())))
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
 pub mod tests {
     use rand_chacha::ChaCha20Rng;
     use rand_core::SeedableRng;
 
     use super::*;
-    use crate::crypto::bls::sealing::{self, SealingPublic, SealingSecret};
-    use crate::crypto::bls::{HeadPublic, HeadSecret, heads};
-    use crate::crypto::ed25519::SecretKey;
+    use torrens_core::crypto::bls::sealing::{self, SealingPublic, SealingSecret};
+    use torrens_core::crypto::bls::{HeadPublic, HeadSecret, heads};
+    use torrens_core::crypto::ed25519::SecretKey;
 
     /// The key that the tests' clusters are sealed to, and its shares.
     pub fn sealing_key() -> (SealingPublic, Vec<SealingSecret>) {

@@ -7,11 +7,11 @@ use tokio::time::{Instant, timeout_at};
 
 use super::transport::Backoff;
 use super::{Client, NotConfirmed};
-use crate::ca::certificate::verify_signature;
-use crate::ca::crl::edition;
-use crate::committee::ReplicaSet;
 use crate::limits;
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaSet;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::certificate::verify_signature;
+use torrens_registry::ca::crl::edition;
 
 impl Client {
     /// CertificateList, DER, under the authority's signature, that may be gone by at `now`.

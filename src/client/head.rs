@@ -1,6 +1,6 @@
 //! Fetches signed state roots from replicas and detects conflicts between them.
 //!
-//! A head ([`crate::replica::heads`]) contains a height and the Merkle root of the state at that height. The cluster
+//! A head (`torrens_replica::heads`) contains a height and the Merkle root of the state at that height. The cluster
 //! signs it with its threshold key, and a correct replica signs at most one head per height. Two signed heads that
 //! cannot belong to the same log prove a safety violation: either more replicas are Byzantine than the cluster
 //! tolerates, or the threshold key is compromised. Any third party can verify this evidence.
@@ -13,10 +13,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::transport::{Backoff, Transport};
 use super::{Client, Cluster};
-use crate::committee::ReplicaSet;
-use crate::http::report::HeadReport;
 use crate::limits::{HEAD_PATIENCE_MS, MAX_OUTCOME_ANSWER, REQUEST_TIMEOUT_MS};
-use crate::replica::heads::{Head, SignedHead};
+use crate::report::HeadReport;
+use torrens_core::committee::ReplicaSet;
+use torrens_registry::protocol::head::{Head, SignedHead};
 
 /// What came of asking for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -112,12 +112,14 @@ pub fn contradict(a: &Head, b: &Head) -> bool {
         || low.position > high.position
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
 pub mod tests {
     use super::*;
-    use crate::client::cluster::tests::{cluster_of, head_key};
-    use crate::crypto::digest::Digest;
-    use crate::time::Timestamp;
+    use crate::cluster::tests::{cluster_of, head_key};
+    use torrens_core::crypto::digest::Digest;
+    use torrens_core::time::Timestamp;
 
     pub fn head(height: u64) -> Head {
         Head {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
 use crate::limits;
-use crate::text::{self, TextError, pem, secret};
+use torrens_core::text::{self, TextError, pem, secret};
 
 /// What is wrong with a file, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +70,8 @@ pub fn text(path: &Path, bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>,
 }
 
 /// Reads a DER file, or the first block of a PEM file that has one of `labels`.
-pub(crate) fn read_der(path: &Path, labels: &[&str]) -> Result<Zeroizing<Vec<u8>>, InputError> {
+#[doc(hidden)]
+pub fn read_der(path: &Path, labels: &[&str]) -> Result<Zeroizing<Vec<u8>>, InputError> {
     let bytes = read(path)?;
     let text = text::decode_lossy(&bytes);
     if pem::blocks(&text).next().is_none() {

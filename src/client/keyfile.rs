@@ -16,10 +16,10 @@ use pkcs8::der::asn1::OctetStringRef;
 use zeroize::Zeroizing;
 
 use super::input::{self, InputError};
-use crate::ca::public_key::ED25519;
-use crate::config::rollback::Rollback;
-use crate::crypto::ed25519::SecretKey;
-use crate::text::pem;
+use crate::files::rollback::Rollback;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::text::pem;
+use torrens_registry::ca::public_key::ED25519;
 
 const LABEL: &str = "PRIVATE KEY";
 

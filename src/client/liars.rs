@@ -13,8 +13,8 @@ use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 
-use crate::committee::ReplicaId;
 use crate::limits::{MAX_EVIDENCE, MAX_INPUT_FILE};
+use torrens_core::committee::ReplicaId;
 
 /// What a replica said, and why no correct one does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 //! A [`Client`] connects over HTTPS to every replica of a [`Cluster`] and authenticates each one by its public key in
 //! `cluster.toml`. It accepts a reply only when f + 1 replicas agree on it, where f is the number of Byzantine replicas
 //! that the cluster tolerates, so at least one of them is correct. Weighted and general fault models use the equivalent
-//! set of replicas, called a kernel in [`crate::committee`]. Each replica is queried by its own task with size and time
+//! set of replicas, called a kernel in [`torrens_core::committee`]. Each replica is queried by its own task with size and time
 //! limits, so a crashed, slow or Byzantine replica cannot block a result.
 //!
 //! - [`Client::submit`] sends a signed operation and waits for its outcome. [`Client::submit_sealed`] also keeps the
@@ -47,11 +47,16 @@ pub mod check;
 pub mod cluster;
 mod crl;
 pub mod fetch;
+#[doc(hidden)]
+pub mod files;
 pub mod head;
-pub(crate) mod health;
+#[doc(hidden)]
+pub mod health;
 pub mod input;
 pub mod keyfile;
 pub mod liars;
+#[doc(hidden)]
+pub mod limits;
 mod next;
 pub mod passkey;
 pub mod probe;
@@ -59,11 +64,14 @@ pub mod progress;
 mod question;
 mod read;
 pub mod receipt;
+pub mod report;
 pub mod seen;
 pub mod signer;
 pub mod ssh_agent;
 mod submit;
 mod time_stamp;
+#[doc(hidden)]
+pub mod tls;
 mod transport;
 pub mod troubles;
 mod upgrade;
@@ -82,7 +90,6 @@ pub use read::{ReplicaWord, Status};
 pub use submit::{Confirmed, Refused, Submission, came_too_late};
 pub use vote::Agreed;
 
-use crate::limits;
 use liars::Liars;
 use seen::Seen;
 use transport::Transport;

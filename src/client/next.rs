@@ -3,11 +3,11 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::Client;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::{Action, Operation};
 use crate::limits;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::{Action, Operation};
+use torrens_zone::name::Name;
 
 impl Client {
     /// An operation on a title, to be signed. `place`: its sequence number and the digest of the one before it.

@@ -12,11 +12,11 @@ use super::Cluster;
 use super::cluster::Replica;
 use super::question::query;
 use super::transport::Transport;
-use crate::committee::ReplicaId;
-use crate::http::report::jobs::Job;
 use crate::limits::{MAX_JOBS_SHOWN, MAX_OUTCOME_ANSWER, PROBE_TIMEOUT_MS};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use crate::report::jobs::Job;
+use torrens_core::committee::ReplicaId;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 const WITHIN: Duration = Duration::from_millis(PROBE_TIMEOUT_MS);
 

@@ -8,11 +8,11 @@ use tokio::task::JoinSet;
 
 use super::Client;
 use super::read::escaped;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::http::report::{Answer, OperationResult, OutcomeReport, TitleReport, WaitingReport};
 use crate::limits;
-use crate::zone::name::Name;
+use crate::report::{Answer, OperationResult, OutcomeReport, TitleReport, WaitingReport};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_zone::name::Name;
 
 /// By a replica's own word, which nothing vouches for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -18,12 +18,12 @@ use tokio::time::{sleep, timeout};
 use super::Client;
 use super::cluster::Zone;
 use super::next::local_time;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::RecordChange;
 use crate::limits::{PROBE_TIMEOUT_MS, PROBE_TRIES, RETRY_MS};
-use crate::signing::rrsig::{self, Validity, validity_of};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::RecordChange;
+use torrens_registry::signing::rrsig::{self, Validity, validity_of};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// An RRset that the zone's key signed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -198,8 +198,8 @@ fn canonical(data: &RData) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
-    use crate::signing::rrsig::{dnskey_rdata, key_tag, to_be_signed};
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_registry::signing::rrsig::{dnskey_rdata, key_tag, to_be_signed};
 
     fn name(text: &str) -> Name {
         Name::parse(text, None).unwrap()

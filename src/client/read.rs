@@ -13,12 +13,12 @@ use tokio::time::{Instant, timeout_at};
 use super::transport::{Backoff, Transport};
 use super::vote::Votes;
 use super::{Agreed, Client, NotConfirmed};
-use crate::committee::{Committee, ReplicaId};
-use crate::http::report::{
+use crate::limits;
+use crate::report::{
     Answer, CertificateLine, CertificateReport, ClusterStatus, HistoryReport, ReplicaStatus, StatusReport, TitleReport,
 };
-use crate::limits;
-use crate::zone::name::Name;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_zone::name::Name;
 
 /// The state of the cluster, and what each replica says of itself.
 #[derive(Clone, Debug)]
@@ -195,8 +195,8 @@ pub(super) fn escaped(name: &Name) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::report::Misbehaviour;
-    use crate::time::Timestamp;
+    use crate::report::Misbehaviour;
+    use torrens_core::time::Timestamp;
 
     #[test]
     fn a_replica_cannot_write_to_the_terminal() {

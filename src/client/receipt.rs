@@ -1,4 +1,4 @@
-//! Offline verification of receipts. [`crate::http::report::receipt`] defines the file format.
+//! Offline verification of receipts. [`crate::report::receipt`] defines the file format.
 //!
 //! The cluster file is the only trusted input. The verifier recomputes the state root from the receipt's rows and
 //! Merkle proofs, and compares it with the signed state root ([`Head`]). That root must carry a valid signature from
@@ -8,7 +8,7 @@
 //!
 //! A title stores the digest and sequence number of its last operation. The state has one history entry per operation,
 //! and the entries of each page form a hash chain. Sequence numbers reveal a history with missing entries at its start,
-//! middle or end, and the hash chain reveals one that was renumbered. Expiry events ([`crate::directory::expiry`]) also
+//! middle or end, and the hash chain reveals one that was renumbered. Expiry events ([`torrens_registry::directory::expiry`]) also
 //! have entries. They carry no owner signature, because every correct replica derives them from the consensus time.
 //!
 //! # What is not proven
@@ -19,17 +19,17 @@
 mod ask;
 
 use super::Cluster;
-use crate::codec;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::SignedOperation;
-use crate::directory::title::{Event, HistoryEntry, Title};
-use crate::http::report::receipt::{Bytes, Receipt, Subject, VERSION};
 use crate::limits;
-use crate::replica::heads::{Head, SignedHead};
-use crate::replica::outcome::Outcome;
-use crate::text::{layout, normalize, without_whitespace};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::report::receipt::{Bytes, Receipt, Subject, VERSION};
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::text::{layout, normalize, without_whitespace};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::directory::title::{Event, HistoryEntry, Title};
+use torrens_registry::protocol::head::{Head, SignedHead};
+use torrens_registry::protocol::outcome::Outcome;
+use torrens_zone::name::Name;
 
 /// What a receipt proves.
 #[derive(Clone, PartialEq, Eq, Debug)]

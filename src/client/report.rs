@@ -6,7 +6,8 @@
 //! its `cluster`. Digests are hexadecimal, names and keys in the forms that people use.
 
 pub mod expiry;
-pub(crate) mod health;
+#[doc(hidden)]
+pub mod health;
 pub mod jobs;
 pub mod protection;
 pub mod receipt;
@@ -22,17 +23,17 @@ use self::expiry::ExpiryReport;
 use self::protection::ProtectionReport;
 pub use self::status::{BeaconReport, ClusterStatus, Misbehaviour, ReplicaStatus, StatusReport, ZoneStatus};
 use self::terms::TermsReport;
-use crate::ca::crl::serial_text;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::crypto::p256::Point;
-use crate::directory::operation::Action;
-use crate::directory::title::{Event, HistoryEntry, NOBODY, Title};
 use crate::limits;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rdata::rdata_to_text;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::crypto::p256::Point;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::crl::serial_text;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::title::{Event, HistoryEntry, NOBODY, Title};
+use torrens_zone::name::Name;
+use torrens_zone::rdata::rdata_to_text;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// What a replica read from its own state, and how far that state had come.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -395,7 +396,7 @@ pub struct CertificateLine {
 /// The newest signed head that a replica has. Nobody need believe the replica: the cluster's key signed it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HeadReport {
-    /// As [`SignedHead::from_bytes`](crate::replica::heads::SignedHead::from_bytes) reads it.
+    /// As [`SignedHead::from_bytes`](torrens_registry::protocol::head::SignedHead::from_bytes) reads it.
     #[serde(with = "as_base64", rename = "head_base64")]
     pub head: Vec<u8>,
 }
@@ -432,7 +433,8 @@ impl TextForm for Name {
     }
 }
 
-pub(super) mod as_text {
+#[doc(hidden)]
+pub mod as_text {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
     use super::TextForm;
@@ -478,8 +480,8 @@ mod as_base64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::digest::hash;
-    use crate::crypto::ed25519::SecretKey;
+    use torrens_core::crypto::digest::hash;
+    use torrens_core::crypto::ed25519::SecretKey;
 
     #[test]
     fn an_outcome_on_the_wire() {

@@ -1,7 +1,7 @@
 //! How far the directory had come when this user last looked: no later answer may be older.
 //!
 //! One small file for each network, under `$XDG_STATE_HOME/torrens` or `~/.local/state/torrens`, holding the height and
-//! a signed head ([`crate::replica::heads`]) of that height or above, in base64. It counts only as far as the key in
+//! a signed head (`torrens_replica::heads`) of that height or above, in base64. It counts only as far as the key in
 //! `cluster.toml` signed: what anybody else wrote, or a client that was lied to, cannot make true answers look old. The
 //! head itself is no measure: it may be of a commit that changed nothing, and answers bear the height of the last that
 //! did. The height only ever grows; several commands may run at once.
@@ -12,9 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Cluster;
-use crate::crypto::bls::HeadKey;
-use crate::crypto::digest::Digest;
-use crate::replica::heads::SignedHead;
+use torrens_core::crypto::bls::HeadKey;
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::protocol::head::SignedHead;
 
 /// The highest height seen. Without a file it lasts as long as this value.
 pub struct Seen {
@@ -139,8 +139,8 @@ impl Kept {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::cluster::tests::cluster_of;
-    use crate::client::head::tests::{head, signed};
+    use crate::cluster::tests::cluster_of;
+    use crate::head::tests::{head, signed};
 
     fn cluster() -> Cluster {
         cluster_of(&["a:1", "b:1", "c:1", "d:1"].map(String::from))

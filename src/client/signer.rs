@@ -6,11 +6,11 @@ use super::input::{self, InputError};
 use super::keyfile;
 use super::passkey::{Passkey, PasskeyError};
 use super::ssh_agent::{AgentError, AgentKey};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use crate::crypto::p256::HardwareKey;
-use crate::directory::operation::{Operation, SignedOperation};
-use crate::http::report::asked_for;
-use crate::text::{layout, without_whitespace};
+use crate::report::asked_for;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::crypto::p256::HardwareKey;
+use torrens_core::text::{layout, without_whitespace};
+use torrens_registry::directory::operation::{Operation, SignedOperation};
 
 pub enum Signer {
     File(SecretKey),

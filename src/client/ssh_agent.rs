@@ -13,9 +13,9 @@ use data_encoding::BASE64;
 use sha2::{Digest as _, Sha256};
 
 use super::signer::Signed;
-use crate::crypto::ed25519::{PublicKey, Signature};
-use crate::crypto::p256::{Assertion, HardwareKey, Point, normalized};
 use crate::limits::MAX_AGENT_ANSWER;
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_core::crypto::p256::{Assertion, HardwareKey, Point, normalized};
 
 const SIGN_REQUEST: u8 = 13;
 const SIGN_RESPONSE: u8 = 14;
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_security_key_signs_for_its_application_with_flags_and_counter() {
-        use crate::crypto::p256::tests::Token;
+        use torrens_core::crypto::p256::tests::Token;
         let (token, message) = (Token::new(), [5; 32]);
         let authenticator = [&Sha256::digest("ssh:")[..], &[1, 0, 0, 0, 9]].concat();
         let raw = token.sign(&[&authenticator, &Sha256::digest(message)[..]].concat()).to_bytes();

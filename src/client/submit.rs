@@ -24,15 +24,15 @@ use self::tally::Tally;
 use super::cluster::Replica;
 use super::transport::{Backoff, Response, Transport};
 use super::{Client, NotConfirmed};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::directory::operation::SignedOperation;
-use crate::directory::terms::change::ApprovedTerms;
-use crate::http::report::{OutcomeReport, Received};
 use crate::limits;
-use crate::replica::envelope;
-use crate::replica::pool::{rank, turn_of};
-use crate::replica::refusal::GROWS_TOO_FAST;
+use crate::report::{OutcomeReport, Received};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::directory::terms::change::ApprovedTerms;
+use torrens_registry::protocol::envelope;
+use torrens_registry::protocol::rank::{rank, turn_of};
+use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 
 /// What became of a submission.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -287,8 +287,8 @@ mod tests {
 
     #[test]
     fn faulty_replicas_are_asked_last() {
-        let cluster = crate::client::cluster::tests::cluster_of(&["a:1", "b:1", "c:1", "d:1"].map(String::from));
-        let client = Client::new(cluster, crate::client::seen::Seen::in_memory());
+        let cluster = crate::cluster::tests::cluster_of(&["a:1", "b:1", "c:1", "d:1"].map(String::from));
+        let client = Client::new(cluster, crate::seen::Seen::in_memory());
         let turn = Digest([7; 32]);
         let before = client.ranked(&turn);
         client.liars.note(before[0], "conflicting outcome", b"{}");

@@ -19,13 +19,13 @@ use tokio_rustls::server::TlsStream;
 
 use super::cluster::tests::{cluster_of, link_key};
 use super::*;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, Operation, SignedOperation};
-use crate::http::report::{OperationResult, OutcomeReport, Received};
-use crate::peer::tls::server_config_for_owners;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::report::{OperationResult, OutcomeReport, Received};
+use crate::tls::server_config_for_owners;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
+use torrens_zone::name::Name;
 
 /// What a replica does instead of its duty.
 #[derive(Clone, Copy, PartialEq, Debug)]

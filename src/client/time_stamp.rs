@@ -7,10 +7,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Client, NotConfirmed};
-use crate::ca::time_stamp::query::Hash;
-use crate::ca::time_stamp::reply::{NotStamped, Stamped, read};
-use crate::ca::time_stamp::{Content, Query};
 use crate::limits;
+use torrens_registry::ca::time_stamp::query::Hash;
+use torrens_registry::ca::time_stamp::reply::{NotStamped, Stamped, read};
+use torrens_registry::ca::time_stamp::{Content, Query};
 
 impl Client {
     /// Has the network witness a document by its SHA-256 digest. Gives what keeps the proof, a TimeStampResp as OpenSSL

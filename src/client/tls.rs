@@ -20,8 +20,8 @@ use rustls::{
     ServerConfig, SignatureScheme, WantsVerifier, version,
 };
 
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 
 /// SubjectPublicKeyInfo of an Ed25519 key up to the key itself (RFC 8410 §4).
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];

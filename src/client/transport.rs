@@ -1,7 +1,7 @@
 //! One request to one replica, bounded in bytes and time whatever comes back.
 //!
 //! Replicas are spoken to over TLS alone, and each has to prove that it holds the key which `cluster.toml` gives it
-//! ([`crate::peer::tls`]): whoever controls the network in between can keep answers away, and make none.
+//! ([`crate::tls`]): whoever controls the network in between can keep answers away, and make none.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +24,7 @@ use tower_service::Service;
 
 use super::Cluster;
 use crate::limits;
-use crate::peer::tls::{Pinned, client_config_of_owner, server_name};
+use crate::tls::{Pinned, client_config_of_owner, server_name};
 
 #[derive(Clone)]
 pub struct Transport(Client<Connector, Full<Bytes>>);

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use super::{Cluster, ReplicaWord, Status};
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::{BEHIND_COMMITS, CLOCKS_DIFFER_MS, DISK_NEARLY_FULL, RECENT_ROUNDS, SIGNATURES_END_SOON_MS};
-use crate::time::Timestamp;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::time::Timestamp;
 
 /// A problem that needs an operator's attention.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -199,9 +199,9 @@ impl Look<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::Agreed;
-    use crate::client::cluster::tests::cluster_of;
-    use crate::http::report::{ClusterStatus, Misbehaviour, ReplicaStatus};
+    use crate::Agreed;
+    use crate::cluster::tests::cluster_of;
+    use crate::report::{ClusterStatus, Misbehaviour, ReplicaStatus};
 
     const NOW: Timestamp = Timestamp(1_800_000_000_000);
 

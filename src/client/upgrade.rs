@@ -1,4 +1,4 @@
-//! Changing the rules of a network: [`crate::directory::rules`].
+//! Changing the rules of a network: [`torrens_registry::directory::rules`].
 
 use std::time::Duration;
 
@@ -8,8 +8,8 @@ use tokio::time::{Instant, sleep};
 
 use super::submit::Refused;
 use super::{Client, NotConfirmed};
-use crate::directory::rules::Upgrade;
 use crate::limits::{REQUEST_TIMEOUT_MS, RETRY_MS};
+use torrens_registry::directory::rules::Upgrade;
 
 impl Client {
     /// Hands the upgrade to all replicas, and waits until f + 1 of them say that its rules, or later ones, are in

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::http::report::Answer;
 use crate::limits;
-use crate::time::Timestamp;
+use crate::report::Answer;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::time::Timestamp;
 
 /// What f + 1 replicas said alike.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

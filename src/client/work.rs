@@ -1,14 +1,14 @@
-//! Work that pays for a name ([`crate::directory::work`]), done.
+//! Work that pays for a name ([`torrens_registry::directory::work`]), done.
 
 use std::num::NonZero;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Instant;
 
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::Operation;
-use crate::directory::work::Puzzle;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::Operation;
+use torrens_registry::directory::work::Puzzle;
 
 /// A number that is worth so many tries for this registration, looked for on all cores until then. `tried` counts.
 pub fn search(

@@ -6,11 +6,11 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-pub(crate) type Labels = Vec<(&'static str, String)>;
+pub type Labels = Vec<(&'static str, String)>;
 
 /// A family of constant gauges. Unlike `Family`, it keeps its samples in order and is listed even when it has none.
 #[derive(Debug)]
-pub(crate) struct Gauges(Vec<(Labels, u64)>);
+pub struct Gauges(Vec<(Labels, u64)>);
 
 impl Gauges {
     pub fn new(samples: impl IntoIterator<Item = (Labels, u64)>) -> Self {
@@ -42,7 +42,7 @@ impl EncodeMetric for Gauges {
 }
 
 /// OpenMetrics text, without the final `# EOF` line.
-pub(crate) fn encode(registry: &Registry) -> String {
+pub fn encode(registry: &Registry) -> String {
     let mut encoded = String::new();
     text::encode_registry(&mut encoded, registry).expect("writing to a string cannot fail");
     encoded

@@ -25,14 +25,14 @@ use super::response::{Full, Owner, Response, Section, Transport};
 use super::rrl::{Above, Subject};
 use super::tsig::TSIG;
 use crate::limits::MAX_CNAME_CHAIN;
-use crate::store::view::View;
-use crate::zone::name_ref::{NameBuffer, NameRef};
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{NodeRef, RrsetRef, SignedZone};
-use crate::zone::wire::CLASS_CHAOS;
-use crate::zone::wire::CLASS_IN;
-use crate::zone::wire::ExtendedError;
-use crate::zone::wire::Rcode;
+use torrens_zone::name_ref::{NameBuffer, NameRef};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{NodeRef, RrsetRef, SignedZone};
+use torrens_zone::view::View;
+use torrens_zone::wire::CLASS_CHAOS;
+use torrens_zone::wire::CLASS_IN;
+use torrens_zone::wire::ExtendedError;
+use torrens_zone::wire::Rcode;
 
 /// What was answered, for who sends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,8 +2,8 @@
 
 use super::Transport;
 use super::testing::{Ask, NEGATIVE_TTL, Reply, TTL, name as named, view, zone};
-use crate::store::view::View;
-use crate::zone::rrset::Rtype;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::view::View;
 
 const TXT: Rtype = Rtype::TXT;
 

@@ -5,9 +5,9 @@ use proptest::prelude::*;
 use super::answer_tests::{ask_dnssec, full};
 use super::testing::{Ask, client, example_view, view, zone};
 use super::{Replied, Transport, respond};
-use crate::store::view::View;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SEARCHES;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::SEARCHES;
+use torrens_zone::view::View;
 
 const TXT: Rtype = Rtype::TXT;
 
@@ -95,10 +95,10 @@ fn an_answer_too_long_for_a_stream_is_a_server_failure() {
 
 #[test]
 fn a_zone_not_signed_yet_answers_without_proofs() {
-    let mut unsigned = crate::zone::signed::SignedZone::new(super::testing::name("example."));
+    let mut unsigned = torrens_zone::signed::SignedZone::new(super::testing::name("example."));
     for node in zone("example.", "www.example. A 192.0.2.1").nodes() {
         for signed in node.rrsets().filter(|signed| signed.rtype != Rtype::NSEC) {
-            let unsigned_rrset = crate::zone::signed::SignedRrset { rrset: signed.rrset(), rrsig: None };
+            let unsigned_rrset = torrens_zone::signed::SignedRrset { rrset: signed.rrset(), rrsig: None };
             unsigned.put(&node.owner().to_name(), unsigned_rrset);
         }
     }
@@ -110,8 +110,8 @@ fn a_zone_not_signed_yet_answers_without_proofs() {
 /// The directory checks RDATA; should bytes that are no name come through, the server stands.
 #[test]
 fn rdata_that_is_no_name_is_survived() {
-    use crate::zone::rrset::Rrset;
-    use crate::zone::signed::SignedRrset;
+    use torrens_zone::rrset::Rrset;
+    use torrens_zone::signed::SignedRrset;
     let apex = super::testing::name("example.");
     for bad in [&b""[..], b"\x05ab", b"\xc0\x0c", b"\x01a\x00\x00", b"\x01A\x00", &[63; 300]] {
         let mut broken = zone("example.", "www.example. A 192.0.2.1");

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use data_encoding::BASE32_DNSSEC;
 use ring::digest;
 
-use crate::store::view::View;
-use crate::zone::name::{Name, NameError};
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{SignedRrset, SignedZone};
+use torrens_zone::name::{Name, NameError};
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{SignedRrset, SignedZone};
+use torrens_zone::view::View;
 
 const PTR: Rtype = Rtype(12);
 const TXT: Rtype = Rtype(16);

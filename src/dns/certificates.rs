@@ -23,7 +23,7 @@ use rustls::sign::CertifiedKey;
 use zeroize::Zeroizing;
 
 use crate::limits::{CERTIFICATE_CHECK_SECONDS, MAX_CERTIFICATE_FILE, MAX_CHAIN};
-use crate::text::{TextError, decode_lossy, pem};
+use torrens_core::text::{TextError, decode_lossy, pem};
 
 /// Where the chain (the server's certificate first) and its private key are, both in PEM.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -129,7 +129,8 @@ impl Certificates {
     }
 
     /// The chain and key in use, if any are loaded.
-    pub(crate) fn current(&self) -> Option<Arc<CertifiedKey>> {
+    #[doc(hidden)]
+    pub fn current(&self) -> Option<Arc<CertifiedKey>> {
         self.current.load_full()
     }
 
@@ -215,7 +216,7 @@ pub mod testing {
 mod tests {
     use super::testing::{make, self_signed};
     use super::*;
-    use crate::dns::tls::provider;
+    use crate::tls::provider;
 
     fn shown(certificates: &Certificates) -> Option<Vec<u8>> {
         certificates.current.load_full().map(|key| key.cert[0].to_vec())

@@ -25,7 +25,7 @@ use crate::limits::{
     DNS_STREAM_IDLE_SECONDS, DNS_STREAM_TOTAL_SECONDS, MAX_DNS_CONNECTIONS, MAX_DNS_CONNECTIONS_PER_CLIENT,
 };
 use crate::net::TcpListeners;
-use crate::throttle::Limit;
+use torrens_core::throttle::Limit;
 
 /// How many connections a listener serves at a time.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +66,8 @@ pub async fn serve_places<F>(
 }
 
 /// Like [`serve_places`], counting refused and evicted connections under `limit`.
-pub(crate) async fn serve_counted<F>(
+#[doc(hidden)]
+pub async fn serve_counted<F>(
     limit: Limit,
     places: Places,
     mut listeners: TcpListeners,

@@ -5,8 +5,8 @@ use arrayvec::ArrayVec;
 use super::lookup::Before;
 use super::response::{Full, Owner, Response, Section};
 use crate::limits::MAX_CNAME_CHAIN;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{Around, NodeRef, SignedZone};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{Around, NodeRef, SignedZone};
 
 /// One for each wildcard of a chain, and two where it ends.
 const MAX_PROOFS: usize = MAX_CNAME_CHAIN + 3;

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use arc_swap::Guard;
 
 use super::{Query, Refusal, Replied, Requestor, Server, Transport, padding, seconds_now};
-use crate::store::view::View;
+use torrens_zone::view::View;
 
 /// Whether others can read what a connection carries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

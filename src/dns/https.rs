@@ -38,7 +38,7 @@ use crate::limits::{
     MAX_HTTPS_HEADERS, MAX_HTTPS_STREAM_WINDOW, MAX_HTTPS_STREAMS, MAX_QUERY, MAX_STREAM_MESSAGE,
 };
 use crate::net::TcpListeners;
-use crate::zone::name_ref::NameBuffer;
+use torrens_zone::name_ref::NameBuffer;
 
 /// Where queries go; clients are told `https://HOST/dns-query{?dns}`.
 pub const PATH: &str = "/dns-query";
@@ -54,7 +54,8 @@ pub async fn serve_https(listener: TcpListener, acceptor: TlsAcceptor, server: S
 }
 
 /// Like [`serve_https`], on several addresses.
-pub(crate) async fn serve_https_on(listeners: TcpListeners, acceptor: TlsAcceptor, server: Server) {
+#[doc(hidden)]
+pub async fn serve_https_on(listeners: TcpListeners, acceptor: TlsAcceptor, server: Server) {
     serve_connections_on(listeners, |stream, client, activity| {
         let (server, acceptor) = (server.clone(), acceptor.clone());
         async move {
@@ -246,9 +247,9 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::dns::testing::{Ask, NEGATIVE_TTL, Reply, TTL, example_view, server_of};
     use crate::limits::DNS_STREAM_TOTAL_SECONDS;
-    use crate::zone::rrset::Rtype;
+    use crate::testing::{Ask, NEGATIVE_TTL, Reply, TTL, example_view, server_of};
+    use torrens_zone::rrset::Rtype;
 
     const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 
@@ -287,8 +288,8 @@ mod tests {
             assert_eq!(got, said(post("application/DNS-message", message.clone())).await);
             assert_eq!((got.0, got.1), (StatusCode::OK, format!("max-age={age}")), "{name} {rtype}");
             let mut expected = Vec::new();
-            let client = crate::dns::testing::client(Transport::Exchange);
-            crate::dns::respond(&server.view.load(), &message, &client, &mut expected);
+            let client = crate::testing::client(Transport::Exchange);
+            crate::respond(&server.view.load(), &message, &client, &mut expected);
             assert_eq!(got.2, expected);
         }
     }

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! A question for a name that exists takes one search of its zone, one for a name that does not two: numbers that lie
-//! side by side are compared, and the name found is read from where its records lie ([`crate::zone::signed`]). What is
+//! side by side are compared, and the name found is read from where its records lie ([`torrens_zone::signed`]). What is
 //! found is copied; nothing is put together but the header and the owners' names.
 //!
 //! Everything read comes from a [`View`]: immutable, published as a whole. Nothing here signs, waits or knows of the
@@ -36,9 +36,13 @@ pub mod cookies;
 mod denial;
 pub mod exchange;
 pub mod https;
+#[doc(hidden)]
+pub mod limits;
 mod lookup;
 #[cfg(debug_assertions)]
 pub mod misbehave;
+#[doc(hidden)]
+pub mod net;
 pub mod notified;
 pub mod notify;
 pub mod options;
@@ -55,7 +59,9 @@ mod testing;
 pub mod tls;
 pub mod transfer;
 pub mod tsig;
+#[cfg(target_os = "linux")]
 pub mod udp;
+#[cfg(target_os = "linux")]
 mod udp_syscalls;
 pub mod update;
 
@@ -72,9 +78,9 @@ pub use self::requestor::Settings;
 pub use self::requestor::{NotifyingPrimary, Requestor};
 pub use self::response::Transport;
 pub use self::rrl::Subject;
-use crate::store::view::View;
-use crate::zone::name_ref::NameBuffer;
-pub use crate::zone::wire::Rcode;
+use torrens_zone::name_ref::NameBuffer;
+use torrens_zone::view::View;
+pub use torrens_zone::wire::Rcode;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

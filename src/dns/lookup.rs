@@ -12,10 +12,10 @@ use arrayvec::ArrayVec;
 
 use super::query::{Query, Refusal};
 use crate::limits::UDP_BATCH;
-use crate::store::view::View;
-use crate::zone::name_ref::{NameBuffer, NameRef};
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{Around, NodeRef, RrsetRef, SignedZone};
+use torrens_zone::name_ref::{NameBuffer, NameRef};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{Around, NodeRef, RrsetRef, SignedZone};
+use torrens_zone::view::View;
 
 #[derive(Debug)]
 pub enum Place<'v> {

@@ -59,9 +59,9 @@ fn change_ttls(message: &mut Message) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::testing::{Ask, Reply, client, example_view};
-    use crate::dns::{Transport, respond};
-    use crate::zone::rrset::Rtype;
+    use crate::testing::{Ask, Reply, client, example_view};
+    use crate::{Transport, respond};
+    use torrens_zone::rrset::Rtype;
 
     fn lie(id: u16) -> Reply {
         let mut message = Vec::new();

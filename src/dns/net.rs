@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// One address of a listen setting.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Binding {
+pub struct Binding {
     pub address: SocketAddr,
     /// The address is `[::]` and accepts IPv4 too.
     dual_stack: bool,
@@ -75,13 +75,13 @@ impl Binding {
 }
 
 /// Starts accepting connections. Must be called within a Tokio runtime.
-pub(crate) fn listen(socket: Socket, backlog: u32) -> io::Result<TcpListener> {
+pub fn listen(socket: Socket, backlog: u32) -> io::Result<TcpListener> {
     socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
     TcpListener::from_std(socket.into())
 }
 
 /// Converts an IPv4-mapped IPv6 address (RFC 4291 §2.5.5.2) to IPv4.
-pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
+pub fn canonical(address: SocketAddr) -> SocketAddr {
     match address.ip().to_canonical() {
         ip @ IpAddr::V4(_) => SocketAddr::new(ip, address.port()),
         IpAddr::V6(_) => address,
@@ -89,7 +89,7 @@ pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
 }
 
 /// The wildcard address that covers all address families of this kernel.
-pub(crate) fn any_address() -> IpAddr {
+pub fn any_address() -> IpAddr {
     match Socket::new(Domain::IPV6, Type::DGRAM, None) {
         Ok(_) => Ipv6Addr::UNSPECIFIED.into(),
         Err(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -97,7 +97,7 @@ pub(crate) fn any_address() -> IpAddr {
 }
 
 /// The TCP listeners of one service. One loop accepts from all of them, so they share its connection limits.
-pub(crate) struct TcpListeners(Vec<TcpListener>);
+pub struct TcpListeners(Vec<TcpListener>);
 
 impl TcpListeners {
     /// The address of the listener that is next in turn: the first one, until a connection is accepted.

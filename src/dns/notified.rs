@@ -10,11 +10,11 @@
 use super::requestor::Requestor;
 use super::response::{self};
 use super::tsig::{self, Failure, Session};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::wire::HEADER;
-use crate::zone::wire::Rcode;
-use crate::zone::wire::Reader;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::wire::HEADER;
+use torrens_zone::wire::Rcode;
+use torrens_zone::wire::Reader;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -88,10 +88,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::access::TsigKey;
-    use crate::dns::notify::Notify;
-    use crate::dns::testing::{client, example_view, name, zone};
-    use crate::dns::{NotifyingPrimary, Replied, Settings, Transport, respond};
+    use crate::notify::Notify;
+    use crate::testing::{client, example_view, name, zone};
+    use crate::{NotifyingPrimary, Replied, Settings, Transport, respond};
+    use torrens_zone::access::TsigKey;
 
     const NOW: u32 = 1_000_000;
 
@@ -117,7 +117,7 @@ mod tests {
         let signed = signed.map(key);
         let (notify, message) = Notify::new(&zone, 7, signed.as_ref(), now).unwrap();
         let mut out = Vec::new();
-        let client = crate::dns::Requestor { settings, now: NOW, ..client(Transport::Stream) };
+        let client = crate::Requestor { settings, now: NOW, ..client(Transport::Stream) };
         assert_eq!(respond(&example_view(), &message, &client, &mut out), Replied::error());
         (notify.reply(&out, NOW), out)
     }
@@ -158,7 +158,7 @@ mod tests {
             let counts = counts.map(|count| count % 3);
             let message = [&[0, 7, NOTIFY, 0][..], &counts, &bytes].concat();
             let mut out = Vec::new();
-            let client = crate::dns::Requestor { settings: &settings, now: NOW, ..client(Transport::Stream) };
+            let client = crate::Requestor { settings: &settings, now: NOW, ..client(Transport::Stream) };
             prop_assert!(hear(&message, &client, &mut out) && out.len() >= HEADER);
             prop_assert!(!woken(&settings));
         }

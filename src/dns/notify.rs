@@ -9,11 +9,11 @@
 use std::sync::Arc;
 
 use super::tsig::Session;
-use crate::access::TsigKey;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
-use crate::zone::wire::HEADER;
-use crate::zone::wire::Rcode;
+use torrens_zone::access::TsigKey;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::SignedZone;
+use torrens_zone::wire::HEADER;
+use torrens_zone::wire::Rcode;
 
 /// Opcode 4, authoritative.
 const NOTIFY: u8 = 0x24;
@@ -51,7 +51,7 @@ impl Notify {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::testing::{Reply, zone};
+    use crate::testing::{Reply, zone};
 
     const NOW: u32 = 1_000_000;
 
@@ -90,7 +90,7 @@ mod tests {
     fn a_signed_one_is_ended_by_a_signed_reply_only() {
         let (notify, message) = Notify::new(&zone("example.", ""), 7, Some(&key()), NOW).unwrap();
         let at = message.len() - notify.session.as_ref().unwrap().record_length();
-        let mut session = crate::dns::tsig::verify(&[key()], &message, at, NOW).ok().unwrap();
+        let mut session = crate::tsig::verify(&[key()], &message, at, NOW).ok().unwrap();
         let mut reply = message[..at].to_vec();
         reply[2] |= 0x80;
         reply[11] = 0;

@@ -6,7 +6,7 @@ use super::cookies::{COOKIE, Cookie};
 use super::requestor::Requestor;
 use super::response::Transport;
 use crate::limits::DNS_STREAM_IDLE_SECONDS;
-use crate::zone::wire::{Edns, ExtendedError};
+use torrens_zone::wire::{Edns, ExtendedError};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -93,8 +93,8 @@ const _: () = assert!(10 * DNS_STREAM_IDLE_SECONDS <= u16::MAX as u64);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::testing::{Ask, Reply, example_view};
-    use crate::zone::rrset::Rtype;
+    use crate::testing::{Ask, Reply, example_view};
+    use torrens_zone::rrset::Rtype;
 
     const ASKS_NSID: [u8; 4] = [0, 3, 0, 0];
     const CLIENT_COOKIE: [u8; 12] = [0, 10, 0, 8, 1, 2, 3, 4, 5, 6, 7, 8];
@@ -153,7 +153,7 @@ mod tests {
         assert_eq!(reply.length, ask(&[]).of(&view).length + 7 + 28);
         let name = format!("{0}.{0}.{0}.example.", "x".repeat(60));
         let texts: String = (0..3).map(|n| format!("{name} TXT {n}{}\n", "y".repeat(75))).collect();
-        let view = crate::dns::testing::view([crate::dns::testing::zone("example.", &texts)]);
+        let view = crate::testing::view([crate::testing::zone("example.", &texts)]);
         let asked = Ask::new(&name, Rtype::TXT).udp_size(512);
         assert!(!asked.of(&view).truncated);
         let with_options = asked.options(&all).of(&view);

@@ -7,9 +7,9 @@
 
 use super::query::Query;
 use crate::limits::MAX_STREAM_MESSAGE;
-use crate::zone::rrset::Rtype;
-use crate::zone::wire::HEADER;
-use crate::zone::wire::Reader;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::wire::HEADER;
+use torrens_zone::wire::Reader;
 
 const PADDING: u16 = 12;
 /// Bytes of which a reply has a whole number (RFC 8467 §4.1).
@@ -55,8 +55,8 @@ fn options_at_end(reply: &[u8]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::testing::{Ask, example_view};
-    use crate::dns::{Transport, query};
+    use crate::testing::{Ask, example_view};
+    use crate::{Transport, query};
 
     const ASKED: [u8; 6] = [0, 12, 0, 2, 0, 0];
 
@@ -114,7 +114,7 @@ mod tests {
     fn padding_is_asked_for_by_padding() {
         for (options, expected) in [(&ASKED[..], true), (&[0, 12, 0, 0], true), (&[0, 3, 0, 0], false)] {
             let message = Ask::new("www.example.", Rtype::A).options(options).message();
-            let mut name = crate::zone::name_ref::NameBuffer::default();
+            let mut name = torrens_zone::name_ref::NameBuffer::default();
             assert_eq!(is_asked(&query::parse(&message, &mut name).unwrap()), expected);
         }
     }

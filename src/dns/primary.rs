@@ -12,13 +12,13 @@
 use std::sync::Arc;
 
 use super::tsig::{Replies, TSIG};
-use crate::access::TsigKey;
 use crate::limits::{MAX_TRANSFER_BYTES, MAX_ZONE_RECORDS};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::wire::HEADER;
-use crate::zone::wire::Rcode;
-use crate::zone::wire::{Reader, name_at, uncompressed};
+use torrens_zone::access::TsigKey;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::wire::HEADER;
+use torrens_zone::wire::Rcode;
+use torrens_zone::wire::{Reader, name_at, uncompressed};
 
 /// Owner, type, TTL, uncompressed RDATA.
 pub type Record = (Name, Rtype, u32, Vec<u8>);
@@ -165,11 +165,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::access::Access;
-    use crate::dns::testing::{client, name, view, zone};
-    use crate::dns::{Requestor, Settings, Transport, query, respond, transfer};
-    use crate::zone::name_ref::NameBuffer;
-    use crate::zone::signed::{NodeRef, SignedZone};
+    use crate::testing::{client, name, view, zone};
+    use crate::{Requestor, Settings, Transport, query, respond, transfer};
+    use torrens_zone::access::Access;
+    use torrens_zone::name_ref::NameBuffer;
+    use torrens_zone::signed::{NodeRef, SignedZone};
 
     const NOW: u32 = 1_000_000;
 

@@ -12,13 +12,13 @@
 
 use super::tsig::TSIG;
 use crate::limits::MAX_QUERY_RECORDS;
-use crate::zone::name_ref::{NameBuffer, NameRef};
-use crate::zone::rrset::Rtype;
-use crate::zone::wire::{Malformed, Rcode, Reader};
+use torrens_zone::name_ref::{NameBuffer, NameRef};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::wire::{Malformed, Rcode, Reader};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
-pub use crate::zone::wire::{CLASS_CHAOS, CLASS_IN, Edns, HEADER};
+pub use torrens_zone::wire::{CLASS_CHAOS, CLASS_IN, Edns, HEADER};
 
 /// One question and what came with it.
 #[derive(Clone, Debug)]
@@ -153,7 +153,7 @@ pub(super) fn freshness(response: &[u8]) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::testing::{Ask, OPT_RECORD};
+    use crate::testing::{Ask, OPT_RECORD};
 
     fn parse(message: &[u8]) -> Result<Query<'_>, Refusal> {
         super::parse(message, Box::leak(Box::default()))

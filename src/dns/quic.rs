@@ -37,9 +37,9 @@ use crate::limits::{
     DNS_HANDSHAKE_SECONDS, DNS_STREAM_IDLE_SECONDS, DNS_STREAM_WRITE_SECONDS, MAX_QUERY, MAX_QUIC_INCOMING,
     MAX_QUIC_INCOMING_BYTES, MAX_QUIC_STREAMS, MAX_QUIC_UNPROVEN, QUIC_RECEIVE_WINDOW, QUIC_SEND_WINDOW,
 };
-use crate::zone::name_ref::NameBuffer;
-use crate::zone::wire::Edns;
-use crate::zone::wire::HEADER;
+use torrens_zone::name_ref::NameBuffer;
+use torrens_zone::wire::Edns;
+use torrens_zone::wire::HEADER;
 
 /// The protocol in ALPN (§4.1.1).
 pub const PROTOCOL: &[u8] = b"doq";
@@ -83,7 +83,8 @@ pub async fn serve_quic(endpoint: Endpoint, server: Server) {
 }
 
 /// Like [`serve_quic`], on several addresses that share the connection limits.
-pub(crate) async fn serve_quic_on(mut endpoints: Vec<Endpoint>, server: Server) {
+#[doc(hidden)]
+pub async fn serve_quic_on(mut endpoints: Vec<Endpoint>, server: Server) {
     let mut connections = Connections::default();
     loop {
         tokio::select! {
@@ -231,9 +232,9 @@ mod tests {
     use rustls::pki_types::pem::PemObject;
 
     use super::*;
-    use crate::dns::certificates::testing::self_signed;
-    use crate::dns::testing::{Ask, Reply, example_view, server_of};
-    use crate::zone::rrset::Rtype;
+    use crate::certificates::testing::self_signed;
+    use crate::testing::{Ask, Reply, example_view, server_of};
+    use torrens_zone::rrset::Rtype;
 
     const HOST: &str = "one.example";
 

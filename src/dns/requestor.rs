@@ -11,10 +11,10 @@ use super::cookies::CookieSecrets;
 use super::query::Query;
 use super::response::Transport;
 use super::update::Updates;
-use crate::access::{Access, Subnet, TsigKey};
 use crate::limits::MAX_NSID;
-use crate::store::view::View;
-use crate::zone::name::Name;
+use torrens_zone::access::{Access, Subnet, TsigKey};
+use torrens_zone::name::Name;
+use torrens_zone::view::View;
 
 /// What a server is to its clients.
 pub struct Settings {

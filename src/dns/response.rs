@@ -9,10 +9,10 @@
 use super::options::Options;
 use super::query::Query;
 use crate::limits::{MAX_STREAM_MESSAGE, MAX_UDP_RESPONSE, MIN_UDP_RESPONSE};
-use crate::zone::name_ref::NameRef;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{RrsetRef, readdress};
-use crate::zone::wire::{CLASS_CHAOS, CLASS_IN, ExtendedError, HEADER, Rcode};
+use torrens_zone::name_ref::NameRef;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{RrsetRef, readdress};
+use torrens_zone::wire::{CLASS_CHAOS, CLASS_IN, ExtendedError, HEADER, Rcode};
 
 /// What carries the response, and so its greatest length.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

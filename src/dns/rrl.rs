@@ -22,9 +22,9 @@ use std::net::IpAddr;
 use siphasher::sip::SipHasher13;
 
 use crate::limits::{MAX_NAME, RATE_ACCOUNTS};
-pub use crate::throttle::network_of;
-use crate::throttle::{Limit, TokenBucket};
-use crate::zone::wire::HEADER;
+pub use torrens_core::throttle::network_of;
+use torrens_core::throttle::{Limit, TokenBucket};
+use torrens_zone::wire::HEADER;
 
 /// How much more all responses together may be than those of one account.
 const ALL: u32 = 10;
@@ -152,10 +152,10 @@ fn question(message: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::response::Transport;
-    use crate::dns::testing::{Ask, client, view, zone};
-    use crate::dns::{Replied, respond};
-    use crate::zone::rrset::Rtype;
+    use crate::response::Transport;
+    use crate::testing::{Ask, client, view, zone};
+    use crate::{Replied, respond};
+    use torrens_zone::rrset::Rtype;
 
     struct Flood {
         limiter: Limiter,

@@ -29,7 +29,7 @@ use crate::limits::{
     DNS_TRANSFER_SECONDS, MAX_QUERY,
 };
 use crate::net::TcpListeners;
-use crate::zone::name_ref::NameBuffer;
+use torrens_zone::name_ref::NameBuffer;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -211,7 +211,8 @@ pub async fn serve_tcp(listener: TcpListener, server: Server) {
 }
 
 /// Like [`serve_tcp`], on several addresses.
-pub(crate) async fn serve_tcp_on(listeners: TcpListeners, server: Server) {
+#[doc(hidden)]
+pub async fn serve_tcp_on(listeners: TcpListeners, server: Server) {
     serve_connections_on(listeners, |stream, client, activity| {
         let server = server.clone();
         async move { serve_stream(stream, client, &server, &activity, Privacy::Plain).await }
@@ -225,8 +226,8 @@ mod tests {
     use tokio::time::sleep;
 
     use super::*;
-    use crate::dns::testing::{Ask, Reply, example_view, server_of};
-    use crate::zone::rrset::Rtype;
+    use crate::testing::{Ask, Reply, example_view, server_of};
+    use torrens_zone::rrset::Rtype;
 
     fn framed(message: &[u8]) -> Vec<u8> {
         [&(message.len() as u16).to_be_bytes()[..], message].concat()
@@ -340,8 +341,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stream_that_carries_no_transfers_refuses_them() {
         for (transfers, expected) in [(true, 0), (false, 5)] {
-            let mut settings = crate::dns::Settings::new("one", [7; 16]);
-            settings.transfers.push("192.0.2.1".parse::<crate::access::Subnet>().unwrap().into());
+            let mut settings = crate::Settings::new("one", [7; 16]);
+            settings.transfers.push("192.0.2.1".parse::<torrens_zone::access::Subnet>().unwrap().into());
             let server = Server { settings: settings.into(), transfers, ..server_of(example_view()) };
             let (mut client, stream) = tokio::io::duplex(4096);
             let address = IpAddr::from([192, 0, 2, 1]);

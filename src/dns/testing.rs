@@ -10,10 +10,10 @@ use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, Record};
 
 use super::{Replied, Requestor, Server, Settings, Transport, respond};
-use crate::store::view::View;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{SignedRrset, SignedZone};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{SignedRrset, SignedZone};
+use torrens_zone::view::View;
 
 pub const TTL: u32 = 3600;
 /// MINIMUM of every SOA record here.

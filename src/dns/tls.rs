@@ -57,7 +57,8 @@ pub async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, server: Ser
 }
 
 /// Like [`serve_tls`], on several addresses.
-pub(crate) async fn serve_tls_on(listeners: TcpListeners, acceptor: TlsAcceptor, server: Server) {
+#[doc(hidden)]
+pub async fn serve_tls_on(listeners: TcpListeners, acceptor: TlsAcceptor, server: Server) {
     serve_connections_on(listeners, |stream, client, activity| {
         let (server, acceptor) = (server.clone(), acceptor.clone());
         async move {
@@ -92,9 +93,9 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::dns::certificates::CertificateFiles;
-    use crate::dns::connections::Activity;
-    use crate::dns::testing::{example_view, server_of};
+    use crate::certificates::CertificateFiles;
+    use crate::connections::Activity;
+    use crate::testing::{example_view, server_of};
 
     /// A client's end of a connection that waits for a handshake.
     fn connect() -> tokio::io::DuplexStream {

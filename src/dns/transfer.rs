@@ -10,7 +10,7 @@
 //! up to date   SOA
 //! ```
 //!
-//! The versions between the asker's and ours are condensed into one difference ([`crate::zone::differences`]). The
+//! The versions between the asker's and ours are condensed into one difference ([`torrens_zone::differences`]). The
 //! whole zone is the answer to IXFR only if they are not known any more, or the query does not say which version the
 //! asker has.
 //!
@@ -31,13 +31,13 @@ use super::query::Query;
 use super::requestor::Requestor;
 use super::tsig;
 use crate::limits::{MAX_NAME, MAX_RDATA, MAX_STREAM_MESSAGE, MAX_TSIG_RECORD, TRANSFER_MESSAGE};
-use crate::store::view::View;
-use crate::zone::differences::{Before, Difference, Differences};
-use crate::zone::name::Name;
-use crate::zone::name_ref::{NameRef, WireName};
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{NodeRef, SignedZone};
-use crate::zone::wire::HEADER;
+use torrens_zone::differences::{Before, Difference, Differences};
+use torrens_zone::name::Name;
+use torrens_zone::name_ref::{NameRef, WireName};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{NodeRef, SignedZone};
+use torrens_zone::view::View;
+use torrens_zone::wire::HEADER;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -305,11 +305,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dns::testing::{Ask, Reply, name, zone};
-    use crate::dns::{Settings, Transport, query, respond};
-    use crate::zone::name_ref::NameBuffer;
-    use crate::zone::rrset::Rrset;
-    use crate::zone::signed::SignedRrset;
+    use crate::testing::{Ask, Reply, name, zone};
+    use crate::{Settings, Transport, query, respond};
+    use torrens_zone::name_ref::NameBuffer;
+    use torrens_zone::rrset::Rrset;
+    use torrens_zone::signed::SignedRrset;
 
     fn messages(zone: &Arc<SignedZone>, query: &[u8]) -> Vec<Vec<u8>> {
         messages_since(zone, &Differences::default(), query)
@@ -348,7 +348,7 @@ mod tests {
         let mut view = View { zones: [(zone.apex().clone(), zone)].into(), ..View::default() };
         let query = Ask::new("example.", Rtype::AXFR).message();
         let mut settings = Settings::new("one", [7; 16]);
-        settings.transfers = vec!["192.0.2.0/24".parse::<crate::access::Subnet>().unwrap().into()];
+        settings.transfers = vec!["192.0.2.0/24".parse::<torrens_zone::access::Subnet>().unwrap().into()];
         let client = Requestor::new(Transport::Stream, IpAddr::from([192, 0, 2, 1]), 1_000_000, &settings);
         for starting in [false, true] {
             view.starting = starting;

@@ -22,11 +22,11 @@ use std::sync::Arc;
 
 use ring::hmac;
 
-use crate::access::{TsigAlgorithm, TsigKey};
 use crate::limits::{MAX_NAME, MAX_TSIG_RECORD, TSIG_FUDGE_SECONDS};
-use crate::zone::name_ref::NameBuffer;
-use crate::zone::rrset::Rtype;
-use crate::zone::wire::{Reader, name_at};
+use torrens_zone::access::{TsigAlgorithm, TsigKey};
+use torrens_zone::name_ref::NameBuffer;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::wire::{Reader, name_at};
 
 pub const TSIG: Rtype = Rtype::TSIG;
 const ANY: u16 = 255;
@@ -344,7 +344,7 @@ fn digest_length(algorithm: TsigAlgorithm) -> usize {
 pub fn last_record(message: &[u8]) -> Option<usize> {
     let count = |at: usize| Some(u16::from_be_bytes([*message.get(at)?, *message.get(at + 1)?]));
     let (questions, records) = (count(4)?, u32::from(count(6)?) + u32::from(count(8)?) + u32::from(count(10)?));
-    let mut reader = Reader(message.get(crate::zone::wire::HEADER..)?);
+    let mut reader = Reader(message.get(torrens_zone::wire::HEADER..)?);
     for _ in 0..questions {
         reader.question().ok()?;
     }
@@ -359,11 +359,11 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::dns::query::parse;
-    use crate::dns::response::Transport;
-    use crate::dns::testing::{Ask, Reply, client, example_view};
-    use crate::dns::{Requestor, Settings, respond};
-    use crate::zone::name_ref::NameBuffer;
+    use crate::query::parse;
+    use crate::response::Transport;
+    use crate::testing::{Ask, Reply, client, example_view};
+    use crate::{Requestor, Settings, respond};
+    use torrens_zone::name_ref::NameBuffer;
 
     const NOW: u32 = 1_000_000;
 
@@ -487,7 +487,7 @@ mod tests {
     fn a_reply_that_has_no_room_for_its_signature_is_cut() {
         let name = format!("{0}.{0}.{0}.example.", "x".repeat(60));
         let texts: String = (0..3).map(|n| format!("{name} TXT {n}{}\n", "y".repeat(75))).collect();
-        let view = crate::dns::testing::view([crate::dns::testing::zone("example.", &texts)]);
+        let view = crate::testing::view([crate::testing::zone("example.", &texts)]);
         let settings = settings();
         let client = Requestor { settings: &settings, ..client(Transport::Udp { max: 1232 }) };
         let (mut plain, mut out) = (Ask::new(&name, Rtype(16)).udp_size(512).message(), Vec::new());

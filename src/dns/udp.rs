@@ -24,7 +24,7 @@ use super::udp_syscalls::{Peer, Received, ignore_path_mtu, report_destinations, 
 use super::{Replied, Requestor, Server, Transport, fetch, query, seconds_now, update};
 use crate::limits::{MAX_UDP_RESPONSE, UDP_BATCH, UDP_SOCKET_BUFFER, UDP_STOP_CHECK_MS};
 use crate::net::Binding;
-use crate::zone::name_ref::NameBuffer;
+use torrens_zone::name_ref::NameBuffer;
 
 /// Running workers. Dropped, they are stopped and waited for.
 pub struct UdpServer {
@@ -75,7 +75,8 @@ pub fn bind_all(address: SocketAddr, workers: usize) -> io::Result<Vec<UdpSocket
 }
 
 /// Like [`bind_all`], for one address of a list.
-pub(crate) fn bind_workers(mut binding: Binding, workers: usize) -> io::Result<Vec<UdpSocket>> {
+#[doc(hidden)]
+pub fn bind_workers(mut binding: Binding, workers: usize) -> io::Result<Vec<UdpSocket>> {
     // SO_REUSEPORT would let a second server of the same user take half of the queries: look whether one is there.
     drop(bind(binding, false)?);
     let first = bind(binding, true)?;
@@ -198,8 +199,8 @@ fn wait_out(error: &io::Error) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dns::testing::{Ask, Reply, example_view, server_of};
-    use crate::zone::rrset::Rtype;
+    use crate::testing::{Ask, Reply, example_view, server_of};
+    use torrens_zone::rrset::Rtype;
 
     fn ask(server: &UdpServer, local: &str, message: &[u8]) -> Vec<u8> {
         let socket = UdpSocket::bind(local).unwrap();
@@ -253,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_new_view_is_seen_by_the_next_batch() {
-        let shared = server_of(crate::store::view::View::default());
+        let shared = server_of(torrens_zone::view::View::default());
         let server = UdpServer::start("127.0.0.1:0".parse().unwrap(), 1, &shared).unwrap();
         let query = Ask::new("www.example.", Rtype::A).message();
         assert_eq!(Reply::read(&ask(&server, "127.0.0.1:0", &query)).rcode, 5);

@@ -13,6 +13,8 @@
 //! Choice: no reply is cut short (TC) to have a client come over TCP. `nsupdate` does not look at the flag, and would
 //! take such a reply for success. Who is not heard over UDP gets silence, and sends again.
 
+#![cfg_attr(not(target_os = "linux"), allow(unused_imports))]
+
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,12 +23,13 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::options::Options;
+#[cfg(target_os = "linux")]
 use super::udp_syscalls::{Peer, send};
 use super::{Requestor, Server, response};
 use crate::limits::{MAX_QUERY_RECORDS, UPDATE_PATIENCE_MS};
-use crate::zone::rrset::Rtype;
-use crate::zone::update::UPDATE;
-use crate::zone::wire::{HEADER, Rcode, Reader};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::update::UPDATE;
+use torrens_zone::wire::{HEADER, Rcode, Reader};
 
 /// Who carries updates out.
 pub trait Updates: Send + Sync {
@@ -49,11 +52,13 @@ pub struct Request {
 }
 
 enum Way {
+    #[cfg(target_os = "linux")]
     Datagram(Arc<UdpSocket>, Box<Peer>),
     Stream(oneshot::Sender<Vec<u8>>),
 }
 
 /// Hands on what came from there over `socket`, if there is room for it.
+#[cfg(target_os = "linux")]
 pub(super) fn take_datagram(
     updates: &dyn Updates,
     message: &[u8],
@@ -68,6 +73,7 @@ pub(super) fn take_datagram(
 }
 
 /// Whether a good cookie comes with it, among as few records as a query has.
+#[cfg(target_os = "linux")]
 fn shows_cookie(message: &[u8], client: &Requestor<'_>) -> bool {
     let Some(header) = message.first_chunk::<HEADER>() else { return false };
     let count = |at: usize| usize::from(u16::from_be_bytes([header[at], header[at + 1]]));
@@ -90,6 +96,7 @@ impl Request {
         let reply = reply(&self.message, rcode);
         // A client that is gone hears nothing.
         match self.reply {
+            #[cfg(target_os = "linux")]
             Way::Datagram(socket, client) => send(&socket, &[(&reply, &client)]),
             Way::Stream(waiting) => _ = waiting.send(reply),
         }
@@ -134,12 +141,12 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
-    use crate::dns::cookies::Cookie;
-    use crate::dns::stream::serve_tcp;
-    use crate::dns::testing::{Ask, Reply, example_view, server_of};
-    use crate::dns::udp::UdpServer;
-    use crate::dns::{Settings, Transport, query};
-    use crate::zone::name_ref::NameBuffer;
+    use crate::cookies::Cookie;
+    use crate::stream::serve_tcp;
+    use crate::testing::{Ask, Reply, example_view, server_of};
+    use crate::udp::UdpServer;
+    use crate::{Settings, Transport, query};
+    use torrens_zone::name_ref::NameBuffer;
 
     /// Answers YXDOMAIN a moment later, from a thread of its own, but to what has the ID 0.
     struct Slow;
@@ -227,7 +234,7 @@ mod tests {
     #[test]
     fn who_carries_out_no_updates_does_not_implement_them() {
         let (server, message) = (server_of(example_view()), message(7, UPDATE));
-        let exchange = server.exchange(Transport::Stream, [192, 0, 2, 1].into(), crate::dns::exchange::Privacy::Plain);
+        let exchange = server.exchange(Transport::Stream, [192, 0, 2, 1].into(), crate::exchange::Privacy::Plain);
         let (mut name, mut out) = (NameBuffer::default(), Vec::new());
         assert!(exchange.answer(&message, query::parse(&message, &mut name), &mut out));
         assert_eq!(Reply::read(&out).rcode, Rcode::NOTIMP.0);

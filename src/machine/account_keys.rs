@@ -1,4 +1,4 @@
-//! ACME accounts that have another key than the one in their URL (RFC 8555 §7.3.5; [`crate::ca::acme::KeyChange`]).
+//! ACME accounts that have another key than the one in their URL (RFC 8555 §7.3.5; [`torrens_registry::ca::acme::KeyChange`]).
 //!
 //! An account without a row here is the key in its URL. So a row must never go: the old key would be good again. No key
 //! comes back either, or a request that was ordered before could be ordered once more: each that an account ever got
@@ -11,13 +11,13 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::ca::acme::Account;
-use crate::codec;
-use crate::directory::refusal::Refusal;
 use crate::limits::{KEY_CHANGE_PERIOD_MS, MAX_KEY_CHANGES_PER_TITLE, MAX_META_ROW};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::Account;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::name::Name;
 
 /// What is known of a key.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -127,7 +127,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::ca::acme::request::tests::Client;
+    use torrens_registry::ca::acme::request::tests::Client;
 
     #[test]
     fn an_account_keeps_its_url_and_the_keys_that_it_had_are_nobodys_for_ever() {

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::crypto::digest::Digest;
-use crate::directory::operation::VerifiedOperation;
 use crate::limits::MAX_ADMITTED_REMEMBERED;
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::directory::operation::VerifiedOperation;
 
 #[derive(Default)]
 pub struct Admitted {
@@ -43,10 +43,10 @@ impl Admitted {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
-    use crate::directory::operation::{Action, Operation};
-    use crate::time::Timestamp;
-    use crate::zone::name::Name;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_core::time::Timestamp;
+    use torrens_registry::directory::operation::{Action, Operation};
+    use torrens_zone::name::Name;
 
     fn operation(sequence: u64) -> VerifiedOperation {
         let (network, previous) = (Digest::ZERO, Digest::ZERO);

@@ -1,19 +1,19 @@
 //! The network's certificate authorities as they begin: one that signs day by day, and the root above it, which signs
-//! that one's certificate and rests ([`crate::ca::issuing`]).
+//! that one's certificate and rests ([`torrens_registry::ca::issuing`]).
 
 use rand_core::CryptoRngCore;
 use serde::{Deserialize, Serialize};
 
-use crate::ca::Authority;
-use crate::ca::certificate::{RsaSignature, assemble};
-use crate::ca::issuing::{self, Certified};
-use crate::ca::profile::{BadTime, Period};
-use crate::ca::root::{AuthorityError, NOWHERE, NOWHERE_BEFORE, RootFacts, check_zones, root_tbs};
-use crate::crypto::digest::hash;
-use crate::crypto::shoup::{RsaPublic, RsaSecret};
-use crate::directory::rules::WITH_NONE_INVALID;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::shoup::{RsaPublic, RsaSecret};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Authority;
+use torrens_registry::ca::certificate::{RsaSignature, assemble};
+use torrens_registry::ca::issuing::{self, Certified};
+use torrens_registry::ca::profile::{BadTime, Period};
+use torrens_registry::ca::root::{AuthorityError, NOWHERE, NOWHERE_BEFORE, RootFacts, check_zones, root_tbs};
+use torrens_registry::directory::rules::WITH_NONE_INVALID;
+use torrens_zone::name::Name;
 
 /// The authority that signs: its threshold key and its certificate in DER.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

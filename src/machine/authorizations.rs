@@ -1,4 +1,4 @@
-//! Authorizations that ACME accounts obtained by completing a challenge ([`crate::ca::acme::authorization`]).
+//! Authorizations that ACME accounts obtained by completing a challenge ([`torrens_registry::ca::acme::authorization`]).
 //!
 //! Clients remove the challenge record as soon as it is validated, before they finalize the order, so the validation
 //! must be stored in the replicated state. Only a client that can change a title's records can create an authorization,
@@ -7,14 +7,14 @@
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::ca::acme::authorization::Challenge;
-use crate::codec;
-use crate::crypto::digest::{Digest, hash};
-use crate::directory::refusal::Refusal;
 use crate::limits::{MAX_AUTHORIZATIONS_FORGOTTEN, MAX_AUTHORIZATIONS_PER_TITLE, MAX_META_ROW};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::authorization::Challenge;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::name::Name;
 
 /// Title, name, and thumbprint of the account.
 type Place = (Name, Name, String);

@@ -19,12 +19,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::codec;
-use crate::committee::ReplicaId;
 use crate::limits::{FALSE_ENVELOPE_MS, MAX_META_ROW, MAX_VAIN_MS, VAIN_OPERATION_MS};
-use crate::mutants::{Mutant, planted};
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
 
 pub(super) const CARRIERS_ROW: &[u8] = b"carriers";
 

@@ -7,36 +7,28 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::ca;
-use crate::ca::certificate::{begins, names_in, names_of, set_of_names};
-use crate::ca::crl::{self, Serial};
-use crate::codec;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::Side;
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::{WITH_FREE_RENEWALS, WITH_HOURLY_CERTIFICATES, WITH_SHARED_LINE};
 use crate::limits::{
     CERTIFICATE_BACKDATE_S, FEW_CERTIFICATES, MAX_CERTIFICATE_ROW, MAX_CERTIFICATES_FORGOTTEN,
     MAX_CERTIFICATES_OF_NAMES, MAX_CERTIFICATES_PER_TITLE, MAX_CERTIFICATES_WITH_RENEWED,
     MAX_CERTIFICATES_WITH_REVOKED, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE,
     NEXT_OF_FEW_CERTIFICATES_MS,
 };
-use crate::replica::revocations::Revocations;
-use crate::rows::{Row, Table, TableRows};
-use crate::signing::TaskId;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::revocations::Revocations;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca;
+use torrens_registry::ca::certificate::{begins, names_in, names_of, set_of_names};
+use torrens_registry::ca::crl::{self, Serial};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{WITH_FREE_RENEWALS, WITH_HOURLY_CERTIFICATES, WITH_SHARED_LINE};
+pub use torrens_registry::protocol::uses_of;
+use torrens_registry::signing::TaskId;
+use torrens_zone::name::Name;
 
 /// Behind the thumbprint of an account that the title's owner before let order.
 const FORMER: &str = " of a former owner";
-
-/// What a certificate is for that is good for one side only.
-pub fn uses_of(side: Side) -> ca::Uses {
-    match side {
-        Side::Server => ca::Uses::Servers,
-        Side::Client => ca::Uses::Clients,
-    }
-}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Certificate {
@@ -358,10 +350,10 @@ impl Certificates {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ca::crl::Reason;
-    use crate::ca::testing::{self, issued_for};
-    use crate::directory::rules::NEWEST;
-    use crate::replica::revocations::Revoked;
+    use crate::revocations::Revoked;
+    use torrens_registry::ca::crl::Reason;
+    use torrens_registry::ca::testing::{self, issued_for};
+    use torrens_registry::directory::rules::NEWEST;
 
     /// 1,200 requests for as many free titles held up the updates of all others for 23 seconds.
     #[test]

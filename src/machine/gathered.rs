@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
 use crate::limits::{MAX_META_ROW, SIGNATURES_FOR_OLDEST, SMALL_CHANGE, VERSION_SIGNATURES};
-use crate::mutants::{Mutant, planted};
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_zone::name::Name;
 
 pub struct Gathered {
     /// What each version has room for.

@@ -3,27 +3,27 @@
 use serde::{Deserialize, Serialize};
 
 use super::authorities::{AuthorityPublic, RootPublic};
-use crate::ca;
-use crate::ca::root::AuthorityError;
-use crate::codec::{self, CodecError};
-use crate::committee::{Committee, ReplicaSet};
-use crate::crypto::bls::{HeadPublic, SealingPublic};
-use crate::crypto::coin::CoinPublic;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::PublicKey;
-use crate::crypto::frost::FrostPublic;
-use crate::directory::delays::{AllDelays, Delays};
-use crate::directory::policies::Policies;
-use crate::directory::primary::ZoneSource;
-use crate::directory::rules::{self, WITH_DELAYS, WITH_ISSUING_AUTHORITY, WITH_LONG_LIVES, WITH_TERMS};
-use crate::directory::terms::{AllTerms, Terms};
 use crate::limits::{MAX_CRL_URLS, MAX_GENESIS};
-use crate::signing::heartbeat;
-use crate::signing::policy::{Policy, PolicyError};
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec::{self, CodecError};
+use torrens_core::committee::{Committee, ReplicaSet};
+use torrens_core::crypto::bls::{HeadPublic, SealingPublic};
+use torrens_core::crypto::coin::CoinPublic;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::crypto::frost::FrostPublic;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca;
+use torrens_registry::ca::root::AuthorityError;
+use torrens_registry::directory::delays::{AllDelays, Delays};
+use torrens_registry::directory::policies::Policies;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::{self, WITH_DELAYS, WITH_ISSUING_AUTHORITY, WITH_LONG_LIVES, WITH_TERMS};
+use torrens_registry::directory::terms::{AllTerms, Terms};
+use torrens_registry::signing::heartbeat;
+use torrens_registry::signing::policy::{Policy, PolicyError};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -306,7 +306,7 @@ impl Genesis {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::tests::fixture::fixture;
+    use crate::fixture::fixture;
 
     #[test]
     fn the_list_is_at_so_many_replicas_that_one_is_correct() {

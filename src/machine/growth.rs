@@ -12,24 +12,24 @@
 //!   refused.
 //! * Correct replicas refuse on admission what they could not carry beside all that waits there, and share what they
 //!   have between clients. The client turns to another replica. If a place is gone all the same when an operation is to
-//!   be carried, it waits for the next and is forwarded meanwhile ([`super::pool`]).
+//!   be carried, it waits for the next and is forwarded meanwhile (`torrens_replica::pool`).
 //! * Nobody learns a sealed name for nothing: what was opened is executed in any case, if need be on credit, and
 //!   envelopes of a carrier that has none are passed over unopened.
 //!
 //! What does not: whoever has addresses enough to be most of the clients of every replica gets most of the places. The
-//! price of a name settles that, where the zone's terms set one ([`crate::directory::terms`]): it is asked before a
+//! price of a name settles that, where the zone's terms set one ([`torrens_registry::directory::terms`]): it is asked before a
 //! place is. With the usual price and places, those of an hour cost a month of one core, and each name of the next hour
 //! an hour and more. So there the price bounds strangers, and this bound is for what it does not cover: records.
 
 use std::collections::BTreeMap;
 
-use crate::codec;
-use crate::committee::{Committee, ReplicaId};
 use crate::limits::MAX_META_ROW;
-use crate::rows::{Row, Table};
-use crate::signing::policy::Policy;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_registry::signing::policy::Policy;
+use torrens_zone::name::Name;
 
 const HOUR_MS: u64 = 3_600_000;
 

@@ -1,17 +1,17 @@
 //! When the signature began to hold of the latest update with SIG(0) that each key had accepted, for each title. One
-//! that began long before is not done after it ([`crate::directory::update::signed`]).
+//! that began long before is not done after it ([`torrens_registry::directory::update::signed`]).
 //!
 //! It is forgotten when no signature that began earlier can hold any more.
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::codec;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{LATE_OPERATION_MS, MAX_META_ROW, MAX_SIG0_VALIDITY_S};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// Seconds since 1970, by title and key.
 #[derive(Default)]
@@ -72,7 +72,7 @@ impl Inceptions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
+    use torrens_core::crypto::ed25519::SecretKey;
 
     #[test]
     fn the_latest_of_each_key_and_title_is_known_as_long_as_an_earlier_one_could_hold() {

@@ -6,7 +6,7 @@
 //! is still encrypted; in that case it waits until all of them are decrypted. Execution has six steps:
 //!
 //! 1. Height and consensus time advance to those of the commit.
-//! 2. Expired titles are withdrawn from their zones or become available ([`crate::directory::expiry`]).
+//! 2. Expired titles are withdrawn from their zones or become available ([`torrens_registry::directory::expiry`]).
 //! 3. Each block's payload is processed in commit order: nonce commitments, signature shares, sealed operations, then
 //!    operations. A share that completes a signature makes the signature final. An operation is decided and applied
 //!    once, at its first occurrence. One that grows a zone takes effect only if its proposer has quota left
@@ -19,7 +19,7 @@
 //! 6. The commit's common coin assigns open signing tasks. Deadlines count from the round of the most recently ordered
 //!    commit, since no replica could know of the tasks earlier.
 //!
-//! A protocol upgrade takes effect after the commit that contains it ([`crate::directory::rules`]). If this release
+//! A protocol upgrade takes effect after the commit that contains it ([`torrens_registry::directory::rules`]). If this release
 //! does not support the new version, execution stops, and nothing from that commit may be written.
 //!
 //! Every ordered byte string has a defined result; no input causes a panic.
@@ -42,14 +42,11 @@ use super::admitted::Admitted;
 use super::authorizations::Authorizations;
 use super::carriers::{CARRIERS_ROW, Carriers};
 use super::certificates::Certificates;
-use super::envelope::digest_of_bytes;
 use super::genesis::{Genesis, GenesisZone};
 use super::growth::Growth;
 use super::inceptions::Inceptions;
-use super::outcome::Outcomes;
 use super::payload::Payload;
 use super::primary::{Ballot, Candidate, Part, Taken, Vote};
-use super::progress::PROGRESS_ROW;
 use super::revocations::Revocations;
 use super::rsa::AuthorityKey;
 use super::sealed::Sealed;
@@ -57,35 +54,39 @@ use super::sealed::backlog::{Backlog, Held, HeldBlock};
 use super::sealed::stored::TICKET_ROW;
 use super::time_stamps::TimeStamps;
 use super::zones::ZoneMachine;
-use crate::ca;
-use crate::codec;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::coin::CoinValue;
-use crate::crypto::digest::Digest;
-use crate::directory::Directory;
-use crate::directory::delays::{AllDelays, DELAYS_ROW};
-use crate::directory::primary::ZoneSource;
-use crate::directory::rules::{self, RULES_ROW, Rules, WITH_BEACONS, WITH_FALSE_ENVELOPES_HELD_AGAINST};
-use crate::directory::state::ZONES_ROW;
-use crate::directory::terms::{AllTerms, TERMS_ROW};
 use crate::limits::{LONG_SIGNING, MAX_META_ROW};
-use crate::mutants::{Mutant, planted};
-use crate::order::{self, Commit};
-use crate::rows::{Row, Table, TableRows};
-use crate::signing::stored::META_KEY as SIGNING_ROW;
-use crate::signing::{Assignment, Event, Scheduler, ShareEntry};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::signed::SignedZone;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_order::{self as order, Commit};
+use torrens_registry::ca;
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::delays::{AllDelays, DELAYS_ROW};
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::{self, RULES_ROW, Rules, WITH_BEACONS, WITH_FALSE_ENVELOPES_HELD_AGAINST};
+use torrens_registry::directory::state::ZONES_ROW;
+use torrens_registry::directory::terms::{AllTerms, TERMS_ROW};
+use torrens_registry::protocol::envelope::digest_of_bytes;
+use torrens_registry::protocol::outcome::Outcomes;
+use torrens_registry::protocol::progress::PROGRESS_ROW;
+use torrens_registry::signing::stored::META_KEY as SIGNING_ROW;
+use torrens_registry::signing::{Assignment, Event, Scheduler, ShareEntry};
+use torrens_zone::name::Name;
+use torrens_zone::signed::SignedZone;
 
 pub use self::accounts::check_challenge;
-pub(super) use self::orders::since_rules;
+#[doc(hidden)]
+pub use self::orders::since_rules;
 pub use self::orders::{judge_account, not_allowed};
 pub use self::snapshot::Snapshot;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
-pub use super::progress::{DamagedState, Progress};
+pub use torrens_registry::protocol::progress::{DamagedState, Progress};
 
 pub struct Machine {
     network: Digest,
@@ -236,7 +237,7 @@ impl Machine {
         })
     }
 
-    /// The state as it was stored, or none if nothing was. `zones`: as [`super::published`] reads them; `table` gives
+    /// The state as it was stored, or none if nothing was. `zones`: as `torrens_replica::published` reads them; `table` gives
     /// all rows of another table.
     pub fn load(
         genesis: &Genesis,
@@ -360,11 +361,13 @@ impl Machine {
     }
 
     /// By the rules in force.
-    pub(super) fn admitted_mut(&mut self) -> &mut Admitted {
+    #[doc(hidden)]
+    pub fn admitted_mut(&mut self) -> &mut Admitted {
         &mut self.admitted
     }
 
-    pub(super) fn sealed_mut(&mut self) -> &mut Sealed {
+    #[doc(hidden)]
+    pub fn sealed_mut(&mut self) -> &mut Sealed {
         &mut self.sealed
     }
 
@@ -402,7 +405,7 @@ impl Machine {
         long.map(|(apex, _, (done, total))| (apex, done, total))
     }
 
-    /// Signature shares in a block that was received. They are no facts yet ([`crate::signing::early`]).
+    /// Signature shares in a block that was received. They are no facts yet ([`torrens_registry::signing::early`]).
     pub fn hear(&mut self, author: ReplicaId, shares: &[ShareEntry]) {
         self.scheduler.hear(author, shares);
     }

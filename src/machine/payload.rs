@@ -5,24 +5,24 @@ use serde::{Deserialize, Serialize};
 
 use super::primary::{Part, Vote};
 use super::sealed::Opening;
-use crate::codec::{self, CodecError};
 use crate::limits::{
     CHANGE_PART, MAX_CHANGE_PARTS_PER_BLOCK, MAX_ENVELOPE, MAX_OPENINGS_PER_BLOCK, MAX_OPERATION,
     MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD, MAX_SEALED_PER_BLOCK, MAX_SHARES_PER_BLOCK, MAX_VOTES_PER_BLOCK,
 };
-use crate::signing::{NonceBatch, ShareEntry};
+use torrens_core::codec::{self, CodecError};
+use torrens_registry::signing::{NonceBatch, ShareEntry};
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Payload {
     /// Encoded signed operations, unchecked.
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     pub operations: Vec<Vec<u8>>,
     /// Commitments to nonces that the block's author will sign with.
     pub nonces: Option<NonceBatch>,
     /// Signature shares of the block's author.
     pub shares: Vec<ShareEntry>,
-    /// Sealed operations ([`super::envelope`]), unchecked.
-    #[serde(with = "crate::codec::bytes")]
+    /// Sealed operations ([`torrens_registry::protocol::envelope`]), unchecked.
+    #[serde(with = "torrens_core::codec::bytes")]
     pub sealed: Vec<Vec<u8>>,
     /// Decryption shares of the block's author, for envelopes ordered before.
     pub openings: Vec<Opening>,
@@ -81,11 +81,11 @@ impl Payload {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::digest::Digest;
     use crate::limits::MAX_CHANGE_PARTS;
-    use crate::replica::primary::Candidate;
-    use crate::replica::sealed::Ticket;
-    use crate::zone::name::Name;
+    use crate::primary::Candidate;
+    use crate::sealed::Ticket;
+    use torrens_core::crypto::digest::Digest;
+    use torrens_zone::name::Name;
 
     #[test]
     fn the_bytes_of_a_payload_are_frozen() {

@@ -14,19 +14,19 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::ca::Authority;
-use crate::ca::certificate::assemble;
-use crate::ca::crl::{self, Edition, Entry, Reason, Serial};
-use crate::ca::profile::Period;
-use crate::codec;
 use crate::limits::{
     CERTIFICATE_BACKDATE_S, CRL_ENTRIES_PER_MS, CRL_INTERVAL_MS, CRL_RENEWAL_S, CRL_VALIDITY_S, MAX_CRL_ENTRIES,
     MAX_META_ROW,
 };
-use crate::rows::{Row, Table, TableRows};
-use crate::signing::{Scheduler, TaskId};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Authority;
+use torrens_registry::ca::certificate::assemble;
+use torrens_registry::ca::crl::{self, Edition, Entry, Reason, Serial};
+use torrens_registry::ca::profile::Period;
+use torrens_registry::signing::{Scheduler, TaskId};
+use torrens_zone::name::Name;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Revoked {

@@ -7,12 +7,12 @@ use rand_core::CryptoRngCore;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::shoup::{RsaPublic, RsaSecret, RsaShare, UnprovenShare};
 use crate::limits::MAX_RSA_SHARE;
-use crate::signing::{Liars, RsaCombiner, RsaSigner};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::shoup::{RsaPublic, RsaSecret, RsaShare, UnprovenShare};
+use torrens_registry::signing::{Liars, RsaCombiner, RsaSigner};
 
 /// The public side: combines ordered shares.
 pub struct AuthorityKey(pub RsaPublic);

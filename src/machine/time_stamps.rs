@@ -1,4 +1,4 @@
-//! Time-stamp requests in progress ([`crate::ca::time_stamp`]): ordered, signed, fetched by the client, then discarded.
+//! Time-stamp requests in progress ([`torrens_registry::ca::time_stamp`]): ordered, signed, fetched by the client, then discarded.
 //!
 //! # Tokens cannot be backdated
 //!
@@ -36,18 +36,18 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
-use crate::ca::Authority;
-use crate::ca::time_stamp::certificate::{Certificate, to_be_signed};
-use crate::ca::time_stamp::{Content, Facts, Request, Signable};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits::{MAX_META_ROW, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_PER_CARRIER, TIME_STAMP_KEPT_MS};
-use crate::order::WaveLength;
-use crate::rows::{Row, Table, TableRows};
-use crate::signing::{Scheduler, TaskId};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_order::WaveLength;
+use torrens_registry::ca::Authority;
+use torrens_registry::ca::time_stamp::certificate::{Certificate, to_be_signed};
+use torrens_registry::ca::time_stamp::{Content, Facts, Request, Signable};
+use torrens_registry::protocol::progress::Progress;
+use torrens_registry::signing::{Scheduler, TaskId};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct TimeStamp {
@@ -279,9 +279,9 @@ impl TimeStamps {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ca::time_stamp::query::Hash;
-    use crate::replica::rsa::AuthorityKey;
-    use crate::replica::tests::fixture::fixture;
+    use crate::fixture::fixture;
+    use crate::rsa::AuthorityKey;
+    use torrens_registry::ca::time_stamp::query::Hash;
 
     const HOUR: u64 = 3_600_000;
     const NINE: Timestamp = Timestamp(9 * HOUR);

@@ -11,7 +11,7 @@
 //!
 //! A version with ZONEMD (RFC 8976) takes one more step. The digest covers all other signatures, so it is fixed in the
 //! commit that finalizes the last of them. Its signers are assigned when the version starts, and know the message as
-//! soon as they have the other shares ([`crate::signing::early`]). Its signature is usually final one round later.
+//! soon as they have the other shares ([`torrens_registry::signing::early`]). Its signature is usually final one round later.
 //!
 //! A replica answers queries from a version speculatively, as soon as it knows the signatures ([`foreseen`]).
 //!
@@ -40,24 +40,24 @@ use self::stored::{
 };
 use super::gathered::{Gathered, Room};
 use super::genesis::GenesisZone;
-use super::progress::Progress;
-use crate::codec;
-use crate::crypto::ed25519::Signature;
-use crate::directory::Directory;
 use crate::limits::{DNSKEY_TTL, MAX_NAMES_WAITING, MAX_RENEWALS_PER_VERSION};
-use crate::rows::{Row, Table};
-use crate::signing::heartbeat::{self, Heartbeat};
-use crate::signing::policy::{Policy, expiring_within};
-use crate::signing::renewal::Renewals;
-use crate::signing::rrsig::{ToBeSigned, dnskey_rrset, key_tag, to_be_signed, validity_of};
-use crate::signing::version::{self, Change, VersionPlan};
-use crate::signing::zonemd;
-use crate::signing::{Event, KeyId, Scheduler, TaskId};
-use crate::time::Timestamp;
-use crate::zone::differences::{Before, Differences};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, RrsetId, Rtype};
-use crate::zone::signed::{NodeRef, RrsetRef, SignedRrset, SignedZone};
+use torrens_core::codec;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::Directory;
+use torrens_registry::protocol::progress::Progress;
+use torrens_registry::signing::heartbeat::{self, Heartbeat};
+use torrens_registry::signing::policy::{Policy, expiring_within};
+use torrens_registry::signing::renewal::Renewals;
+use torrens_registry::signing::rrsig::{ToBeSigned, dnskey_rrset, key_tag, to_be_signed, validity_of};
+use torrens_registry::signing::version::{self, Change, VersionPlan};
+use torrens_registry::signing::zonemd;
+use torrens_registry::signing::{Event, KeyId, Scheduler, TaskId};
+use torrens_zone::differences::{Before, Differences};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, RrsetId, Rtype};
+use torrens_zone::signed::{NodeRef, RrsetRef, SignedRrset, SignedZone};
 
 pub struct ZoneMachine {
     apex: Name,

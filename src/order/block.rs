@@ -12,14 +12,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::public::OrderPublic;
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::coin::CoinShare;
-use crate::crypto::digest::{Digest, Domain};
-use crate::crypto::ed25519::{SecretKey, Signature};
 use crate::limits::{MAX_BLOCK, MAX_PAYLOAD, MAX_ROUND};
-use crate::mutants::{Mutant, planted};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::CoinShare;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
 
 const SIGNATURE_BYTES: usize = 64;
 
@@ -177,7 +177,8 @@ impl VerifiedBlock {
     }
 
     /// A block without parents or signature that carries this: for tests of what is made of an order.
-    #[cfg(test)]
+    #[cfg(any(test, debug_assertions))]
+    #[doc(hidden)]
     pub fn carrying(round: u64, author: ReplicaId, payload: Vec<u8>) -> Self {
         let (parents, coin, timestamp) = Default::default();
         let header = Header { epoch: 0, round, author, parents, coin, timestamp, gap: false };

@@ -7,7 +7,7 @@
 //! Shares that are not needed are not verified, so an invalid share can go undetected where it has no effect. A replica
 //! does not verify its own shares.
 //!
-//! **Agreement.** A coin has one value, whichever quorum of valid shares it is computed from ([`crate::crypto::coin`]).
+//! **Agreement.** A coin has one value, whichever quorum of valid shares it is computed from ([`torrens_core::crypto::coin`]).
 //! Which shares a replica verified, when it did so, and which invalid ones it detected affect only when it learns the
 //! coin.
 //!
@@ -38,10 +38,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Fault;
 use super::dag::{Dag, Handle};
 use super::public::{OrderPublic, share_offset};
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::coin::{CoinBase, CoinName, CoinShare, CoinValue, Recombination, VerifiedShares};
 use crate::limits::MAX_RECOMBINATIONS;
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::{CoinBase, CoinName, CoinShare, CoinValue, Recombination, VerifiedShares};
+use torrens_core::mutants::{Mutant, planted};
 
 pub(super) struct Coins {
     known: BTreeMap<u64, CoinValue>,

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use super::decide::{Extent, Slot, TrustBroken};
 use super::recovery::{Cursor, dropped_rows, emitted_row, passed_over_row};
 use super::{Commit, Effect, Fault, Freed, Handle, Order, sequence};
-use crate::committee::ReplicaSet;
 use crate::limits::{ALIVE_ROUNDS, KEPT_ROUNDS, MAX_KEPT_BLOCK};
-use crate::mutants::{Mutant, planted};
-use crate::rows::Row;
+use torrens_core::committee::ReplicaSet;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::Row;
 
 impl Order {
     /// Draws the coins, decides the leaders, emits the commits that the graph now allows.

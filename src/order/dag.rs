@@ -25,10 +25,10 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::block::{BlockRef, VerifiedBlock};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::mutants::{Mutant, planted};
-use crate::time::Timestamp;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
 
 /// Where a block is in the graph.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -45,8 +45,8 @@ use std::collections::BTreeMap;
 
 use super::dag::{Dag, Handle};
 use super::public::OrderPublic;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::mutants::{Mutant, planted};
 
 /// A leader's place in the order of leaders: round, then place within the round.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

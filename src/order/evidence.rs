@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 
 use super::block::VerifiedBlock;
 use super::fault::Fault;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits::MAX_PROOFS_PER_CULPRIT;
-use crate::mutants::{Mutant, planted};
-use crate::rows::{Row, Table, TableRows};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table, TableRows};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

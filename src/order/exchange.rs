@@ -8,8 +8,8 @@ use std::sync::Arc;
 use super::block::{BlockRef, VerifiedBlock};
 use super::dag::Handle;
 use super::{Effect, Order};
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::MAX_TICKS_UNASKED;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 
 impl Order {
     /// Asks `from` for all that it has above the last complete round: something it sent was dropped.

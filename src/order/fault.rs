@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::block::{BlockRef, VerifiedBlock};
-use crate::committee::ReplicaId;
+use torrens_core::committee::ReplicaId;
 
 /// A peer's misbehaviour, with the evidence.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! The protocol is that of Jovanovic et al., *Mahi-Mahi: Low-Latency Asynchronous BFT DAG-Based Consensus* (arXiv
 //! 2410.08670), in the asynchronous model of Cachin, *Distributing Trust on the Internet* (DSN 2001), with the common
-//! coin of Cachin, Kursawe and Shoup ([`crate::crypto::coin`]).
+//! coin of Cachin, Kursawe and Shoup ([`torrens_core::crypto::coin`]).
 //!
 //! A replica proposes at most one block per round. The block's parents are blocks of the previous round from a quorum
 //! of authors, plus every other block the replica has that is not yet an ancestor of its own blocks. There are no
@@ -12,7 +12,7 @@
 //! digest ([`suspended`]). A starting replica queries its peers before it proposes ([`startup`]) and replays its stored
 //! blocks ([`recovery`]).
 //!
-//! A *quorum* is n − f replicas and a *kernel* is f + 1, or their generalizations in [`crate::committee`]. A *slot* is
+//! A *quorum* is n − f replicas and a *kernel* is f + 1, or their generalizations in [`torrens_core::committee`]. A *slot* is
 //! a pair (round, author). *Twins* are conflicting blocks for one slot, that is, an equivocation. The *floor* is the
 //! round at and below which blocks are garbage-collected.
 //!
@@ -57,7 +57,7 @@
 //! only needs to be committed.
 //!
 //! Counting does not apply to general adversary structures. Safety needs only that any two quorums intersect in a
-//! correct replica. [`crate::committee::check`] gives the liveness condition that replaces the count, and how it is
+//! correct replica. [`torrens_core::committee::check`] gives the liveness condition that replaces the count, and how it is
 //! decided for a structure.
 //!
 //! # Quiescence
@@ -125,6 +125,8 @@ mod decide;
 pub mod evidence;
 mod exchange;
 mod fault;
+#[doc(hidden)]
+pub mod limits;
 mod proposal;
 mod public;
 mod recovery;
@@ -136,8 +138,10 @@ mod startup_model;
 mod succession_model;
 mod suspended;
 
-#[cfg(test)]
-pub(crate) mod tests;
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
+pub mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -147,13 +151,7 @@ pub use fault::Fault;
 pub use public::{OrderPublic, OrderPublicError, WaveLength};
 pub use recovery::{CURSOR_KEY, Recovered, RecoveryError, first_cursor, settled_block};
 
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::coin::{CoinSecret, CoinValue};
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::{ACCEPT_WINDOW, KEPT_ROUNDS, MAX_UNORDERED_BYTES};
-use crate::mutants::{Mutant, planted};
-use crate::rows::Row;
-use crate::time::Timestamp;
 use coins::Coins;
 use dag::{Dag, Handle};
 use decide::Decisions;
@@ -161,6 +159,12 @@ use evidence::{Evidence, Misbehaviour};
 use proposal::Own;
 use recovery::Cursor;
 use suspended::Suspended;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::{CoinSecret, CoinValue};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::Row;
+use torrens_core::time::Timestamp;
 
 /// What the shell does for the order.
 #[derive(Clone, PartialEq, Eq, Debug)]

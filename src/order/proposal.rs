@@ -9,12 +9,12 @@ use super::coins::Coins;
 use super::dag::{Dag, Handle};
 use super::startup::{Answer, Outcome, Question, Startup};
 use super::{Effect, Order, sequence};
-use crate::committee::ReplicaId;
-use crate::crypto::coin::CoinSecret;
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::{CATCH_UP_ROUNDS, MAX_PAYLOAD};
-use crate::mutants::{Mutant, planted};
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinSecret;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
 
 /// What a replica knows of itself.
 pub(super) struct Own {

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::coin::{CoinName, CoinPublic, CoinValue};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::{FrequentKey, PublicKey};
 use crate::limits::{MAX_LEADERS_PER_ROUND, ORDER_DEPTH, PARENTS_PER_REPLICA};
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::coin::{CoinName, CoinPublic, CoinValue};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::{FrequentKey, PublicKey};
+use torrens_core::mutants::{Mutant, planted};
 
 /// Rounds from a wave's leader to the blocks that carry shares of its coin: the same for both wave lengths.
 const SHARE_OFFSET: u64 = 4;
@@ -21,7 +21,7 @@ pub(super) fn share_offset() -> u64 {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum WaveLength {
     /// Votes in round r + 2, certificates in r + 3, coin shares one round later. For thresholds: the liveness of other
-    /// structures is argued for the other length ([`crate::committee::check`]).
+    /// structures is argued for the other length ([`torrens_core::committee::check`]).
     Four,
     /// Votes in round r + 3, certificates together with the coin shares in r + 4 (Mahi-Mahi's published layout). The
     /// default: between five regions its mean is 0.7 to 0.9 of the other's and its p99 0.5 to 0.75; on equal links

@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::block::{BlockRef, VerifiedBlock};
 use super::decide::Slot;
 use super::evidence::Evidence;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits::KEPT_ROUNDS;
-use crate::mutants::{Mutant, planted};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
 
 /// Key of the cursor in [`Table::Meta`].
 pub const CURSOR_KEY: &[u8] = b"order";

@@ -47,11 +47,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::dag::{Dag, Handle};
 use super::decide::Extent;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::coin::CoinValue;
-use crate::crypto::digest::Digest;
-use crate::mutants::{Mutant, planted};
-use crate::time::Timestamp;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
 
 /// What a leader orders of `history`, in the order of execution. `history` is the leader's past without what earlier
 /// leaders settled.

@@ -84,12 +84,12 @@ use serde::{Deserialize, Serialize};
 
 use super::block::VerifiedBlock;
 use super::public::OrderPublic;
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::hash;
-use crate::crypto::ed25519::{SecretKey, Signature};
 use crate::limits::MAX_ROUND;
-use crate::mutants::{Mutant, planted};
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::mutants::{Mutant, planted};
 
 /// "I start; where were we?"
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -46,9 +46,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::block::{BlockRef, VerifiedBlock};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
 use crate::limits::{MAX_FETCHED_REFERENCES, MAX_SUSPENDED_BLOCKS, MAX_SUSPENDED_BYTES};
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::mutants::{Mutant, planted};
 
 struct Waiting {
     block: Arc<VerifiedBlock>,

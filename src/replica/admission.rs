@@ -5,24 +5,24 @@
 
 use std::sync::Arc;
 
-use super::envelope::{self, Envelope};
-use super::machine::since_rules;
 use super::pool::{Kind, Place};
-use super::refusal::AdmissionError;
-use crate::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
-use crate::ca::time_stamp;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::{Operation, SignedOperation, VerifiedOperation};
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::{
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::since_rules;
+use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
+use torrens_registry::ca::time_stamp;
+use torrens_registry::directory::operation::{Operation, SignedOperation, VerifiedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{
     NEWEST, Rules, WITH_ACME, WITH_CHALLENGES, WITH_REVOCATION, WITH_SIG0, WITH_TIME_STAMPS,
 };
-use crate::directory::terms::change::{ApprovedTerms, TermsChange};
-use crate::directory::update::SignedUpdate;
-use crate::directory::{Directory, decide};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_registry::directory::terms::change::{ApprovedTerms, TermsChange};
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::directory::{Directory, decide};
+use torrens_registry::protocol::envelope::{self, Envelope};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_zone::name::Name;
 
 /// An operation, open or sealed, that may wait to be ordered. Made by [`check`] and [`check_envelope`] only.
 #[derive(Clone, Debug)]

@@ -14,14 +14,14 @@
 //! on: whoever did is heard again only after a while, twice as long each time ([`Distrust`]).
 
 use super::Work;
-use super::machine::Carried;
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::{
     COST_OF_DEEP_FETCH, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST, MAX_DISTRUST_TICKS, MAX_FETCH_COST,
     MAX_FORWARDED_CHECKS, MAX_HEADS_HEARD, MAX_IDLE_BYTES, MAX_OWED_FOR_FORWARDED, MAX_STARTUP_ANSWERS, MAX_VAIN_BYTES,
     MAX_VAIN_CHECKS, MIN_VAIN_BYTES, TICKS_FOR_FORWARDED_IN_VAIN,
 };
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_machine::machine::Carried;
 
 #[derive(Clone)]
 struct Allowance {
@@ -106,7 +106,7 @@ impl Allowances {
         peer.owes <= MAX_FORWARDED_CHECKS && take(&mut peer.operations, cost)
     }
 
-    /// An operation that `from` forwarded was refused. Whoever carried it paid for it ([`super::carriers`]): a corrupt
+    /// An operation that `from` forwarded was refused. Whoever carried it paid for it ([`torrens_machine::carriers`]): a corrupt
     /// replica must not have correct ones pay.
     /// `cost`: of as many open ones.
     pub fn forwarded_in_vain(&mut self, from: ReplicaId, cost: u32) {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::heads::SignedHead;
 use super::sync::{Step, Sync};
 use super::{Effect, Replica};
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::{SYNC_BEHIND_OPERATIONS, SYNC_BEHIND_ROUNDS, SYNC_ROWS_PER_OPERATION};
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::mutants::{Mutant, planted};
 
 /// How far behind a signed checkpoint a replica copies the state instead of pulling the blocks between.
 #[derive(Clone, Copy, Debug)]

@@ -3,10 +3,10 @@
 use super::fetching::BlocksAnswer;
 use super::heads::Head;
 use super::message::{PeerMessage, StatePart};
-use super::primary::local_transfers::NotVotedFor;
-use crate::committee::ReplicaId;
-use crate::signing::CertificateShare;
-use crate::store::Batch;
+use torrens_core::committee::ReplicaId;
+use torrens_machine::primary::local_transfers::NotVotedFor;
+use torrens_registry::signing::CertificateShare;
+use torrens_store::Batch;
 
 /// What the shell is to do, in this order: [`Shell::perform`](super::shell::Shell::perform).
 #[must_use]
@@ -33,11 +33,11 @@ pub enum Effect {
     Sync {
         height: u64,
     },
-    /// [`Store::keep_copy`](crate::store::Store::keep_copy), after all writes so far.
+    /// [`Store::keep_copy`](torrens_store::Store::keep_copy), after all writes so far.
     KeepCopy {
         height: u64,
     },
-    /// [`Store::release_copies`](crate::store::Store::release_copies).
+    /// [`Store::release_copies`](torrens_store::Store::release_copies).
     ReleaseCopies {
         below: u64,
     },
@@ -47,11 +47,11 @@ pub enum Effect {
         height: u64,
         part: StatePart,
     },
-    /// [`Store::begin_staging`](crate::store::Store::begin_staging).
+    /// [`Store::begin_staging`](torrens_store::Store::begin_staging).
     BeginStaging,
-    /// [`Store::stage`](crate::store::Store::stage).
+    /// [`Store::stage`](torrens_store::Store::stage).
     Stage(Batch),
-    /// [`Store::adopt_staged`](crate::store::Store::adopt_staged); then this replica ends, and another starts from the
+    /// [`Store::adopt_staged`](torrens_store::Store::adopt_staged); then this replica ends, and another starts from the
     /// store as after a restart.
     Adopt,
     /// Our state is not the cluster's. The replica says nothing any more; stop, and keep the files.

@@ -16,22 +16,22 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::zones::signed_key;
-use crate::codec;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::publish::{KEY_TTL, owner_key};
-use crate::directory::rrsets::Rrsets;
-use crate::directory::state::{ZONES_ROW, ZoneRegistry};
-use crate::directory::title::Title;
 use crate::limits::{MAX_GENESIS, MAX_TITLE_ROW};
-use crate::rows::Table;
-use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::SignedRrset;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::rows::Table;
+use torrens_core::time::Timestamp;
+use torrens_machine::zones::signed_key;
+use torrens_registry::directory::publish::{KEY_TTL, owner_key};
+use torrens_registry::directory::rrsets::Rrsets;
+use torrens_registry::directory::state::{ZONES_ROW, ZoneRegistry};
+use torrens_registry::directory::title::Title;
+use torrens_store::{Read, StoreError};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::SignedRrset;
 
 /// The text at a name that only the registry holds.
 const HELD: &[u8] = b"held by the registry";
@@ -186,12 +186,12 @@ fn title_in(row: &[u8]) -> Option<Title> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
-    use crate::directory::Directory;
-    use crate::rows::Row;
-    use crate::store::rocks::{RocksStore, open_rows};
-    use crate::store::{Batch, Durability, Store};
-    use crate::zone::master::check_zone;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_core::rows::Row;
+    use torrens_registry::directory::Directory;
+    use torrens_store::rocks::{RocksStore, open_rows};
+    use torrens_store::{Batch, Durability, Store};
+    use torrens_zone::master::check_zone;
 
     /// Rows as the first release wrote them: taken from its own frozen bytes.
     const EARLY_ZONES: &str = include_str!("../../tests/golden/layout-1-zones.hex");

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use super::message::PeerMessage;
 use super::{Effect, Replica};
-use crate::committee::ReplicaId;
 use crate::limits::{FETCH_ANSWER, KEPT_ROUNDS, MAX_ANSWERED_BLOCKS};
-use crate::order::{BlockRef, VerifiedBlock};
-use crate::store::{Read, StoreError};
+use torrens_core::committee::ReplicaId;
+use torrens_order::{BlockRef, VerifiedBlock};
+use torrens_store::{Read, StoreError};
 
 /// What the answer to a request for blocks is made of.
 #[derive(Debug)]
@@ -164,10 +164,10 @@ fn rest(mut blocks: Vec<Vec<u8>>, last: Option<Vec<u8>>) -> PeerMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::digest::Digest;
     use crate::limits::MAX_BLOCK_MESSAGE;
-    use crate::store::memory::MemoryStore;
-    use crate::store::{Batch, Durability, Store};
+    use torrens_core::crypto::digest::Digest;
+    use torrens_store::memory::MemoryStore;
+    use torrens_store::{Batch, Durability, Store};
 
     /// Found by the simulator with seven replicas: one of them filled its blocks with junk, so that those of a few
     /// rounds were more than an answer holds. What was cut off was the last block, which says that there is more: who

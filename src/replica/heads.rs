@@ -1,6 +1,6 @@
 //! Signed state roots (*heads* in the code): the cluster's signed statement of its state.
 //!
-//! A head contains a commit height and the Merkle root of all rows at that height ([`crate::crypto::merkle`]), with the
+//! A head contains a commit height and the Merkle root of all rows at that height ([`torrens_core::crypto::merkle`]), with the
 //! round, consensus time, position and row count. The cluster's threshold key signs it. This takes shares from a
 //! quorum, and a replica releases its share only when its state and blocks up to that height are on disk. A signed head
 //! therefore survives any power failure. It is the starting point for state sync ([`super::sync`]) and the anchor of
@@ -38,29 +38,28 @@
 //! diverged through disk corruption or a bug. The replica stops immediately and serves nothing. It leaves its files
 //! unchanged and writes a marker that prevents a restart.
 
-mod head;
 #[cfg(test)]
 pub(super) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-pub use self::head::{Head, SCHEDULE_KEY, Schedule, SignedHead};
+pub use torrens_registry::protocol::head::{Head, SCHEDULE_KEY, Schedule, SignedHead};
 
 use super::Effect;
 use super::allowance::Distrust;
 use super::message::PeerMessage;
-use super::progress::Progress;
-use crate::codec;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::bls::{HeadPublic, HeadSecret, HeadShare, HeadSignature};
-use crate::crypto::digest::Digest;
-use crate::crypto::merkle::Proof;
 use crate::limits::{BLOCKS_KEPT_ROUNDS, HEADS_PER_PEER, MAX_HEAD_MESSAGE, PENDING_HEADS, PRUNE_STEP_ROUNDS};
-use crate::mutants::{Mutant, planted};
-use crate::rows::{Row, Table};
-use crate::store::tree::StateTree;
-use crate::store::{Batch, Local};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::{HeadPublic, HeadSecret, HeadShare, HeadSignature};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::merkle::Proof;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_registry::protocol::progress::Progress;
+use torrens_store::tree::StateTree;
+use torrens_store::{Batch, Local};
 
 /// What the disk has of heads, and the state they are of.
 #[derive(Default)]

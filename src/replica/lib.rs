@@ -18,48 +18,45 @@
 //! idle period. An operation that expired in the meantime can thus be accepted late, provided that its owner has
 //! ordered nothing else on the title. To invalidate such an operation, the owner submits another.
 
-pub mod account_keys;
+pub use torrens_machine::account_keys;
 pub mod admission;
-mod admitted;
 mod allowance;
-pub mod authorities;
-pub mod authorizations;
-mod carriers;
-pub mod certificates;
+#[doc(hidden)]
+pub mod limits;
+pub use torrens_machine::authorities;
+pub use torrens_machine::authorizations;
+pub use torrens_machine::certificates;
 mod copying;
 mod effect;
-pub mod envelope;
+pub use torrens_registry::protocol::envelope;
 pub mod export;
 mod fetching;
-mod gathered;
-pub mod genesis;
-mod growth;
+pub use torrens_machine::genesis;
 pub mod heads;
-mod inceptions;
-pub mod machine;
+pub use torrens_machine::machine;
 pub mod message;
-pub mod outcome;
-pub mod payload;
+pub use torrens_machine::payload;
+pub use torrens_registry::protocol::outcome;
 pub mod pool;
-pub mod primary;
-pub mod progress;
+pub use torrens_machine::primary;
+pub use torrens_registry::protocol::progress;
 mod proposing;
 pub mod published;
 mod receiving;
 pub mod recovery;
-pub mod refusal;
-#[doc(hidden)]
-pub mod report;
-pub mod revocations;
-pub mod rsa;
-pub mod sealed;
+pub use torrens_machine::revocations;
+pub use torrens_machine::rsa;
+pub use torrens_machine::sealed;
+pub use torrens_registry::protocol::refusal;
 pub mod shell;
 mod starting;
 pub mod sync;
-#[cfg(test)]
-pub(crate) mod tests;
-pub mod time_stamps;
-pub mod zones;
+#[cfg(any(test, feature = "mutants"))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
+pub mod tests;
+pub use torrens_machine::time_stamps;
+pub use torrens_machine::zones;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -75,38 +72,38 @@ pub use self::starting::{Absence, Parts};
 use self::admission::{Content, Submission};
 use self::allowance::Allowances;
 use self::heads::{Heads, SignedHead};
-use self::machine::{Machine, Snapshot};
 use self::message::PeerMessage;
-use self::payload::Payload;
 use self::pool::{Kind, Pool};
-use self::primary::Candidate;
-use self::primary::local_transfers::LocalTransfers;
-pub use self::primary::local_transfers::NotVotedFor;
-use self::sealed::Ticket;
 use self::sync::{Sync, SyncProgress};
-use crate::replica::refusal::AdmissionError;
+use torrens_machine::machine::{Machine, Snapshot};
+use torrens_machine::payload::Payload;
+use torrens_machine::primary::Candidate;
+use torrens_machine::primary::local_transfers::LocalTransfers;
+pub use torrens_machine::primary::local_transfers::NotVotedFor;
+use torrens_machine::sealed::Ticket;
+use torrens_registry::protocol::refusal::AdmissionError;
 
-use crate::ca::acme::Finalization;
-use crate::ca::time_stamp;
-use crate::committee::ReplicaId;
-use crate::crypto::bls::SealingSecret;
-use crate::crypto::digest::Digest;
-use crate::crypto::merkle::Proof;
-use crate::directory::operation::{Operation, SignedOperation, VerifiedOperation};
-use crate::directory::refusal::Refusal;
 use crate::limits::{
     COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_UNUSED_NONCES, MAX_WAITING_CERTIFICATES_PER_TITLE, REPROPOSE_ROUNDS,
 };
-use crate::mutants::{Mutant, planted};
-use crate::order::startup::Startup;
-use crate::order::{self, Commit, Order, OrderPublic, VerifiedBlock, Verifier};
-use crate::rows::Table;
-use crate::signing::{Assignment, KeyId, ShareEntry, Signer};
-use crate::store::view::View;
-use crate::store::{Batch, OwnRecord};
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::SealingSecret;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::merkle::Proof;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::Table;
+use torrens_core::time::Timestamp;
+use torrens_order::startup::Startup;
+use torrens_order::{self as order, Commit, Order, OrderPublic, VerifiedBlock, Verifier};
+use torrens_registry::ca::acme::Finalization;
+use torrens_registry::ca::time_stamp;
+use torrens_registry::directory::operation::{Operation, SignedOperation, VerifiedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::signing::{Assignment, KeyId, ShareEntry, Signer};
+use torrens_store::{Batch, OwnRecord};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::view::View;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

@@ -23,13 +23,13 @@
 //! part           0 (manifest)  or  1 ‖ offset u64 ‖ length u32
 //! ```
 
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits::{
     MAX_ANSWERED_BLOCKS, MAX_BLOCK_MESSAGE, MAX_BLOCKS_ANSWER, MAX_CEREMONY_MESSAGE, MAX_ENVELOPE, MAX_FETCH,
     MAX_HEAD_MESSAGE, MAX_OPERATION, MAX_REPLICAS, MAX_STARTUP_ANSWER, SYNC_CHUNK,
 };
-use crate::order::BlockRef;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_order::BlockRef;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PeerMessage {
@@ -65,7 +65,7 @@ pub enum PeerMessage {
     Ceremony(Vec<u8>),
 }
 
-/// Which part of the state: see [`crate::store::serve`].
+/// Which part of the state: see [`torrens_store::serve`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StatePart {
     /// Lengths and digests of all buckets.

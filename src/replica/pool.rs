@@ -25,7 +25,7 @@
 //! `torrens` does.
 //!
 //! If one key signs two operations with the same sequence number, the second waits until the first has executed. It
-//! would be refused, and a replica that proposes too many refused operations is throttled ([`super::carriers`]).
+//! would be refused, and a replica that proposes too many refused operations is throttled ([`torrens_machine::carriers`]).
 //!
 //! The state machine does not buffer out-of-order operations itself. That would need replicated, per-title bounded
 //! state about what waits for what and for how long, only to save the owner one signature. Sealed operations are
@@ -33,7 +33,7 @@
 //!
 //! # Zone growth
 //!
-//! An operation that grows a zone takes effect only if its proposer has growth quota left ([`super::growth`]). A
+//! An operation that grows a zone takes effect only if its proposer has growth quota left ([`torrens_machine::growth`]). A
 //! replica proposes, in rank order, as many of them as its quota allows. The rest trigger no round until the quota
 //! refills. Meanwhile they are forwarded to other replicas, which may have quota.
 //!
@@ -58,18 +58,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::outcome::last_time;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{
     BACKUP_ROUNDS, FORWARD_TICKS, HELD_TICKS, LARGE_BYTES_PER_TICK, LARGE_OPERATION, MAX_FORWARD_TICKS,
     MAX_FORWARDED_AT_ONCE, MAX_FORWARDED_BYTES, MAX_HOLDING_BYTES, MAX_OPERATION, MAX_OPERATION_VALIDITY_MS,
     MAX_POOL_BYTES, MAX_RIVALS, MAX_SEALED_PER_BLOCK, MAX_TITLE_POOL_BYTES, REPROPOSE_ROUNDS, SEALED_PER_TICK,
 };
-use crate::mutants::{Mutant, planted};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
+use torrens_registry::protocol::outcome::last_time;
+pub use torrens_registry::protocol::rank::{rank, turn_of};
+use torrens_zone::name::Name;
 
 pub struct Pool {
     committee: Committee,
@@ -585,7 +586,7 @@ impl Pool {
         taken
     }
 
-    /// Forgets what does not count any more ([`super::outcome`]), and traces of blocks that fell behind `horizon`.
+    /// Forgets what does not count any more ([`torrens_registry::protocol::outcome`]), and traces of blocks that fell behind `horizon`.
     pub fn expire(&mut self, now: Timestamp, horizon: u64) {
         let is_void = |waiting: &mut Waiting| now > last_time(waiting.kind.valid_until(now));
         let void = self.waiting.iter_mut().filter_map(|(digest, waiting)| is_void(waiting).then_some(*digest));
@@ -596,12 +597,6 @@ impl Pool {
     }
 }
 
-/// What ranks the replicas for an operation on `title` that is not sealed: all of an owner's changes come to the same
-/// one first, which can propose them together.
-pub fn turn_of(title: &Name) -> Digest {
-    hash("torrens v1 turn", &[title.as_wire()])
-}
-
 fn take_from<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K, count: usize) {
     if let Some(counted) = counts.get_mut(key) {
         *counted -= count;
@@ -609,13 +604,6 @@ fn take_from<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K, count: usize) {
             counts.remove(key);
         }
     }
-}
-
-/// Turn of `replica` to propose an operation, from 0. Clients send to the lowest ranks first.
-pub fn rank(committee: &Committee, turn: &Digest, replica: ReplicaId) -> u64 {
-    let n = committee.len() as u64;
-    let first = u64::from(u16::from_le_bytes([turn.0[0], turn.0[1]])) % n;
-    (u64::from(replica.0) + n - first) % n
 }
 
 #[cfg(test)]

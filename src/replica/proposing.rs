@@ -5,19 +5,19 @@ use std::collections::BTreeSet;
 
 use super::Effect;
 use super::Replica;
-use super::payload::Payload;
 use super::pool::{Place, Standing, Taken};
-use super::sealed::Opening;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::directory::decide::check_free;
-use crate::directory::operation::SignedOperation;
 use crate::limits::{
     MAX_JUDGED_PER_BLOCK, MAX_OPENINGS_PER_BLOCK, MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD, MAX_SHARES_PER_BLOCK,
     MAX_SIGNED_AT_ONCE, MAX_UNUSED_NONCES, PAYLOAD_FOR_OPERATIONS, QUIET_MS, REPROPOSE_ROUNDS,
 };
-use crate::signing::{NonceBatch, ShareEntry};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::time::Timestamp;
+use torrens_machine::payload::Payload;
+use torrens_machine::sealed::Opening;
+use torrens_registry::directory::decide::check_free;
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::signing::{NonceBatch, ShareEntry};
 
 impl Replica {
     /// After each batch of inputs: proposes the next block if a round is due. `now` is the local clock, which goes into
@@ -44,7 +44,8 @@ impl Replica {
     }
 
     /// Replaces [`Self::advance`] while the shell has no time to put into a block. Drops work that would pile up.
-    pub(crate) fn abstain(&mut self) {
+    #[doc(hidden)]
+    pub fn abstain(&mut self) {
         self.heard.clear();
         let scheduler = self.machine.scheduler();
         for queue in [&mut self.asked, &mut self.asked_certificates] {
@@ -85,7 +86,8 @@ impl Replica {
     }
 
     /// Whether the next round is due.
-    pub(crate) fn is_due(&self, now: Timestamp) -> bool {
+    #[doc(hidden)]
+    pub fn is_due(&self, now: Timestamp) -> bool {
         self.machine.has_work(self.likely(now)) || self.has_something_to_say(now)
     }
 

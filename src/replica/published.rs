@@ -2,26 +2,26 @@
 //! rest is read.
 //!
 //! They are shown only if none of their rows is missing or of an older time: a sum over them is written with every
-//! batch ([`StateTree::published_sum`](crate::store::tree::StateTree::published_sum)), as one over all rows is, which
+//! batch ([`StateTree::published_sum`](torrens_store::tree::StateTree::published_sum)), as one over all rows is, which
 //! is compared once these are read ([`super::recovery`]).
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use super::genesis::Genesis;
 use super::heads::Head;
-use super::progress::{DamagedState, PROGRESS_ROW, Progress};
-use crate::codec;
-use crate::directory::rules;
 use crate::limits::{MAX_GENESIS, MAX_META_ROW};
-use crate::order::{BlockFault, RecoveryError};
-use crate::rows::Table;
-use crate::store::tree::RowSum;
-use crate::store::view::View;
-use crate::store::{Local, Read, StoreError};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{Gathering, SignedRrset, SignedZone};
+use torrens_core::codec;
+use torrens_core::rows::Table;
+use torrens_machine::genesis::Genesis;
+use torrens_order::{BlockFault, RecoveryError};
+use torrens_registry::directory::rules;
+use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW, Progress};
+use torrens_store::tree::RowSum;
+use torrens_store::{Local, Read, StoreError};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{Gathering, SignedRrset, SignedZone};
+use torrens_zone::view::View;
 
 /// All zones of the network as they were published last; those that never were are empty.
 pub struct Published {

@@ -4,15 +4,16 @@
 use super::admission::{self, Content, Submission};
 use super::heads::SignedHead;
 use super::message::PeerMessage;
-use super::payload::Payload;
-use super::{Effect, Replica, envelope};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::SignedOperation;
+use super::{Effect, Replica};
 use crate::limits::COST_OF_FORWARDED_ENVELOPE;
-use crate::mutants::{Mutant, planted};
-use crate::order::{Order, VerifiedBlock};
-use crate::replica::refusal::AdmissionError;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_machine::payload::Payload;
+use torrens_order::{Order, VerifiedBlock};
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::protocol::envelope;
+use torrens_registry::protocol::refusal::AdmissionError;
 
 impl Replica {
     /// The shell gives a message of an authenticated peer.

@@ -4,25 +4,25 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::genesis::Genesis;
 use super::heads::{SCHEDULE_KEY, Schedule, SignedHead, Stored};
-use super::machine::Machine;
-use super::progress::{DamagedState, PROGRESS_ROW, Progress};
 use super::published::{self, Outdated};
 use super::sync::Staged;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::directory::rules::RULES_ROW;
 use crate::limits::{MAX_HEAD_MESSAGE, MAX_META_ROW, ROWS_AT_A_TIME};
-use crate::order::evidence::ACCUSATIONS;
-use crate::order::{BlockRef, CURSOR_KEY, OrderPublic, Recovered, VerifiedBlock};
-use crate::rows::{Row, Table};
-use crate::store::serve::for_each_row_of;
-use crate::store::tree::{RowDigests, StateTree};
-use crate::store::view::View;
-use crate::store::{Batch, Durability, Local, Store, StoreError};
-use crate::zone::name::Name;
-use crate::zone::signed::SignedZone;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::rows::{Row, Table};
+use torrens_machine::genesis::Genesis;
+use torrens_machine::machine::Machine;
+use torrens_order::evidence::ACCUSATIONS;
+use torrens_order::{BlockRef, CURSOR_KEY, OrderPublic, Recovered, VerifiedBlock};
+use torrens_registry::directory::rules::RULES_ROW;
+use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW, Progress};
+use torrens_store::serve::for_each_row_of;
+use torrens_store::tree::{RowDigests, StateTree};
+use torrens_store::{Batch, Durability, Local, Store, StoreError};
+use torrens_zone::name::Name;
+use torrens_zone::signed::SignedZone;
+use torrens_zone::view::View;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -113,7 +113,8 @@ pub fn recover<S: Store>(
 }
 
 /// Returns how far the state in `store` was executed, without loading it.
-pub(crate) fn stored_progress(store: &impl crate::store::Read) -> Result<Progress, RecoverError> {
+#[doc(hidden)]
+pub fn stored_progress(store: &impl torrens_store::Read) -> Result<Progress, RecoverError> {
     let Some(row) = store.get(Table::Meta, PROGRESS_ROW)? else { return Ok(Progress::default()) };
     Ok(codec::decode(&row, MAX_META_ROW).map_err(|error| DamagedState(format!("progress: {error}")))?)
 }

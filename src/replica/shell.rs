@@ -18,11 +18,11 @@ use super::heads::Head;
 use super::message::{PeerMessage, StatePart};
 use super::sync;
 use super::{BlocksAnswer, Effect, NotVotedFor, Replica};
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::signing::CertificateShare;
-use crate::store::serve::StateServer;
-use crate::store::{Batch, Durability, Local, Store, StoreError};
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_registry::signing::CertificateShare;
+use torrens_store::serve::StateServer;
+use torrens_store::{Batch, Durability, Local, Store, StoreError};
 
 /// What a replica asked for and is not done yet.
 #[derive(Default)]

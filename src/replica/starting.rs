@@ -1,5 +1,5 @@
 //! How a replica begins: what it is made of, what it takes over from the one before in the same process, and the
-//! start-up questions ([`crate::order::startup`]) that it asks and answers.
+//! start-up questions ([`torrens_order::startup`]) that it asks and answers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use rand_core::RngCore;
 use super::allowance::Allowances;
 use super::copying::FarBehind;
 use super::heads::{HeadKeys, Heads, Stored};
-use super::machine::Machine;
 use super::message::PeerMessage;
 use super::pool::Pool;
-use super::primary::local_transfers::LocalTransfers;
 use super::sync::{Staged, Sync};
 use super::{Effect, Replica};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::bls::SealingSecret;
-use crate::crypto::coin::CoinSecret;
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::MAX_STARTUP_ANSWER;
-use crate::order::startup::{Answer, AnswerFault, Question};
-use crate::order::{Order, OrderPublic, Recovered, Verifier};
-use crate::signing::Signer;
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::SealingSecret;
+use torrens_core::crypto::coin::CoinSecret;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::Machine;
+use torrens_machine::primary::local_transfers::LocalTransfers;
+use torrens_order::startup::{Answer, AnswerFault, Question};
+use torrens_order::{Order, OrderPublic, Recovered, Verifier};
+use torrens_registry::signing::Signer;
 
 /// Why nobody may count on this replica's part in the order yet. It is among the failing until then, of which there may
 /// be no more at a time than the committee tolerates.
@@ -72,7 +72,7 @@ pub struct Parts {
     pub forgot: bool,
     /// Commitments to nonces kept ready in ordered blocks: [`NONCES_AHEAD`](crate::limits::NONCES_AHEAD).
     pub nonces_ahead: usize,
-    /// How blocks from others are checked: [`VerifyEach`](crate::order::VerifyEach).
+    /// How blocks from others are checked: [`VerifyEach`](torrens_order::VerifyEach).
     pub verifier: Arc<dyn Verifier>,
     pub rng: ChaCha20Rng,
 }
@@ -171,7 +171,7 @@ impl Replica {
         if self.started { waiting().or_else(returning) } else { Some(Absence::Asking) }
     }
 
-    /// For an operator who takes the risk: [`Startup::speak_at_once`](crate::order::startup::Startup::speak_at_once).
+    /// For an operator who takes the risk: [`Startup::speak_at_once`](torrens_order::startup::Startup::speak_at_once).
     pub fn speak_at_once(&mut self) {
         self.startup.speak_at_once();
     }

@@ -3,7 +3,7 @@
 //! The replica starts from a signed checkpoint ([`super::heads`]) that it cannot reach by fetching blocks. It requests
 //! from its peers:
 //!
-//! 1. The *manifest* ([`crate::store::serve`]), which it verifies against the signed root.
+//! 1. The *manifest* ([`torrens_store::serve`]), which it verifies against the signed root.
 //! 2. The rows, by bucket, from all peers in parallel. It verifies each bucket against the manifest before writing any
 //!    of it, and writes only to a staging store beside the live one.
 //! 3. The blocks of the last two rounds up to the checkpoint, identified by digests in the rows. Their timestamps
@@ -31,16 +31,16 @@ use std::ops::Range;
 
 use super::heads::SignedHead;
 use super::message::{PeerMessage, StatePart};
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::crypto::merkle::{BUCKETS, BucketDigest, root_of};
 use crate::limits::{MAX_FETCH, SYNC_CHUNK, SYNC_PATIENCE, SYNC_ROWS_INDEXED_PER_TICK};
-use crate::mutants::{Mutant, planted};
-use crate::order::{BlockRef, OrderPublic, VerifiedBlock, settled_block};
-use crate::rows::{Row, Table, read_rows, write_row};
-use crate::store::serve::{StateServer, for_each_row, read_manifest, starts, tree_of};
-use crate::store::tree::RowDigests;
-use crate::store::{Batch, Local, Read, Store, StoreError};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::merkle::{BUCKETS, BucketDigest, root_of};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table, read_rows, write_row};
+use torrens_order::{BlockRef, OrderPublic, VerifiedBlock, settled_block};
+use torrens_store::serve::{StateServer, for_each_row, read_manifest, starts, tree_of};
+use torrens_store::tree::RowDigests;
+use torrens_store::{Batch, Local, Read, Store, StoreError};
 
 /// What is to be done for a copy.
 #[derive(Debug)]

@@ -7,14 +7,14 @@ use super::delays::{MS, Micros};
 use super::keys::{Network, START_MS};
 use super::plan::Plan;
 use super::stream::Stream;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, Operation, RecordChange};
-use crate::replica::envelope;
-use crate::time::Timestamp;
-use crate::zone::master::parse_records;
-use crate::zone::name::Name;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::{Action, Operation, RecordChange};
+use torrens_registry::protocol::envelope;
+use torrens_zone::master::parse_records;
+use torrens_zone::name::Name;
 
 /// How often a client looks for its outcome.
 pub const POLL: Micros = 100 * MS;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::stream::Stream;
-use crate::committee::ReplicaId;
-use crate::crypto::coin::CoinShare;
-use crate::order::{OrderPublic, VerifiedBlock};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinShare;
+use torrens_order::{OrderPublic, VerifiedBlock};
 
 /// Microseconds.
 pub type Micros = u64;

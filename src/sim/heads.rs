@@ -3,13 +3,13 @@
 //! A pairing takes milliseconds, and a universe has few of them to live; with real signatures under heads a third of
 //! its CPU time would go there. Shares and signatures here are hashes under a key of the simulator, as long as the real
 //! ones: only a replica itself can make its shares, only a quorum of good ones makes a signature, there is one for each
-//! head, and everybody can judge both. That is what [`crate::replica::heads`] relies on. Corrupt replicas get at it
+//! head, and everybody can judge both. That is what [`torrens_replica::heads`] relies on. Corrupt replicas get at it
 //! through [`HeadSigning`] alone, as themselves. One universe in [`super::plan::REAL_EVERY`] has real signatures.
 
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::bls::{HeadShare, HeadSignature};
-use crate::crypto::digest::{Digest, hash};
-use crate::replica::heads::HeadSigning;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::{HeadShare, HeadSignature};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_replica::heads::HeadSigning;
 
 pub struct StandIn {
     me: ReplicaId,

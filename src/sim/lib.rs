@@ -11,14 +11,14 @@
 //! check: what the network and the shells observed ─▶ a violation, with the command that replays it
 //! ```
 //!
-//! The simulated replicas are the production ones ([`crate::replica::Replica`]). Expensive pure functions are memoized
+//! The simulated replicas are the production ones ([`torrens_replica::Replica`]). Expensive pure functions are memoized
 //! instead of being computed n times:
 //!
 //! - Blocks and sealed operations are validated once per run ([`process::CheckOnce`]).
-//! - Signatures created in this process are not verified ([`crate::crypto::ed25519::SignatureMemory`]).
-//! - Nonce commitments are validated, and signature shares aggregated, once ([`crate::crypto::frost::FrostMemory`]).
+//! - Signatures created in this process are not verified ([`torrens_core::crypto::ed25519::SignatureMemory`]).
+//! - Nonce commitments are validated, and signature shares aggregated, once ([`torrens_core::crypto::frost::FrostMemory`]).
 //! - Coin shares are created, verified and combined once for all runs, because the rounds of one epoch have the same
-//!   coins in every run ([`crate::crypto::coin::CoinMemory`]).
+//!   coins in every run ([`torrens_core::crypto::coin::CoinMemory`]).
 //! - Pairings are expensive, so state roots are signed with an unforgeable substitute ([`heads`]).
 //!
 //! One seed in [`plan::REAL_EVERY`] runs without these shortcuts, as does `--real`. Keys are generated once per
@@ -40,7 +40,7 @@
 //! # What counts towards f
 //!
 //! Byzantine replicas count, together with replicas whose disk was lost, damaged or rolled back
-//! ([`crate::order::startup`] explains why). Crashes and power failures that leave the disk intact do not count, and
+//! ([`torrens_order::startup`] explains why). Crashes and power failures that leave the disk intact do not count, and
 //! may affect every replica.
 
 pub mod adversary;
@@ -51,6 +51,8 @@ mod heads;
 #[cfg(all(test, feature = "mutants"))]
 mod hunt;
 mod keys;
+#[doc(hidden)]
+pub mod limits;
 mod links;
 pub mod plan;
 mod process;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::adversary::{self, Strategy};
 use super::delays::{MS, Micros, Scheduler};
 use super::stream::Stream;
-use crate::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
-use crate::order::WaveLength;
-use crate::replica::FarBehind;
+use torrens_core::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
+use torrens_order::WaveLength;
+use torrens_replica::FarBehind;
 
 /// What is asked for from outside; whatever is left open is drawn.
 #[derive(Clone, Default, Debug)]

@@ -7,16 +7,16 @@ use super::adversary::{Conduct, Mind};
 use super::delays::Micros;
 use super::keys::START_MS;
 use super::stream::Stream;
-use crate::committee::ReplicaId;
-use crate::order::{BlockFault, OrderPublic, VerifiedBlock, Verifier};
-use crate::replica::Replica;
-use crate::replica::admission::{self, Submission};
-use crate::replica::shell::Todo;
-use crate::signing::ShareEntry;
-use crate::store::memory::MemoryStore;
-use crate::store::{Durability, Store};
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
+use torrens_core::committee::ReplicaId;
+use torrens_core::time::Timestamp;
+use torrens_order::{BlockFault, OrderPublic, VerifiedBlock, Verifier};
+use torrens_registry::signing::ShareEntry;
+use torrens_replica::Replica;
+use torrens_replica::admission::{self, Submission};
+use torrens_replica::shell::Todo;
+use torrens_store::memory::MemoryStore;
+use torrens_store::{Durability, Store};
+use torrens_zone::master::ZoneFile;
 
 /// Checks each block, and each envelope on admission, once for all replicas of a world. Blocks that are not valid are
 /// looked at each time.

@@ -7,12 +7,12 @@ use super::delays::{MS, Micros};
 use super::keys::Network;
 use super::plan::Plan;
 use super::stream::Stream;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::directory::primary::ZoneSource;
 use crate::limits::CHANGE_PART;
-use crate::zone::master::{ZoneFile, parse_zone};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_zone::master::{ZoneFile, parse_zone};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Its zone in the genesis: the serials of later versions go round zero (RFC 1982).
 pub const ZONE: &str = "$ORIGIN registry.example.\n$TTL 1h\n@ SOA ns hostmaster ( 4294967290 3h 1h 2w 5m )\n  NS ns\nns A \

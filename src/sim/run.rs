@@ -9,7 +9,7 @@ use super::check::Violation;
 use super::keys::{Keyring, Zones};
 use super::plan::{Options, Plan};
 use super::world::World;
-use crate::crypto::digest::Digest;
+use torrens_core::crypto::digest::Digest;
 
 /// What came of one seed.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -3,7 +3,7 @@
 use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
-use crate::crypto::digest::hash;
+use torrens_core::crypto::digest::hash;
 
 /// A stream of draws.
 #[derive(Clone)]

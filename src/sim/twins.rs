@@ -7,7 +7,7 @@
 //! four leaders; both wave lengths; the three rounds either those of the leaders or those in which they are voted for:
 //! 35,995,648 scenarios.
 //!
-//! Only the order runs ([`crate::order::Order`], as the replicas have it), with the coins' values handed in. There is
+//! Only the order runs ([`torrens_order::Order`], as the replicas have it), with the coins' values handed in. There is
 //! no time: messages arrive in the order in which they were sent. A block of one of the three rounds does not get
 //! across that round's partition, whoever passes it on, before nothing else is under way; then the partition of the
 //! lowest round heals. That is the asynchronous model: what is on its way may take as long as it takes.
@@ -22,13 +22,13 @@ use std::sync::Arc;
 use super::keys::{Keyring, Network, Zones};
 use super::run::{in_threads, panic_message};
 use super::stream::Stream;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::coin::CoinValue;
-use crate::crypto::digest::hash;
 use crate::limits::FETCH_ANSWER;
-use crate::order::startup::Outcome;
-use crate::order::{BlockRef, Effect, Order, OrderPublic, Recovered, VerifiedBlock, WaveLength};
-use crate::time::Timestamp;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::hash;
+use torrens_core::time::Timestamp;
+use torrens_order::startup::Outcome;
+use torrens_order::{BlockRef, Effect, Order, OrderPublic, Recovered, VerifiedBlock, WaveLength};
 
 const REPLICAS: usize = 4;
 const PROCESSES: usize = REPLICAS + 1;
@@ -384,7 +384,7 @@ fn coins(leaders: [ReplicaId; ROUNDS], public: &OrderPublic) -> Box<dyn Fn(u64) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::Primes;
+    use crate::Primes;
 
     #[test]
     fn five_processes_have_fifty_two_partitions_and_every_scenario_a_number() {

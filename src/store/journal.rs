@@ -17,7 +17,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::crypto::digest;
+use torrens_core::crypto::digest;
 
 /// A disk sector, so that a torn write spoils one slot at most.
 const SLOT_DISTANCE: u64 = 512;

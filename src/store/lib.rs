@@ -22,24 +22,28 @@
 //! After any error from [`Store::commit`], the state on disk is unknown. The store then rejects further batches, and
 //! the replica must stop and restart from what it reads back.
 
+#[cfg(feature = "rocksdb")]
 mod journal;
+#[doc(hidden)]
+pub mod limits;
 pub mod memory;
+#[cfg(feature = "rocksdb")]
 pub mod rocks;
 mod schema;
 pub mod serve;
 #[cfg(test)]
 mod tests;
 pub mod tree;
-pub mod view;
+pub use torrens_zone::view;
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits::{ROWS_AT_A_TIME, STORE_ROOM};
-use crate::rows::{Row, Table, TableRows};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table, TableRows};
 
 /// When a batch is durable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

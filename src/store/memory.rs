@@ -9,9 +9,9 @@ use imbl::OrdMap;
 
 use super::schema;
 use super::{Batch, Counters, Durability, Local, OwnRecord, Read, Store, StoreError, StoredBlock};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::rows::{Table, TableRows};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Table, TableRows};
 
 /// A store that lives as long as the process: for the simulator and for tests.
 pub struct MemoryStore {

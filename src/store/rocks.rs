@@ -49,9 +49,9 @@ use super::rocks::paths::mark_path;
 use super::rocks::paths::staged_path;
 use super::schema::{BLOCKS, BOOT_KEY, GENESIS_KEY, META, NETWORK_KEY, OWN_KEY, SCHEMA, SCHEMA_KEY};
 use super::{Batch, Counters, Durability, Local, OwnRecord, Read, See, Store, StoreError, StoredBlock};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::rows::{Table, TableRows};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Table, TableRows};
 
 pub use self::generations::Successor;
 pub use self::live::PinnedDatabase;

@@ -19,9 +19,9 @@
 //! RocksDB has checksums over its own blocks; this one also covers the way through memory, and a value under another's
 //! key. It detects accidents. Whoever can write to the disk on purpose can compute it.
 
-use crate::committee::ReplicaId;
-use crate::crypto::digest::{Digest, Domain};
-use crate::rows::Table;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::rows::Table;
 
 /// Version of this layout: whoever changes it counts on. The rules, which say how rows and blocks are encoded, have a
 /// version of their own, in a row.

@@ -1,6 +1,6 @@
 //! The state at one height as bytes that others can copy, in any pieces.
 //!
-//! The state is the rows of all buckets ([`crate::crypto::merkle`]), one bucket after the other, each row as
+//! The state is the rows of all buckets ([`torrens_core::crypto::merkle`]), one bucket after the other, each row as
 //! [`write_row`] writes it. Before it come, in the *manifest*, length and content of each bucket: 40 bytes each. A
 //! replica that copies it checks the manifest against a signed root, and then knows which bytes belong to which bucket
 //! and what they must hash to, whoever sends them.
@@ -12,9 +12,9 @@ use std::ops::ControlFlow;
 
 use super::tree::{RowDigests, StateTree};
 use super::{Read, StoreError};
-use crate::crypto::digest::Digest;
-use crate::crypto::merkle::{BUCKETS, BucketDigest};
-use crate::rows::{Table, row_bytes, write_row};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::merkle::{BUCKETS, BucketDigest};
+use torrens_core::rows::{Table, row_bytes, write_row};
 
 /// Bytes of one bucket in the manifest.
 const MANIFEST_ENTRY: usize = 8 + 32;
@@ -184,10 +184,10 @@ impl Index {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::merkle::root_of;
-    use crate::rows::{Row, read_rows};
-    use crate::store::memory::MemoryStore;
-    use crate::store::{Batch, Durability, Store};
+    use crate::memory::MemoryStore;
+    use crate::{Batch, Durability, Store};
+    use torrens_core::crypto::merkle::root_of;
+    use torrens_core::rows::{Row, read_rows};
 
     fn store() -> MemoryStore {
         let mut store = MemoryStore::create(Digest::ZERO, b"");

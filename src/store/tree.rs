@@ -1,4 +1,4 @@
-//! The tree of all rows, kept up to date as they change. What it is made of, [`crate::crypto::merkle`] says.
+//! The tree of all rows, kept up to date as they change. What it is made of, [`torrens_core::crypto::merkle`] says.
 //!
 //! Places and contents are held in memory, 72 bytes a row, and nothing of the tree is stored: rows are read at each
 //! start anyway, and a root computed from what was read, held against a stored one, shows whether the disk still has
@@ -13,18 +13,18 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::crypto::digest::Digest;
-use crate::crypto::merkle::{bucket_of, is_next_of_page, node, page_content, place, row_content};
+use crate::Local;
 use crate::limits::{CHANGES_BYTES, CHANGES_REMEMBERED, CHANGES_WRITTEN, STATE_BUCKET_BITS};
-use crate::rows::{Row, Table, row_bytes};
-use crate::store::Local;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::merkle::{bucket_of, is_next_of_page, node, page_content, place, row_content};
+use torrens_core::rows::{Row, Table, row_bytes};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
-pub use crate::crypto::merkle::{BUCKETS, BucketDigest, Proof, bucket, root_of};
+pub use torrens_core::crypto::merkle::{BUCKETS, BucketDigest, Proof, bucket, root_of};
 #[doc(hidden)]
-pub use crate::rows::{CopiedRow, read_rows, write_row};
+pub use torrens_core::rows::{CopiedRow, read_rows, write_row};
 
 /// All rows of the state, as digests.
 #[derive(Clone)]
@@ -399,8 +399,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::crypto::merkle::{bucket, root_of};
-    use crate::rows::{CopiedRow, read_rows, write_row};
+    use torrens_core::crypto::merkle::{bucket, root_of};
+    use torrens_core::rows::{CopiedRow, read_rows, write_row};
 
     fn row() -> impl Strategy<Value = Row> {
         let key = prop::collection::vec(any::<u8>(), 0..3);

@@ -20,11 +20,11 @@ use std::sync::Arc;
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
 use crate::limits::{MAX_DIFFERENCE_BYTES, MAX_DIFFERENCES};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
+use crate::name::Name;
+use crate::rrset::Rtype;
+use crate::signed::SignedZone;
+use torrens_core::codec;
 
 /// An RRset as it was before a version.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -33,7 +33,7 @@ pub struct Before {
     pub rtype: Rtype,
     /// Its records behind each other, the RRSIG last: type, class, TTL, RDLENGTH, RDATA. Empty, if there was no such
     /// RRset.
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     records: Vec<u8>,
 }
 
@@ -162,8 +162,8 @@ impl Difference {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::zone::rrset::Rrset;
-    use crate::zone::signed::SignedRrset;
+    use crate::rrset::Rrset;
+    use crate::signed::SignedRrset;
 
     fn name(text: &str) -> Name {
         Name::parse(text, None).unwrap()

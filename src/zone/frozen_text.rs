@@ -21,8 +21,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::zone::records::{RecordsError, check_relations, check_rrset, check_spelling};
-    use crate::zone::rrset::{Rrset, Rtype};
+    use crate::records::{RecordsError, check_relations, check_rrset, check_spelling};
+    use crate::rrset::{Rrset, Rtype};
 
     fn name(text: &str) -> Name {
         Name::parse(text, None).unwrap()

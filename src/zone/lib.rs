@@ -13,8 +13,11 @@
 //! | [`wire`] | the DNS message parser |
 //! | [`update`], [`sig0`] | DNS UPDATE messages and their SIG(0) signatures |
 
+pub mod access;
 pub mod differences;
 mod frozen_text;
+#[doc(hidden)]
+pub mod limits;
 pub mod master;
 pub mod name;
 pub mod name_ref;
@@ -24,4 +27,5 @@ pub mod rrset;
 pub mod sig0;
 pub mod signed;
 pub mod update;
+pub mod view;
 pub mod wire;

@@ -69,7 +69,7 @@ pub struct Rrset {
     pub ttl: u32,
     /// Uncompressed RDATA in canonical form (embedded names lower-case), in canonical order, without duplicates. Clones
     /// share it: a title may have hundreds of these, and each change of one has them all in its hands.
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     rdatas: Arc<[Vec<u8>]>,
 }
 

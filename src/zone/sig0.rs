@@ -93,8 +93,9 @@ pub fn key_tag(rdata: &[u8]) -> u16 {
 }
 
 /// Signs a message as `nsupdate -k` does; `key` signs bytes.
-#[cfg(test)]
-pub(crate) fn sign(
+#[cfg(any(test, debug_assertions))]
+#[doc(hidden)]
+pub fn sign(
     message: &mut Vec<u8>,
     (signer, algorithm, key_tag): (&Name, u8, u16),
     (inception, expiration): (u32, u32),
@@ -116,7 +117,7 @@ mod tests {
     use ed25519_dalek::{Signature, VerifyingKey};
 
     use super::*;
-    use crate::zone::update;
+    use crate::update;
 
     /// What `nsupdate` 9.18 sent with a key of `dnssec-keygen -T KEY -a ED25519 -n ENTITY`.
     const MESSAGE: &str = "492d28000001000000010001056e616d6573076578616d706c6500000600010377777705616c696365056e616d65\

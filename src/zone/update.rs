@@ -15,7 +15,7 @@
 //!
 //! Deviations and choices:
 //! - The form of all sections is checked before any prerequisite is (§3.2 and §3.4.1 have them in turn).
-//! - RDATA is read by the rules for owners' records ([`crate::zone::rdata`]): what they do not take is FORMERR.
+//! - RDATA is read by the rules for owners' records ([`crate::rdata`]): what they do not take is FORMERR.
 //! - The name of the zone is never compressed: nothing stands before it.
 
 use super::name::Name;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::time::Timestamp;
-use crate::zone::differences::Differences;
-use crate::zone::name::Name;
-use crate::zone::name_ref::{NameRef, WireName};
-use crate::zone::signed::SignedZone;
+use crate::differences::Differences;
+use crate::name::Name;
+use crate::name_ref::{NameRef, WireName};
+use crate::signed::SignedZone;
+use torrens_core::time::Timestamp;
 
 /// The published zones at a height. Cheap to clone; never changes.
 #[derive(Clone, Debug, Default)]

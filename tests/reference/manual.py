@@ -28,6 +28,10 @@ def source(*directories):
     return "\n".join(re.split(r"#\[cfg\(test\)\]\n.*mod \w+ {", text)[0] for text in texts)
 
 
+def limits():
+    return "\n".join(read(path) for path in sorted(ROOT.glob("src/*/limits.rs")))
+
+
 def enum_body(name, directory):
     return re.search(rf"pub enum {name} {{(.*?)\n}}", source(directory), re.S)[1]
 
@@ -58,12 +62,12 @@ def vectors():
 
 class Api(unittest.TestCase):
     def test_routes(self):
-        routes = re.findall(r'\.route\(\s*"([^"]+)",\s*(\w+)\(', source("src/http", "src/node"))
+        routes = re.findall(r'\.route\(\s*"([^"]+)",\s*(\w+)\(', source("src/server/http", "src/server/node"))
         served = {it for it in routes if not re.match(r"/($|page/|acme/|rdap/|ca\.crl)", it[0])}
         self.assertEqual(served, {(path, method) for path, methods in OPENAPI["paths"].items() for method in methods})
 
     def test_action_tags(self):
-        variants = re.findall(r"^    (\w+)", enum_body("Action", "src/directory"), re.M)
+        variants = re.findall(r"^    (\w+)", enum_body("Action", "src/registry/directory"), re.M)
         rows = re.findall(r"^\| (\d+) \| `(\w+)`", read("docs/api.md"), re.M)
         self.assertEqual([(int(tag), action) for tag, action in rows], list(enumerate(variants)))
 
@@ -81,7 +85,7 @@ class Errors(unittest.TestCase):
         methods = re.findall(r"fn code\(&self\) -> &'static str {(.*?)\n    }", code, re.S)
         used = set(re.findall(literal, "".join(methods)))
         for before in (r"bad_request\(", r"Report::refused\(", r"\bfound\([^\n\"]*,", "GROWS_TOO_FAST: &str ="):
-            used.update(re.findall(rf"{before}\s*{literal}", source("src/http", "src/cli", "src/replica")))
+            used.update(re.findall(rf"{before}\s*{literal}", source("src/server/http", "src/cli", "src/registry/protocol")))
         used.update(re.findall(rf"::new\(\s*StatusCode::\w+,\s*{literal}", code))
         # This is an ACME error type, not a code.
         used.discard("unauthorized")
@@ -98,7 +102,7 @@ class Limits(unittest.TestCase):
     UNITS = {"": 1, "bytes": 1, "bits": 1, "KiB": 2**10, "MiB": 2**20, "s": 1, "min": 60, "h": 3600, "days": 86400}
 
     def test_values(self):
-        constants = dict(re.findall(r"const (\w+): \w+ =\s*([^;]+);", source("src/limits")))
+        constants = dict(re.findall(r"const (\w+): \w+ =\s*([^;]+);", limits()))
 
         def expand(constant):
             return "(" + re.sub(r"(?:super::)?\b([A-Z]\w+)", lambda it: expand(it[1]), constants[constant]) + ")"
@@ -126,7 +130,7 @@ class Configuration(unittest.TestCase):
 
     def accepted(self, file, struct):
         """The keys that serde accepts for a struct."""
-        code = read(f"src/config/{file}.rs")
+        code = read(f"src/server/config/{file}.rs")
         attributes = re.search(rf"((?:#\[.*\n)+)(?:pub\S* )?struct {struct}\b[^{{]*{{", code)[1]
         body = re.search(rf"struct {struct}\b[^{{]*{{(.*?)\n}}", code, re.S)[1]
         self.assertIn("deny_unknown_fields", attributes)
@@ -147,13 +151,13 @@ class Configuration(unittest.TestCase):
     def test_replica_defaults(self):
         defaults = self.documented("## replica.toml")
         for key, constant in (("rate_limit", "DEFAULT_RATE_LIMIT"), ("submission_rate", "DEFAULT_SUBMISSION_RATE")):
-            value = re.search(rf"const {constant}: \w+ = (\d+);", source("src/limits"))[1]
+            value = re.search(rf"const {constant}: \w+ = (\d+);", limits())[1]
             self.assertEqual(defaults[key], f"`{value}`")
 
     def test_policy_keys_and_defaults(self):
         documented = self.documented("## Zone policy")
         self.assertEqual(set(documented), self.accepted("policy", "Options"))
-        # A unit test in src/config/policy.rs checks that this file holds the defaults.
+        # A unit test in src/server/config/policy.rs checks that this file holds the defaults.
         defaults = tomllib.loads(read("config/policy.toml"))["default"]
         self.assertEqual({key: json.loads(value.strip("`")) for key, value in documented.items()}, defaults)
 

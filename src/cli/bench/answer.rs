@@ -8,12 +8,12 @@ use hickory_proto::rr::{RData, Record};
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
-use crate::client::cluster::Zone;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{MAX_UDP_RESPONSE, PROBE_TIMEOUT_MS};
-use crate::signing::rrsig;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_client::cluster::Zone;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::signing::rrsig;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 pub struct Resolver {
     socket: UdpSocket,

@@ -11,10 +11,10 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::crypto::digest::Digest;
-use crate::http::Until;
-use crate::http::report::OutcomeReport;
 use crate::limits;
+use torrens_client::report::OutcomeReport;
+use torrens_core::crypto::digest::Digest;
+use torrens_server::http::Until;
 
 pub struct Link {
     host: String,

@@ -6,11 +6,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use super::usage::{is_running, pid_in};
-use crate::committee::Committee;
-use crate::node::ceremony::cluster_file;
-use crate::node::ceremony::{Deal, Primes};
-use crate::signing::policy::Policy;
-use crate::zone::master::ZoneFile;
+use torrens_core::committee::Committee;
+use torrens_registry::signing::policy::Policy;
+use torrens_server::node::ceremony::cluster_file;
+use torrens_server::node::ceremony::{Deal, Primes};
+use torrens_zone::master::ZoneFile;
 
 pub struct Network {
     testbed: Child,

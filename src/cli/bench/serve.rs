@@ -12,13 +12,13 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::broken;
 use crate::cli::output::{Failure, Report};
-use crate::config::zone::ZoneFiles;
-use crate::dns;
-use crate::store::view::View;
-use crate::zone::master::parse_signed_zone;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{RrsetRef, SignedRrset, SignedZone};
+use torrens_dns as dns;
+use torrens_server::config::zone::ZoneFiles;
+use torrens_zone::master::parse_signed_zone;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{RrsetRef, SignedRrset, SignedZone};
+use torrens_zone::view::View;
 
 /// Run only the DNS server on pre-signed zones, for comparison with Knot or NSD
 #[derive(Debug, clap::Args)]
@@ -109,7 +109,7 @@ impl Args {
         OsRng.fill_bytes(&mut cookie_secret);
         let mut settings = dns::Settings::new("bench", cookie_secret);
         settings.transfers = ["127.0.0.0/8", "::1"]
-            .map(|network| network.parse::<crate::access::Subnet>().expect("a network").into())
+            .map(|network| network.parse::<torrens_zone::access::Subnet>().expect("a network").into())
             .into();
         let server = dns::Server::new(Arc::new(ArcSwap::from_pointee(view)), settings);
         if let Some(a_second) = Some(self.updates).filter(|updates| *updates > 0) {

@@ -17,21 +17,21 @@ use crate::cli::bench::serve::{origin, read};
 use crate::cli::bench::usage::resident_kib;
 use crate::cli::bench::{bar, broken, round};
 use crate::cli::output::{Failure, Report};
-use crate::codec;
-use crate::config::ReplicaConfig;
-use crate::directory::Directory;
 use crate::limits::{BENCH_PORT_BASE, MAX_UDP_RESPONSE, ROWS_AT_A_TIME};
-use crate::replica::genesis::Genesis;
-use crate::replica::machine::Machine;
-use crate::replica::zones::signed_key;
-use crate::rows::{Row, Table};
-use crate::store::rocks::RocksStore;
-use crate::store::tree::StateTree;
-use crate::store::{Batch, Durability, Local, Read, Store};
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{RrsetRef, SignedZone};
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table};
+use torrens_machine::genesis::Genesis;
+use torrens_machine::machine::Machine;
+use torrens_machine::zones::signed_key;
+use torrens_registry::directory::Directory;
+use torrens_server::config::ReplicaConfig;
+use torrens_store::rocks::RocksStore;
+use torrens_store::tree::StateTree;
+use torrens_store::{Batch, Durability, Local, Read, Store};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{RrsetRef, SignedZone};
 
 /// Measure the time from replica start to the first answer and to the fully loaded state
 #[derive(Debug, clap::Args)]
@@ -116,7 +116,7 @@ impl Args {
 }
 
 /// What an owner, or the registry, wrote at these names.
-fn records(zone: &SignedZone, of: impl Fn(&Name) -> bool) -> BTreeMap<(Name, Rtype), crate::zone::rrset::Rrset> {
+fn records(zone: &SignedZone, of: impl Fn(&Name) -> bool) -> BTreeMap<(Name, Rtype), torrens_zone::rrset::Rrset> {
     const MADE: [Rtype; 4] = [Rtype::NSEC, Rtype::DNSKEY, Rtype::RRSIG, Rtype::ZONEMD];
     let nodes = zone.nodes().map(|node| (node.owner().to_name(), node)).filter(|(name, _)| of(name));
     let written = nodes.flat_map(|(name, node)| {

@@ -18,11 +18,11 @@ use super::owner::{Owner, Sample, Title};
 use super::usage::{Cpu, resident_kib};
 use super::{Spread, Work, bar, broken, cell, pass, round};
 use crate::cli::output::{Failure, Report, table};
-use crate::client::Cluster;
-use crate::client::cluster::Zone;
-use crate::crypto::ed25519::SecretKey;
-use crate::http::report::{Answer, StatusReport};
 use crate::limits::{BENCH_PORT_BASE, BENCH_REGISTER_WORKERS, BENCH_WARM_UP_S};
+use torrens_client::Cluster;
+use torrens_client::cluster::Zone;
+use torrens_client::report::{Answer, StatusReport};
+use torrens_core::crypto::ed25519::SecretKey;
 
 /// Measure the throughput and latency of record updates
 #[derive(Debug, clap::Args)]

@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use super::Replacement;
-use crate::ca::certificate::{from_pem, labelled};
-use crate::ca::crl::edition;
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::operation::local_time;
 use crate::cli::output::{Failure, Report};
-use crate::text::decode_lossy;
+use torrens_core::text::decode_lossy;
+use torrens_registry::ca::certificate::{from_pem, labelled};
+use torrens_registry::ca::crl::edition;
 
 const LABEL: &str = "X509 CRL";
 

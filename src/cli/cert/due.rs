@@ -12,9 +12,9 @@ use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 
 use super::TrustAnchor;
-use crate::client::input;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::input;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// A certificate that is good for now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

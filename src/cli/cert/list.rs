@@ -10,9 +10,9 @@ use x509_cert::der::Decode;
 use super::due::held;
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::output::{Failure, Report, date, table};
-use crate::client::Client;
-use crate::http::report::CertificateLine;
-use crate::zone::name::Name;
+use torrens_client::Client;
+use torrens_client::report::CertificateLine;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -3,7 +3,7 @@
 use crate::cli::operation::{Done, OwnerArgs, no_such_title};
 use crate::cli::output::{Failure, Report};
 use crate::cli::title::set::changes;
-use crate::directory::operation::Action;
+use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -11,8 +11,8 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::request::{CertReq, ExtensionReq};
 
 use crate::cli::seams::csr_public_key;
-use crate::client::input::{self, InputError};
-use crate::zone::name::Name;
+use torrens_client::input::{self, InputError};
+use torrens_zone::name::Name;
 
 pub(super) struct Request {
     /// SubjectPublicKeyInfo in DER.

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use crate::ca::crl::{Reason, Serial, serial_from_text, serial_of, serial_text};
 use crate::cli::operation::{Done, OwnerArgs};
 use crate::cli::output::{Failure, Report};
-use crate::client::input::{self, InputError};
-use crate::directory::operation::Action;
+use torrens_client::input::{self, InputError};
+use torrens_registry::ca::crl::{Reason, Serial, serial_from_text, serial_of, serial_text};
+use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{Failure, Owner};
-use crate::client::local_time;
-use crate::client::work::search;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::{Action, Operation, Pass};
-use crate::directory::rules::WITH_BEACONS;
-use crate::directory::terms::OpenTo;
-use crate::directory::work::{paid, paid_by, to_be_paid};
-use crate::http::report::terms::TermsReport;
 use crate::limits::{OPERATION_VALIDITY_MS, TRIES_PER_SECOND};
-use crate::zone::name::Name;
+use torrens_client::local_time;
+use torrens_client::report::terms::TermsReport;
+use torrens_client::work::search;
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::directory::operation::{Action, Operation, Pass};
+use torrens_registry::directory::rules::WITH_BEACONS;
+use torrens_registry::directory::terms::OpenTo;
+use torrens_registry::directory::work::{paid, paid_by, to_be_paid};
+use torrens_zone::name::Name;
 
 /// Work is begun anew so often, at the price of then: nothing is lost by that, since every try is as good as the one
 /// before.

@@ -2,11 +2,11 @@
 
 use super::Accepted;
 use crate::cli::output::{Report, date};
-use crate::client::Client;
-use crate::http::report::TitleReport;
-use crate::http::report::protection::{ProtectionReport, WaitingReport};
 use crate::limits::MAX_PROTECTION_DELAY;
-use crate::zone::name::Name;
+use torrens_client::Client;
+use torrens_client::report::TitleReport;
+use torrens_client::report::protection::{ProtectionReport, WaitingReport};
+use torrens_zone::name::Name;
 
 impl Accepted {
     /// The report of what may be a decision over the title `name`. If it waits, that comes first, with how it need not.

@@ -9,12 +9,12 @@ use serde_json::json;
 use crate::cli::operation::no_such_title;
 use crate::cli::output::{Failure, Report, date, table};
 use crate::cli::title::reminder;
-use crate::client::Client;
-use crate::client::progress::Progress;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::http::report::jobs::{Job, Kind};
-use crate::zone::name::Name;
+use torrens_client::Client;
+use torrens_client::progress::Progress;
+use torrens_client::report::jobs::{Job, Kind};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_zone::name::Name;
 
 pub async fn report(client: &Client, name: &Name) -> Result<Report, Failure> {
     let Some(title) = client.title(name).await?.body else { return Ok(no_such_title(client.cluster(), name)) };

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cli::output::table;
-use crate::client::health::Check;
+use torrens_client::health::Check;
 
 pub(in crate::cli) fn text(checks: &[Check]) -> String {
     let row = |check: &Check| {

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use super::set::changes;
-use crate::ca::acme::consent::Record;
-use crate::ca::acme::{Account, account, consent};
 use crate::cli::operation::{Done, OwnerArgs, no_such_title};
 use crate::cli::output::{Failure, Report};
-use crate::client::Client;
-use crate::client::input::{self, InputError};
-use crate::directory::operation::{Action, RecordChange};
-use crate::zone::rrset::Rtype;
+use torrens_client::Client;
+use torrens_client::input::{self, InputError};
+use torrens_registry::ca::acme::consent::Record;
+use torrens_registry::ca::acme::{Account, account, consent};
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_zone::rrset::Rtype;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

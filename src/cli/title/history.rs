@@ -7,8 +7,8 @@ use serde_json::json;
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::operation::no_such_title;
 use crate::cli::output::{Failure, Report, date, table};
-use crate::http::report::HistoryLine;
-use crate::zone::name::Name;
+use torrens_client::report::HistoryLine;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  torrens title history alice.names.example. --cluster cluster.toml")]

@@ -5,12 +5,12 @@ use std::fmt::Write;
 
 use crate::cli::operation::{Done, Owner};
 use crate::cli::output::Failure;
-use crate::client::Client;
-use crate::directory::operation::Action;
-use crate::directory::rules::WITH_REKEY_REVOKING;
-use crate::http::report::TitleReport;
-use crate::time::Timestamp;
-use crate::zone::records::CONSENT_LABEL;
+use torrens_client::Client;
+use torrens_client::report::TitleReport;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::rules::WITH_REKEY_REVOKING;
+use torrens_zone::records::CONSENT_LABEL;
 
 #[derive(Debug, Default, clap::Args)]
 pub struct Keep {

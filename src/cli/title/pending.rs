@@ -3,9 +3,9 @@
 use super::keep::Keep;
 use crate::cli::operation::{Done, Owner, OwnerArgs};
 use crate::cli::output::{Failure, Report, date};
-use crate::directory::operation::Action;
-use crate::directory::protection::Party;
-use crate::http::report::protection::{WaitingReport, of_party};
+use torrens_client::report::protection::{WaitingReport, of_party};
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::protection::Party;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -4,12 +4,12 @@ use super::keep::Keep;
 use crate::cli::cluster::public_key;
 use crate::cli::operation::{Done, OwnerArgs, no_such_title};
 use crate::cli::output::{Failure, Report};
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::Action;
-use crate::directory::protection::{Delegate, KeySet, Protection};
-use crate::zone::master::parse_seconds;
-use crate::zone::name::Name;
-use crate::zone::rdata::rtype_from_text;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
+use torrens_zone::master::parse_seconds;
+use torrens_zone::name::Name;
+use torrens_zone::rdata::rtype_from_text;
 
 /// Seconds that others have to object, if nothing else is said: a week.
 const DEFAULT_DELAY: u32 = 7 * 86_400;
@@ -115,7 +115,7 @@ impl Args {
     }
 
     fn change(&self, before: Protection, title: &Name) -> Result<Protection, String> {
-        let fault = |error: crate::directory::protection::ProtectionFault| error.to_string();
+        let fault = |error: torrens_registry::directory::protection::ProtectionFault| error.to_string();
         let had_none = before.lock.is_none() && before.recovery.is_none();
         let mut next = before;
         if !self.owners.is_empty() {
@@ -167,8 +167,8 @@ fn parse_delegate(text: &str, title: &Name) -> Result<Delegate, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
-    use crate::zone::rrset::Rtype;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_zone::rrset::Rtype;
 
     #[test]
     fn a_delegated_key_is_for_a_name_and_types() {

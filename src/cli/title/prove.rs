@@ -6,10 +6,10 @@ use crate::cli::cert::Replacement;
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::output::{Failure, Report};
 use crate::cli::verify;
-use crate::client::receipt::check_name;
-use crate::crypto::digest::Digest;
-use crate::http::report::receipt::Subject;
-use crate::zone::name::Name;
+use torrens_client::receipt::check_name;
+use torrens_client::report::receipt::Subject;
+use torrens_core::crypto::digest::Digest;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -4,11 +4,11 @@ use super::renew::end_of_term;
 use crate::cli::network::find;
 use crate::cli::operation::{Done, Owner, OwnerArgs};
 use crate::cli::output::{Failure, Report, date};
-use crate::client::signer::Signer;
-use crate::directory::invitation::InvitationCode;
-use crate::directory::operation::Action;
-use crate::directory::terms::Period;
 use crate::limits::MAX_PROTECTION_DELAY;
+use torrens_client::signer::Signer;
+use torrens_registry::directory::invitation::InvitationCode;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::terms::Period;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

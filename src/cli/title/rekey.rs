@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use super::keep::Keep;
 use crate::cli::operation::{Done, OwnerArgs, no_such_title};
 use crate::cli::output::{Failure, Report};
-use crate::client::signer::Signer;
-use crate::directory::operation::Action;
-use crate::directory::protection::{KeySet, Protection};
+use torrens_client::signer::Signer;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::protection::{KeySet, Protection};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use crate::cli::notarise::digest_of;
 use crate::cli::operation::{Done, OwnerArgs};
 use crate::cli::output::{Failure, Report};
-use crate::directory::operation::Action;
+use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

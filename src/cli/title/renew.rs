@@ -2,10 +2,10 @@
 
 use crate::cli::operation::{Done, Owner, OwnerArgs};
 use crate::cli::output::{Failure, Report, date};
-use crate::directory::operation::Action;
-use crate::http::report::TitleReport;
-use crate::http::report::expiry::Standing;
-use crate::time::Timestamp;
+use torrens_client::report::TitleReport;
+use torrens_client::report::expiry::Standing;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

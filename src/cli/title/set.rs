@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use crate::cli::operation::{Done, OwnerArgs};
 use crate::cli::output::{Failure, Report};
 use crate::cli::seams;
-use crate::directory::operation::{Action, RecordChange};
-use crate::http::report::TitleReport;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use torrens_client::report::TitleReport;
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 /// Seconds that a record is cached if its line does not say.
 const DEFAULT_TTL: u32 = 3600;

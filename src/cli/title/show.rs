@@ -10,10 +10,10 @@ use super::renew::reminder;
 use crate::cli::cluster::{ClusterArgs, absolute_name, anchors_file};
 use crate::cli::operation::no_such_title;
 use crate::cli::output::{Failure, Report, date};
-use crate::directory::terms::Period;
-use crate::http::report::protection::{DelegateReport, Keys, ProtectionReport, WaitingReport, in_units};
-use crate::http::report::{CertificateLine, TitleReport};
-use crate::zone::name::Name;
+use torrens_client::report::protection::{DelegateReport, Keys, ProtectionReport, WaitingReport, in_units};
+use torrens_client::report::{CertificateLine, TitleReport};
+use torrens_registry::directory::terms::Period;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  torrens title show alice.names.example. --cluster cluster.toml")]
@@ -176,11 +176,11 @@ fn protection_rows(protection: &ProtectionReport, waits: bool) -> Vec<[String; 2
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::digest::Digest;
-    use crate::crypto::ed25519::{PublicKey, SecretKey};
-    use crate::directory::protection::{KeySet, Party, Protected, Protection, Waiting};
-    use crate::http::report::expiry::ExpiryReport;
-    use crate::time::Timestamp;
+    use torrens_client::report::expiry::ExpiryReport;
+    use torrens_core::crypto::digest::Digest;
+    use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+    use torrens_core::time::Timestamp;
+    use torrens_registry::directory::protection::{KeySet, Party, Protected, Protection, Waiting};
 
     /// Of somebody with the recovery key, who leaves the owner as it is and has the title at once the next time.
     #[test]

@@ -9,7 +9,7 @@ use crate::cli::cluster::ClusterArgs;
 use crate::cli::network::find;
 use crate::cli::operation::{Done, Draft, submit};
 use crate::cli::output::{Failure, Report};
-use crate::client::signer::Signer;
+use torrens_client::signer::Signer;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -3,8 +3,8 @@
 use crate::cli::cluster::public_key;
 use crate::cli::operation::{Done, OwnerArgs};
 use crate::cli::output::{Failure, Report};
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::Action;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  torrens title transfer alice.names.example. --key alice.key \\\n      \

@@ -5,10 +5,10 @@ use std::time::Duration;
 use super::renew::reminder;
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::output::{Failure, Report, date};
-use crate::client::{Client, NotConfirmed};
-use crate::http::report::HistoryLine;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::HistoryLine;
+use torrens_client::{Client, NotConfirmed};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

@@ -3,26 +3,26 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::client::cluster::tests::cluster_of;
-use crate::client::head::tests::{head, signed};
-use crate::client::receipt::{Unproven, verify};
-use crate::codec;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::decide::{Context, decide};
-use crate::directory::operation::{Action, Operation, SignedOperation};
-use crate::directory::protection::{KeySet, Protection};
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::NEWEST;
-use crate::directory::state::Directory;
-use crate::directory::terms::{AllTerms, Terms};
-use crate::directory::title::Event;
-use crate::http::report::receipt::{Bytes, Part, Receipt, Subject};
-use crate::replica::heads::Head;
-use crate::rows::{Row, Table};
-use crate::store::tree::StateTree;
-use crate::zone::master::parse_zone;
-use crate::zone::name::Name;
+use torrens_client::cluster::tests::cluster_of;
+use torrens_client::head::tests::{head, signed};
+use torrens_client::receipt::{Unproven, verify};
+use torrens_client::report::receipt::{Bytes, Part, Receipt, Subject};
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::rows::{Row, Table};
+use torrens_registry::directory::decide::{Context, decide};
+use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
+use torrens_registry::directory::protection::{KeySet, Protection};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::directory::state::Directory;
+use torrens_registry::directory::terms::{AllTerms, Terms};
+use torrens_registry::directory::title::Event;
+use torrens_registry::protocol::head::Head;
+use torrens_store::tree::StateTree;
+use torrens_zone::master::parse_zone;
+use torrens_zone::name::Name;
 
 const START: u64 = 1_795_231_145_000;
 const DAY: u64 = 86_400_000;
@@ -108,9 +108,9 @@ fn with_history(more: usize) -> World {
     let mut world = World::new();
     let to = key(3).public();
     let delete = || Action::Set {
-        changes: vec![crate::directory::operation::RecordChange::Delete {
+        changes: vec![torrens_registry::directory::operation::RecordChange::Delete {
             name: name(ALICE),
-            rtype: crate::zone::rrset::Rtype::A,
+            rtype: torrens_zone::rrset::Rtype::A,
         }],
     };
     for (action, signer) in [(Action::Register, 2), (delete(), 2), (Action::Transfer { to }, 2), (Action::Accept, 3)] {
@@ -215,7 +215,7 @@ fn what_does_not_fit_is_said() {
 
 /// With a root of the forger's own.
 fn signed_by_nobody(receipt: &Receipt) -> Receipt {
-    let mut head = crate::replica::heads::SignedHead::from_bytes(&receipt.head).unwrap();
+    let mut head = torrens_registry::protocol::head::SignedHead::from_bytes(&receipt.head).unwrap();
     head.head.root = Digest([9; 32]);
     Receipt { head: head.to_bytes(), ..receipt.clone() }
 }
@@ -238,7 +238,7 @@ fn a_history_with_a_transfer_left_out_or_the_end_cut_off_proves_nothing() {
     assert_eq!(verified(&forged), Err(Unproven::CutShort { found: 256, expected: 304 }));
     forged = sound.clone();
     let (first, last) = (sound.parts[3].rows[1].clone(), &mut forged.parts[3].rows[3]);
-    let mut entry: crate::directory::title::HistoryEntry = codec::decode(&first.0, 10_000).unwrap();
+    let mut entry: torrens_registry::directory::title::HistoryEntry = codec::decode(&first.0, 10_000).unwrap();
     entry.sequence = 3;
     *last = Bytes(codec::encode(&entry));
     assert_eq!(verified(&forged), Err(Unproven::NotUnderRoot("the history")), "numbered anew");

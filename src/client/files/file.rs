@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::ConfigError;
 use crate::limits::MAX_CONFIG_FILE;
-use crate::text;
+use torrens_core::text;
 
 /// The text of a file. Wiped when dropped, since it may hold secrets.
 pub fn read(path: &Path) -> Result<Zeroizing<String>, ConfigError> {
@@ -51,7 +51,8 @@ fn read_checked(
 }
 
 /// Reads a regular file of up to `most` bytes, if `check_mode` accepts its permissions.
-pub(super) fn read_bytes(
+#[doc(hidden)]
+pub fn read_bytes(
     path: &Path,
     most: u64,
     check_mode: impl Fn(u32) -> Result<(), String>,
@@ -85,10 +86,12 @@ pub fn read_long_toml<T: DeserializeOwned>(path: &Path, most: u64) -> Result<(T,
 }
 
 /// The line of an error, if it has one, and its cause.
-pub(crate) type LineError = (Option<usize>, String);
+#[doc(hidden)]
+pub type LineError = (Option<usize>, String);
 
 /// Parses TOML. The error omits the excerpt of the input that the `toml` crate would print.
-pub(super) fn parse_toml<T: DeserializeOwned>(text: &str) -> Result<T, LineError> {
+#[doc(hidden)]
+pub fn parse_toml<T: DeserializeOwned>(text: &str) -> Result<T, LineError> {
     toml::from_str(text)
         .map_err(|error| (error.span().map(|span| line_of(text, &span)), error.message().replace('\n', ", ")))
 }

@@ -5,18 +5,18 @@ use std::{fs, io};
 
 /// New files and directories, removed on drop unless [`Rollback::commit`] was called.
 #[derive(Default)]
-pub(crate) struct Rollback {
+pub struct Rollback {
     created: Vec<PathBuf>,
 }
 
 impl Rollback {
     /// Registers a file that the caller has just created.
-    pub(crate) fn created(&mut self, path: &Path) {
+    pub fn created(&mut self, path: &Path) {
         self.created.push(path.to_owned());
     }
 
     /// Creates `directory` and its parents, and registers those that were missing.
-    pub(crate) fn create_dir_all(&mut self, directory: &Path) -> io::Result<()> {
+    pub fn create_dir_all(&mut self, directory: &Path) -> io::Result<()> {
         let ancestors: Vec<&Path> = directory.ancestors().filter(|path| !path.as_os_str().is_empty()).collect();
         for path in ancestors.into_iter().rev() {
             match fs::create_dir(path) {
@@ -29,7 +29,7 @@ impl Rollback {
     }
 
     /// Keeps everything.
-    pub(crate) fn commit(mut self) {
+    pub fn commit(mut self) {
         self.created.clear();
     }
 }

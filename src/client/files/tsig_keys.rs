@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{ConfigError, file};
-use crate::access::TsigKey;
 use crate::limits::MAX_TSIG_KEYS;
+use torrens_zone::access::TsigKey;
 
 /// Reads the file, if nobody but its owner can.
 pub fn read(path: &Path) -> Result<Vec<Arc<TsigKey>>, ConfigError> {

@@ -1,17 +1,17 @@
 //! Validates each zone's SOA, DNSKEY and heartbeat RRsets as a resolver would (RFC 4035 §5.3).
 
 use super::{Check, Level, Subject};
-use crate::ca::lifetime::Lifetime;
-use crate::client::check::{overdue, proven_heartbeat};
-use crate::client::question::{Proven, Reply, ask};
-use crate::client::{Cluster, local_time};
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::PublicKey;
-use crate::signing::heartbeat;
-use crate::signing::policy::unfold;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use crate::check::{overdue, proven_heartbeat};
+use crate::question::{Proven, Reply, ask};
+use crate::{Cluster, local_time};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::lifetime::Lifetime;
+use torrens_registry::signing::heartbeat;
+use torrens_registry::signing::policy::unfold;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 pub(super) async fn zones(cluster: &Cluster, id: ReplicaId) -> Vec<Check> {
     let (server, mut checks) = (cluster.replicas[id.index()].dns, Vec::new());
@@ -63,7 +63,8 @@ fn signatures<'a>(apex: &Name, replies: impl Iterator<Item = &'a Reply>, now: Ti
 }
 
 /// An RRSIG's validity period, with its 32-bit times resolved relative to `now` (RFC 4034 §3.1.5).
-pub(in crate::client) fn lifetime(proven: &Proven, now: Timestamp) -> Lifetime {
+#[doc(hidden)]
+pub fn lifetime(proven: &Proven, now: Timestamp) -> Lifetime {
     let time = |seconds| Timestamp(0).later_by(unfold(seconds, now));
     Lifetime { not_before: time(proven.validity.inception), not_after: time(proven.validity.expiration) }
 }

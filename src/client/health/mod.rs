@@ -19,14 +19,15 @@ use tokio::task::JoinSet;
 use super::transport::Transport;
 use super::troubles::Trouble;
 use super::{Client, Status, local_time};
-use crate::ca::lifetime::Lifetime;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::http::report::health::HealthReport;
 use crate::limits::{MAX_ANSWER, REQUEST_TIMEOUT_MS};
-use crate::time::Timestamp;
+use crate::report::health::HealthReport;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::lifetime::Lifetime;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) enum Level {
+#[doc(hidden)]
+pub enum Level {
     Ok,
     /// The check does not apply, or the replica does not offer the data.
     Skipped,
@@ -48,7 +49,8 @@ impl Level {
 
 /// What a check examines.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Subject {
+#[doc(hidden)]
+pub struct Subject {
     pub name: String,
     /// What the operator should do if the check does not pass.
     remedy: &'static str,
@@ -56,7 +58,8 @@ pub(crate) struct Subject {
 
 /// The result of one check. The subject's name followed by `detail` forms a sentence.
 #[derive(Clone, Debug)]
-pub(crate) struct Check {
+#[doc(hidden)]
+pub struct Check {
     pub subject: Subject,
     pub level: Level,
     pub detail: String,
@@ -113,7 +116,8 @@ impl Check {
 
 impl Client {
     /// Runs all checks on the replicas that answered the status request.
-    pub(crate) async fn health_checks(&self, status: &Status) -> Vec<Check> {
+    #[doc(hidden)]
+    pub async fn health_checks(&self, status: &Status) -> Vec<Check> {
         let mut tasks = JoinSet::new();
         for (&id, _) in status.replicas.iter().filter(|(_, reply)| reply.is_some()) {
             let (api, cluster) = (self.endpoint(id), self.cluster.clone());
@@ -134,7 +138,8 @@ impl Client {
     }
 
     /// Validates the CA chain, and the CRL and TSA certificate that each of `replicas` serves.
-    pub(crate) async fn pki_checks(&self, replicas: ReplicaSet) -> Vec<Check> {
+    #[doc(hidden)]
+    pub async fn pki_checks(&self, replicas: ReplicaSet) -> Vec<Check> {
         let mut tasks = JoinSet::new();
         for id in replicas.iter() {
             let (api, cluster) = (self.endpoint(id), self.cluster.clone());

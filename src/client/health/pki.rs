@@ -1,13 +1,13 @@
 //! Validates the CA chain, the CRLs and the TSA certificate as a relying party would.
 
 use super::{Check, Endpoint, Level, Subject, Unavailable};
-use crate::ca::Authority;
-use crate::ca::certificate::{from_pem, verify_signature};
-use crate::ca::lifetime::Lifetime;
-use crate::client::{Cluster, local_time};
-use crate::http::report::health::HealthReport;
 use crate::limits::CRL_VALIDITY_S;
-use crate::time::Timestamp;
+use crate::report::health::HealthReport;
+use crate::{Cluster, local_time};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Authority;
+use torrens_registry::ca::certificate::{from_pem, verify_signature};
+use torrens_registry::ca::lifetime::Lifetime;
 
 /// Seconds of warning before a CA expires: distributing a new trust anchor takes months.
 const CA_LEAD: u64 = 365 * 86_400;

@@ -1,10 +1,10 @@
 //! Evaluates what replicas report about themselves. A Byzantine replica can make up its own results, but no others.
 
 use super::{Check, Level, Subject, Unavailable};
-use crate::client::{Cluster, Status};
-use crate::http::report::health::{HealthReport, PrimaryHealth};
 use crate::limits::CLOCKS_DIFFER_MS;
-use crate::time::Timestamp;
+use crate::report::health::{HealthReport, PrimaryHealth};
+use crate::{Cluster, Status};
+use torrens_core::time::Timestamp;
 
 /// Seconds without progress that count as a stall.
 const ORDERING_STALL: u64 = 60;

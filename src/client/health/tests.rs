@@ -1,10 +1,10 @@
 use super::*;
-use crate::ca::certificate::assemble;
-use crate::ca::crl::{self, Edition};
-use crate::ca::testing::{NOW, authority, name};
-use crate::client::Cluster;
-use crate::client::cluster::tests::cluster_of;
-use crate::http::report::health::PrimaryHealth;
+use crate::Cluster;
+use crate::cluster::tests::cluster_of;
+use crate::report::health::PrimaryHealth;
+use torrens_registry::ca::certificate::assemble;
+use torrens_registry::ca::crl::{self, Edition};
+use torrens_registry::ca::testing::{NOW, authority, name};
 
 fn cluster() -> Cluster {
     cluster_of(&[0, 1, 2, 3].map(|id| format!("r{id}.example:5304")))

@@ -12,14 +12,14 @@ use data_encoding::BASE64;
 use zeroize::Zeroizing;
 
 use super::{Complaint, write_new};
-use crate::client::input::InputError;
-use crate::config::rollback::Rollback;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::publish::owner_key;
-use crate::zone::name::Name;
-use crate::zone::rdata::rdata_to_text;
-use crate::zone::rrset::Rtype;
-use crate::zone::sig0::key_tag;
+use crate::files::rollback::Rollback;
+use crate::input::InputError;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_registry::directory::publish::owner_key;
+use torrens_zone::name::Name;
+use torrens_zone::rdata::rdata_to_text;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::sig0::key_tag;
 
 const FORMAT: &str = "Private-key-format: ";
 const ALGORITHM: &str = "Algorithm: ";
@@ -70,7 +70,7 @@ pub fn export(folder: &Path, name: &Name, key: &SecretKey) -> Result<PathBuf, In
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::keyfile::load;
+    use crate::keyfile::load;
 
     /// As `dnssec-keygen -T KEY -a ED25519 -n ENTITY alice.names.example` wrote it.
     const PRIVATE: &str = "Private-key-format: v1.3\nAlgorithm: 15 (ED25519)\n\

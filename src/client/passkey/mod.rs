@@ -37,9 +37,9 @@ use x509_cert::der::Decode;
 use x509_cert::der::asn1::Uint;
 
 use super::signer::Signed;
-use crate::crypto::ed25519::PublicKey;
-use crate::crypto::p256::{Assertion, HardwareKey, Point, normalized};
 use crate::limits::PASSKEY_WAIT_MS;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::crypto::p256::{Assertion, HardwareKey, Point, normalized};
 
 const PREFIX: &str = "torrens-passkey:";
 /// SubjectPublicKeyInfo of a P-256 key up to its point (RFC 5480 §2).

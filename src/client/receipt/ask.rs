@@ -10,12 +10,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Fact, Proven, Unproven, verify};
-use crate::client::read::escaped;
-use crate::client::submit::Refused;
-use crate::client::transport::{Backoff, Transport};
-use crate::client::{Agreed, Client, Cluster, NotConfirmed};
-use crate::http::report::receipt::{Receipt, Subject};
 use crate::limits;
+use crate::read::escaped;
+use crate::report::receipt::{Receipt, Subject};
+use crate::submit::Refused;
+use crate::transport::{Backoff, Transport};
+use crate::{Agreed, Client, Cluster, NotConfirmed};
 
 impl Client {
     /// A receipt, checked; of a title, as f + 1 replicas have it. One replica is asked after the other, since any one
@@ -158,13 +158,13 @@ impl Question {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::head::tests::head;
-    use crate::crypto::digest::Digest;
-    use crate::crypto::ed25519::PublicKey;
-    use crate::directory::rrsets::Rrsets;
-    use crate::directory::title::Title;
-    use crate::time::Timestamp;
-    use crate::zone::name::Name;
+    use crate::head::tests::head;
+    use torrens_core::crypto::digest::Digest;
+    use torrens_core::crypto::ed25519::PublicKey;
+    use torrens_core::time::Timestamp;
+    use torrens_registry::directory::rrsets::Rrsets;
+    use torrens_registry::directory::title::Title;
+    use torrens_zone::name::Name;
 
     #[test]
     fn who_gave_a_name_back_is_not_shown_as_its_owner_by_an_old_receipt() {

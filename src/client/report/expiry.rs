@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::directory::expiry::{Expiry, Period};
 use crate::limits::REMIND_BEFORE_MS;
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::expiry::{Expiry, Period};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ExpiryReport {

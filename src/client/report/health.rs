@@ -3,13 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::as_text;
-use crate::ca::lifetime::Lifetime;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::lifetime::Lifetime;
+use torrens_zone::name::Name;
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct HealthReport {
+#[doc(hidden)]
+pub struct HealthReport {
     /// Why `/readyz` fails, if it does.
     pub not_ready: Option<String>,
     /// How far the system clock is ahead of the time that the replica uses; 0 while it accepts the clock.
@@ -29,7 +30,8 @@ pub(crate) struct HealthReport {
 
 /// A zone's hidden primary as one replica sees it. The primary's address is not disclosed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct PrimaryHealth {
+#[doc(hidden)]
+pub struct PrimaryHealth {
     #[serde(with = "as_text")]
     pub zone: Name,
     /// Whether this replica polls a primary for the zone.

@@ -8,8 +8,8 @@ use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 
 use super::as_optional_text;
-use crate::metrics::{Gauges, Labels, encode};
-use crate::zone::name::Name;
+use torrens_core::metrics::{Gauges, Labels, encode};
+use torrens_zone::name::Name;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Job {

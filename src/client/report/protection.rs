@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::protection::{Delegate, KeySet, Party, Protected, Protection, Waiting};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rdata::rtype_from_text;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::protection::{Delegate, KeySet, Party, Protected, Protection, Waiting};
+use torrens_zone::name::Name;
+use torrens_zone::rdata::rtype_from_text;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ProtectionReport {
@@ -188,7 +188,7 @@ impl ProtectionReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
+    use torrens_core::crypto::ed25519::SecretKey;
 
     #[test]
     fn of_what_waits_people_read_what_would_change() {

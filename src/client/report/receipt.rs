@@ -1,7 +1,7 @@
 //! Receipts: a fact of the agreed state, as a file that anybody checks without asking anybody (`client::receipt` does).
 //!
 //! A receipt holds rows of the state ([`Table`]), or shows that there are none, with what leads from them to the root
-//! that a quorum signed ([`crate::crypto::merkle`], [`crate::replica::heads`]):
+//! that a quorum signed ([`torrens_core::crypto::merkle`], `torrens_replica::heads`):
 //!
 //! ```json
 //! {
@@ -39,14 +39,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::{as_base64, as_text};
-use crate::codec;
-use crate::crypto::digest::Digest;
-use crate::crypto::merkle::{PAGE_ROWS, Proof};
-use crate::directory::state::{history_key, title_key};
 use crate::limits::MAX_PROOF;
-use crate::replica::heads::SignedHead;
-use crate::rows::Table;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::merkle::{PAGE_ROWS, Proof};
+use torrens_core::rows::Table;
+use torrens_registry::directory::state::{history_key, title_key};
+use torrens_registry::protocol::head::SignedHead;
+use torrens_zone::name::Name;
 
 /// The version of the format.
 pub const VERSION: u32 = 2;

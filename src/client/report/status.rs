@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 use super::as_text;
 use super::jobs::Job;
 use super::terms::TermsReport;
-use crate::crypto::digest::Digest;
-use crate::directory::rules;
-use crate::order::evidence::{self, Accusation};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_order::evidence::{self, Accusation};
+use torrens_registry::directory::rules;
+use torrens_zone::name::Name;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StatusReport {

@@ -3,14 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::{TitleReport, as_text};
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::delays::{Delays, ZoneDelays};
-use crate::directory::policies::ZonePolicy;
-use crate::directory::policy::Policy;
-use crate::directory::primary::ZoneSource;
-use crate::directory::protection::Protection;
-use crate::directory::terms::{Terms, ZoneTerms};
-use crate::time::Timestamp;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::delays::{Delays, ZoneDelays};
+use torrens_registry::directory::policies::ZonePolicy;
+use torrens_registry::directory::policy::Policy;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::protection::Protection;
+use torrens_registry::directory::terms::{Terms, ZoneTerms};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct TermsReport {

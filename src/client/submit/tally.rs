@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 
 use super::{Confirmed, Event, Refused, Submission};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::http::report::{OperationResult, OutcomeReport};
-use crate::replica::refusal::GROWS_TOO_FAST;
+use crate::report::{OperationResult, OutcomeReport};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 
 /// The latest reply of each replica.
 pub(super) struct Tally {
@@ -149,8 +149,8 @@ fn without_message(report: &OutcomeReport) -> OutcomeReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::digest::Digest;
-    use crate::time::Timestamp;
+    use torrens_core::crypto::digest::Digest;
+    use torrens_core::time::Timestamp;
 
     fn outcome(position: u64, visible: bool) -> OutcomeReport {
         OutcomeReport {
@@ -158,7 +158,7 @@ mod tests {
             position,
             height: 3,
             agreed_time: Timestamp(4),
-            result: OperationResult::Accepted { zone: crate::zone::name::Name::root(), serial: 1, certificate: None },
+            result: OperationResult::Accepted { zone: torrens_zone::name::Name::root(), serial: 1, certificate: None },
             visible,
         }
     }

@@ -138,7 +138,8 @@ pub struct Checked<G: Group> {
 }
 
 impl Dealing {
-    #[cfg(test)]
+    #[cfg(any(test, debug_assertions))]
+    #[doc(hidden)]
     pub fn spoil(&mut self, row: usize) {
         self.shares[row][0] ^= 1;
     }

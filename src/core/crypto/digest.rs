@@ -64,6 +64,12 @@ fn hash_parts(mut hasher: blake3::Hasher, parts: &[&[u8]]) -> Digest {
     Digest(*hasher.finalize().as_bytes())
 }
 
+/// The first ten bytes of a digest, as one reads them out.
+pub fn fingerprint(digest: &Digest) -> String {
+    let groups = digest.0[..10].chunks(2).map(|group| data_encoding::HEXLOWER.encode(group));
+    groups.collect::<Vec<_>>().join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

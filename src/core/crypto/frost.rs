@@ -257,7 +257,8 @@ impl Nonce {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[doc(hidden)]
 impl Nonce {
     /// What a liar commits to: the same points, and beside each a multiple of a point of order 8.
     pub fn of_mixed_order(self, hiding: usize, binding: usize) -> Self {

@@ -148,7 +148,9 @@ fn halves(bytes: &[u8; 64]) -> (&[u8; 32], &[u8; 32]) {
     (x.try_into().expect("32 of 64"), y.try_into().expect("32 of 64"))
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
 pub mod tests {
     use ring::rand::SystemRandom;
     use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};

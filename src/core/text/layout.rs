@@ -9,14 +9,14 @@ use zeroize::Zeroizing;
 const MIN_WRAP_COLUMN: usize = 60;
 
 /// Removes blank lines and a Markdown code fence around the document and ends it with one newline.
-pub(crate) fn trim_document(text: &str) -> Zeroizing<String> {
+pub fn trim_document(text: &str) -> Zeroizing<String> {
     let text = text.trim();
     let fenced = text.strip_prefix("```").and_then(|rest| rest.split_once('\n')?.1.strip_suffix("```"));
     Zeroizing::new([fenced.map_or(text, str::trim), "\n"].concat())
 }
 
 /// Puts one blank line before each `[[table]]` and removes all others, as in generated TOML.
-pub(crate) fn space_tables(text: &str) -> Zeroizing<String> {
+pub fn space_tables(text: &str) -> Zeroizing<String> {
     let mut spaced = Zeroizing::new(String::with_capacity(2 * text.len()));
     for line in text.lines().filter(|line| !line.is_empty()) {
         spaced.extend([if line.starts_with("[[") { "\n" } else { "" }, line, "\n"]);
@@ -25,7 +25,7 @@ pub(crate) fn space_tables(text: &str) -> Zeroizing<String> {
 }
 
 /// Removes trailing whitespace from every line, and the indentation that all lines share. Keeps line numbers.
-pub(crate) fn trim_lines(text: &str) -> Zeroizing<String> {
+pub fn trim_lines(text: &str) -> Zeroizing<String> {
     let lines = || text.lines().map(str::trim_end);
     let indentation = |line: &str| line.len() - line.trim_ascii_start().len();
     let shared = lines().filter(|line| !line.is_empty()).map(indentation).min().unwrap_or(0);
@@ -38,14 +38,14 @@ pub(crate) fn trim_lines(text: &str) -> Zeroizing<String> {
 }
 
 /// Applies [`trim_lines`] and [`trim_document`].
-pub(crate) fn trim(text: &str) -> Zeroizing<String> {
+pub fn trim(text: &str) -> Zeroizing<String> {
     trim_document(&trim_lines(text))
 }
 
 /// Joins lines that were wrapped at a fixed column or between words.
 ///
 /// `starts_line` receives every line in order and tells whether a line of the original could start that way.
-pub(crate) fn rejoin(text: &str, mut starts_line: impl FnMut(&str) -> bool) -> Zeroizing<String> {
+pub fn rejoin(text: &str, mut starts_line: impl FnMut(&str) -> bool) -> Zeroizing<String> {
     let first_word = |line: &str| line.split(' ').next().map_or(0, str::len);
     let last_word = |line: &str| line.rsplit(' ').next().map_or(0, str::len);
     let pairs = || std::iter::once("").chain(text.lines()).zip(text.lines());
@@ -72,7 +72,7 @@ pub(crate) fn rejoin(text: &str, mut starts_line: impl FnMut(&str) -> bool) -> Z
 }
 
 /// Whether `line` is blank or starts a TOML comment, table, assignment or multi-line string delimiter.
-pub(crate) fn starts_toml_line(line: &str) -> bool {
+pub fn starts_toml_line(line: &str) -> bool {
     let line = line.trim();
     let after_key = line.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "-_.".contains(c));
     let is_base64_padding = after_key.trim_matches(['=', '"']).is_empty();
@@ -81,6 +81,6 @@ pub(crate) fn starts_toml_line(line: &str) -> bool {
 }
 
 /// Whether `line` is the closing delimiter of a multi-line TOML string.
-pub(crate) fn is_toml_delimiter(line: &str) -> bool {
+pub fn is_toml_delimiter(line: &str) -> bool {
     matches!(line.trim(), "\"\"\"" | "'''")
 }

@@ -7,22 +7,22 @@
 //! Any file may be a secret that was passed by mistake, so errors never quote input. Buffers that can hold a secret
 //! are allocated once and wiped on drop. This module does no I/O and imports no other module of the crate.
 
-pub(crate) mod layout;
-pub(crate) mod pem;
-pub(crate) mod secret;
+pub mod layout;
+pub mod pem;
+pub mod secret;
 #[cfg(test)]
 mod tests;
-pub(crate) mod token;
+pub mod token;
 
 use zeroize::Zeroizing;
 
 /// The byte order mark.
-pub(crate) const BOM: char = '\u{feff}';
+pub const BOM: char = '\u{feff}';
 
 /// An error at a line of the input.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("line {line}: {cause}")]
-pub(crate) struct TextError {
+pub struct TextError {
     /// Counted from 1.
     pub line: usize,
     pub cause: String,
@@ -35,12 +35,12 @@ impl TextError {
 }
 
 /// Returns the number of the line that contains byte `offset`, counted from 1.
-pub(crate) fn line_at(text: impl AsRef<[u8]>, offset: usize) -> usize {
+pub fn line_at(text: impl AsRef<[u8]>, offset: usize) -> usize {
     1 + text.as_ref().iter().take(offset).filter(|&&byte| byte == b'\n').count()
 }
 
 /// Decodes UTF-8 or UTF-16 and [normalizes](normalize) the result.
-pub(crate) fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextError> {
+pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextError> {
     match utf16_byte_order(bytes) {
         Some(order) => decode_utf16(bytes, order).map(|text| normalize(&text)),
         None => str::from_utf8(bytes)
@@ -50,7 +50,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, TextError> {
 }
 
 /// Like [`decode`], but replaces invalid bytes with `?`. Suits ASCII data surrounded by prose in an unknown encoding.
-pub(crate) fn decode_lossy(bytes: &[u8]) -> Zeroizing<String> {
+pub fn decode_lossy(bytes: &[u8]) -> Zeroizing<String> {
     decode(bytes).unwrap_or_else(|_| {
         let mut text = Zeroizing::new(String::with_capacity(bytes.len()));
         for chunk in bytes.utf8_chunks() {
@@ -62,7 +62,7 @@ pub(crate) fn decode_lossy(bytes: &[u8]) -> Zeroizing<String> {
 }
 
 /// Removes a leading byte order mark and converts line endings to LF: CRLF, CR, and the CR CR LF of a double conversion.
-pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
+pub fn normalize(text: &str) -> Zeroizing<String> {
     let mut normalized = Zeroizing::new(String::with_capacity(text.len()));
     let mut rest = text.trim_start_matches(BOM);
     while let Some((line, after)) = rest.split_once('\r') {
@@ -75,14 +75,14 @@ pub(crate) fn normalize(text: &str) -> Zeroizing<String> {
 }
 
 /// Copies `text` without its whitespace.
-pub(crate) fn without_whitespace(text: &str) -> Zeroizing<String> {
+pub fn without_whitespace(text: &str) -> Zeroizing<String> {
     let mut compact = Zeroizing::new(String::with_capacity(text.len()));
     compact.extend(text.split_whitespace());
     compact
 }
 
 /// Whether `bytes` start like UTF-16, which output redirection produces in Windows PowerShell.
-pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
+pub fn is_utf16(bytes: &[u8]) -> bool {
     utf16_byte_order(bytes).is_some()
 }
 

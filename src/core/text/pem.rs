@@ -19,17 +19,17 @@ const MAX_LABEL: usize = 64;
 /// # Panics
 ///
 /// If `label` is not a valid RFC 7468 label.
-pub(crate) fn encode(label: &str, bytes: &[u8]) -> Zeroizing<String> {
+pub fn encode(label: &str, bytes: &[u8]) -> Zeroizing<String> {
     Zeroizing::new(pem_rfc7468::encode_string(label, LineEnding::LF, bytes).expect("the label is valid"))
 }
 
 /// Decodes the first block that has one of `labels`.
-pub(crate) fn decode(text: &str, labels: &[&str]) -> Result<Zeroizing<Vec<u8>>, TextError> {
+pub fn decode(text: &str, labels: &[&str]) -> Result<Zeroizing<Vec<u8>>, TextError> {
     find(text, labels)?.decode()
 }
 
 /// Returns the first block that has one of `labels`.
-pub(crate) fn find<'a>(text: &'a str, labels: &[&str]) -> Result<Block<'a>, TextError> {
+pub fn find<'a>(text: &'a str, labels: &[&str]) -> Result<Block<'a>, TextError> {
     blocks(text).find(|block| labels.contains(&block.label())).ok_or_else(|| {
         let expected = labels.first().unwrap_or(&"");
         // In a damaged file, key material could stand where the label belongs.
@@ -45,7 +45,7 @@ pub(crate) fn find<'a>(text: &'a str, labels: &[&str]) -> Result<Block<'a>, Text
 }
 
 /// Yields the blocks in `text`. A block starts a line or follows another block; any other text is a comment.
-pub(crate) fn blocks(text: &str) -> impl Iterator<Item = Block<'_>> {
+pub fn blocks(text: &str) -> impl Iterator<Item = Block<'_>> {
     text.match_indices(BEGIN).filter_map(move |(at, _)| {
         let before = text[..at].trim_end_matches(|c| c != '\n' && is_margin(c));
         let is_boundary = before.is_empty() || before.ends_with('\n') || before.ends_with(DASHES);
@@ -56,28 +56,28 @@ pub(crate) fn blocks(text: &str) -> impl Iterator<Item = Block<'_>> {
 }
 
 /// A block that has been located but not decoded.
-pub(crate) struct Block<'a> {
+pub struct Block<'a> {
     text: &'a str,
     label: Range<usize>,
 }
 
 impl<'a> Block<'a> {
-    pub(crate) fn label(&self) -> &'a str {
+    pub fn label(&self) -> &'a str {
         &self.text[self.label.clone()]
     }
 
     /// The line of the `BEGIN` boundary.
-    pub(crate) fn line(&self) -> usize {
+    pub fn line(&self) -> usize {
         line_at(self.text, self.label.start)
     }
 
     /// The line where the base64 data starts.
-    pub(crate) fn data_line(&self) -> usize {
+    pub fn data_line(&self) -> usize {
         let data = self.text[self.label.end + DASHES.len()..].trim_start_matches(is_margin);
         line_at(self.text, self.text.len() - data.len())
     }
 
-    pub(crate) fn decode(&self) -> Result<Zeroizing<Vec<u8>>, TextError> {
+    pub fn decode(&self) -> Result<Zeroizing<Vec<u8>>, TextError> {
         let base64 = self.base64()?;
         if base64.is_empty() {
             return Ok(Zeroizing::default());

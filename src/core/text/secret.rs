@@ -18,12 +18,12 @@ const MARKERS: [&str; 10] = [
 ];
 
 /// Whether `text` contains a known secret format. A passphrase has no format, so `false` does not prove it harmless.
-pub(crate) fn is_recognized(text: &str) -> bool {
+pub fn is_recognized(text: &str) -> bool {
     MARKERS.iter().any(|marker| text.contains(marker))
 }
 
 /// Formats a path for a message, unless the user gave the contents of a file instead of its name.
-pub(crate) fn display_path(path: &Path) -> Cow<'_, str> {
+pub fn display_path(path: &Path) -> Cow<'_, str> {
     let name = path.to_string_lossy();
     if is_recognized(&name) { "(possible secret, not shown)".into() } else { name }
 }

@@ -11,7 +11,7 @@ const MAX_LINES: usize = 4096;
 
 /// The text contains no valid token.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct NotFound {
+pub struct NotFound {
     /// The line of the first token that the parser rejected, if any.
     pub line: Option<usize>,
 }
@@ -20,7 +20,7 @@ pub(crate) struct NotFound {
 ///
 /// A token may be wrapped, indented or quoted with `>`. It is extended line by line, up to a blank line, so `parse`
 /// must reject a truncated token.
-pub(crate) fn find<T>(text: &str, mut parse: impl FnMut(&str) -> Option<T>) -> Result<T, NotFound> {
+pub fn find<T>(text: &str, mut parse: impl FnMut(&str) -> Option<T>) -> Result<T, NotFound> {
     let mut token = Zeroizing::new(String::with_capacity(text.len()));
     let mut rejected = None;
     for (colon, _) in text.match_indices(':') {

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Gains one token per tick and starts full. The caller chooses the length of a tick and supplies the time and the
 /// capacity, so a table of buckets needs eight bytes per entry.
 #[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct TokenBucket {
+pub struct TokenBucket {
     full_at: u64,
 }
 
@@ -40,7 +40,7 @@ impl TokenBucket {
 }
 
 /// Converts a duration for buckets that tick once per nanosecond.
-pub(crate) fn nanos(duration: Duration) -> u64 {
+pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 

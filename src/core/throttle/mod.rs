@@ -6,9 +6,9 @@ mod rejections;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub(crate) use bucket::{TokenBucket, nanos};
-pub(crate) use queue::FairQueue;
-pub(crate) use rejections::{Limit, rejections};
+pub use bucket::{TokenBucket, nanos};
+pub use queue::FairQueue;
+pub use rejections::{Limit, rejections};
 
 /// The client prefix that limits are accounted to: the address's IPv4 /24 or IPv6 /56.
 pub fn network_of(client: IpAddr) -> [u8; 8] {

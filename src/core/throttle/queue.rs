@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 /// A client's first item waits for at most one item of each other client, however many those have queued.
-pub(crate) struct FairQueue<C, T> {
+pub struct FairQueue<C, T> {
     per_client: usize,
     /// No backlog is empty.
     backlogs: BTreeMap<C, VecDeque<T>>,

@@ -6,7 +6,7 @@ macro_rules! limits {
     ($($variant:ident $label:literal,)+) => {
         /// A local limit. `docs/metrics.md` describes each one.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        pub(crate) enum Limit { $($variant,)+ }
+        pub enum Limit { $($variant,)+ }
 
         /// Metric label values, indexed by [`Limit`].
         const LABELS: &[&str] = &[$($label,)+];
@@ -57,7 +57,7 @@ impl Limit {
 }
 
 /// Each limit's label and its rejections since the process started.
-pub(crate) fn rejections() -> impl Iterator<Item = (&'static str, u64)> {
+pub fn rejections() -> impl Iterator<Item = (&'static str, u64)> {
     let total = |index: usize| SHARDS.iter().map(|shard| shard.0[index].load(Ordering::Relaxed)).sum::<u64>();
     LABELS.iter().enumerate().map(move |(index, &label)| (label, total(index)))
 }

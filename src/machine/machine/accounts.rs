@@ -1,21 +1,21 @@
-//! What ACME accounts ask for beside certificates ([`crate::ca::acme`]): that a challenge which they have met be
+//! What ACME accounts ask for beside certificates ([`torrens_registry::ca::acme`]): that a challenge which they have met be
 //! remembered, and another key.
 
 use std::sync::Arc;
 
 use super::orders::{texts, title_of};
 use super::{Executed, Machine, Moment};
-use crate::ca::acme::authorization::ChallengeRecord;
-use crate::ca::acme::{Account, Authorization, ChallengeResponse, KeyChange};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::Directory;
-use crate::directory::refusal::Refusal;
-use crate::directory::title::Title;
-use crate::replica::account_keys::Holder;
-use crate::replica::outcome::{Accepted, Outcome};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::account_keys::Holder;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::authorization::ChallengeRecord;
+use torrens_registry::ca::acme::{Account, Authorization, ChallengeResponse, KeyChange};
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::title::Title;
+use torrens_registry::protocol::outcome::{Accepted, Outcome};
+use torrens_zone::name::Name;
 
 impl Machine {
     pub(super) fn execute_response(
@@ -37,11 +37,8 @@ impl Machine {
     }
 
     /// The title whose records meet the challenge, if that is so.
-    pub(in crate::replica) fn check_response(
-        &self,
-        response: &ChallengeResponse,
-        now: Timestamp,
-    ) -> Result<&Arc<Title>, Refusal> {
+    #[doc(hidden)]
+    pub fn check_response(&self, response: &ChallengeResponse, now: Timestamp) -> Result<&Arc<Title>, Refusal> {
         let ChallengeResponse { account, key, authorization, record, .. } = response;
         check_validity(authorization.until, now)?;
         self.account_keys.check(account, key.as_ref())?;
@@ -73,7 +70,8 @@ impl Machine {
     }
 
     /// The title for which the account has a certificate, if it may have the key.
-    pub(in crate::replica) fn check_key_change(&self, change: &KeyChange, now: Timestamp) -> Result<&Name, Refusal> {
+    #[doc(hidden)]
+    pub fn check_key_change(&self, change: &KeyChange, now: Timestamp) -> Result<&Name, Refusal> {
         let KeyChange { account, key, new, place } = change;
         check_validity(place.until, now)?;
         self.account_keys.check(account, key.as_ref())?;

@@ -1,13 +1,13 @@
-//! Titles whose terms are over ([`crate::directory::expiry`]): some of them in each commit, however many there are.
+//! Titles whose terms are over ([`torrens_registry::directory::expiry`]): some of them in each commit, however many there are.
 //!
 //! A million that end together would hold up more than the commit. Each takes room in a version of its zone, where the
 //! oldest and smallest changes go first, and owners' would come after all of them. So there are never more on their way
 //! to a version than leave room for those.
 
 use super::{Executed, Machine};
-use crate::directory::apply::Revocation;
 use crate::limits::{MAX_NAMES_ENDED, MAX_WAITING_WHILE_ENDING};
-use crate::replica::progress::Progress;
+use torrens_registry::directory::apply::Revocation;
+use torrens_registry::protocol::progress::Progress;
 
 impl Machine {
     /// Ends what is to be ended by now, of each zone as much as of every other one.

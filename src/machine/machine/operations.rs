@@ -3,36 +3,36 @@
 use std::sync::Arc;
 
 use super::{Executed, Machine, Moment, since_rules};
-use crate::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
-use crate::ca::{self, Issuable};
-use crate::committee::ReplicaId;
-use crate::crypto::coin::CoinValue;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::apply::{Applied, CertificateRequest, Change};
-use crate::directory::decide::{admit, decide, read};
-use crate::directory::operation::{SignedOperation, VerifiedOperation};
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::{
-    NotUpgraded, WITH_ACME, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_REVOCATION, WITH_SIG0, WITH_UNPROVEN_SHARES,
-    WITH_WHOLE_WEEKS,
-};
-use crate::directory::terms::change::{ApprovedTerms, TermsChange};
-use crate::directory::title::HistoryEntry;
-use crate::directory::update::SignedUpdate;
 use crate::limits::{
     CERTIFICATE_DAYS, CERTIFICATE_VALIDITY_S, COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_CREDITED,
     MAX_DOUBTFUL_OPERATIONS, MAX_OPERATION, SAME_TIME_COMMITS,
 };
-use crate::mutants::{Mutant, planted};
-use crate::replica::certificates::uses_of;
-use crate::replica::envelope::operation_of;
-use crate::replica::outcome::{self, Accepted, Outcome};
-use crate::replica::progress::Progress;
-use crate::replica::sealed::Ticket;
-use crate::signing::KeyId;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::sealed::Ticket;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
+use torrens_registry::ca::{self, Issuable};
+use torrens_registry::directory::apply::{Applied, CertificateRequest, Change};
+use torrens_registry::directory::decide::{admit, decide, read};
+use torrens_registry::directory::operation::{SignedOperation, VerifiedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{
+    NotUpgraded, WITH_ACME, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_REVOCATION, WITH_SIG0, WITH_UNPROVEN_SHARES,
+    WITH_WHOLE_WEEKS,
+};
+use torrens_registry::directory::terms::change::{ApprovedTerms, TermsChange};
+use torrens_registry::directory::title::HistoryEntry;
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::protocol::envelope::operation_of;
+use torrens_registry::protocol::outcome::{self, Accepted, Outcome};
+use torrens_registry::protocol::progress::Progress;
+use torrens_registry::protocol::uses_of;
+use torrens_registry::signing::KeyId;
+use torrens_zone::name::Name;
 
 impl Machine {
     /// Executes what was in an envelope. Its outcome is kept under both digests: that of the operation, which its owner

@@ -1,26 +1,26 @@
-//! Orders that ACME clients finalized ([`crate::ca::acme`]): whether their accounts may have these certificates, by the
+//! Orders that ACME clients finalized ([`torrens_registry::ca::acme`]): whether their accounts may have these certificates, by the
 //! state as it is then.
 
 use std::sync::Arc;
 
 use super::{Executed, Machine, Moment};
-use crate::ca::acme::consent::{self, Consents};
-use crate::ca::acme::{Account, Finalization};
-use crate::ca::{self, Issuable};
-use crate::committee::ReplicaId;
-use crate::crypto::coin::CoinValue;
-use crate::crypto::digest::Digest;
-use crate::directory::Directory;
-use crate::directory::decide::check_certificate;
-use crate::directory::refusal::Refusal;
-use crate::directory::rrsets::Rrsets;
-use crate::directory::rules::{WITH_ACME, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES};
-use crate::directory::title::Title;
-use crate::replica::authorizations::Authorizations;
-use crate::replica::outcome::{Accepted, Outcome};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use crate::authorizations::Authorizations;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::consent::{self, Consents};
+use torrens_registry::ca::acme::{Account, Finalization};
+use torrens_registry::ca::{self, Issuable};
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::decide::check_certificate;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rrsets::Rrsets;
+use torrens_registry::directory::rules::{WITH_ACME, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES};
+use torrens_registry::directory::title::Title;
+use torrens_registry::protocol::outcome::{Accepted, Outcome};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 impl Machine {
     pub(super) fn execute_order(
@@ -37,11 +37,7 @@ impl Machine {
     }
 
     /// The title that the order is for, if it was not finalized before and the account may order.
-    pub(in crate::replica) fn check_order(
-        &self,
-        finalization: &Finalization,
-        now: Timestamp,
-    ) -> Result<&Arc<Title>, Refusal> {
+    pub(crate) fn check_order(&self, finalization: &Finalization, now: Timestamp) -> Result<&Arc<Title>, Refusal> {
         let order = finalization.order();
         if self.certificates.of_order(&order.digest()).is_some() {
             return Err(Refusal::OrderFinalized);
@@ -64,18 +60,16 @@ impl Machine {
 
     /// The title for which a certificate would be signed now: all that [`Self::judge_order`] asks for. Strangers send
     /// orders, and what is refused only after it was ordered is its carrier's to answer for.
-    pub(in crate::replica) fn would_finalize(
-        &self,
-        finalization: &Finalization,
-        now: Timestamp,
-    ) -> Result<&Arc<Title>, Refusal> {
+    #[doc(hidden)]
+    pub fn would_finalize(&self, finalization: &Finalization, now: Timestamp) -> Result<&Arc<Title>, Refusal> {
         let title = self.check_order(finalization, now)?;
         self.ordered(finalization, title, &CoinValue::UNKNOWN)?;
         Ok(title)
     }
 
     /// How many certificates of a title wait for their signature.
-    pub(in crate::replica) fn certificates_waiting(&self, title: &Name) -> usize {
+    #[doc(hidden)]
+    pub fn certificates_waiting(&self, title: &Name) -> usize {
         self.certificates.waiting_of(title)
     }
 
@@ -106,7 +100,8 @@ impl Machine {
 }
 
 /// The first rules that know such an order. By earlier ones, it cannot be read.
-pub(in crate::replica) fn since_rules(finalization: &Finalization) -> u16 {
+#[doc(hidden)]
+pub fn since_rules(finalization: &Finalization) -> u16 {
     match (finalization.key(), finalization.order().days) {
         _ if finalization.order().uses.is_some() => WITH_ONE_SIDED_CERTIFICATES,
         (Some(_), _) => WITH_CHALLENGES,

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use super::{Executed, Machine, Moment};
-use crate::ca::acme::revocation::{Revocation, Signer};
-use crate::ca::certificate::subject;
-use crate::ca::crl::{Reason, Serial, serial_of};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::apply;
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::WITH_REVOCATION;
-use crate::replica::outcome::Outcome;
-use crate::replica::revocations::Revoked;
-use crate::rows::Row;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::revocations::Revoked;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Row;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::revocation::{Revocation, Signer};
+use torrens_registry::ca::certificate::subject;
+use torrens_registry::ca::crl::{Reason, Serial, serial_of};
+use torrens_registry::directory::apply;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_REVOCATION;
+use torrens_registry::protocol::outcome::Outcome;
+use torrens_zone::name::Name;
 
 impl Machine {
     /// When there is to be another list of revoked certificates.
@@ -101,11 +101,8 @@ impl Machine {
 
     /// The certificate that is meant, if whoever signed may revoke it: the account that ordered it, one that may order
     /// for all its names, or the holder of its key.
-    pub(in crate::replica) fn check_acme_revocation(
-        &self,
-        revocation: &Revocation,
-        now: Timestamp,
-    ) -> Result<Serial, Refusal> {
+    #[doc(hidden)]
+    pub fn check_acme_revocation(&self, revocation: &Revocation, now: Timestamp) -> Result<Serial, Refusal> {
         let der = revocation.certificate();
         let serial = serial_of(der).ok_or(Refusal::NoSuchCertificate)?;
         let found = self.certificates.find(&serial).map(|(position, ..)| position);

@@ -2,17 +2,17 @@
 //! whether it would be accepted.
 
 use super::Machine;
-use crate::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
-use crate::committee::ReplicaId;
-use crate::crypto::coin::CoinValue;
-use crate::directory::decide::{Context, admit, decide};
-use crate::directory::operation::VerifiedOperation;
-use crate::directory::refusal::Refusal;
-use crate::directory::terms::change::ApprovedTerms;
-use crate::directory::update::SignedUpdate;
-use crate::replica::growth::Growth;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::growth::Growth;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
+use torrens_registry::directory::decide::{Context, admit, decide};
+use torrens_registry::directory::operation::VerifiedOperation;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::terms::change::ApprovedTerms;
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_zone::name::Name;
 
 impl Machine {
     /// Whether the zone of this operation has room for it if a block of `carrier` brings it at `now`: it need not grow
@@ -22,7 +22,8 @@ impl Machine {
     }
 
     /// The same, if so many others that the zone has to grow for are to come first.
-    pub(in crate::replica) fn has_room_beside(
+    #[doc(hidden)]
+    pub fn has_room_beside(
         &self,
         others: usize,
         carrier: ReplicaId,
@@ -48,25 +49,22 @@ impl Machine {
 
     /// From when on a zone can grow for what a block of `carrier` brings, if so many others come first; any zone, if
     /// none is named.
-    pub(in crate::replica) fn room_from(
-        &self,
-        zone: Option<&Name>,
-        others: usize,
-        carrier: ReplicaId,
-        now: Timestamp,
-    ) -> Timestamp {
+    #[doc(hidden)]
+    pub fn room_from(&self, zone: Option<&Name>, others: usize, carrier: ReplicaId, now: Timestamp) -> Timestamp {
         let of_zone = |(_, growth): (&Name, &Growth)| growth.room_from(carrier, others, now);
         let zones = self.growth.iter().filter(|(apex, _)| zone.is_none_or(|zone| zone == *apex));
         zones.map(of_zone).min().unwrap_or(now)
     }
 
-    /// Whether a replica that carried much in vain lately should look at what it proposes ([`crate::replica::carriers`]).
-    pub(in crate::replica) fn is_pressed(&self, carrier: ReplicaId, now: Timestamp) -> bool {
+    /// Whether a replica that carried much in vain lately should look at what it proposes ([`crate::carriers`]).
+    #[doc(hidden)]
+    pub fn is_pressed(&self, carrier: ReplicaId, now: Timestamp) -> bool {
         self.carriers.is_pressed(carrier, now)
     }
 
     /// Whether the operation in these bytes would be accepted now, in a block of `carrier`.
-    pub(in crate::replica) fn would_accept(&self, bytes: &[u8], carrier: ReplicaId, now: Timestamp) -> bool {
+    #[doc(hidden)]
+    pub fn would_accept(&self, bytes: &[u8], carrier: ReplicaId, now: Timestamp) -> bool {
         if let Some(upgrade) = self.rules.read(bytes) {
             return upgrade.is_ok();
         }
@@ -96,7 +94,8 @@ impl Machine {
     }
 
     /// Whether this operation would be accepted now.
-    pub(in crate::replica) fn check_next(&self, verified: &VerifiedOperation, now: Timestamp) -> Result<(), Refusal> {
+    #[doc(hidden)]
+    pub fn check_next(&self, verified: &VerifiedOperation, now: Timestamp) -> Result<(), Refusal> {
         let change = decide(&self.directory, verified, self.context(now))?;
         if let Some(asked) = change.certificate() {
             self.asked(asked, &CoinValue::UNKNOWN)?;

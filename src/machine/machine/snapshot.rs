@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use imbl::OrdMap;
 
 use super::Machine;
-use crate::directory::Directory;
-use crate::directory::rules::Rules;
-use crate::replica::account_keys::AccountKeys;
-use crate::replica::authorizations::Authorizations;
-use crate::replica::certificates::Certificates;
-use crate::replica::outcome::Outcomes;
-use crate::replica::progress::Progress;
-use crate::replica::revocations::Revocations;
-use crate::replica::time_stamps::TimeStamps;
-use crate::store::view::View;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::account_keys::AccountKeys;
+use crate::authorizations::Authorizations;
+use crate::certificates::Certificates;
+use crate::revocations::Revocations;
+use crate::time_stamps::TimeStamps;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::rules::Rules;
+use torrens_registry::protocol::outcome::Outcomes;
+use torrens_registry::protocol::progress::Progress;
+use torrens_zone::name::Name;
+use torrens_zone::view::View;
 
 /// Everything a reader may see at a height; cheap to clone.
 #[derive(Clone)]

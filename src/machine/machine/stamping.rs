@@ -1,13 +1,13 @@
-//! Queries for time-stamps ([`crate::replica::time_stamps`]): each has a place in the order, and no outcome but its
+//! Queries for time-stamps ([`crate::time_stamps`]): each has a place in the order, and no outcome but its
 //! token.
 
 use super::{Executed, Machine, Moment};
-use crate::ca::time_stamp::Request;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::rules::WITH_TIME_STAMPS;
-use crate::replica::outcome;
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::time_stamp::Request;
+use torrens_registry::directory::rules::WITH_TIME_STAMPS;
+use torrens_registry::protocol::outcome;
 
 impl Machine {
     /// Whether `bytes` are meant to be such a query, by rules that know them.
@@ -16,7 +16,8 @@ impl Machine {
     }
 
     /// Whether one more may wait that a block of `carrier` brings at `now`.
-    pub(in crate::replica) fn may_stamp(&self, carrier: ReplicaId, now: Timestamp) -> bool {
+    #[doc(hidden)]
+    pub fn may_stamp(&self, carrier: ReplicaId, now: Timestamp) -> bool {
         let validity = self.authority.validity();
         self.time_stamps.has_room(carrier) && (validity.not_before()..validity.not_after()).contains(&now.seconds())
     }

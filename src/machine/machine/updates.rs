@@ -1,14 +1,14 @@
-//! DNS updates that their owners signed ([`crate::directory::update::signed`]), by the state as it is then.
+//! DNS updates that their owners signed ([`torrens_registry::directory::update::signed`]), by the state as it is then.
 
 use std::sync::Arc;
 
 use super::{Executed, Machine, Moment};
-use crate::committee::ReplicaId;
-use crate::directory::refusal::Refusal;
-use crate::directory::update::SignedUpdate;
-use crate::directory::update::signed::Decided;
-use crate::replica::outcome::{Accepted, Outcome};
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaId;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::directory::update::signed::Decided;
+use torrens_registry::protocol::outcome::{Accepted, Outcome};
 
 impl Machine {
     /// None if it counts only later: whoever has it ordered before its time does not make it void.
@@ -35,7 +35,8 @@ impl Machine {
     }
 
     /// Whether the zone has room for it, beside so many others that it has to grow for.
-    pub(in crate::replica) fn has_room_for_update(
+    #[doc(hidden)]
+    pub fn has_room_for_update(
         &self,
         others: usize,
         carrier: ReplicaId,

@@ -4,15 +4,15 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Ballot, Candidate, Part, Vote, is_newer};
-use crate::committee::ReplicaId;
-use crate::directory::Directory;
-use crate::directory::primary::{Changes, ContentError};
 use crate::limits::{
     MAX_CHANGE_PARTS_PER_BLOCK, MAX_CHANGES, MAX_VOTES_PER_BLOCK, MAX_VOTES_PER_ZONE, REPROPOSE_ROUNDS,
 };
-use crate::replica::machine::Machine;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
+use crate::machine::Machine;
+use torrens_core::committee::ReplicaId;
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::primary::{Changes, ContentError};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
 
 /// Why a transferred zone is not voted for.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -41,7 +41,8 @@ pub enum NotVotedFor {
 pub struct LocalTransfers {
     zones: BTreeMap<Name, Transferred>,
     /// What a corrupt replica says in its next block.
-    #[cfg(test)]
+    #[cfg(any(test, debug_assertions))]
+    #[doc(hidden)]
     pub invented: (Vec<Vote>, Vec<Part>),
 }
 
@@ -116,7 +117,7 @@ impl LocalTransfers {
 
     /// Whether a round is due for a vote that does not count yet, or for parts that are missing and held here.
     pub fn wants_round(&self, machine: &Machine, me: ReplicaId) -> bool {
-        #[cfg(test)]
+        #[cfg(any(test, debug_assertions))]
         if !self.invented.0.is_empty() || !self.invented.1.is_empty() {
             return true;
         }
@@ -130,7 +131,7 @@ impl LocalTransfers {
     /// The votes for the next block; again those that are not ordered a while later.
     pub fn votes(&mut self, machine: &Machine, me: ReplicaId, round: u64) -> Vec<Vote> {
         let mut votes = Vec::new();
-        #[cfg(test)]
+        #[cfg(any(test, debug_assertions))]
         votes.append(&mut self.invented.0);
         for (name, it) in &mut self.zones {
             let Some(ballot) = machine.ballot(name) else { continue };
@@ -148,7 +149,7 @@ impl LocalTransfers {
     /// before.
     pub fn parts(&mut self, machine: &Machine, me: ReplicaId, round: u64, mut room: usize) -> Vec<Part> {
         let mut parts = Vec::new();
-        #[cfg(test)]
+        #[cfg(any(test, debug_assertions))]
         parts.append(&mut self.invented.1);
         for (name, it) in &mut self.zones {
             let Some(ballot) = machine.ballot(name) else { continue };

@@ -6,7 +6,7 @@
 //! Every replica therefore transfers the zone itself, with its own key:
 //!
 //! 1. A replica compares the transferred zone with the replicated state and splits the changes
-//!    ([`crate::directory::primary::Changes`]) into parts. In its next block it **votes** for the primary's serial, the
+//!    ([`torrens_registry::directory::primary::Changes`]) into parts. In its next block it **votes** for the primary's serial, the
 //!    digests of the parts, and the number of versions applied so far, because changes apply to only one base version.
 //! 2. A **candidate** with f + 1 votes was transferred by at least one correct replica. If there are several, the one
 //!    with the newest serial is chosen.
@@ -48,7 +48,8 @@
 //! The published serial differs from the primary's, because signature renewals and heartbeats also create versions. The
 //! primary's serials only order the primary's own versions.
 
-pub(super) mod local_transfers;
+#[doc(hidden)]
+pub mod local_transfers;
 #[cfg(test)]
 mod tests;
 
@@ -58,15 +59,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::genesis::GenesisZone;
-use crate::codec;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::{Digest, hash};
-use crate::directory::Directory;
-use crate::directory::primary::{Changes, ContentError, Update};
 use crate::limits::{CHANGE_PART, MAX_CHANGE_PARTS, MAX_CHANGES, MAX_META_ROW, MAX_VOTES_PER_ZONE};
-use crate::mutants::{Mutant, planted};
-use crate::rows::{Row, Table};
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table};
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::primary::{Changes, ContentError, Update};
+use torrens_zone::name::Name;
 
 /// What a replica says that it has transferred.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

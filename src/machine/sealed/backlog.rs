@@ -11,13 +11,13 @@ use serde::{Deserialize, Serialize};
 
 use super::super::primary::{Part, Vote};
 use super::Ticket;
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::coin::CoinValue;
 use crate::limits::{BACKLOG_BLOCK_OVERHEAD, MAX_BACKLOG_BYTES, MAX_REPLICAS};
-use crate::rows::{Row, Table, TableRows};
-use crate::signing::{NonceBatch, ShareEntry};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::signing::{NonceBatch, ShareEntry};
 
 /// What is executed of a commit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ pub struct HeldBlock {
     pub nonces: Option<NonceBatch>,
     pub shares: Vec<ShareEntry>,
     pub sealed: Vec<Ticket>,
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     pub operations: Vec<Vec<u8>>,
     pub votes: Vec<Vote>,
     pub parts: Vec<Part>,

@@ -5,7 +5,7 @@
 //! ciphertexts. Replicas release decryption shares, in their next blocks, only once a ciphertext's position is fixed.
 //! Valid shares from f + 1 replicas decrypt it.
 //!
-//! - A ciphertext ([`super::envelope`]) is validated before it counts as ordered. Otherwise a chosen-ciphertext attack
+//! - A ciphertext ([`torrens_registry::protocol::envelope`]) is validated before it counts as ordered. Otherwise a chosen-ciphertext attack
 //!   could reveal other clients' operations. An invalid ciphertext gets no ticket and no share. It is evidence against
 //!   the block's author, since correct replicas validate on admission.
 //! - A valid ciphertext gets the next *ticket* where it is first ordered, whoever proposed it. Later copies are
@@ -50,13 +50,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::envelope::{Envelope, digest_of_bytes};
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::bls::sealing::NotOpened;
-use crate::crypto::bls::{Ciphertext, DecryptionShare, SealingPublic, VerifiedCiphertext};
-use crate::crypto::digest::Digest;
 use crate::limits::{MAX_CHECKED_ENVELOPES, MAX_SEALED_WAITING};
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::sealing::NotOpened;
+use torrens_core::crypto::bls::{Ciphertext, DecryptionShare, SealingPublic, VerifiedCiphertext};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_registry::protocol::envelope::{Envelope, digest_of_bytes};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

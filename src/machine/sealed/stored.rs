@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Sealed, State, Ticket, Waiting};
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::bls::{DecryptionShare, SealingPublic};
 use crate::limits::{MAX_ENVELOPE, MAX_META_ROW, MAX_REPLICAS, MAX_SEALED_MESSAGE};
-use crate::replica::envelope;
-use crate::rows::{Row, Table, TableRows};
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::{DecryptionShare, SealingPublic};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_registry::protocol::envelope;
 
 /// Key of the row with the next ticket, in [`Table::Meta`].
 pub const TICKET_ROW: &[u8] = b"sealed";
@@ -18,12 +18,12 @@ pub const TICKET_ROW: &[u8] = b"sealed";
 #[derive(Serialize, Deserialize)]
 struct StoredTicket {
     author: ReplicaId,
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     envelope: Vec<u8>,
     shares: BTreeMap<ReplicaId, DecryptionShare>,
     bad: ReplicaSet,
     /// Once it is opened.
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     message: Option<Vec<u8>>,
 }
 

@@ -6,15 +6,15 @@ use rand_core::SeedableRng;
 use super::backlog::{Backlog, Held, HeldBlock};
 use super::stored::TICKET_ROW;
 use super::*;
-use crate::codec;
-use crate::committee::Committee;
-use crate::crypto::bls::SealingSecret;
-use crate::crypto::bls::sealing;
-use crate::crypto::coin::CoinValue;
 use crate::limits::MAX_BACKLOG_BYTES;
-use crate::replica::envelope;
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::Committee;
+use torrens_core::crypto::bls::SealingSecret;
+use torrens_core::crypto::bls::sealing;
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::protocol::envelope;
 
 struct Scene {
     key: SealingPublic,

@@ -16,15 +16,15 @@ use serde::{Deserialize, Serialize};
 
 use super::stored::{version_key, within};
 use super::{AHEAD, ZoneMachine, unsigned};
-use crate::codec;
-use crate::crypto::ed25519::Signature;
-use crate::directory::Directory;
 use crate::limits::{MAX_GENESIS, MAX_META_ROW, MAX_PASSES_AHEAD, SIGNATURES_AHEAD};
-use crate::rows::{Row, Table, TableRows};
-use crate::signing::{Scheduler, TaskId, rrsig};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::Directory;
+use torrens_registry::signing::{Scheduler, TaskId, rrsig};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// What is signed ahead of one title.
 pub(super) struct Ahead {

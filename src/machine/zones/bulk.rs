@@ -1,9 +1,9 @@
-//! The first version of a large zone: signed in bulks ([`crate::signing::bulk`]), and put together as these come.
+//! The first version of a large zone: signed in bulks ([`torrens_registry::signing::bulk`]), and put together as these come.
 //!
 //! Nothing of it is shown before it is whole, and nothing was before. So whatever is signed takes its place in the
 //! zone, and has the row that it will keep, at once: neither has to be made of half a million others in one step, and
 //! what is to be signed is in memory once. The SOA record is signed by itself and comes last: rows of a zone without
-//! one are of a first version that is not whole ([`super::super::published`]).
+//! one are of a first version that is not whole (`torrens_replica::published`).
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,16 +11,16 @@ use std::sync::Arc;
 
 use super::stored::{plan_key, signed_key, version_key};
 use super::{Due, Plan, Put, Version, ZoneMachine, unsigned};
-use crate::codec;
-use crate::crypto::ed25519::Signature;
 use crate::limits::{BULK_FROM, BULK_SIGNATURES, MAX_BULKS_AT_ONCE, MAX_META_ROW};
-use crate::rows::{Row, Table};
-use crate::signing::bulk::Joined;
-use crate::signing::renewal::Renewals;
-use crate::signing::version::VersionPlan;
-use crate::signing::{Scheduler, TaskId};
-use crate::zone::rrset::Rrset;
-use crate::zone::signed::{SignedRrset, SignedZone};
+use torrens_core::codec;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::rows::{Row, Table};
+use torrens_registry::signing::bulk::Joined;
+use torrens_registry::signing::renewal::Renewals;
+use torrens_registry::signing::version::VersionPlan;
+use torrens_registry::signing::{Scheduler, TaskId};
+use torrens_zone::rrset::Rrset;
+use torrens_zone::signed::{SignedRrset, SignedZone};
 
 /// In the place of an index in the plan: the number of a bulk.
 const BULK: u32 = 1 << 30;
@@ -100,7 +100,7 @@ impl ZoneMachine {
     }
 
     /// Asks for the next bulks, if few are under way.
-    pub(in crate::replica) fn ask_in_bulk(&mut self, scheduler: &mut Scheduler) -> Vec<Row> {
+    pub(crate) fn ask_in_bulk(&mut self, scheduler: &mut Scheduler) -> Vec<Row> {
         let mut rows = Vec::new();
         let Some(Version { plan, waiting, growing: Some(growing), .. }) = &mut self.version else { return rows };
         while waiting.len() < MAX_BULKS_AT_ONCE && growing.asked < growing.ends.len() {
@@ -119,7 +119,7 @@ impl ZoneMachine {
     }
 
     /// Takes the signatures of `task`, if it is one of this zone's bulks.
-    pub(in crate::replica) fn signed_in_bulk(&mut self, task: TaskId, signatures: &[u8]) -> Option<Vec<Row>> {
+    pub(crate) fn signed_in_bulk(&mut self, task: TaskId, signatures: &[u8]) -> Option<Vec<Row>> {
         let Some(Version { plan, waiting, growing: Some(growing), .. }) = &mut self.version else { return None };
         let index = *waiting.get(&task).filter(|index| **index >= BULK)?;
         waiting.remove(&task);

@@ -1,4 +1,4 @@
-//! The version that is being signed, as soon as its signatures are known ([`crate::signing::early`]).
+//! The version that is being signed, as soon as its signatures are known ([`torrens_registry::signing::early`]).
 //!
 //! What a version puts and deletes is fixed when it starts, so questions are answered from it at once, one round after
 //! its start instead of one or two orderings. They may get an RRSIG that in the end is not the one that is published,
@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Version, ZoneMachine, zonemd};
-use crate::mutants::{Mutant, planted};
-use crate::signing::{Assignment, Scheduler, TaskId};
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{RrsetRef, SignedZone};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_registry::signing::{Assignment, Scheduler, TaskId};
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{RrsetRef, SignedZone};
 
 /// What a version will be.
 pub(super) struct Foreseen {
@@ -36,7 +36,7 @@ impl ZoneMachine {
 
     /// Makes what the next version will be, if its signatures are known now and were not before. Gives what the
     /// digest's signers are asked, if it is to have one.
-    pub(in crate::replica) fn foresee(&mut self, scheduler: &Scheduler) -> Option<Vec<Assignment>> {
+    pub(crate) fn foresee(&mut self, scheduler: &Scheduler) -> Option<Vec<Assignment>> {
         let version = self.version.as_ref().filter(|version| version.digested.is_none())?;
         if self.foreseen.is_some() || self.published.serial().is_none() {
             return None;

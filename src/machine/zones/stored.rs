@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use super::bulk::Growing;
 use super::{AHEAD, Plan, Version, ZoneMachine};
-use crate::codec;
 use crate::limits::{MAX_GENESIS, MAX_META_ROW};
-use crate::rows::TableRows;
-use crate::signing::renewal::Renewals;
-use crate::time::Timestamp;
-use crate::zone::differences::Differences;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
+use torrens_core::codec;
+use torrens_core::rows::TableRows;
+use torrens_core::time::Timestamp;
+use torrens_registry::signing::renewal::Renewals;
+use torrens_zone::differences::Differences;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::SignedZone;
 
 impl ZoneMachine {
     /// Reads back what was stored of this zone.
-    pub(in crate::replica) fn load(
+    pub(crate) fn load(
         &mut self,
         meta: &BTreeMap<Vec<u8>, Vec<u8>>,
         published: Arc<SignedZone>,
@@ -99,7 +99,7 @@ pub(super) fn within<'a>(rows: &'a TableRows, apex: &'a Name) -> impl Iterator<I
     rows.iter().filter_map(|(key, value)| Some((key.strip_prefix(apex.as_wire())?, value)))
 }
 
-/// Of [`crate::rows::Table::Signed`].
+/// Of [`torrens_core::rows::Table::Signed`].
 pub fn signed_key(apex: &Name, name: &Name, rtype: Rtype) -> Vec<u8> {
     [apex.as_wire(), name.as_wire(), &rtype.0.to_be_bytes()].concat()
 }

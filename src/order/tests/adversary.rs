@@ -438,9 +438,9 @@ fn answers_to_other_questions_or_by_nobody_do_not_count() {
     let other = Question { asker: r(2), ..question };
     assert_eq!(startup.receive(&keys.fresh(r(1)).answer_start(other)), Err(AnswerFault::Question));
     assert_eq!(startup.receive(&keys.fresh(r(0)).answer_start(question)), Err(AnswerFault::Answerer(r(0))));
-    let mut bytes = crate::codec::encode(&keys.fresh(r(1)).answer_start(question));
+    let mut bytes = torrens_core::codec::encode(&keys.fresh(r(1)).answer_start(question));
     *bytes.last_mut().unwrap() ^= 1;
-    let forged = crate::codec::decode(&bytes, 1000).unwrap();
+    let forged = torrens_core::codec::decode(&bytes, 1000).unwrap();
     assert_eq!(startup.receive(&forged), Err(AnswerFault::Signature(r(1))));
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::rows::Table;
+use torrens_core::rows::Table;
 
 #[derive(Clone)]
 pub enum Write {

@@ -10,7 +10,7 @@ use rand_core::RngCore;
 use super::checks::Failure;
 use super::world::Entry;
 use super::*;
-use crate::crypto::coin::CoinShare;
+use torrens_core::crypto::coin::CoinShare;
 
 const ROUNDS: u64 = 22;
 const GRAPHS: u64 = 6;
@@ -40,7 +40,8 @@ pub fn run(seed: u64) {
 }
 
 /// What is committed of some graphs, for the frozen rules.
-pub(crate) fn committed() -> String {
+#[doc(hidden)]
+pub fn committed() -> String {
     let line = |seed| {
         let log = Graph::draw(seed).show(1);
         format!("graph {seed}: {} commits, {:?}\n", log.len(), hash("log", &[format!("{log:?}").as_bytes()]))

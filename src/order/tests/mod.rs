@@ -9,7 +9,8 @@ mod corrupt;
 mod disk;
 mod endurance;
 mod fair;
-pub(crate) mod graphs;
+#[doc(hidden)]
+pub mod graphs;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 mod network;
@@ -27,9 +28,9 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 
 use super::*;
-use crate::committee::Committee;
-use crate::crypto::coin::{self, CoinSecret};
-use crate::crypto::digest::hash;
+use torrens_core::committee::Committee;
+use torrens_core::crypto::coin::{self, CoinSecret};
+use torrens_core::crypto::digest::hash;
 
 /// A committee with its keys.
 pub(super) struct Keys {
@@ -86,7 +87,8 @@ impl Keys {
 }
 
 /// A block for tests that need one to pass on.
-pub(crate) fn some_block(round: u64, author: ReplicaId) -> (Arc<OrderPublic>, Arc<VerifiedBlock>) {
+#[doc(hidden)]
+pub fn some_block(round: u64, author: ReplicaId) -> (Arc<OrderPublic>, Arc<VerifiedBlock>) {
     let keys = Keys::new(4, WaveLength::Four, 60);
     let parents: Vec<BlockRef> = keys
         .public

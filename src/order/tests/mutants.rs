@@ -1,4 +1,4 @@
-//! Runs of the order alone in which planted bugs ([`crate::mutants`]) are looked for: the ordinary ones.
+//! Runs of the order alone in which planted bugs ([`torrens_core::mutants`]) are looked for: the ordinary ones.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

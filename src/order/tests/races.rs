@@ -76,7 +76,7 @@ struct Race<'a> {
     made: u64,
     queue: BTreeMap<(u64, u64), Event>,
     orders: Vec<Order>,
-    shares: Vec<crate::crypto::coin::CoinShare>,
+    shares: Vec<torrens_core::crypto::coin::CoinShare>,
     victim: ReplicaId,
     competitor: ReplicaId,
     /// Near to the competitor, and corrupt if it is.

@@ -280,7 +280,7 @@ fn recommitted(keys: &Keys, blocks: &[Arc<VerifiedBlock>], done: &[Commit]) -> V
     for row in done.iter().flat_map(|commit| &commit.rows) {
         rows.insert((row.table, row.key.clone()), row.value.clone().unwrap());
     }
-    let cursor = rows.remove(&(crate::rows::Table::Meta, CURSOR_KEY.to_vec()));
+    let cursor = rows.remove(&(torrens_core::rows::Table::Meta, CURSOR_KEY.to_vec()));
     let settled = rows.into_iter().map(|((_, key), value)| (key, value)).collect();
     let mut recovered = Recovered::from_rows(10_000, cursor.as_deref(), &settled).unwrap();
     for block in blocks {

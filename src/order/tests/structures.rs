@@ -5,7 +5,7 @@ use super::network::Schedule;
 use super::simulation::run;
 use super::world::Behaviour;
 use super::*;
-use crate::committee::FailProne;
+use torrens_core::committee::FailProne;
 
 fn committee(n: usize, family: &str) -> Committee {
     Committee::general(n, FailProne::parse(family, &|_| None).unwrap()).unwrap()
@@ -21,7 +21,7 @@ fn sixteen() -> Committee {
 }
 
 /// All members of `failed` behave in ways drawn by the seed, silent ones among them.
-fn survives(committee: &Committee, failed: crate::committee::ReplicaSet, seed: u64, schedule: Schedule) {
+fn survives(committee: &Committee, failed: torrens_core::committee::ReplicaSet, seed: u64, schedule: Schedule) {
     let ways = [Behaviour::Dead, Behaviour::Equivocate, Behaviour::Withhold];
     let behaviours: Vec<_> = failed.iter().map(|id| (id.0, ways[(seed as usize + id.index()) % ways.len()])).collect();
     run(seed, Keys::of(committee.clone(), WaveLength::Five, 10_000), schedule, &behaviours, 2);

@@ -11,8 +11,8 @@ use super::disk::{Disk, Write};
 use super::fair::Choices;
 use super::network::{Network, Schedule};
 use super::*;
-use crate::crypto::digest::Digest;
-use crate::rows::Table;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Table;
 
 mod messages;
 
@@ -109,7 +109,9 @@ impl Entry {
             alive: commit.alive,
             blocks: commit.blocks.iter().map(|block| block.reference()).collect(),
             operations: payloads
-                .flat_map(|payload| crate::codec::decode::<Vec<Vec<u8>>>(payload, usize::MAX).unwrap_or_default())
+                .flat_map(|payload| {
+                    torrens_core::codec::decode::<Vec<Vec<u8>>>(payload, usize::MAX).unwrap_or_default()
+                })
                 .collect(),
         }
     }
@@ -492,7 +494,7 @@ impl World {
             return;
         }
         let operations: Vec<Vec<u8>> = state.pool.drain(..).collect();
-        let payload = if operations.is_empty() { Vec::new() } else { crate::codec::encode(&operations) };
+        let payload = if operations.is_empty() { Vec::new() } else { torrens_core::codec::encode(&operations) };
         let effects: Vec<Effect> = order.propose(now, &payload).into_iter().collect();
         self.rounds_made += 1;
         self.perform(replica, effects);

@@ -9,7 +9,7 @@ use x509_cert::name::Name as DistinguishedName;
 use super::encoding::{KEY_IDENTIFIER_LENGTH, octets};
 use super::period::Period;
 use super::uses::Uses;
-use crate::zone::name::Name;
+use torrens_zone::name::Name;
 
 /// The authority, as its certificate has it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::authority::Authority;
 use crate::limits::MAX_SANS;
-use crate::zone::name::Name;
+use torrens_zone::name::Name;
 
 /// A name as a dNSName holds it: lower-case LDH labels (RFC 5890 §2.3.1), no trailing dot, `*` as leftmost label at
 /// most.

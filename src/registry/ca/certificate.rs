@@ -9,11 +9,11 @@ use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoRef};
 
 use super::authority::Authority;
 use super::encoding::{der, sequence, signature_algorithm};
-use crate::crypto::digest::{Digest, Domain};
 use crate::limits::RSA_AUTHORITY_BYTES;
-use crate::text::pem;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::text::pem;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 static NAMES: Domain = Domain::new("torrens v1 names of a certificate");
 

@@ -28,7 +28,7 @@ use super::encoding::{der, extension, signature_algorithm};
 use super::period::{Period, time};
 use super::profile::SERIAL_LENGTH;
 use crate::limits::MAX_CERTIFICATE_TIME_S;
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
 
 /// Why a certificate is revoked (RFC 5280 §5.3.1), as far as its holder can say.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]

@@ -16,7 +16,8 @@ use super::public_key::BadKey;
 
 impl NotIssued {
     /// The text that protocol versions up to 14 store.
-    pub(crate) fn frozen_text(&self) -> String {
+    #[doc(hidden)]
+    pub fn frozen_text(&self) -> String {
         match self {
             Self::Name(error) => name(error),
             Self::Key(error) => key(error),

@@ -21,8 +21,8 @@ use super::crl::{self, Edition};
 use super::encoding::key_identifier;
 use super::profile::Period;
 use super::root::{AuthorityError, AuthorityFacts, RootFacts, period, root_tbs, write_authority};
-use crate::crypto::digest::hash;
 use crate::limits::RSA_AUTHORITY_BYTES;
+use torrens_core::crypto::digest::hash;
 
 /// What a root has signed when its network begins, in DER.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -5,11 +5,12 @@ use x509_cert::der::{self, Decode, Reader, SliceReader};
 use x509_cert::time::Time;
 
 use super::certificate::signed_parts;
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
 
 /// The first and last second in which a signed object is valid.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Lifetime {
+#[doc(hidden)]
+pub struct Lifetime {
     pub not_before: Timestamp,
     pub not_after: Timestamp,
 }

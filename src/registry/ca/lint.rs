@@ -19,8 +19,8 @@ use super::frozen_text::details;
 use super::public_key::{BadKey, KeyType, check_public_key};
 use super::uses::Uses;
 use crate::limits::{CERTIFICATE_BACKDATE_S, MAX_CERTIFICATE_DAYS, MAX_CERTIFICATE_VALIDITY_S, MAX_SANS, MAX_TBS};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// The certificate in these to-be-signed bytes, if it is one from `authority` to another name, or what is wrong with
 /// it: for those whose extensions are always the same.

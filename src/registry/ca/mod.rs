@@ -38,7 +38,8 @@ pub mod csr;
 mod encoding;
 mod frozen_text;
 pub mod issuing;
-pub(crate) mod lifetime;
+#[doc(hidden)]
+pub mod lifetime;
 pub mod lint;
 mod period;
 pub mod profile;
@@ -52,8 +53,8 @@ pub use authority::Authority;
 pub use lint::Issuable;
 pub use tbs::Uses;
 
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// What an owner asks for. That the owner holds the title is the directory's to know.
 #[derive(Clone, Copy, Debug)]
@@ -125,5 +126,7 @@ pub fn issue(authority: &Authority, request: &Request, place: &Place) -> Result<
     Ok(lint::lint(bytes, &context)?)
 }
 
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
+pub mod testing;

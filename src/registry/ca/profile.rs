@@ -11,9 +11,9 @@
 
 use super::authority::Authority;
 pub use super::period::{BadTime, Period};
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::{CERTIFICATE_BACKDATE_S, CERTIFICATE_VALIDITY_S, MAX_CERTIFICATE_DAYS, MIN_CERTIFICATE_VALIDITY_S};
-use crate::time::Timestamp;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::time::Timestamp;
 
 /// Bytes of every serial number: the most that RFC 5280 §4.1.2.2 allows.
 pub const SERIAL_LENGTH: usize = 20;

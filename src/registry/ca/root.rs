@@ -25,9 +25,9 @@ use super::public_key::{BadKey, KeyType, check_public_key};
 use super::tbs::{self, Fields};
 use super::uses::Uses;
 use super::{certificate, encoding};
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_CONSTRAINED_ZONES, RSA_AUTHORITY_BYTES};
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_zone::name::Name;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use super::{Authority, Issuable, NotIssued, Place, Request};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// 2026-11-21T00:00:00Z.
 pub const NOW: Timestamp = Timestamp(1_795_219_200_000);
@@ -19,7 +19,7 @@ pub fn name(text: &str) -> Name {
 
 /// Bytes of `tests/golden/ca/NAME.hex`.
 pub fn golden(name: &str) -> Vec<u8> {
-    let path = format!("{}/tests/golden/ca/{name}.hex", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../tests/golden/ca/{name}.hex", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"));
     let digits: String = text.split_whitespace().collect();
     data_encoding::HEXLOWER.decode(digits.as_bytes()).unwrap()

@@ -6,11 +6,11 @@ use super::decide::pass::Used;
 use super::operation::Side;
 use super::state::Directory;
 use super::title::{HistoryEntry, Title};
-use crate::crypto::ed25519::PublicKey;
-use crate::rows::Row;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rrset;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::rows::Row;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rrset;
 
 /// What an accepted operation does. Made by [`decide`](super::decide::decide) only, for the state it was shown.
 #[derive(Clone, PartialEq, Eq, Debug)]

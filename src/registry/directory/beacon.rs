@@ -10,11 +10,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::codec::CodecError;
-use crate::crypto::digest::{Digest, Domain};
 use crate::limits::{BEACON_INTERVAL_MS, BEACON_KEPT_MS};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
+use torrens_core::codec::CodecError;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
 
 static DRAWN: Domain = Domain::new("torrens v1 beacon");
 

@@ -38,16 +38,16 @@ use super::rules::{
 };
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
-use crate::codec::CodecError;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{MAX_CHANGES_TOLD, MAX_SANS, MAX_SPKI};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::records::{
+use torrens_core::codec::CodecError;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::records::{
     self, CHALLENGE_LABEL, CONSENT_LABEL, RecordsError, check_rrset, check_spelling, check_together,
 };
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// What an operation is judged against beside the state: the same on all replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

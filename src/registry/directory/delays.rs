@@ -16,11 +16,11 @@ use serde::{Deserialize, Serialize};
 
 use super::protection::{Protection, ProtectionFault};
 use super::terms::{Period, in_force};
-use crate::codec::{self, CodecError};
 use crate::limits::{MAX_META_ROW, MAX_PROTECTION_DELAY, SETUP_TIME};
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec::{self, CodecError};
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// Key of the row of [`Table::Meta`] that holds the delays of all zones, if they are not those of the genesis.
 pub const DELAYS_ROW: &[u8] = b"delays";

@@ -36,12 +36,12 @@ use super::refusal::Refusal;
 use super::state::Directory;
 use super::terms::Terms;
 use super::title::{Event, HistoryEntry, NOBODY, Title};
-use crate::codec;
-use crate::crypto::digest::hash;
 use crate::limits::MAX_TERMS_AHEAD;
-use crate::rows::Row;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::digest::hash;
+use torrens_core::rows::Row;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 const ENDED_DOMAIN: &str = "torrens v1 period of a title ended";
 

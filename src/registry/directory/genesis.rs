@@ -8,14 +8,14 @@ use super::publish::owner_in;
 use super::rrsets::Rrsets;
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
-use crate::codec;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::PublicKey;
-use crate::rows::Row;
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::rows::Row;
+use torrens_core::time::Timestamp;
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 const GENESIS_DOMAIN: &str = "torrens v1 genesis title";
 

@@ -10,11 +10,11 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::codec;
-use crate::crypto::digest::{Digest, Domain};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// What a code begins with.
 const PREFIX: &str = "torrens-invitation:";

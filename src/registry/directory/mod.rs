@@ -20,8 +20,8 @@
 //! | [`update`] | how DNS UPDATE messages are evaluated |
 //! | [`rules`] | the active protocol version |
 //! | [`state::Directory::rrsets_at`] | the records that a zone publishes |
-//! | [`crate::zone::differences`] | what changed between zone versions |
-//! | [`crate::zone::master`] | the parser for zone files and owners' records |
+//! | [`torrens_zone::differences`] | what changed between zone versions |
+//! | [`torrens_zone::master`] | the parser for zone files and owners' records |
 
 pub mod apply;
 pub mod beacon;
@@ -53,6 +53,6 @@ pub use state::Directory;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
-pub use crate::time::Timestamp;
+pub use torrens_core::time::Timestamp;
 #[doc(hidden)]
-pub use crate::zone::{differences, master, name, name_ref, rdata, records, rrset, signed as zone};
+pub use torrens_zone::{differences, master, name, name_ref, rdata, records, rrset, signed as zone};

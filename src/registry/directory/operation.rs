@@ -6,7 +6,7 @@
 //! Where several keys have to agree ([`super::protection`]), each signs the operation together with the list of all
 //! signers: nobody can take one off, and make another operation of it.
 //!
-//! Keys that live in hardware sign the same ([`crate::crypto::p256`]); what there is to know of them beside a signature
+//! Keys that live in hardware sign the same ([`torrens_core::crypto::p256`]); what there is to know of them beside a signature
 //! stands behind the signatures, in the same order.
 
 use std::collections::BTreeSet;
@@ -19,14 +19,14 @@ use super::rules::{
     WITH_BEACONS, WITH_DELAYS, WITH_HARDWARE_KEYS, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES, WITH_PROTECTION,
     WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_TERMS,
 };
-use crate::codec::{self, CodecError};
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use crate::crypto::p256::{HardwareKey, Point};
 use crate::limits;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec::{self, CodecError};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::crypto::p256::{HardwareKey, Point};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// What an owner asks for, before it is signed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -228,7 +228,8 @@ impl Operation {
     }
 
     /// Signed by all of these keys, which are different; none if there are none.
-    #[cfg(test)]
+    #[cfg(any(test, debug_assertions))]
+    #[doc(hidden)]
     pub fn sign_by_all(self, keys: &[&SecretKey]) -> Option<SignedOperation> {
         if let [key] = keys {
             return Some(self.sign(key));

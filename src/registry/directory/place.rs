@@ -2,7 +2,7 @@
 //! What is ordered is judged by [`super::decide::check_place`].
 
 use super::refusal::Refusal;
-use crate::zone::name::Name;
+use torrens_zone::name::Name;
 
 /// One label below the closest of these zones. A wildcard belongs to the title of the names that it stands for.
 pub fn title_of<'z>(zones: impl Iterator<Item = &'z Name> + Clone, name: &Name) -> Result<Name, Refusal> {

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use super::delays::Delays;
 use super::policy::{Policy, heartbeat_name};
 use super::terms::Terms;
-use crate::codec::{self, CodecError};
 use crate::limits::{MAX_ANNOUNCED_TERMS, MAX_META_ROW};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec::{self, CodecError};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// The policies of all zones, by apex, but for what has a row of its own. Cheap to clone.
 #[derive(Clone, PartialEq, Default, Debug)]

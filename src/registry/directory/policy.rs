@@ -11,7 +11,7 @@ use crate::limits::{
     MAX_RENEWALS_PER_VERSION, MAX_SIGNATURE_VALIDITY, MAX_TTL, MAX_VERSION_INTERVAL, MIN_HEARTBEAT, MIN_RENEWAL,
     TITLES_PER_HOUR, ZONEMD_NAMES, ZONEMD_NAMES_PER_SECOND,
 };
-use crate::zone::name::Name;
+use torrens_zone::name::Name;
 
 const HOUR: u32 = 3600;
 const DAY: u32 = 24 * HOUR;

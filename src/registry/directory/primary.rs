@@ -5,7 +5,7 @@
 //! [`Directory::judge_changes`] is total over all ordered bytes, and [`Directory::apply_changes`] cannot fail. Equal
 //! contents produce byte-identical changes on every replica.
 //!
-//! Validation matches that of a zone file at genesis ([`crate::zone::master`]): names must be in the zone, and RRsets
+//! Validation matches that of a zone file at genesis ([`torrens_zone::master`]): names must be in the zone, and RRsets
 //! must be able to coexist. One label below the apex may hold more than an owner's title, as `co.uk` does, up to
 //! [`MAX_LABEL_BYTES`](crate::limits::MAX_LABEL_BYTES), because it is stored as one row. The primary's RRSIG, NSEC,
 //! NSEC3 and ZONEMD records and its apex DNSKEY, CDS and CDNSKEY are dropped, since the cluster generates its own. So
@@ -21,16 +21,16 @@ use serde::{Deserialize, Serialize};
 use super::genesis::registry_title;
 use super::state::{Directory, ZoneRegistry, history_key, title_key};
 use super::title::Title;
-use crate::codec;
 use crate::limits::MAX_CHANGES;
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
-use crate::zone::master::ZoneFile;
-use crate::zone::master::transferred::check_allowed;
-pub use crate::zone::master::transferred::{ContentError, TitleTooLarge};
-use crate::zone::name::Name;
-use crate::zone::records::{self, check_labels};
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_zone::master::ZoneFile;
+use torrens_zone::master::transferred::check_allowed;
+pub use torrens_zone::master::transferred::{ContentError, TitleTooLarge};
+use torrens_zone::name::Name;
+use torrens_zone::records::{self, check_labels};
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Who says what is in a zone.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]

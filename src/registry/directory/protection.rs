@@ -121,11 +121,11 @@ use serde::{Deserialize, Serialize};
 
 use super::operation::RecordChange;
 use super::title::NOBODY;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{MAX_DELEGATED_TYPES, MAX_DELEGATES, MAX_KEYS_PER_SET, MAX_PROTECTION_DELAY, MAX_SIGNATURES};
-use crate::zone::name::Name;
-use crate::zone::records::CONSENT_LABEL;
-use crate::zone::rrset::Rtype;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_zone::name::Name;
+use torrens_zone::records::CONSENT_LABEL;
+use torrens_zone::rrset::Rtype;
 
 pub use self::waiting::{Acted, Protected, Waiting};
 

@@ -17,11 +17,11 @@ use std::sync::Arc;
 use super::rrsets::Entry;
 use super::state::Directory;
 use super::title::Title;
-use crate::crypto::ed25519::PublicKey;
-use crate::crypto::p256::Point;
-use crate::zone::name::Name;
-use crate::zone::records::{HARDWARE_KEY, OWNER_KEY};
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::crypto::p256::Point;
+use torrens_zone::name::Name;
+use torrens_zone::records::{HARDWARE_KEY, OWNER_KEY};
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Seconds that an owner's key may be cached.
 pub const KEY_TTL: u32 = 3600;

@@ -6,15 +6,15 @@ use super::policy::PolicyError;
 use super::protection::ProtectionFault;
 use super::terms::TermsFault;
 use super::update::UpdateFault;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{
     MAX_ANNOUNCED_TERMS, MAX_AUTHORIZATIONS_PER_TITLE, MAX_KEY_CHANGES_PER_TITLE, MAX_OPERATION, MAX_PROTECTION_DELAY,
     MAX_SANS, MAX_SPKI, MAX_TERMS_AHEAD, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE,
 };
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::records::RecordsError;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::records::RecordsError;
 
 /// The outcome of an operation that changed nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
@@ -59,7 +59,7 @@ pub enum Refusal {
     #[error("the operation contains no changes: specify at least one RRset")]
     NoChanges,
     #[error("{name} {rtype} is changed twice in one operation: specify each RRset once")]
-    ChangedTwice { name: Name, rtype: crate::zone::rrset::Rtype },
+    ChangedTwice { name: Name, rtype: torrens_zone::rrset::Rtype },
     #[error("{name} is outside the title {title}: set it in its own title")]
     OutsideTitle { name: Name, title: Name },
     #[error("{0}")]
@@ -133,7 +133,7 @@ pub enum Refusal {
     #[error("{name} is locked: also sign with the lock key, or with enough recovery keys")]
     Locked { name: Name },
     #[error("the delegated key {signer} may not change {name} {rtype}: sign with the owner's key")]
-    NotDelegated { name: Name, rtype: crate::zone::rrset::Rtype, signer: PublicKey },
+    NotDelegated { name: Name, rtype: torrens_zone::rrset::Rtype, signer: PublicKey },
     #[error("the change to {name} is pending until {until}, so that the other parties can object: retry then")]
     Waits { name: Name, until: Timestamp },
     #[error("{name} has no pending change that these keys can complete or cancel")]

@@ -8,8 +8,8 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 pub type Entry = ((Name, Rtype), Rrset);
 
@@ -108,7 +108,7 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::codec;
+    use torrens_core::codec;
 
     #[test]
     fn they_are_found_and_encoded_as_in_a_map() {

@@ -32,11 +32,11 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 
 pub use self::switches::*;
-use crate::codec;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::{Digest, Domain};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
 use crate::limits::MAX_UPGRADE;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
 
 /// Where the version in force is stored, if it is not that of the genesis.
 pub const RULES_ROW: &[u8] = b"rules";

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::Directory;
 use super::title::Title;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{MAX_NAME_TEXT, MAX_NAMES_FOUND, MAX_TITLES_SEARCHED};
-use crate::zone::name::Name;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_zone::name::Name;
 
 impl Directory {
     /// The first titles that `text` may be the beginning of: `ali`, `alice.na` and `www.alice.names.example` all find
@@ -69,9 +69,9 @@ fn beginning(text: &str, apex: &Name) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
-    use crate::time::Timestamp;
-    use crate::zone::master::parse_zone;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_core::time::Timestamp;
+    use torrens_zone::master::parse_zone;
 
     fn directory() -> Directory {
         let file = |origin: &str, names: &str| {

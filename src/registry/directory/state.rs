@@ -16,13 +16,13 @@ use super::policy::Policy;
 use super::primary::ZoneSource;
 use super::terms::AllTerms;
 use super::title::Title;
-use crate::codec::{self, CodecError};
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{MAX_INVITATIONS_FORGOTTEN, MAX_TITLE_ROW};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec::{self, CodecError};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// All zones of the cluster and all titles in them.
 #[derive(Clone, PartialEq, Debug)]

@@ -11,14 +11,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, CodecError};
 use crate::limits::{
     MAX_ANNOUNCED_TERMS, MAX_META_ROW, MAX_NAME_PRICE, MAX_PRICE_DOUBLINGS, MAX_TERMS_NOTICE, NAMES_PER_DAY,
     PRICE_DOUBLING_MS, TERMS_NOTICE, TRIES_PER_SECOND,
 };
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec::{self, CodecError};
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// Key of the row of [`Table::Meta`] that holds the terms of all zones, if they are not those of the genesis.
 pub const TERMS_ROW: &[u8] = b"terms";

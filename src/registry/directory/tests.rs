@@ -17,12 +17,12 @@ use super::operation::{Action, Operation, RecordChange, SignedOperation, Verifie
 use super::refusal::Refusal;
 use super::rules::NEWEST;
 use super::state::Directory;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::time::Timestamp;
-use crate::zone::master::{parse_records, parse_zone};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_zone::master::{parse_records, parse_zone};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 const NOW: Timestamp = Timestamp(1_800_000_000_000);
 const NETWORK: Digest = Digest([7; 32]);

@@ -11,18 +11,18 @@ use super::protection::{Consent, Protected};
 use super::rrsets::Rrsets;
 use super::state::{history_key, title_key};
 use super::terms::Terms;
-use crate::codec::{self, CodecError};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::crypto::p256::Point;
 use crate::limits::{
     MAX_META_ROW, MAX_PROTECTION_ROW, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, PLACE_BYTES, RRSET_OVERHEAD,
 };
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::records::bytes_of;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec::{self, CodecError};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::crypto::p256::Point;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::records::bytes_of;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Title {

@@ -27,11 +27,11 @@
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 
 use super::operation::{Action, Operation, Pass};
-use crate::codec;
-use crate::crypto::digest::{Digest, Domain};
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::WORK_MEMORY;
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
 
 static PUZZLE: Domain = Domain::new("torrens v1 work for a name");
 

@@ -1,21 +1,21 @@
 //! An envelope: an operation sealed to the cluster's key, which nobody reads before its place in the order is fixed.
 //!
-//! The ciphertext ([`crate::crypto::bls::sealing`]) of the signed operation, one byte 0x80, and zeros up to a multiple
+//! The ciphertext ([`torrens_core::crypto::bls::sealing`]) of the signed operation, one byte 0x80, and zeros up to a multiple
 //! of [`SEALED_PADDING`] bytes (the padding of ISO/IEC 7816-4), so that the length tells no name. An envelope is the
 //! ciphertext's bytes and nothing else: what is beside a ciphertext could be changed by whoever carries it, and would
 //! make a second envelope of the same operation. For the same reason it has no label: the operation inside is signed by
 //! its owner, so a copy helps nobody but him. Nobody else can make another envelope that the same shares open
-//! ([`crate::crypto::bls::sealing`]).
+//! ([`torrens_core::crypto::bls::sealing`]).
 
 use rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
 use super::refusal::AdmissionError;
-use crate::crypto::bls::sealing::SealingKey;
-use crate::crypto::bls::{Ciphertext, VerifiedCiphertext};
-use crate::crypto::digest::{Digest, hash};
 use crate::directory::refusal::Refusal;
 use crate::limits::{MAX_ENVELOPE, MAX_OPERATION, SEALED_PADDING};
+use torrens_core::crypto::bls::sealing::SealingKey;
+use torrens_core::crypto::bls::{Ciphertext, VerifiedCiphertext};
+use torrens_core::crypto::digest::{Digest, hash};
 
 /// A ciphertext that passed its check, under the name of its bytes.
 #[derive(Clone, Debug)]

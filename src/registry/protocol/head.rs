@@ -2,16 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::crypto::bls::{HeadKey, HeadSignature};
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::{
     CHECKPOINT_INTERVAL_MS, CHECKPOINT_OPERATIONS, CHECKPOINT_PAUSE_MS, CHECKPOINT_ROUNDS, MANY_FOR_A_HEAD,
     MAX_HEAD_MESSAGE,
 };
-use crate::mutants::{Mutant, planted};
-use crate::replica::progress::Progress;
-use crate::time::Timestamp;
+use crate::protocol::progress::Progress;
+use torrens_core::codec;
+use torrens_core::crypto::bls::{HeadKey, HeadSignature};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
 
 /// What the state is at one height.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ impl SignedHead {
     }
 }
 
-/// Key of the schedule in [`crate::rows::Table::Meta`].
+/// Key of the schedule in [`torrens_core::rows::Table::Meta`].
 pub const SCHEDULE_KEY: &[u8] = b"heads";
 
 /// When heads were due: a row of the state.
@@ -75,7 +75,8 @@ pub struct Schedule {
     /// Operations before it.
     position: u64,
     /// Whether something changed since.
-    pub(super) changed: bool,
+    #[doc(hidden)]
+    pub changed: bool,
     /// Whether so much did that the next one may wait.
     busy: bool,
 }
@@ -86,7 +87,8 @@ impl Schedule {
     }
 
     /// Moves on by one commit; whether a head is due, and if so whether it is a checkpoint.
-    pub(super) fn step(&mut self, progress: &Progress, changed: bool, interval_ms: u64) -> Option<bool> {
+    #[doc(hidden)]
+    pub fn step(&mut self, progress: &Progress, changed: bool, interval_ms: u64) -> Option<bool> {
         self.changed |= changed;
         let Progress { height, agreed_time, position, round } = *progress;
         self.busy = position >= self.position + MANY_FOR_A_HEAD;
@@ -105,7 +107,8 @@ impl Schedule {
     }
 
     /// Agreed time, in milliseconds, from which on a change makes a head due.
-    pub(super) fn next(&self, interval_ms: u64) -> u64 {
+    #[doc(hidden)]
+    pub fn next(&self, interval_ms: u64) -> u64 {
         self.agreed_time.0.saturating_add(if self.busy { 2 * interval_ms } else { interval_ms })
     }
 }

@@ -23,16 +23,16 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::crypto::digest::Digest;
 use crate::directory::refusal::Refusal;
 use crate::limits::{
     LATE_OPERATION_MS, MAX_HAPPENINGS, MAX_OPERATION, MAX_OPERATION_VALIDITY_MS, MAX_REFUSALS, OUTCOME_KEPT_MS,
 };
-use crate::mutants::{Mutant, planted};
-use crate::rows::{Row, Table, TableRows};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Outcome {
@@ -102,7 +102,8 @@ impl Outcomes {
         self.recent.values().map(|outcome| &**outcome)
     }
 
-    pub(super) fn shared(&self, digest: &Digest) -> Option<Arc<Outcome>> {
+    #[doc(hidden)]
+    pub fn shared(&self, digest: &Digest) -> Option<Arc<Outcome>> {
         self.by_digest.get(digest)?.outcome.clone()
     }
 
@@ -112,7 +113,8 @@ impl Outcomes {
     }
 
     /// Remembers an operation that is valid until then, or its envelope.
-    pub(super) fn insert(
+    #[doc(hidden)]
+    pub fn insert(
         &mut self,
         digest: Digest,
         valid_until: Timestamp,
@@ -154,7 +156,8 @@ impl Outcomes {
     }
 
     /// Forgets what expired before `now`.
-    pub(super) fn expire(&mut self, now: Timestamp) -> Vec<Row> {
+    #[doc(hidden)]
+    pub fn expire(&mut self, now: Timestamp) -> Vec<Row> {
         let mut rows = Vec::new();
         while let Some(&(expires, digest)) = self.by_expiry.get_min() {
             if expires >= now {
@@ -169,7 +172,8 @@ impl Outcomes {
         rows
     }
 
-    pub(super) fn load(rows: &TableRows) -> Option<Self> {
+    #[doc(hidden)]
+    pub fn load(rows: &TableRows) -> Option<Self> {
         let mut outcomes = Self::default();
         for (key, value) in rows {
             let digest = Digest(key.as_slice().try_into().ok()?);
@@ -196,7 +200,7 @@ mod tests {
     fn of_old_refusals_the_digest_is_kept_and_no_more() {
         let now = Timestamp(1_800_000_000_000);
         let valid_until = Timestamp(now.0 + MAX_OPERATION_VALIDITY_MS);
-        let digest = |position: u64| crate::crypto::digest::hash("operation", &[&position.to_be_bytes()]);
+        let digest = |position: u64| torrens_core::crypto::digest::hash("operation", &[&position.to_be_bytes()]);
         let (mut outcomes, mut rows) = (Outcomes::default(), Vec::new());
         let last = MAX_REFUSALS as u64 + 2;
         for position in 1..=last {

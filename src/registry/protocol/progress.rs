@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
 use crate::limits::MAX_META_ROW;
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
 
 /// Key of its row.
-pub(super) const PROGRESS_ROW: &[u8] = b"progress";
+#[doc(hidden)]
+pub const PROGRESS_ROW: &[u8] = b"progress";
 
 /// How far the machine has come.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

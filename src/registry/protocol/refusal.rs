@@ -5,7 +5,7 @@ use crate::ca::acme::{NotFinalized, NotSigned};
 use crate::directory::refusal::Refusal;
 use crate::directory::rules::NotUpgraded;
 use crate::limits;
-use crate::zone::update;
+use torrens_zone::update;
 
 /// Why a replica does not take an operation in.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::nonces::{NonceRef, Taken};
 use super::scheduler::{Event, Fault, FaultKind, Scheduler};
 use super::task::{Assignment, Attempt, KeyId, Proofs, State, TaskId};
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::hash;
-use crate::crypto::frost::{CheckedCommitment, FrostPublic};
 use crate::limits::{CERTIFICATE_DEADLINE_ROUNDS, MAX_DEADLINE_DOUBLINGS, SHARE_DEADLINE_ROUNDS};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::frost::{CheckedCommitment, FrostPublic};
 
 const DRAW_DOMAIN: &str = "torrens v1 draw of signers";
 

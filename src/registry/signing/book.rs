@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::nonces::{BatchId, Pools};
 use super::standing::Standing;
 use super::task::{Attempt, FrostState, State, Task, TaskId};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
 use crate::limits::MAX_LIVE_ATTEMPTS;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 
 /// Everything that follows from the order alone. `tasks`, `pools` and `standings` are stored; the rest is derived.
 #[derive(Clone, PartialEq, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! For each signature by itself signers were drawn, told, waited for and answered, and its task stored four times: with
 //! 100,000 names that took longer than the signatures. A *bulk* is one task with many messages
-//! ([`crate::crypto::frost::bulk`]). The coin draws a kernel for it as for any task, and each signer uses as many of
+//! ([`torrens_core::crypto::frost::bulk`]). The coin draws a kernel for it as for any task, and each signer uses as many of
 //! its next commitments. All that [`super`] says of nonces holds: each answers one message, and goes with the attempt.
 //!
 //! Deviations from other tasks:
@@ -22,20 +22,20 @@ use super::nonces::NonceRef;
 use super::scheduler::{Event, Fault, FaultKind, Scheduler, UnknownKey};
 use super::stored::CorruptRows;
 use super::task::{Assignment, KeyId, OrderedShare, Role, TaskId};
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::frost::NonceCommitment;
-use crate::crypto::frost::bulk::{self, BulkShare, CommitmentLists};
 use crate::limits::{BULK_DEADLINE_ROUNDS, MAX_DEADLINE_DOUBLINGS};
-use crate::rows::{Row, Table, TableRows};
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::frost::NonceCommitment;
+use torrens_core::crypto::frost::bulk::{self, BulkShare, CommitmentLists};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_zone::name::Name;
 
 /// Commitments that one signer is to use: a run of one of its batches.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Run {
     /// Where the first one stands.
     pub first: NonceRef,
-    #[serde(with = "crate::crypto::frost::bulk::packed")]
+    #[serde(with = "torrens_core::crypto::frost::bulk::packed")]
     pub commitments: Vec<NonceCommitment>,
 }
 
@@ -72,7 +72,7 @@ struct Attempt {
 /// Messages in one piece of memory.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Joined {
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     bytes: Vec<u8>,
     /// Where each ends.
     ends: Vec<u32>,

@@ -32,8 +32,8 @@ use super::assign::AT_ONCE;
 use super::scheduler::{Event, Liars, RsaCombiner, Scheduler, UnknownKey};
 use super::shares::bad_share;
 use super::task::{FailedShare, KeyId, Message, OrderedShare, Proofs, RsaState, State, TaskId};
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::{MAX_CERTIFICATES_AT_ONCE, MAX_RSA_SHARE, MAX_UNPROVEN_CERTIFICATES_AT_ONCE};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 
 impl Scheduler {
     /// Opens the task to sign a certificate, for which shares need no proof at first.

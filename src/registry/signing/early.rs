@@ -36,11 +36,11 @@ use std::sync::Arc;
 use super::scheduler::{Event, Scheduler, UnknownKey};
 use super::shares::Outcome;
 use super::task::{Assignment, Attempt, KeyId, Message, Role, Share, ShareEntry, State, TaskId};
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::Signature;
-use crate::crypto::frost::{self, FrostShare};
 use crate::limits::SHARE_DEADLINE_ROUNDS;
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::crypto::frost::{self, FrostShare};
+use torrens_core::mutants::{Mutant, planted};
 
 /// Number of the attempt that is made when a task is assigned for the first time.
 pub(super) const FIRST: u32 = 0;

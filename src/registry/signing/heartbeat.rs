@@ -15,8 +15,8 @@
 //! the SOA record and its signature too: a secondary that follows serials is as fresh as the replica that it asks.
 
 pub use crate::directory::policy::heartbeat_name as name;
-use crate::time::Timestamp;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::time::Timestamp;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Seconds that it may be cached: well below any interval that makes sense, and caches are not what monitors ask.
 const TTL: u32 = 60;
@@ -74,7 +74,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::zone::name::Name;
+    use torrens_zone::name::Name;
 
     #[test]
     fn it_reads_as_the_documentation_says() {

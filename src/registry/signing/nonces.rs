@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::committee::ReplicaId;
-use crate::crypto::frost::NonceCommitment;
 use crate::limits::{MAX_NONCE_BATCH, MAX_REMEMBERED_NONCES, MAX_UNUSED_NONCES};
-use crate::mutants::{Mutant, planted};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::frost::NonceCommitment;
+use torrens_core::mutants::{Mutant, planted};
 
 /// A replica's commitments to nonces, as they ride in its block.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -46,11 +46,11 @@
 //! If the new policy allows a larger TTL that an owner had requested, that TTL returns with the RRset's next signature.
 
 use super::rrsig::Validity;
-use crate::crypto::digest::hash;
 pub use crate::directory::policy::{Policy, PolicyError};
 use crate::limits::{MAX_INTERVALS_OF_RENEWALS, MAX_RENEWALS_PER_VERSION};
-use crate::time::Timestamp;
-use crate::zone::rrset::{Rrset, RrsetId, Rtype};
+use torrens_core::crypto::digest::hash;
+use torrens_core::time::Timestamp;
+use torrens_zone::rrset::{Rrset, RrsetId, Rtype};
 
 impl Policy {
     /// The validity of a signature of `id` whose task is opened at `now`.
@@ -110,7 +110,8 @@ fn bounded(mut soa: Vec<u8>, most: u32) -> Vec<u8> {
 }
 
 /// The time within 68 years of `now` that is `seconds` modulo 2³² (RFC 1982, as RFC 4034 §3.1.5 asks).
-pub(crate) fn unfold(seconds: u32, now: Timestamp) -> u64 {
+#[doc(hidden)]
+pub fn unfold(seconds: u32, now: Timestamp) -> u64 {
     let distance = seconds.wrapping_sub(now.seconds() as u32) as i32;
     now.seconds().saturating_add_signed(i64::from(distance))
 }
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
     use crate::directory::terms::Terms;
     use crate::limits::{MAX_TTL, MAX_VERSION_INTERVAL, MIN_RENEWAL};
-    use crate::zone::name::Name;
+    use torrens_zone::name::Name;
 
     const DAY: u32 = 24 * 3600;
     const NOW: Timestamp = Timestamp(1_800_000_000_000);

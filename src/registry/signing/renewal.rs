@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::policy::Policy;
 use super::rrsig::{Validity, validity_of};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::SignedZone;
 
 /// What the service makes itself and every version has anew.
 const OF_VERSION: [Rtype; 3] = [Rtype::SOA, Rtype::DNSKEY, Rtype::ZONEMD];
@@ -108,13 +108,13 @@ impl Renewals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::Signature;
     use crate::directory::delays::Delays;
     use crate::directory::primary::ZoneSource;
     use crate::directory::terms::Terms;
     use crate::signing::rrsig::to_be_signed;
-    use crate::zone::rrset::{Rrset, RrsetId};
-    use crate::zone::signed::SignedRrset;
+    use torrens_core::crypto::ed25519::Signature;
+    use torrens_zone::rrset::{Rrset, RrsetId};
+    use torrens_zone::signed::SignedRrset;
 
     const NOW: Timestamp = Timestamp(1_800_000_000_000);
     const POLICY: Policy = Policy {

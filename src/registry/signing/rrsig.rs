@@ -5,10 +5,10 @@
 use data_encoding::{BASE64, HEXLOWER};
 use sha2::{Digest, Sha256};
 
-use crate::crypto::ed25519::{PublicKey, Signature};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-pub use crate::zone::sig0::key_tag;
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+pub use torrens_zone::sig0::key_tag;
 
 /// DNSSEC algorithm number of Ed25519 (RFC 8080 §5).
 pub const ALGORITHM: u8 = 15;
@@ -146,7 +146,7 @@ pub fn nsec_rdata(next: &Name, types: &[Rtype]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
+    use torrens_core::crypto::ed25519::SecretKey;
 
     fn name(text: &str) -> Name {
         Name::parse(text, None).unwrap()

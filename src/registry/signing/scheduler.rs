@@ -9,9 +9,9 @@ use super::bulk::Bulks;
 use super::early::Early;
 use super::nonces::{NonceBatch, Pool, Refill};
 use super::task::{Assignment, FrostState, KeyId, Message, Proofs, Role, RsaState, State, Task, TaskId};
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::frost::FrostPublic;
-use crate::zone::name::Name;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::frost::FrostPublic;
+use torrens_zone::name::Name;
 
 /// The certificate key's scheme, as far as scheduling needs it.
 pub trait RsaCombiner: Send + Sync {

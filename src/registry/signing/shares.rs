@@ -5,10 +5,10 @@ use std::sync::Arc;
 use super::early::FIRST;
 use super::scheduler::{Event, Fault, FaultKind, Scheduler};
 use super::task::{Attempt, KeyId, OrderedShare, Share, ShareEntry, State, TaskId};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::Signature;
-use crate::crypto::frost::{self, FrostPublic, FrostShare};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::crypto::frost::{self, FrostPublic, FrostShare};
 
 /// What became of an attempt when a share was put in.
 pub(super) enum Outcome {

@@ -15,13 +15,13 @@ use super::bulk::{Run, Signers, lists};
 use super::nonces::{NonceBatch, NonceRef};
 use super::scheduler::Scheduler;
 use super::task::{Assignment, KeyId, Role, Share, ShareEntry, TaskId};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::frost::bulk::BulkShare;
-use crate::crypto::frost::{self, Commitments, FrostSecret, Nonce};
 use crate::limits::{MAX_NONCE_BATCH, MAX_NONCES_KEPT, MAX_UNUSED_NONCES, SHARE_DEADLINE_ROUNDS};
-use crate::mutants::{Mutant, planted};
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::frost::bulk::BulkShare;
+use torrens_core::crypto::frost::{self, Commitments, FrostSecret, Nonce};
+use torrens_core::mutants::{Mutant, planted};
+use torrens_zone::name::Name;
 
 /// This replica's share of the certificate key.
 pub trait RsaSigner: Send + Sync {
@@ -42,9 +42,10 @@ pub struct Signer {
     refilled: u64,
     #[cfg(debug_assertions)]
     misbehaves: bool,
-    /// What it has answered since somebody looked.
-    #[cfg(test)]
-    pub answered: Vec<Assignment>,
+    /// The assignments that it has answered, if a test asked to record them.
+    #[cfg(any(test, debug_assertions))]
+    #[doc(hidden)]
+    pub answered: Option<Vec<Assignment>>,
 }
 
 impl Signer {
@@ -64,8 +65,8 @@ impl Signer {
             refilled: 0,
             #[cfg(debug_assertions)]
             misbehaves: false,
-            #[cfg(test)]
-            answered: Vec::new(),
+            #[cfg(any(test, debug_assertions))]
+            answered: None,
         }
     }
 
@@ -149,8 +150,10 @@ impl Signer {
     pub fn sign(&mut self, assignment: &Assignment) -> Option<ShareEntry> {
         if let (Role::Bulk(signers, messages), KeyId::Zone(zone)) = (&assignment.role, &assignment.key) {
             let share = Share::Bulk(self.sign_bulk(zone, signers, &messages.to_vec())?);
-            #[cfg(test)]
-            self.answered.push(assignment.clone());
+            #[cfg(any(test, debug_assertions))]
+            if let Some(answered) = &mut self.answered {
+                answered.push(assignment.clone());
+            }
             return Some(ShareEntry { task: assignment.task, attempt: assignment.attempt, share });
         }
         let message = self.message(assignment);
@@ -161,8 +164,10 @@ impl Signer {
         let commitments: Commitments = signers.iter().map(|(&id, (_, checked))| (id, *checked)).collect();
         let secret = self.zones.get(zone)?;
         let share = Share::Frost(frost::sign(secret, nonce, &commitments, &message).ok()?);
-        #[cfg(test)]
-        self.answered.push(assignment.clone());
+        #[cfg(any(test, debug_assertions))]
+        if let Some(answered) = &mut self.answered {
+            answered.push(assignment.clone());
+        }
         Some(ShareEntry { task: assignment.task, attempt: assignment.attempt, share })
     }
 

@@ -15,10 +15,10 @@ use super::nonces::{BatchId, NonceRef, Pool};
 use super::scheduler::Scheduler;
 use super::standing::Standing;
 use super::task::{Attempt, FrostState, KeyId, Message, OrderedShare, Proofs, RsaState, State, Task, TaskId};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::frost::{FrostShare, NonceCommitment};
-use crate::rows::{Row, Table, TableRows};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::frost::{FrostShare, NonceCommitment};
+use torrens_core::rows::{Row, Table, TableRows};
 
 /// Key of the singleton in [`Table::Meta`].
 pub const META_KEY: &[u8] = b"signing";
@@ -38,7 +38,7 @@ struct StoredTask {
 
 #[derive(Serialize, Deserialize)]
 enum StoredMessage {
-    Known(#[serde(with = "crate::codec::bytes")] Vec<u8>),
+    Known(#[serde(with = "torrens_core::codec::bytes")] Vec<u8>),
     ToCome { after: TaskId },
 }
 

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::bulk::{Joined, Signers};
 use super::nonces::NonceRef;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::frost::bulk::BulkShare;
-use crate::crypto::frost::{CheckedCommitment, Commitments, FrostShare};
-use crate::zone::name::Name;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::frost::bulk::BulkShare;
+use torrens_core::crypto::frost::{CheckedCommitment, Commitments, FrostShare};
+use torrens_zone::name::Name;
 
 /// Which key signs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

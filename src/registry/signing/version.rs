@@ -19,10 +19,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::rrsig::nsec_rdata;
-use crate::zone::name::Name;
-use crate::zone::name_ref::{NameRef, WireName};
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{NodeRef, RrsetRef, SignedRrset, SignedZone};
+use torrens_zone::name::Name;
+use torrens_zone::name_ref::{NameRef, WireName};
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{NodeRef, RrsetRef, SignedRrset, SignedZone};
 
 /// What the next version is to hold.
 pub struct Change<'a> {

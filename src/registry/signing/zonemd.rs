@@ -14,8 +14,8 @@
 
 use sha2::{Digest, Sha384};
 
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{NodeRef, SignedZone};
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{NodeRef, SignedZone};
 
 /// SIMPLE (RFC 8976 §2.2.2).
 const SCHEME: u8 = 1;
@@ -65,8 +65,8 @@ mod tests {
     use data_encoding::HEXLOWER;
 
     use super::*;
-    use crate::zone::master::parse_zone;
-    use crate::zone::signed::SignedRrset;
+    use torrens_zone::master::parse_zone;
+    use torrens_zone::signed::SignedRrset;
 
     /// The zone in a file, unsigned.
     fn unsigned(text: &str) -> SignedZone {
@@ -101,7 +101,7 @@ mod tests {
         let before = digest(&zone);
         let signed = |name: &str, rtype: Rtype, signature: u8| {
             let mut zone = zone.clone();
-            let name = crate::zone::name::Name::parse(name, None).unwrap();
+            let name = torrens_zone::name::Name::parse(name, None).unwrap();
             let rrset = zone.rrset(&name, rtype).map_or(Rrset::new(rtype, 60, vec![vec![7]]), |it| it.rrset());
             let rrsig = Some([&rtype.0.to_be_bytes()[..], &[signature]].concat());
             zone.put(&name, SignedRrset { rrset, rrsig });

@@ -3,11 +3,11 @@
 use std::sync::OnceLock;
 
 use super::*;
-use crate::crypto::bls::heads::deal;
 use crate::limits::{
     CHECKPOINT_INTERVAL_MS, CHECKPOINT_OPERATIONS, CHECKPOINT_PAUSE_MS, CHECKPOINT_ROUNDS, HEAD_INTERVAL_MS,
     MANY_FOR_A_HEAD,
 };
+use torrens_core::crypto::bls::heads::deal;
 
 const NETWORK: Digest = Digest([3; 32]);
 

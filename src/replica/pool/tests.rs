@@ -2,6 +2,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::limits::{LATE_OPERATION_MS, MAX_OPERATIONS_PER_BLOCK};
+use torrens_core::crypto::digest::hash;
 
 /// Another one each time: what one key signed can rule each other out.
 fn signer() -> PublicKey {

@@ -4,12 +4,12 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
-use crate::crypto::bls::HeadSignature;
-use crate::order::tests::some_block;
-use crate::replica::heads::Head;
-use crate::store::memory::MemoryStore;
-use crate::store::{Durability, Store};
-use crate::time::Timestamp;
+use torrens_core::crypto::bls::HeadSignature;
+use torrens_core::time::Timestamp;
+use torrens_order::tests::some_block;
+use torrens_registry::protocol::head::Head;
+use torrens_store::memory::MemoryStore;
+use torrens_store::{Durability, Store};
 
 const ME: ReplicaId = ReplicaId(0);
 const LIAR: ReplicaId = ReplicaId(1);

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 
-use crate::codec;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::shoup::{RsaPublic, RsaSecret, deal, fixture_primes};
-use crate::replica::rsa::AuthorityKey;
-use crate::signing::{Event, Role, Scheduler, Share, ShareEntry};
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::shoup::{RsaPublic, RsaSecret, deal, fixture_primes};
+use torrens_machine::rsa::AuthorityKey;
+use torrens_registry::signing::{Event, Role, Scheduler, Share, ShareEntry};
 
 struct World {
     committee: Committee,

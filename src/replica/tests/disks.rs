@@ -3,8 +3,8 @@
 
 use super::fixture::Owner;
 use super::world::World;
-use crate::directory::operation::Action;
-use crate::replica::Absence;
+use crate::Absence;
+use torrens_registry::directory::operation::Action;
 
 /// Everybody runs, and there is nothing to order.
 fn quiet(seed: u64) -> World {

@@ -2,11 +2,11 @@
 
 use super::fixture::{Owner, certificate_for};
 use super::world::World;
-use crate::directory::operation::Action;
-use crate::replica::machine::Snapshot;
-use crate::rows::Table;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::rows::Table;
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::Snapshot;
+use torrens_registry::directory::operation::Action;
+use torrens_zone::name::Name;
 
 const MINUTE: u64 = 60_000;
 

@@ -1,13 +1,13 @@
-//! Questions are answered from a version before it is published ([`crate::replica::zones`]).
+//! Questions are answered from a version before it is published ([`torrens_machine::zones`]).
 
 use std::sync::Arc;
 
 use super::fixture::Owner;
 use super::world::World;
-use crate::directory::operation::Action;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
+use torrens_registry::directory::operation::Action;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::SignedZone;
 
 /// The zone that questions are answered from, and the one that is transferred.
 fn zones(world: &World, id: u8) -> (Arc<SignedZone>, Arc<SignedZone>) {

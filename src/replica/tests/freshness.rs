@@ -1,13 +1,13 @@
 //! Signatures are renewed and hearts beat when they are due, and nobody does anything in between.
 
 use super::world::World;
-use crate::committee::ReplicaId;
-use crate::signing::heartbeat::{self, Heartbeat};
-use crate::signing::policy::Policy;
-use crate::signing::rrsig::{Validity, validity_of};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
+use torrens_core::committee::ReplicaId;
+use torrens_registry::signing::heartbeat::{self, Heartbeat};
+use torrens_registry::signing::policy::Policy;
+use torrens_registry::signing::rrsig::{Validity, validity_of};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::SignedZone;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;

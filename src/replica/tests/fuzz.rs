@@ -4,12 +4,12 @@
 
 use super::fixture::Owner;
 use super::world::World;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::Action;
-use crate::order::BlockRef;
-use crate::replica::Effect;
-use crate::replica::message::PeerMessage;
+use crate::Effect;
+use crate::message::PeerMessage;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_order::BlockRef;
+use torrens_registry::directory::operation::Action;
 
 const LIAR: u8 = 3;
 

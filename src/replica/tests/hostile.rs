@@ -2,23 +2,23 @@
 
 use super::fixture::{Owner, fixture};
 use super::world::World;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::hash;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, SignedOperation};
-use crate::directory::rules::Rules;
 use crate::limits::{
     COST_OF_DEEP_FETCH, MAX_FETCH, MAX_FETCH_COST, MAX_OPERATION, MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD,
     MAX_STARTUP_ANSWERS, MAX_VAIN_CHECKS,
 };
-use crate::order::evidence::{ACCUSATIONS, Accusation, Misbehaviour, proofs_of};
-use crate::order::{BlockRef, Header, VerifiedBlock};
-use crate::replica::heads::{Head, SignedHead};
-use crate::replica::message::PeerMessage;
-use crate::replica::payload::Payload;
-use crate::replica::refusal::AdmissionError;
-use crate::replica::{Effect, Replica, admission};
-use crate::rows::Table;
+use crate::message::PeerMessage;
+use crate::{Effect, Replica, admission};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::rows::Table;
+use torrens_machine::payload::Payload;
+use torrens_order::evidence::{ACCUSATIONS, Accusation, Misbehaviour, proofs_of};
+use torrens_order::{BlockRef, Header, VerifiedBlock};
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::rules::Rules;
+use torrens_registry::protocol::head::{Head, SignedHead};
+use torrens_registry::protocol::refusal::AdmissionError;
 
 pub const LIAR: ReplicaId = ReplicaId(3);
 

@@ -5,14 +5,14 @@ use std::sync::LazyLock;
 
 use super::fixture::Owner;
 use super::world::{Corrupt, World};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::directory::operation::Action;
+use crate::FarBehind;
 use crate::limits::MAX_ANSWERED_BLOCKS;
-use crate::replica::FarBehind;
-use crate::replica::heads::SignedHead;
-use crate::replica::message::{PeerMessage, StatePart};
-use crate::rows::Table;
+use crate::message::{PeerMessage, StatePart};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::rows::Table;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::protocol::head::SignedHead;
 
 /// Alice registers and sets `count` records, half a second apart, through two of `doors`; a minute later one more, so
 /// that there is another checkpoint.

@@ -1,9 +1,9 @@
-//! Scenarios of whole replicas in which planted bugs ([`crate::mutants`]) are looked for: those of this directory, each
+//! Scenarios of whole replicas in which planted bugs ([`torrens_core::mutants`]) are looked for: those of this directory, each
 //! with its own claims.
 
 use super::fixture::fixture;
 use super::{hostile, joining, outcomes, scenarios, sealed, versions};
-use crate::replica::heads;
+use crate::heads;
 
 type Scenario = (&'static str, fn());
 

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use super::fixture::{Owner, START};
 use super::sealed::{LIAR, propose, sealed};
 use super::world::World;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::{Action, SignedOperation};
-use crate::order::VerifiedBlock;
-use crate::replica::envelope;
-use crate::replica::outcome::Outcome;
-use crate::replica::payload::Payload;
-use crate::replica::pool::{Kind, Place};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use crate::pool::{Kind, Place};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::payload::Payload;
+use torrens_order::VerifiedBlock;
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::protocol::envelope;
+use torrens_registry::protocol::outcome::Outcome;
+use torrens_zone::name::Name;
 
 const MINUTE: u64 = 60_000;
 

@@ -32,31 +32,31 @@ use serde::{Deserialize, Serialize};
 
 use self::in_force::{limits_in_force, rdata_of_types};
 use super::fixture::{Fixture, START, deal};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::coin::CoinValue;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
-use crate::directory::operation::{Action, Operation, RecordChange, Side, SignedOperation};
-use crate::directory::primary::{Changes, ZoneSource};
-use crate::directory::rules::{NEWEST, OLDEST};
-use crate::directory::update::SignedUpdate;
 use crate::limits::{self, SEALED_PADDING};
-use crate::order::tests::graphs;
-use crate::order::{BlockRef, Commit, VerifiedBlock};
-use crate::replica::envelope;
-use crate::replica::genesis::Genesis;
-use crate::replica::machine::{Executed, Machine};
-use crate::replica::payload::Payload;
-use crate::replica::primary::{Candidate, Part, Vote};
-use crate::replica::sealed::Opening;
-use crate::signing::policy::Policy;
-use crate::signing::{Assignment, Signer};
-use crate::store::tree::StateTree;
-use crate::time::Timestamp;
-use crate::zone::master::{parse_records, parse_zone};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::time::Timestamp;
+use torrens_machine::genesis::Genesis;
+use torrens_machine::machine::{Executed, Machine};
+use torrens_machine::payload::Payload;
+use torrens_machine::primary::{Candidate, Part, Vote};
+use torrens_machine::sealed::Opening;
+use torrens_order::tests::graphs;
+use torrens_order::{BlockRef, Commit, VerifiedBlock};
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, Side, SignedOperation};
+use torrens_registry::directory::primary::{Changes, ZoneSource};
+use torrens_registry::directory::rules::{NEWEST, OLDEST};
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::protocol::envelope;
+use torrens_registry::signing::policy::Policy;
+use torrens_registry::signing::{Assignment, Signer};
+use torrens_store::tree::StateTree;
+use torrens_zone::master::{parse_records, parse_zone};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 const MINUTE: u64 = 60_000;
 const REPLICAS: u8 = 4;
@@ -68,7 +68,7 @@ struct Step {
     time: Timestamp,
     coin: CoinValue,
     /// Payload of a block of each replica, in this order.
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     payloads: Vec<Vec<u8>>,
 }
 
@@ -492,7 +492,7 @@ fn verdicts(genesis: &Genesis, steps: &[Step]) -> String {
 }
 
 fn path(version: u16, file: &str) -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/golden/rules-{version}{file}"))
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/golden/rules-{version}{file}"))
 }
 
 fn to_hex(genesis: &Genesis, steps: &[Step]) -> String {
@@ -553,9 +553,9 @@ const OF_AGENT: &str = "servers-of-zone";
 /// So that a reason to refuse cannot be left out of the log.
 #[test]
 fn the_log_has_every_refusal() {
-    let source = include_str!("../../directory/refusal.rs").to_owned()
+    let source = include_str!("../../registry/directory/refusal.rs").to_owned()
         + include_str!("../../zone/records.rs")
-        + include_str!("../../directory/update/fault.rs");
+        + include_str!("../../registry/directory/update/fault.rs");
     let codes = source.lines().filter_map(|line| {
         let code = line.trim().strip_prefix("Self::")?.split_once("=> \"")?.1;
         code.strip_suffix("\",")

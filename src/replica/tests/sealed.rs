@@ -8,19 +8,19 @@ use rand_core::SeedableRng;
 
 use super::fixture::{Owner, fixture};
 use super::world::World;
-use crate::committee::ReplicaId;
-use crate::crypto::bls::sealing::second_reading;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
-use crate::directory::operation::{Action, SignedOperation};
-use crate::directory::refusal::Refusal;
+use crate::admission;
 use crate::limits::SEALED_PADDING;
-use crate::order::VerifiedBlock;
-use crate::replica::admission;
-use crate::replica::envelope::{self, Envelope};
-use crate::replica::payload::Payload;
-use crate::replica::pool::{Kind, Place};
-use crate::replica::refusal::AdmissionError;
+use crate::pool::{Kind, Place};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::sealing::second_reading;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_machine::payload::Payload;
+use torrens_order::VerifiedBlock;
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::protocol::envelope::{self, Envelope};
+use torrens_registry::protocol::refusal::AdmissionError;
 
 pub const LIAR: u8 = 3;
 
@@ -136,7 +136,7 @@ fn what_is_no_operation_inside_is_refused_alike_everywhere() {
     let padded = sealed(b"nonsense", 1);
     let unpadded = key.seal(&[7; SEALED_PADDING], &mut ChaCha20Rng::seed_from_u64(2)).to_bytes();
     let elsewhere =
-        crate::crypto::bls::sealing::deal(&fixture().genesis.committee, &mut ChaCha20Rng::seed_from_u64(3)).0;
+        torrens_core::crypto::bls::sealing::deal(&fixture().genesis.committee, &mut ChaCha20Rng::seed_from_u64(3)).0;
     let act = Owner::new("alice").act(Action::Register);
     let to_others = envelope::seal(&act, &elsewhere.key(), &mut ChaCha20Rng::seed_from_u64(4));
     let expected =
@@ -234,7 +234,7 @@ impl Thief {
     }
 
     /// Tries a share on everything that it has not read yet.
-    fn read(&mut self, world: &mut World, share: (ReplicaId, crate::crypto::bls::DecryptionShare)) {
+    fn read(&mut self, world: &mut World, share: (ReplicaId, torrens_core::crypto::bls::DecryptionShare)) {
         let secret = fixture().sealing(ReplicaId(LIAR));
         let mut read = Vec::new();
         self.envelopes.retain(|Envelope { digest, ciphertext }| {
@@ -251,7 +251,7 @@ impl Thief {
             assert!((0..3).any(ordered), "it was read before it was ordered");
             self.stolen.push(envelope::operation_of(&message).unwrap().to_vec());
             let mine = Owner::rival("alice").act(Action::Register);
-            let valid_until = crate::time::Timestamp(u64::MAX / 2);
+            let valid_until = torrens_core::time::Timestamp(u64::MAX / 2);
             let title = Owner::rival("alice").title().clone();
             let (zone, previous) = (title.parent().unwrap(), Digest::ZERO);
             let signer = PublicKey([0; 32]);

@@ -2,13 +2,13 @@
 
 use super::fixture::{START, fixture};
 use super::world::World;
-use crate::ca::certificate::verify_signature;
-use crate::ca::time_stamp::query::{Content, Hash, Request};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::SignedOperation;
 use crate::limits::TIME_STAMP_KEPT_MS;
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::certificate::verify_signature;
+use torrens_registry::ca::time_stamp::query::{Content, Hash, Request};
+use torrens_registry::directory::operation::SignedOperation;
 
 pub fn query(number: u8, until: u64) -> Vec<u8> {
     let content = Content { hash: Hash::Sha256, has_null: true, digest: vec![7; 32], nonce: Some(vec![number]) };

@@ -2,16 +2,16 @@
 
 use super::fixture::Owner;
 use super::world::World;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, SignedOperation};
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::Rules;
-use crate::directory::update::testing::{add, message, signed};
-use crate::directory::update::{SignedUpdate, UpdateFault};
-use crate::replica::admission;
-use crate::replica::refusal::AdmissionError;
-use crate::replica::tests::fixture::fixture;
-use crate::zone::name::Name;
+use crate::admission;
+use crate::tests::fixture::fixture;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::Rules;
+use torrens_registry::directory::update::testing::{add, message, signed};
+use torrens_registry::directory::update::{SignedUpdate, UpdateFault};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_zone::name::Name;
 
 fn update(key: &SecretKey, address: u8, inception: u64) -> Vec<u8> {
     let message = message(&[], &[add(&format!("www.alice 60 A 192.0.2.{address}"))]);

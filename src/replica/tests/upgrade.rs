@@ -1,12 +1,12 @@
-//! A network goes over to other rules while it runs ([`crate::directory::rules`]).
+//! A network goes over to other rules while it runs ([`torrens_registry::directory::rules`]).
 
 use super::fixture::{Owner, fixture};
 use super::world::World;
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::directory::operation::Action;
-use crate::directory::rules::{Approval, NEWEST, RULES_ROW, Upgrade};
-use crate::rows::Table;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::rows::Table;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::rules::{Approval, NEWEST, RULES_ROW, Upgrade};
 
 /// Rules after the newest, which some replicas are said to know.
 const LATER: u16 = NEWEST + 1;

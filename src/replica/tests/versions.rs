@@ -6,23 +6,23 @@ use super::fixture::{Owner, small_fixture};
 use super::hostile::{LIAR, block_of_liar};
 use super::sealed::sealed;
 use super::world::World;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::Action;
+use crate::admission;
 use crate::limits::{
     BULK_FROM, CERTIFICATE_BACKDATE_S, LARGE_OPERATION, MAX_CERTIFICATE_VALIDITY_S, SIGNATURES_FOR_OLDEST,
 };
-use crate::replica::admission;
-use crate::replica::envelope;
-use crate::replica::machine::Snapshot;
-use crate::replica::message::PeerMessage;
-use crate::replica::payload::Payload;
-use crate::replica::pool;
-use crate::replica::refusal::AdmissionError;
-use crate::rows::Table;
-use crate::signing::rrsig::{validity_of, verify};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use crate::message::PeerMessage;
+use crate::pool;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Table;
+use torrens_machine::machine::Snapshot;
+use torrens_machine::payload::Payload;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::protocol::envelope;
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_registry::signing::rrsig::{validity_of, verify};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 /// Whether the published zone has an address at `www` under this title.
 fn is_shown(world: &World, id: u8, title: &Name) -> bool {

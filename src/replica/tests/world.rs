@@ -10,25 +10,25 @@ use rand_core::{RngCore, SeedableRng};
 use super::fixture::{
     Fixture, START, fixture, large_fixture, notice_fixture, registry_fixture, small_fixture, terms_fixture,
 };
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::directory::rules::NEWEST;
 use crate::limits::NONCES_AHEAD;
-use crate::order::{BlockRef, OrderPublic, VerifyEach};
-use crate::replica::machine::Snapshot;
-use crate::replica::message::PeerMessage;
-use crate::replica::published::RecoverError;
-use crate::replica::recovery::{self, Reading, Recovery};
-use crate::replica::refusal::AdmissionError;
-use crate::replica::shell::{Shell, Todo};
-use crate::replica::{Effect, FarBehind, NotVotedFor, Parts, Replica, admission};
-use crate::rows::{Table, TableRows};
-use crate::signing::{Assignment, TaskId};
-use crate::store::memory::MemoryStore;
-use crate::store::serve;
-use crate::store::view::View;
-use crate::store::{Read, StoredBlock};
-use crate::time::Timestamp;
-use crate::zone::signed::NodeRef;
+use crate::message::PeerMessage;
+use crate::published::RecoverError;
+use crate::recovery::{self, Reading, Recovery};
+use crate::shell::{Shell, Todo};
+use crate::{Effect, FarBehind, NotVotedFor, Parts, Replica, admission};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::rows::{Table, TableRows};
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::Snapshot;
+use torrens_order::{BlockRef, OrderPublic, VerifyEach};
+use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_registry::signing::{Assignment, TaskId};
+use torrens_store::memory::MemoryStore;
+use torrens_store::serve;
+use torrens_store::{Read, StoredBlock};
+use torrens_zone::signed::NodeRef;
+use torrens_zone::view::View;
 
 mod shell;
 
@@ -384,7 +384,7 @@ impl World {
     /// away.
     fn compare_questions(&mut self, id: ReplicaId) {
         let Some(replica) = &mut self.nodes[id.index()].replica else { return };
-        for answered in std::mem::take(&mut replica.signer.answered) {
+        for answered in replica.signer.answered.replace(Vec::new()).expect("the fixture's signers record") {
             let place = (answered.task(), answered.attempt());
             let first = self.questions.entry(place).or_insert_with(|| answered.clone());
             assert!(*first == answered, "seed {}: {id} answers another message at {place:?}", self.seed);
@@ -537,7 +537,7 @@ impl World {
             machine,
             signer: fixture.signer(id, boot),
             heads,
-            head_keys: fixture.heads(id),
+            head_keys: crate::tests::fixture::head_keys(fixture, id),
             staged,
             far_behind: self.far_behind,
             own_last,

@@ -15,8 +15,9 @@ use std::path::Path;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use zeroize::Zeroizing;
 
-use super::{ConfigError, file};
+use super::ConfigError;
 use crate::limits::MAX_COOKIE_SECRETS;
+use torrens_client::files::file;
 
 /// A key of SipHash, wiped when dropped.
 pub type CookieSecret = Zeroizing<[u8; 16]>;

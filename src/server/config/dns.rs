@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use super::file::Fault;
 use super::listen::{Addresses, EncryptedListen};
 use super::secondaries::{self, WrittenAccess, WrittenNotified};
-use crate::access::Subnet;
 use crate::limits::DEFAULT_RATE_LIMIT;
+use torrens_client::files::file::Fault;
+use torrens_zone::access::Subnet;
 
 /// The encrypted DNS transports, each with its first listen address, and the certificate for the replica's host name.
 /// With a certificate, the API port serves HTTPS too.

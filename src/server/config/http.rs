@@ -5,8 +5,8 @@ use std::num::NonZeroU32;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::access::Subnet;
 use crate::limits::{DEFAULT_SUBMISSION_RATE, MAX_OPERATOR, MAX_PAGE_ADDRESS};
+use torrens_zone::access::Subnet;
 
 /// What strangers may do at the HTTP API.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

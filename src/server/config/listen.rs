@@ -7,12 +7,13 @@ use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::Spanned;
 
-use super::file::Fault;
-use crate::net::Binding;
+use torrens_client::files::file::Fault;
+use torrens_dns::net::Binding;
 
 /// The value of a listen setting: at least one address.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Addresses(Vec<SocketAddr>);
+#[doc(hidden)]
+pub struct Addresses(Vec<SocketAddr>);
 
 impl Addresses {
     /// Returns `None` for an empty list.
@@ -89,7 +90,8 @@ impl<'de> Visitor<'de> for OneOrMany {
 /// The `[listen]` table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ListenTable<A = Addresses> {
+#[doc(hidden)]
+pub struct ListenTable<A = Addresses> {
     /// DNS over UDP and TCP.
     pub dns: A,
     /// The API, the web page and metrics.
@@ -99,7 +101,8 @@ pub(crate) struct ListenTable<A = Addresses> {
 
 /// The listen settings in the `[dns]` table.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct EncryptedListen {
+#[doc(hidden)]
+pub struct EncryptedListen {
     pub tls: Option<Addresses>,
     pub https: Option<Addresses>,
     pub quic: Option<Addresses>,

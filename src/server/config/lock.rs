@@ -13,10 +13,11 @@ use rand_core::CryptoRngCore;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use zeroize::Zeroizing;
 
+use super::ConfigError;
 use super::secrets::SecretBytes;
-use super::{ConfigError, file};
 use crate::limits::{PASSPHRASE_LANES, PASSPHRASE_MEMORY_KIB, PASSPHRASE_PASSES};
-use crate::text::{BOM, pem};
+use torrens_client::files::file;
+use torrens_core::text::{BOM, pem};
 
 const VERSION: u8 = 1;
 const SALT: usize = 16;

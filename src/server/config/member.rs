@@ -5,14 +5,15 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-use super::rollback::Rollback;
-use super::{ConfigError, file};
-use crate::ceremony::card::CardError;
-use crate::ceremony::{Card, MemberKeys};
-use crate::crypto::dealing::TransportSecret;
-use crate::crypto::ed25519::SecretKey;
+use super::ConfigError;
 use crate::limits::MAX_CONFIG_FILE;
-use crate::text::{decode_lossy, normalize, pem, token};
+use torrens_ceremony::card::CardError;
+use torrens_ceremony::{Card, MemberKeys};
+use torrens_client::files::file;
+use torrens_client::files::rollback::Rollback;
+use torrens_core::crypto::dealing::TransportSecret;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::text::{decode_lossy, normalize, pem, token};
 
 const LABEL: &str = "TORRENS MEMBER KEYS";
 const KEYS: &str = "member.key";

@@ -25,16 +25,17 @@ use toml::Spanned;
 use zeroize::Zeroizing;
 
 use super::policy::AssignError;
-use super::{ConfigError, file, policy, structure};
-use crate::ceremony::card::fingerprint;
-use crate::ceremony::{Card, Plan, addresses};
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::PublicKey;
+use super::{ConfigError, policy, structure};
 use crate::limits::MAX_PLAN;
-use crate::text::{self, layout};
-use crate::time::Timestamp;
-use crate::zone::master::{ZoneFile, parse_zone};
-use crate::zone::name::Name;
+use torrens_ceremony::{Card, Plan, addresses};
+use torrens_client::files::file;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::fingerprint;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::text::{self, layout};
+use torrens_core::time::Timestamp;
+use torrens_zone::master::{ZoneFile, parse_zone};
+use torrens_zone::name::Name;
 
 /// The file as it is written.
 #[derive(Serialize, Deserialize)]
@@ -76,7 +77,8 @@ impl Written {
     }
 
     /// Validates a new plan and returns it with the text to write.
-    pub(crate) fn build(self) -> Result<(Plan, String), Invalid> {
+    #[doc(hidden)]
+    pub fn build(self) -> Result<(Plan, String), Invalid> {
         let text = self.to_toml();
         if text.len() as u64 > MAX_PLAN {
             return Err(Part::Whole.invalid(
@@ -142,7 +144,8 @@ impl Zone {
 
 /// The part of a plan that an error concerns.
 #[derive(Clone, Copy)]
-pub(crate) enum Part {
+#[doc(hidden)]
+pub enum Part {
     Whole,
     Registry,
     Structure,
@@ -158,7 +161,8 @@ impl Part {
 }
 
 /// Why a plan is invalid.
-pub(crate) struct Invalid {
+#[doc(hidden)]
+pub struct Invalid {
     pub part: Part,
     /// The line within `part`.
     pub line: Option<usize>,

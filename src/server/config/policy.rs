@@ -17,14 +17,15 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::{ConfigError, file};
-use crate::directory::delays::Delays;
-use crate::directory::primary::{TitleTooLarge, ZoneSource};
-use crate::directory::terms::{OpenTo, Terms};
+use super::ConfigError;
 use crate::limits::NAME_PRICE;
-use crate::signing::policy::{Policy, PolicyError};
-use crate::zone::master::{ZoneFile, parse_seconds};
-use crate::zone::name::Name;
+use torrens_client::files::file;
+use torrens_registry::directory::delays::Delays;
+use torrens_registry::directory::primary::{TitleTooLarge, ZoneSource};
+use torrens_registry::directory::terms::{OpenTo, Terms};
+use torrens_registry::signing::policy::{Policy, PolicyError};
+use torrens_zone::master::{ZoneFile, parse_seconds};
+use torrens_zone::name::Name;
 
 /// Policies by zone, and one for all others.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -84,7 +85,8 @@ pub fn changed(options: &str, base: Policy) -> Result<Policy, String> {
 }
 
 /// Like [`changed`], with the line of an error.
-pub(crate) fn changed_located(text: &str, base: Policy) -> Result<Policy, file::LineError> {
+#[doc(hidden)]
+pub fn changed_located(text: &str, base: Policy) -> Result<Policy, file::LineError> {
     let options: Spanned<Options> = file::parse_toml(text)?;
     // A conflict between options concerns the whole table, not its first line.
     let table = options.span();
@@ -268,7 +270,7 @@ mod tests {
 
     #[test]
     fn the_file_in_the_sources_says_the_defaults() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("config/policy.toml");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/policy.toml");
         assert_eq!(super::read(&path).unwrap(), Policies::default());
         assert_eq!(read("").unwrap(), Policies::default());
     }

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use super::file::Fault;
 use super::secondaries::name;
 use crate::limits::MAX_PRIMARIES;
-use crate::zone::name::Name;
+use torrens_client::files::file::Fault;
+use torrens_zone::name::Name;
 
 /// Where a zone is transferred from, and the key that signs it: one that no other replica has.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -58,16 +58,17 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
+use super::ConfigError;
 use super::dns::{Dns, DnsToWrite};
-use super::file::Fault;
 use super::http::Http;
 use super::listen::{Addresses, EncryptedListen, ListenTable, check_overlaps};
 use super::primaries::{self, Primary, WrittenPrimary};
 use super::secondaries::{Secondaries, WrittenAccess, WrittenNotified};
-use super::{ConfigError, file};
-use crate::access::Subnet;
-use crate::committee::ReplicaId;
 use crate::limits::{MAX_DNS_WORKERS, MAX_REPLICAS};
+use torrens_client::files::file;
+use torrens_client::files::file::Fault;
+use torrens_core::committee::ReplicaId;
+use torrens_zone::access::Subnet;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -101,7 +102,8 @@ pub struct ReplicaConfig {
 
 /// All of `replica.toml`: a [`ReplicaConfig`], and the complete address lists of its listen settings.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct ReplicaFile {
+#[doc(hidden)]
+pub struct ReplicaFile {
     pub config: ReplicaConfig,
     pub listen: ListenTable,
     pub encrypted: EncryptedListen,
@@ -451,7 +453,7 @@ key = "replica0.example."
     #[test]
     fn the_example_for_operators_is_sound() {
         let config =
-            ReplicaConfig::read(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/config/replica.toml"))).unwrap();
+            ReplicaConfig::read(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../config/replica.toml"))).unwrap();
         assert_eq!((config.user.as_deref(), config.dns_exempt.len()), (Some("torrens"), 2));
     }
 

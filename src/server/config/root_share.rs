@@ -16,13 +16,14 @@ use std::path::{Path, PathBuf};
 use rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
+use super::ConfigError;
 use super::lock::{Labels, Passphrase};
 use super::secrets::{SecretBytes, checksum};
-use super::{ConfigError, file};
-use crate::codec;
-use crate::crypto::shoup::{RsaPublic, RsaSecret};
 use crate::limits::{MAX_ROOT_SHARE, RSA_MODULUS_BYTES};
-use crate::text::pem;
+use torrens_client::files::file;
+use torrens_core::codec;
+use torrens_core::crypto::shoup::{RsaPublic, RsaSecret};
+use torrens_core::text::pem;
 
 pub const FILE: &str = "root-share.key";
 const LABELS: Labels = Labels { open: "TORRENS SHARE OF ROOT KEY", locked: "TORRENS LOCKED SHARE OF ROOT KEY" };
@@ -106,8 +107,8 @@ mod tests {
     use rand_core::OsRng;
 
     use super::*;
-    use crate::committee::Committee;
-    use crate::crypto::shoup;
+    use torrens_core::committee::Committee;
+    use torrens_core::crypto::shoup;
 
     #[test]
     fn a_share_comes_back_whole_locked_or_not_and_damaged_ones_are_refused() {

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
-use super::file::Fault;
-use crate::access::{Access, Subnet};
 use crate::limits::MAX_NOTIFIED;
-use crate::zone::name::Name;
+use torrens_client::files::file::Fault;
+use torrens_zone::access::{Access, Subnet};
+use torrens_zone::name::Name;
 
 /// Who gets our zones, and how.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

@@ -19,14 +19,15 @@ use std::path::{Path, PathBuf};
 use rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
+use super::ConfigError;
 use super::lock::{Labels, Passphrase};
-use super::{ConfigError, file};
-use crate::committee::ReplicaId;
-use crate::crypto::digest;
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::MAX_REPLICAS;
-use crate::text::pem;
-use crate::zone::name::Name;
+use torrens_client::files::file;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::text::pem;
+use torrens_zone::name::Name;
 
 /// Secret bytes, wiped when dropped.
 pub type SecretBytes = Zeroizing<Vec<u8>>;
@@ -220,7 +221,7 @@ mod tests {
         let bytes = sample().encode();
         assert_eq!(bytes.len(), bytes.capacity(), "sized at once");
         let hex = data_encoding::HEXLOWER.encode(&bytes);
-        assert_eq!(hex, include_str!("../../tests/golden/secrets.hex").trim_end());
+        assert_eq!(hex, include_str!("../../../tests/golden/secrets.hex").trim_end());
     }
 
     #[test]

@@ -25,8 +25,9 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::{ConfigError, file};
-use crate::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
+use super::ConfigError;
+use torrens_client::files::file;
+use torrens_core::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
 
 /// The committee that a file describes. Refused unless Q3 holds and the order makes progress on it.
 pub fn read(path: &Path) -> Result<Committee, ConfigError> {
@@ -82,7 +83,8 @@ impl Written {
         if let (Some(first), true) = (self.replica.first(), self.fail_prone.is_none()) {
             return Err((Some(first.span()), forms.into()));
         }
-        let wrong = |span: Range<usize>| move |error: crate::committee::CommitteeError| (Some(span), error.to_string());
+        let wrong =
+            |span: Range<usize>| move |error: torrens_core::committee::CommitteeError| (Some(span), error.to_string());
         match (self.threshold, self.weights, self.fail_prone) {
             (Some(threshold), None, None) => {
                 let Threshold { n, f } = *threshold.get_ref();
@@ -139,7 +141,7 @@ mod tests {
     }
 
     fn shipped(name: &str) -> Committee {
-        read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("config").join(name)).unwrap()
+        read(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config").join(name)).unwrap()
     }
 
     fn set(ids: &[u8]) -> ReplicaSet {

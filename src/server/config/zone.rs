@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::ConfigError;
-use crate::zone::master::{Checked, Findings, check_zone, redaction, text_from_bytes};
-use crate::zone::name::Name;
+use torrens_zone::master::{Checked, Findings, check_zone, redaction, text_from_bytes};
+use torrens_zone::name::Name;
 
 /// `FILE`, or `ZONE=FILE`: then names in the file are relative to ZONE until it says otherwise, as in other servers,
 /// whose configuration names the zone.
@@ -46,19 +46,22 @@ impl Source {
 
 /// Reads master files and remembers those that error messages must not quote.
 #[derive(Default)]
-pub(crate) struct ZoneFiles {
+#[doc(hidden)]
+pub struct ZoneFiles {
     redactions: Vec<(String, &'static str)>,
 }
 
 impl ZoneFiles {
-    pub(crate) fn read(&mut self, path: &Path) -> Result<String, String> {
+    #[doc(hidden)]
+    pub fn read(&mut self, path: &Path) -> Result<String, String> {
         let text = text_from_bytes(fs::read(path).map_err(|error| error.to_string())?)?;
         self.redactions.extend(redaction(&text).map(|message| (path.display().to_string(), message)));
         Ok(text)
     }
 
     /// Replaces the errors in every file that could hold a secret.
-    pub(crate) fn redact(&self, mut errors: Findings) -> Findings {
+    #[doc(hidden)]
+    pub fn redact(&self, mut errors: Findings) -> Findings {
         for (file, message) in &self.redactions {
             errors.redact(file, message);
         }

@@ -16,7 +16,7 @@
 //! GET  /ca.crl                            the CRL in DER (RFC 5280 §5, RFC 2585 §3)
 //! ```
 //!
-//! [`crate::ca::acme`] contains the parts that need consensus, and lists the deviations from the RFC. This module
+//! [`torrens_registry::ca::acme`] contains the parts that need consensus, and lists the deviations from the RFC. This module
 //! contains what each replica answers locally. Its only state is the used nonces and the recently failed challenges,
 //! and every replica accepts nonces issued by any other, so a client can switch replicas at any step. A request is
 //! checked against the local state before it is submitted to consensus, so an unauthorized client causes no work at
@@ -67,17 +67,17 @@ use super::api::{Unread, read_body};
 use super::rates::ComeLater;
 use super::serve::{Encrypted, Source};
 use super::{Backend, Rates};
-use crate::ca::acme::authorization::ChallengeRecord;
-use crate::ca::acme::key_change::KeyChangePlace;
-use crate::ca::acme::{Account, Authorization, Challenge};
-use crate::ca::crl::Serial;
-use crate::crypto::digest::Digest;
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::{WITH_ACME, WITH_CHALLENGES};
 use crate::limits::{ACME_REFUSAL_DELAY, ACME_REQUEST, MAX_ACME_REQUEST, ORDER_VALIDITY_MS};
-use crate::replica::account_keys::AccountKeys;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_machine::account_keys::AccountKeys;
+use torrens_registry::ca::acme::authorization::ChallengeRecord;
+use torrens_registry::ca::acme::key_change::KeyChangePlace;
+use torrens_registry::ca::acme::{Account, Authorization, Challenge};
+use torrens_registry::ca::crl::Serial;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{WITH_ACME, WITH_CHALLENGES};
+use torrens_zone::name::Name;
 
 /// What ACME needs of a replica, beside the API.
 pub trait Issuer: Backend {

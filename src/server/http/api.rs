@@ -20,15 +20,15 @@ use super::problem::{Absent, Problem};
 use super::reads::paid_by_length;
 use super::serve::Source;
 use super::{Backend, NoReceipt, Rates, Until};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::refusal::Refusal;
-use crate::http::report::receipt::Subject;
-use crate::http::report::{Answer, HeadReport, OutcomeReport, Proof, Received, StatusReport, WaitingReport};
 use crate::limits;
-use crate::replica::envelope;
-use crate::replica::refusal::AdmissionError;
-use crate::zone::name::Name;
+use torrens_client::report::receipt::Subject;
+use torrens_client::report::{Answer, HeadReport, OutcomeReport, Proof, Received, StatusReport, WaitingReport};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::protocol::envelope;
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_zone::name::Name;
 
 /// The API over a replica. [`super::serve()`] puts it on a socket with its limits on connections. `rates`: how much one
 /// network of clients may submit; `reads`: how much it is told, in units of [`READ_UNIT`](limits::READ_UNIT).
@@ -342,7 +342,7 @@ async fn evidence<B: Backend>(
 }
 
 async fn openapi() -> Response {
-    ([(header::CONTENT_TYPE, "application/json")], include_str!("../../docs/openapi.json")).into_response()
+    ([(header::CONTENT_TYPE, "application/json")], include_str!("../../../docs/openapi.json")).into_response()
 }
 
 async fn metrics<B: Backend>(State(shared): State<Shared<B>>) -> Response {

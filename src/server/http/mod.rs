@@ -26,9 +26,9 @@
 //! ([`time_stamps`]).
 //!
 //! Every error is a problem document (RFC 9457) with a stable `code`. The response types are in
-//! [`crate::http::report`]. State roots, receipts and evidence are signed. Every other response is one replica's
+//! [`torrens_client::report`]. State roots, receipts and evidence are signed. Every other response is one replica's
 //! unverified reply, which clients receive over TLS authenticated with that replica's key (see `serve.rs`). Clients
-//! compare the replies of several replicas, as [`crate::http::report`] describes.
+//! compare the replies of several replicas, as [`torrens_client::report`] describes.
 //!
 //! The API is designed for unauthenticated clients. Connections are shared fairly among clients, submissions and
 //! response bytes are rate-limited per client prefix ([`Rates`]), and a long-polling request does not occupy a slot
@@ -44,7 +44,7 @@ mod rates;
 pub mod rdap;
 mod readers;
 mod reads;
-pub mod report;
+pub use torrens_client::report;
 mod serve;
 mod starting;
 pub mod time_stamps;
@@ -56,17 +56,17 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::http::report::jobs::Job;
-use crate::http::report::receipt::Subject;
-use crate::http::report::{
+use torrens_client::report::jobs::Job;
+use torrens_client::report::receipt::Subject;
+use torrens_client::report::{
     Answer, CertificateReport, HeadReport, HistoryReport, OutcomeReport, Proof, StatusReport, TitleReport,
     WaitingReport,
 };
-use crate::replica::refusal::AdmissionError;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_zone::name::Name;
 
 pub use api::{clients_file, router};
 pub use rates::Rates;

@@ -6,10 +6,10 @@ use serde::Serialize;
 
 use super::Unreadable;
 use super::rates::ComeLater;
-use super::report::jobs::Job;
-use crate::directory::refusal::Refusal;
-use crate::http::report::Answer;
-use crate::replica::refusal::AdmissionError;
+use torrens_client::report::Answer;
+use torrens_client::report::jobs::Job;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::protocol::refusal::AdmissionError;
 
 #[derive(Debug, Serialize)]
 pub struct Problem {

@@ -14,9 +14,9 @@ use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::access::Subnet;
 use crate::limits::{MAX_RATED_NETWORKS, SUBMISSION_BURST_S};
-use crate::throttle::{Limit, TokenBucket, nanos, network_of};
+use torrens_core::throttle::{Limit, TokenBucket, nanos, network_of};
+use torrens_zone::access::Subnet;
 
 type Buckets = BTreeMap<[u8; 8], TokenBucket>;
 

@@ -8,7 +8,7 @@
 //! GET /rdap/help
 //! ```
 //!
-//! Everything is a function of what the API reports ([`super::report`]). Owners are keys: there are no names, addresses
+//! Everything is a function of what the API reports ([`torrens_client::report`]). Owners are keys: there are no names, addresses
 //! or telephone numbers to tell, and none to redact.
 //!
 //! All other queries get 501, as RFC 9082 asks of servers that do not support them: numbers are not registered here,
@@ -31,13 +31,13 @@ use serde_json::{Value, json};
 use super::Unreadable;
 use super::page::Explorer;
 use super::rates::{ComeLater, Rates};
-use super::report::expiry::Standing;
-use super::report::{Answer, HistoryLine, HistoryReport, TitleReport};
 use super::serve::Source;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::{COST_OF_HOLDER_LOOKUP, MAX_NAME_TEXT, MAX_NAMES_FOUND};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::expiry::Standing;
+use torrens_client::report::{Answer, HistoryLine, HistoryReport, TitleReport};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// The service over a replica; `rates`: how much one network of clients may ask.
 pub fn router<E: Explorer>(backend: Arc<E>, rates: Rates) -> Router {

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 
 use super::problem::Problem;
 use super::serve::Source;
-use crate::access::Subnet;
+use torrens_zone::access::Subnet;
 
 /// Networks of clients that may read something; none: everybody may.
 #[derive(Default, Debug)]

@@ -5,7 +5,7 @@
 //!
 //! Whoever controls the network between a client and the replicas could answer for all of them, and f + 1 equal answers
 //! would prove nothing. So owners' clients speak TLS 1.3 with the replicas' own keys for links, which `cluster.toml`
-//! names ([`crate::peer::tls`]), and never anything else: an answer is the word of the replica that it was asked of.
+//! names ([`torrens_client::tls`]), and never anything else: an answer is the word of the replica that it was asked of.
 //! The other way, a proof to a signed head with each answer, would cover less: not refusals, outcomes that are a moment
 //! old, nor absence of what is not in the state; and it would tell everybody on the way which names an owner asks for.
 //!
@@ -37,11 +37,11 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::{Rates, acme};
-use crate::access::Subnet;
-use crate::dns::connections::{Activity, Places, serve_counted};
 use crate::limits;
-use crate::net::TcpListeners;
-use crate::throttle::Limit;
+use torrens_core::throttle::Limit;
+use torrens_dns::connections::{Activity, Places, serve_counted};
+use torrens_dns::net::TcpListeners;
+use torrens_zone::access::Subnet;
 
 const PLACES: Places = Places {
     all: limits::MAX_HTTP_CONNECTIONS,
@@ -55,7 +55,7 @@ const TLS_HANDSHAKE: u8 = 22;
 /// What a connection is encrypted with, by what its client can take (RFC 7250 §4.1).
 #[derive(Clone)]
 pub struct Tls {
-    /// Of [`crate::peer::tls::server_config_for_owners`].
+    /// Of [`torrens_client::tls::server_config_for_owners`].
     pub owners: Arc<ServerConfig>,
     /// With a certificate, if there is one.
     pub others: Option<Arc<ServerConfig>>,

@@ -12,7 +12,7 @@ use tower_service::Service;
 use super::api::openmetrics;
 use super::page;
 use super::problem::Problem;
-use super::report::jobs::{self, Job};
+use torrens_client::report::jobs::{self, Job};
 
 /// Answers as `whole` does, once it is there. `jobs`: what the replica is at.
 pub fn while_starting(

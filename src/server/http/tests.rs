@@ -11,14 +11,14 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
 
 use super::*;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::refusal::Refusal;
-use crate::http::report::jobs::{Job, Kind};
-use crate::http::report::{ClusterStatus, OperationResult, ReplicaStatus};
 use crate::limits;
-use crate::peer::tls::{Pinned, client_config_of_owner, server_config_for_owners, server_name};
-use crate::replica::envelope;
-use crate::time::Timestamp;
+use torrens_client::report::jobs::{Job, Kind};
+use torrens_client::report::{ClusterStatus, OperationResult, ReplicaStatus};
+use torrens_client::tls::{Pinned, client_config_of_owner, server_config_for_owners, server_name};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::protocol::envelope;
 
 #[derive(Default)]
 struct Fake {

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! What is wrong with a query, and that there is no time-stamp now, is said in a TimeStampResp, since that is what
-//! clients read. What it says and who signs it is in [`crate::ca::time_stamp`].
+//! clients read. What it says and who signs it is in [`torrens_registry::ca::time_stamp`].
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -22,10 +22,10 @@ use super::api::{Unread, read_body};
 use super::problem::Problem;
 use super::serve::Source;
 use super::{Backend, Rates};
-use crate::ca::certificate::to_pem;
-use crate::ca::time_stamp::response::{REPLY_TYPE, granted, rejected};
-use crate::ca::time_stamp::{Failure, Query};
 use crate::limits::{COST_OF_TIME_STAMP, MAX_TIME_STAMP_QUERY};
+use torrens_registry::ca::certificate::to_pem;
+use torrens_registry::ca::time_stamp::response::{REPLY_TYPE, granted, rejected};
+use torrens_registry::ca::time_stamp::{Failure, Query};
 
 /// What time-stamps need of a replica.
 pub trait Stamper: Backend {

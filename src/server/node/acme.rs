@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use super::api::Api;
 use super::clock;
-use crate::ca::acme::authorization::ChallengeRecord;
-use crate::ca::acme::{Account, Authorization, Challenge};
-use crate::ca::certificate::begins;
-use crate::ca::crl::Serial;
-use crate::crypto::digest::Digest;
-use crate::directory::place::title_of;
-use crate::directory::refusal::Refusal;
-use crate::directory::rules::{WITH_CHALLENGES, WITH_LONG_LIVES};
 use crate::http::acme::{Issuer, Validity};
-use crate::replica::account_keys::AccountKeys;
-use crate::replica::machine::{Snapshot, check_challenge, judge_account, not_allowed};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_machine::account_keys::AccountKeys;
+use torrens_machine::machine::{Snapshot, check_challenge, judge_account, not_allowed};
+use torrens_registry::ca::acme::authorization::ChallengeRecord;
+use torrens_registry::ca::acme::{Account, Authorization, Challenge};
+use torrens_registry::ca::certificate::begins;
+use torrens_registry::ca::crl::Serial;
+use torrens_registry::directory::place::title_of;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{WITH_CHALLENGES, WITH_LONG_LIVES};
+use torrens_zone::name::Name;
 
 /// Agreed time stands still while nothing is ordered.
 fn now(snapshot: &Snapshot) -> Timestamp {

@@ -19,35 +19,36 @@ use super::live::Live;
 use super::metrics::{self, Latencies};
 use super::taken_in::TakenIn;
 use super::turns::Turns;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::directory::operation::SignedOperation;
-use crate::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
-use crate::directory::title::HistoryEntry;
-use crate::dns;
-use crate::http::report::jobs::Job;
-use crate::http::report::receipt::Subject;
-use crate::http::report::terms::TermsReport;
-use crate::http::report::{
+use crate::http::{Backend, NoReceipt, Unreadable, Until};
+use crate::limits;
+use crate::peer::MeshHandle;
+use torrens_client::report::jobs::Job;
+use torrens_client::report::receipt::Subject;
+use torrens_client::report::terms::TermsReport;
+use torrens_client::report::{
     Answer, BeaconReport, CertificateReport, ClusterStatus, HeadReport, HistoryLine, HistoryReport, Misbehaviour,
     OperationResult, OutcomeReport, Proof, ReplicaStatus, StatusReport, TitleReport, WaitingReport, ZoneStatus,
 };
-use crate::http::{Backend, NoReceipt, Unreadable, Until};
-use crate::order::evidence::{ACCUSATIONS, Accusation, proofs_of};
-use crate::peer::MeshHandle;
-use crate::replica::Absence;
-use crate::replica::account_keys::Holder;
-use crate::replica::admission::{self, Submission};
-use crate::replica::machine::Snapshot;
-use crate::replica::outcome::{Accepted, Outcome};
-use crate::replica::refusal::AdmissionError;
-use crate::rows::{Table, TableRows};
-use crate::store::rocks::RocksReader;
-use crate::store::view::View;
-use crate::store::{Local, Read, StoreError};
-use crate::throttle::Limit;
-use crate::zone::name::Name;
-use crate::{codec, limits};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Table, TableRows};
+use torrens_core::throttle::Limit;
+use torrens_dns as dns;
+use torrens_machine::account_keys::Holder;
+use torrens_machine::machine::Snapshot;
+use torrens_order::evidence::{ACCUSATIONS, Accusation, proofs_of};
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
+use torrens_registry::directory::title::HistoryEntry;
+use torrens_registry::protocol::outcome::{Accepted, Outcome};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_replica::Absence;
+use torrens_replica::admission::{self, Submission};
+use torrens_store::rocks::RocksReader;
+use torrens_store::{Local, Read, StoreError};
+use torrens_zone::name::Name;
+use torrens_zone::view::View;
 
 /// A request that has waited for long hears of its outcome late by such a part of that time, at most.
 const LOOKS_PER_DOUBLING: u32 = 32;

@@ -2,7 +2,7 @@
 //!
 //! A replica writes each commit to its database before it reports the result, and [`PinnedDatabase`] copies every
 //! earlier write. A replica restored from a backup detects the rollback and asks its peers for the blocks that it
-//! signed since ([`crate::order::startup`]). Until then it counts as faulty, and the original must not run too.
+//! signed since ([`torrens_order::startup`]). Until then it counts as faulty, and the original must not run too.
 
 mod checksums;
 mod verify;
@@ -15,13 +15,14 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use indicatif::{HumanBytes, ProgressBar};
 
-pub(crate) use self::verify::{Keys, Verified, verify};
+#[doc(hidden)]
+pub use self::verify::{Keys, Verified, verify};
 use super::ceremony::GENESIS_FILE;
 use crate::config::{ReplicaConfig, ReplicaFile};
-use crate::replica::heads::SignedHead;
-use crate::replica::recovery::stored_progress;
-use crate::store::rocks::{PinnedDatabase, RocksStore};
-use crate::store::{Local, Read, Store};
+use torrens_registry::protocol::head::SignedHead;
+use torrens_replica::recovery::stored_progress;
+use torrens_store::rocks::{PinnedDatabase, RocksStore};
+use torrens_store::{Local, Read, Store};
 
 const SECRETS_FILE: &str = "secrets.key";
 
@@ -43,7 +44,8 @@ pub fn run(home: &Path, out: &Path) -> anyhow::Result<Backup> {
 }
 
 /// As [`run`], reporting to `bar`. `out` appears only when the backup is complete.
-pub(crate) fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Result<Backup> {
+#[doc(hidden)]
+pub fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Result<Backup> {
     let file = ReplicaFile::read(&home.join("replica.toml"))?;
     if out.exists() {
         bail!("{} already exists: each backup needs a new directory", out.display());

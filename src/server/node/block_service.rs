@@ -6,12 +6,12 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 
 use super::requests::{self, Next, Requests};
-use crate::committee::ReplicaId;
 use crate::limits::BLOCK_REQUESTS_PER_PEER;
 use crate::peer::MeshHandle;
-use crate::replica::BlocksAnswer;
-use crate::store::rocks::RocksReader;
-use crate::throttle::Limit;
+use torrens_core::committee::ReplicaId;
+use torrens_core::throttle::Limit;
+use torrens_replica::BlocksAnswer;
+use torrens_store::rocks::RocksReader;
 
 /// The core's end.
 pub struct BlockService {

@@ -12,10 +12,10 @@ use rustix::time::{ClockId, clock_gettime};
 use x509_cert::der::DateTime;
 
 use self::guard::{Guard, MAX_START_GAP, Verdict};
-use crate::committee::{Committee, ReplicaId};
 use crate::limits::CEREMONY_CLOCK_SKEW;
-use crate::replica::machine::Machine;
-use crate::time::Timestamp;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::Machine;
 
 /// The guard and its last verdict. `None` until the first [`confirm`], as during the key ceremony.
 static GUARD: Mutex<Option<(Guard, Verdict)>> = Mutex::new(None);

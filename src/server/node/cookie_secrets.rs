@@ -8,10 +8,11 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::config::{ConfigError, cookie_secrets};
-use crate::dns::Settings;
-use crate::dns::cookies::CookieSecrets;
+use crate::config::cookie_secrets;
 use crate::limits::CERTIFICATE_CHECK_SECONDS;
+use torrens_client::files::ConfigError;
+use torrens_dns::Settings;
+use torrens_dns::cookies::CookieSecrets;
 
 pub fn read(file: &Path) -> Result<CookieSecrets, ConfigError> {
     Ok(CookieSecrets::new(cookie_secrets::read(file)?))

@@ -21,28 +21,28 @@ use super::jobs::Jobs;
 use super::pace::{Load, Pace};
 use super::state_service::StateService;
 use super::takeover::{Prepared, Preparing, Restart, Started};
-use crate::committee::ReplicaId;
-use crate::crypto::merkle::Proof;
 use crate::limits::{
     BLOCK_BYTES_TICKS, CORE_BATCH, FLUSH_INTERVAL, MIN_BLOCKS_KEPT_ROUNDS, NICE_OF_CERTIFICATES, RETRY_INTERVAL,
     STORE_BLOCKS,
 };
 use crate::peer::{MeshHandle, PeerEvent, Slot};
-use crate::replica::admission::Submission;
-use crate::replica::heads::{Head, SignedHead};
-use crate::replica::machine::Snapshot;
-use crate::replica::message::{PeerMessage, StatePart};
-use crate::replica::published::{Outdated, RecoverError};
-use crate::replica::refusal::AdmissionError;
-use crate::replica::shell::{Shell, Todo};
-use crate::replica::{Absence, BlocksAnswer, Effect, NotVotedFor, Replica};
-use crate::rows::Table;
-use crate::signing::{CertificateShare, ShareEntry};
-use crate::store::rocks::{RocksReader, RocksStore};
-use crate::store::view::View;
-use crate::store::{Store, StoreError};
-use crate::throttle::Limit;
-use crate::zone::master::ZoneFile;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::merkle::Proof;
+use torrens_core::rows::Table;
+use torrens_core::throttle::Limit;
+use torrens_machine::machine::Snapshot;
+use torrens_registry::protocol::head::{Head, SignedHead};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_registry::signing::{CertificateShare, ShareEntry};
+use torrens_replica::admission::Submission;
+use torrens_replica::message::{PeerMessage, StatePart};
+use torrens_replica::published::{Outdated, RecoverError};
+use torrens_replica::shell::{Shell, Todo};
+use torrens_replica::{Absence, BlocksAnswer, Effect, NotVotedFor, Replica};
+use torrens_store::rocks::{RocksReader, RocksStore};
+use torrens_store::{Store, StoreError};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::view::View;
 
 /// What the log says of damage.
 pub const DAMAGED: &str = "the stored state is damaged; restoring it by state sync. Check the disk";

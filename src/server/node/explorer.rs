@@ -6,15 +6,15 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::api::{Api, terms_of};
-use crate::ca::certificate::to_pem;
-use crate::ca::crl::serial_text;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::PublicKey;
 use crate::http::Unreadable;
 use crate::http::page::{Explorer, Telling};
-use crate::http::report::{Answer, CertificateLine, TitleReport, lines};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::{Answer, CertificateLine, TitleReport, lines};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::certificate::to_pem;
+use torrens_registry::ca::crl::serial_text;
+use torrens_zone::name::Name;
 
 impl Explorer for Api {
     fn address(&self) -> Option<String> {

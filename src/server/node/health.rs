@@ -9,12 +9,12 @@ use axum::{Json, Router};
 
 use super::api::Api;
 use super::clock;
-use crate::ca::lifetime::Lifetime;
-use crate::directory::rules::WITH_REVOCATION;
-use crate::dns::certificates::Certificates;
 use crate::http::Backend;
-use crate::http::report::health::HealthReport;
-use crate::replica::genesis::Genesis;
+use torrens_client::report::health::HealthReport;
+use torrens_dns::certificates::Certificates;
+use torrens_machine::genesis::Genesis;
+use torrens_registry::ca::lifetime::Lifetime;
+use torrens_registry::directory::rules::WITH_REVOCATION;
 
 /// The expiring objects that are not part of the replicated state.
 pub struct Credentials {

@@ -5,11 +5,11 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Instant;
 
 use super::monitor::Monitor;
-use crate::http::report::jobs::{Job, Kind};
 use crate::limits::JOB_LOG_INTERVAL;
-use crate::replica::Replica;
-use crate::replica::progress::Progress;
-use crate::zone::name::Name;
+use torrens_client::report::jobs::{Job, Kind};
+use torrens_registry::protocol::progress::Progress;
+use torrens_replica::Replica;
+use torrens_zone::name::Name;
 
 #[derive(Default)]
 pub struct Jobs {

@@ -1,4 +1,4 @@
-//! `torrens network join`: one member's machine in the ceremony ([`crate::ceremony`]), with its links and its files.
+//! `torrens network join`: one member's machine in the ceremony ([`torrens_ceremony`]), with its links and its files.
 //!
 //! ```text
 //! DIR/member.key, card        made before, by `torrens operator new`
@@ -38,25 +38,27 @@ use super::ceremony::{
     GENESIS_FILE, Primes, clients_file, cluster_file, deal_rsa, replica_config, write_clients_file, write_trust,
 };
 use super::clock;
-use crate::ceremony::card::{Facts, fingerprint};
-use crate::ceremony::keys::{self, Bundle};
-use crate::ceremony::protocol::{Agreement, Held, Phase};
-use crate::ceremony::statement::Commitments;
-use crate::ceremony::{Card, Ceremony, Effect, MemberKeys, Outcome, Plan, agreements};
-use crate::client::Cluster;
-use crate::client::cluster::Replica;
-use crate::codec;
-use crate::committee::ReplicaId;
 use crate::config::listen::{Addresses, ListenTable};
-use crate::config::{ReplicaFile, RootShare, SecretBundle, file, root_share};
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::{SecretKey, Signature};
+use crate::config::{ReplicaFile, RootShare, SecretBundle, root_share};
 use crate::limits::{CEREMONY_REPORT, FAREWELL, LAST_WORDS, MAX_CEREMONY_MESSAGE, PASSED_ON};
-use crate::net::{self, Binding};
 use crate::peer::{Mesh, MeshConfig, MeshHandle, NoLink, PeerAddress, PeerEvent, PeerMessage};
-use crate::replica::genesis::Genesis;
-use crate::store::rocks::RocksStore;
-use crate::time::Timestamp;
+use torrens_ceremony::card::Facts;
+use torrens_ceremony::keys::{self, Bundle};
+use torrens_ceremony::protocol::{Agreement, Held, Phase};
+use torrens_ceremony::statement::Commitments;
+use torrens_ceremony::{Card, Ceremony, Effect, MemberKeys, Outcome, Plan, agreements};
+use torrens_client::Cluster;
+use torrens_client::cluster::Replica;
+use torrens_client::files::file;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::fingerprint;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::time::Timestamp;
+use torrens_dns::net::{self, Binding};
+use torrens_machine::genesis::Genesis;
+use torrens_store::rocks::RocksStore;
 
 /// Modes of files.
 const SECRET: u32 = 0o600;
@@ -94,7 +96,8 @@ impl Join {
     }
 
     /// Like [`Self::run`], listening on `addresses` instead of `self.listen`. If there are none, the card decides.
-    pub(crate) async fn run_at(self, addresses: &[IpAddr], tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
+    #[doc(hidden)]
+    pub async fn run_at(self, addresses: &[IpAddr], tell: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
         let me = self.plan.member(&self.keys.identity.public());
         let me = me.ok_or_else(|| {
             anyhow!("the plan does not contain this machine's card: send the card to the plan's author")

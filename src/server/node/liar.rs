@@ -1,7 +1,7 @@
 //! A replica that lies while a file in its directory says so: for tests, and for the benchmark `abuse`.
 //!
 //! Exists in debug builds only, for tests. The file `liar` holds the name of a strategy of the simulator's
-//! ([`crate::sim::adversary`]); it is looked for at each tick. As there, the liar stands between an honest core and the
+//! ([`torrens_sim::adversary`]); it is looked for at each tick. As there, the liar stands between an honest core and the
 //! links.
 
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use rand_core::{OsRng, RngCore};
 
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::order::{OrderPublic, VerifyEach};
 use crate::peer::MeshHandle;
-use crate::replica::genesis::Genesis;
-use crate::replica::message::PeerMessage;
-use crate::sim::adversary::{self, Conduct, Mind, Secrets};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_machine::genesis::Genesis;
+use torrens_order::{OrderPublic, VerifyEach};
+use torrens_replica::message::PeerMessage;
+use torrens_sim::adversary::{self, Conduct, Mind, Secrets};
 
 /// The file in a replica's directory.
 pub const LIAR_FILE: &str = "liar";

@@ -9,9 +9,9 @@ use socket2::{Socket, Type};
 
 use crate::config::ReplicaFile;
 use crate::config::listen::Addresses;
-use crate::dns::udp;
 use crate::limits::DNS_BACKLOG;
-use crate::net::{self, Binding, TcpListeners};
+use torrens_dns::net::{self, Binding, TcpListeners};
+use torrens_dns::udp;
 
 /// The configured sockets, bound but not yet served.
 pub struct Listeners {

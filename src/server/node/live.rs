@@ -14,21 +14,21 @@ use tokio::time::{Instant, timeout};
 use super::api::{Api, entries, is_visible};
 use super::clock;
 use super::turns::Turns;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::directory::title::HistoryEntry;
 use crate::http::Backend;
 use crate::http::page::{Happening, NetworkReport, Recorder, ReplicaSeen, Sample, Telling, What, ZoneSeen};
-use crate::http::report::{Answer, HistoryLine};
 use crate::limits::{
     MAX_HAPPENINGS, MAX_HOLDER_LOOKUPS, MAX_HTTP_WAIT_MS, MAX_OPERATIONS_FOLLOWED, MAX_READS_WAITING, SILENT_AFTER_MS,
 };
 use crate::peer::Told;
-use crate::replica::machine::Snapshot;
-use crate::replica::outcome::Accepted;
-use crate::throttle::Limit;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::{Answer, HistoryLine};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::throttle::Limit;
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::Snapshot;
+use torrens_registry::directory::title::HistoryEntry;
+use torrens_registry::protocol::outcome::Accepted;
+use torrens_zone::name::Name;
 
 const TICK: Duration = Duration::from_secs(1);
 

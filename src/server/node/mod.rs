@@ -2,7 +2,7 @@
 //!
 //! | Thread or task | Responsibility | Communicates through |
 //! |---|---|---|
-//! | core (one OS thread) | owns [`Replica`](crate::replica::Replica) and the store: input → effects → disk, links, views | a bounded input channel |
+//! | core (one OS thread) | owns [`Replica`](torrens_replica::Replica) and the store: input → effects → disk, links, views | a bounded input channel |
 //! | certificate (OS threads, one at a time) | computes this replica's share of a certificate signature | the core, which starts it |
 //! | links (tokio) | one task per peer link and direction | bounded queues, [`crate::peer`] |
 //! | DNS workers (OS threads) | UDP, one socket each | the published view |
@@ -11,15 +11,16 @@
 //! | HTTP (tokio) | the API | the published view and snapshot, admission |
 //! | service manager (tokio) | reports readiness and status to the service manager | the API, the core's progress |
 //!
-//! The core is the only writer. Readers see a [`View`](crate::store::view::View) and a
-//! [`Snapshot`](crate::replica::machine::Snapshot). Both are immutable and are replaced atomically.
+//! The core is the only writer. Readers see a [`View`](torrens_zone::view::View) and a
+//! [`Snapshot`](torrens_machine::machine::Snapshot). Both are immutable and are replaced atomically.
 
 mod acme;
 mod api;
 pub mod backup;
 mod block_service;
 pub mod ceremony;
-pub(crate) mod clock;
+#[doc(hidden)]
+pub mod clock;
 mod cookie_secrets;
 mod core;
 mod descriptors;

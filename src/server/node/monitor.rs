@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::clock;
-use crate::http::report::health::{HealthReport, PrimaryHealth};
-use crate::replica::primary::is_newer;
-use crate::replica::{NotVotedFor, Replica};
-use crate::zone::name::Name;
+use torrens_client::report::health::{HealthReport, PrimaryHealth};
+use torrens_machine::primary::is_newer;
+use torrens_replica::{NotVotedFor, Replica};
+use torrens_zone::name::Name;
 
 #[derive(Default)]
 pub struct Monitor {

@@ -6,10 +6,10 @@
 //!
 //! Certificates take the processor for other things than rounds, a share of one as long as several. So the more of them
 //! wait, the greater is the distance: what one more round would bring forward, the shares that it holds up would lose.
-//! While nothing else is awaited than that shares are computed ([`crate::replica::Replica::only_awaits_certificates`]),
+//! While nothing else is awaited than that shares are computed ([`torrens_replica::Replica::only_awaits_certificates`]),
 //! rounds bring nothing forward at all.
 //!
-//! How much there is to order is read off the graph ([`crate::order::Order::unordered_bytes`]), which is about the same
+//! How much there is to order is read off the graph ([`torrens_order::Order::unordered_bytes`]), which is about the same
 //! for all, and not off what this replica was given: one that waits alone falls behind the others. No progress depends
 //! on the clock here. To the order a replica that waits is a slower one; every wait ends by itself.
 

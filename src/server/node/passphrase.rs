@@ -8,7 +8,7 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, 
 use zeroize::Zeroizing;
 
 use crate::limits::MAX_INPUT_FILE;
-use crate::text::{self, BOM};
+use torrens_core::text::{self, BOM};
 
 /// From the file that was named, from the credential `passphrase` of a service, or from whoever sits at the terminal.
 pub fn find(named: Option<&Path>, credentials: Option<&Path>) -> Result<Zeroizing<String>, String> {

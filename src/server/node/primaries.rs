@@ -2,9 +2,9 @@
 //! the zone.
 //!
 //! As a secondary does (RFC 1035 §4.3.5): when the SOA record's refresh time is over, at a NOTIFY of a new version
-//! ([`crate::dns::notified`]), or a while after a try that failed, it asks for the SOA record; if the serial is another
+//! ([`torrens_dns::notified`]), or a while after a try that failed, it asks for the SOA record; if the serial is another
 //! than it saw last, for the zone, over the same connection. What it transferred it hands to the core, which compares
-//! it with the state and votes ([`crate::replica::primary`]).
+//! it with the state and votes ([`torrens_machine::primary`]).
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError};
@@ -19,17 +19,17 @@ use tokio::time::{Duration, sleep, timeout};
 
 use super::core::Input;
 use super::jobs::Jobs;
-use crate::access::TsigKey;
 use crate::config::primaries::Primary;
-use crate::directory::primary::ZoneSource;
-use crate::dns;
-use crate::dns::primary::{Exchange, Record, serial_and_refresh};
-use crate::dns::{Settings, seconds_now};
-use crate::http::report::jobs::{Job, Kind};
 use crate::limits::{PRIMARY_REFRESH, PRIMARY_RETRY, PRIMARY_TIMEOUT, RETRY_INTERVAL};
-use crate::replica::genesis::Genesis;
-use crate::zone::master::{ZoneFile, transfer_warning};
-use crate::zone::rrset::Rtype;
+use torrens_client::report::jobs::{Job, Kind};
+use torrens_dns as dns;
+use torrens_dns::primary::{Exchange, Record, serial_and_refresh};
+use torrens_dns::{Settings, seconds_now};
+use torrens_machine::genesis::Genesis;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_zone::access::TsigKey;
+use torrens_zone::master::{ZoneFile, transfer_warning};
+use torrens_zone::rrset::Rtype;
 
 /// Follows all primaries, as long as the set lives.
 pub fn follow(

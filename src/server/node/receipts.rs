@@ -1,4 +1,4 @@
-//! Receipts ([`crate::http::report::receipt`]) from the state as it is.
+//! Receipts ([`torrens_client::report::receipt`]) from the state as it is.
 //!
 //! The core has the tree and the newest signed head, the disk has the rows. Rows may have changed since that head: then
 //! what was read does not fit, and another look is taken when the next head is signed. So the core does little for
@@ -12,14 +12,14 @@ use tokio::time::{Instant, sleep};
 
 use super::api::Api;
 use super::core::Input;
-use crate::crypto::merkle::{PAGE_ROWS, Proof};
-use crate::http::report::receipt::{Part, Receipt, Subject};
 use crate::http::{NoReceipt, Unreadable};
 use crate::limits::{HEAD_PATIENCE_MS, MAX_RECEIPT, MAX_RECEIPT_KEYS, MAX_RECEIPT_ROWS, RECEIPT_PAUSE_MS};
-use crate::replica::heads::SignedHead;
-use crate::rows::Table;
-use crate::store::rocks::RocksReader;
-use crate::store::{Read, StoreError};
+use torrens_client::report::receipt::{Part, Receipt, Subject};
+use torrens_core::crypto::merkle::{PAGE_ROWS, Proof};
+use torrens_core::rows::Table;
+use torrens_registry::protocol::head::SignedHead;
+use torrens_store::rocks::RocksReader;
+use torrens_store::{Read, StoreError};
 
 type Key = (Table, Vec<u8>);
 

@@ -6,9 +6,9 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::committee::ReplicaId;
 use crate::limits::MAX_REST;
-use crate::throttle::{FairQueue, Limit};
+use torrens_core::committee::ReplicaId;
+use torrens_core::throttle::{FairQueue, Limit};
 
 /// Requests that wait for the thread that answers.
 pub struct Requests<W, C = ReplicaId> {

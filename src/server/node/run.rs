@@ -44,38 +44,38 @@ use super::takeover::{Restart, Started};
 use super::transports::Transports;
 use super::turns::Turns;
 use super::updates::Updates;
-use crate::client::Cluster;
-use crate::committee::ReplicaId;
 use crate::config::{ReplicaConfig, ReplicaFile, SecretBundle, root_share};
-use crate::crypto::bls::{HeadSecret, SealingSecret};
-use crate::crypto::coin::CoinSecret;
-use crate::crypto::ed25519::SecretKey;
-use crate::crypto::frost::FrostSecret;
-use crate::crypto::shoup::RsaSecret;
-use crate::directory::rules;
-use crate::dns;
 use crate::http;
-use crate::http::report::jobs::{Job, Kind};
 use crate::limits::{
     ACME_BURST_S, ACME_RATE, ACME_READ_RATE, CORE_INPUTS, HANDSHAKE_RATE, HEAD_INTERVAL_MS, MAX_ENVELOPE_CHECKS,
     MAX_HISTORY_READS, MAX_READS_WAITING, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING, NONCES_AHEAD, RDAP_RATE,
     READ_RATE, STOP_WITHIN,
 };
-use crate::order::{OrderPublic, VerifyEach};
-use crate::peer::tls::server_config_for_owners;
 use crate::peer::{About, Mesh, MeshConfig, MeshHandle, PeerAddress};
-use crate::replica::genesis::Genesis;
-use crate::replica::heads::{HeadKeys, ThresholdKey};
-use crate::replica::published::RecoverError;
-use crate::replica::recovery::{self, Reading, Recovery};
-use crate::replica::rsa::AuthorityShare;
-use crate::replica::shell::Todo;
-use crate::replica::{FarBehind, Parts, Replica};
-use crate::signing::Signer;
-use crate::store::rocks::RocksStore;
-use crate::store::view::View;
-use crate::store::{Read, Store};
-use crate::throttle::Limit;
+use torrens_client::Cluster;
+use torrens_client::report::jobs::{Job, Kind};
+use torrens_client::tls::server_config_for_owners;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::{HeadSecret, SealingSecret};
+use torrens_core::crypto::coin::CoinSecret;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::crypto::frost::FrostSecret;
+use torrens_core::crypto::shoup::RsaSecret;
+use torrens_core::throttle::Limit;
+use torrens_dns as dns;
+use torrens_machine::genesis::Genesis;
+use torrens_machine::rsa::AuthorityShare;
+use torrens_order::{OrderPublic, VerifyEach};
+use torrens_registry::directory::rules;
+use torrens_registry::signing::Signer;
+use torrens_replica::heads::{HeadKeys, ThresholdKey};
+use torrens_replica::published::RecoverError;
+use torrens_replica::recovery::{self, Reading, Recovery};
+use torrens_replica::shell::Todo;
+use torrens_replica::{FarBehind, Parts, Replica};
+use torrens_store::rocks::RocksStore;
+use torrens_store::{Read, Store};
+use torrens_zone::view::View;
 
 /// How the replica runs; what a test build may do wrong on purpose.
 #[derive(Clone, Copy, Default)]
@@ -107,7 +107,8 @@ pub fn run(
 }
 
 /// Like [`run`], listening on all addresses in `file`.
-pub(crate) fn run_file(
+#[doc(hidden)]
+pub fn run_file(
     home: &Path,
     file: &ReplicaFile,
     conduct: Conduct,
@@ -483,7 +484,7 @@ fn liar(home: &Path, id: ReplicaId, secrets: &SecretBundle, genesis: &Genesis) -
     let Shares { coin, sealing, head } = Shares::read(id, secrets, genesis)?;
     let identity = SecretKey::from_seed(&secrets.identity.seed());
     let heads = Box::new(ThresholdKey { public: genesis.heads.clone(), secret: head });
-    let secrets = crate::sim::adversary::Secrets { identity, coin, sealing, heads };
+    let secrets = torrens_sim::adversary::Secrets { identity, coin, sealing, heads };
     Ok(super::liar::Liar::new(home, id, Arc::new(order_public(genesis)?), genesis, secrets))
 }
 

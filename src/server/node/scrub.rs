@@ -7,8 +7,8 @@ use arc_swap::ArcSwap;
 
 use super::core::Input;
 use crate::limits::{ROWS_AT_A_TIME, SCRUB_PAUSE};
-use crate::store::StoreError;
-use crate::store::rocks::{RocksReader, Walk};
+use torrens_store::StoreError;
+use torrens_store::rocks::{RocksReader, Walk};
 
 /// Reads until `stop` is closed; tells the core of what is damaged.
 pub fn run(reader: &ArcSwap<RocksReader>, inputs: &SyncSender<Input>, stop: &Receiver<()>) {

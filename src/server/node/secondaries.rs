@@ -22,16 +22,16 @@ use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant, sleep, sleep_until};
 
 use super::clock;
-use crate::access::TsigKey;
 use crate::config::listen::Addresses;
 use crate::config::secondaries::Secondaries;
-use crate::config::tsig_keys;
-use crate::dns::notify::Notify;
-use crate::dns::{self, catalog, seconds_now};
 use crate::limits::{MAX_QUERY, NOTIFY_BATCH, NOTIFY_DISTANCE_MS, NOTIFY_TIMEOUT, NOTIFY_TRIES};
-use crate::net::canonical;
-use crate::replica::genesis::Genesis;
-use crate::zone::name::Name;
+use torrens_client::files::tsig_keys;
+use torrens_dns::net::canonical;
+use torrens_dns::notify::Notify;
+use torrens_dns::{self as dns, catalog, seconds_now};
+use torrens_machine::genesis::Genesis;
+use torrens_zone::access::TsigKey;
+use torrens_zone::name::Name;
 
 /// The keys in the file that the configuration names, if it has all that are wanted.
 fn keys(config: &Secondaries) -> anyhow::Result<Vec<Arc<TsigKey>>> {
@@ -232,9 +232,9 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::store::view::View;
-    use crate::zone::rrset::{Rrset, Rtype};
-    use crate::zone::signed::{SignedRrset, SignedZone};
+    use torrens_zone::rrset::{Rrset, Rtype};
+    use torrens_zone::signed::{SignedRrset, SignedZone};
+    use torrens_zone::view::View;
 
     fn zone(apex: &str, serial: u32) -> (Name, Arc<SignedZone>) {
         let apex = Name::parse(apex, None).unwrap();

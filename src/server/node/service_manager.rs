@@ -19,8 +19,8 @@ use tokio::time::sleep;
 use super::api::Api;
 use super::jobs::Jobs;
 use crate::http::Backend;
-use crate::http::report::jobs::Job;
 use crate::limits::{MAX_JOBS_SHOWN, RETRY_INTERVAL, SERVICE_MANAGER_TIMEOUT, SERVICE_STATUS_INTERVAL};
+use torrens_client::report::jobs::Job;
 
 pub struct ServiceManager {
     socket: UnixDatagram,
@@ -134,7 +134,7 @@ fn status(ready: Result<(), String>, height: u64, jobs: &[Job]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::report::jobs::Kind;
+    use torrens_client::report::jobs::Kind;
 
     /// A service manager, and what it has heard since it was last asked.
     fn listening(name: &str) -> (Arc<ServiceManager>, impl Fn() -> Vec<String> + use<>) {

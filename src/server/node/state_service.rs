@@ -13,15 +13,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use super::requests::{self, Next, Requests};
-use crate::committee::ReplicaId;
 use crate::limits::{STATE_COPIES_OPEN, STATE_HELD, STATE_IDLE, STATE_REQUESTS_PER_PEER};
 use crate::peer::MeshHandle;
-use crate::replica::message::{PeerMessage, StatePart};
-use crate::replica::sync;
-use crate::store::StoreError;
-use crate::store::rocks::{RocksReader, open_copy};
-use crate::store::serve::StateServer;
-use crate::throttle::Limit;
+use torrens_core::committee::ReplicaId;
+use torrens_core::throttle::Limit;
+use torrens_replica::message::{PeerMessage, StatePart};
+use torrens_replica::sync;
+use torrens_store::StoreError;
+use torrens_store::rocks::{RocksReader, open_copy};
+use torrens_store::serve::StateServer;
 
 /// What a peer wants of the state at a height.
 type Wanted = (u64, StatePart);

@@ -8,11 +8,11 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::crypto::digest::Digest;
 use crate::limits::MAX_TAKEN_IN;
-use crate::replica::outcome::last_time;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::protocol::outcome::last_time;
+use torrens_zone::name::Name;
 
 /// The last of them, the oldest first.
 #[derive(Default)]

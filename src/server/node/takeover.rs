@@ -8,10 +8,10 @@ use std::thread;
 
 use anyhow::anyhow;
 
-use crate::replica::{Effect, Replica};
-use crate::store::rocks::{RocksStore, Successor};
-use crate::store::view::View;
-use crate::store::{Store, StoreError};
+use torrens_replica::{Effect, Replica};
+use torrens_store::rocks::{RocksStore, Successor};
+use torrens_store::{Store, StoreError};
+use torrens_zone::view::View;
 
 /// Makes the replica from what its store has, and shows readers what they may see of it as soon as it is read.
 pub type Restart = Arc<dyn Fn(&mut RocksStore, &mut dyn FnMut(View)) -> anyhow::Result<Started> + Send + Sync>;

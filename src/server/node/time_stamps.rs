@@ -10,14 +10,14 @@ use tokio::time::timeout;
 
 use super::api::Api;
 use super::clock;
-use crate::ca::time_stamp::{Failure, Query, Request};
-use crate::crypto::digest::Digest;
 use crate::http::time_stamps::Stamper;
 use crate::limits::TIME_STAMP_WAIT_MS;
-use crate::replica::admission;
-use crate::replica::machine::Snapshot;
-use crate::replica::refusal::AdmissionError;
-use crate::time::Timestamp;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::Snapshot;
+use torrens_registry::ca::time_stamp::{Failure, Query, Request};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_replica::admission;
 
 const WAIT: Duration = Duration::from_millis(TIME_STAMP_WAIT_MS);
 

@@ -11,14 +11,15 @@ use tokio::sync::watch;
 use super::ceremony::{Deal, GENESIS_FILE, cluster_file, operator, ports, replica_home, root_share_file, write_trust};
 use super::clock;
 use super::join::Join;
-use crate::ceremony::card::Facts;
-use crate::ceremony::{Card, MemberKeys, Plan};
-use crate::client::keyfile;
-use crate::committee::ReplicaId;
-use crate::config::{file, member, root_share};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::rules;
-use crate::replica::genesis::Genesis;
+use crate::config::{member, root_share};
+use torrens_ceremony::card::Facts;
+use torrens_ceremony::{Card, MemberKeys, Plan};
+use torrens_client::files::file;
+use torrens_client::keyfile;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_machine::genesis::Genesis;
+use torrens_registry::directory::rules;
 
 /// As [`Deal::run`], with no process that sees all keys but the authorities', if there were a process for each.
 pub fn join_all(deal: Deal, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {

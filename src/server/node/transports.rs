@@ -13,8 +13,8 @@ use tokio::runtime::{Builder, Runtime};
 use super::cookie_secrets;
 use super::listeners::Streams;
 use crate::config::ReplicaConfig;
-use crate::dns::certificates::{CertificateFiles, Certificates};
-use crate::dns::{Server, https, quic, stream, tls};
+use torrens_dns::certificates::{CertificateFiles, Certificates};
+use torrens_dns::{Server, https, quic, stream, tls};
 
 /// Running transports; dropped, they end with all that they serve.
 pub struct Transports {

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
-use crate::throttle::{FairQueue, Limit, network_of};
+use torrens_core::throttle::{FairQueue, Limit, network_of};
 
 pub struct Turns(Arc<Mutex<Lines>>);
 

@@ -18,7 +18,7 @@
 //! # When a client is answered
 //!
 //! Once the update is executed and served here, *and* a quorum signed a state that has its outcome
-//! ([`crate::replica::heads`]). So f + 1 correct replicas at least came to the same outcome, and keep it when the power
+//! ([`torrens_replica::heads`]). So f + 1 correct replicas at least came to the same outcome, and keep it when the power
 //! fails: the answer never says what the others do not know. That takes half a second longer than to serve it. Without
 //! such a head in [`UPDATE_WAIT_MS`], it is SERVFAIL: nobody can tell yet. Whoever sends the same datagram again has
 //! the outcome then, and no second update.
@@ -39,21 +39,21 @@ use tokio::time::{Instant, timeout_at};
 use super::api::{Api, is_visible};
 use super::clock;
 use super::requests::{Next, Requests, rested};
-use crate::crypto::digest::{Digest, hash};
-use crate::directory::operation::SignedOperation;
-use crate::directory::rules::WITH_SIG0;
-use crate::directory::update::{SignedUpdate, rcode};
-use crate::dns::Rcode;
-use crate::dns::update::{self, Request};
 use crate::http::{Backend, Rates, Until};
 use crate::limits::{
     MAX_UPDATES_PER_NETWORK, MAX_UPDATES_UNDER_WAY, MAX_UPDATING_NETWORKS, STATE_IDLE, UPDATE_REST, UPDATE_WAIT_MS,
 };
-use crate::replica::admission::{self, Submission};
-use crate::replica::outcome::Outcome;
-use crate::replica::refusal::AdmissionError;
-use crate::throttle::{Limit, network_of};
-use crate::zone::name::Name;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::throttle::{Limit, network_of};
+use torrens_dns::Rcode;
+use torrens_dns::update::{self, Request};
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::directory::rules::WITH_SIG0;
+use torrens_registry::directory::update::{SignedUpdate, rcode};
+use torrens_registry::protocol::outcome::Outcome;
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_replica::admission::{self, Submission};
+use torrens_zone::name::Name;
 
 /// A network of clients, and whether it is the one that they are of.
 type Client = (bool, [u8; 8]);
@@ -263,11 +263,11 @@ fn code_of(error: &AdmissionError) -> Rcode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::directory::refusal::Refusal;
-    use crate::directory::update::UpdateFault;
-    use crate::replica::outcome::Accepted;
-    use crate::time::Timestamp;
-    use crate::zone::name::Name;
+    use torrens_core::time::Timestamp;
+    use torrens_registry::directory::refusal::Refusal;
+    use torrens_registry::directory::update::UpdateFault;
+    use torrens_registry::protocol::outcome::Accepted;
+    use torrens_zone::name::Name;
 
     fn at_height_7(result: Result<Accepted, Refusal>) -> Outcome {
         Outcome { position: 1, height: 7, time: Timestamp(0), result }

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
 use crate::limits::MAX_ABOUT;
+use torrens_core::codec;
 
 /// What a replica says of itself.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]

@@ -16,11 +16,11 @@ use super::frame::Frame;
 use super::link::{LinkError, exchange_hello, handshake_error, next_frame, write_all};
 use super::shared::PeerEvent;
 use super::shared::Shared;
-use super::tls::Pinned;
-use crate::committee::ReplicaId;
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, MAX_QUICK_PINGS, PENDING_HANDSHAKES, PING_INTERVAL_MS};
-use crate::net::TcpListeners;
-use crate::replica::message::PeerMessage;
+use torrens_client::tls::Pinned;
+use torrens_core::committee::ReplicaId;
+use torrens_dns::net::TcpListeners;
+use torrens_replica::message::PeerMessage;
 
 pub struct Acceptor {
     pub listeners: TcpListeners,

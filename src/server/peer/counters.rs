@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::committee::ReplicaId;
+use torrens_core::committee::ReplicaId;
 
 /// The links with one peer, since the start.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

@@ -20,9 +20,9 @@ use super::link::{LinkError, exchange_hello, handshake_error, next_frame, write_
 use super::shared::PeerEvent;
 use super::shared::Shared;
 use super::shared::{NoLink, Peer};
-use super::tls;
-use crate::committee::ReplicaId;
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_LAST_MS, WRITE_BATCH};
+use torrens_client::tls;
+use torrens_core::committee::ReplicaId;
 
 /// Failed attempts after which an unreachable peer is a warning. Fewer are normal while a peer restarts.
 const WARN_AFTER: u64 = 8;

@@ -15,8 +15,8 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::about::About;
-use crate::crypto::digest::Digest;
 use crate::limits::{MAX_FRAME, MAX_HELLO};
+use torrens_core::crypto::digest::Digest;
 
 /// Version of frames and messages: whoever changes any of them counts on. Links between different versions are refused.
 pub const VERSION: u8 = 4;

@@ -17,13 +17,13 @@ use super::counters::{Count, MeshCounters};
 use super::dial::Dialer;
 use super::outbox::Class;
 use super::shared::{NoLink, Peer, Shared};
-use super::tls::{self, Pinned};
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::config::listen::Addresses;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::{PublicKey, SecretKey};
-use crate::net::{self, Binding, TcpListeners};
-use crate::replica::message::{MessageError, PeerMessage};
+use torrens_client::tls::{self, Pinned};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_dns::net::{self, Binding, TcpListeners};
+use torrens_replica::message::{MessageError, PeerMessage};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

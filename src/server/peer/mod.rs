@@ -23,10 +23,10 @@ mod outbox;
 mod shared;
 #[cfg(test)]
 mod tests;
-pub mod tls;
+pub use torrens_client::tls;
 
-pub use crate::replica::message::{MessageError, PeerMessage};
 pub use about::{About, Told};
 pub use counters::{LinkCounters, MeshCounters};
 pub use mesh::{Mesh, MeshConfig, MeshError, MeshHandle, PeerAddress, SendError};
 pub use shared::{NoLink, PeerEvent, Sink, Slot};
+pub use torrens_replica::message::{MessageError, PeerMessage};

@@ -13,10 +13,10 @@ use super::about::{About, Told};
 use super::counters::{Count, LinkCounters, PeerCounts};
 use super::frame::{Hello, VERSION};
 use super::outbox::Outbox;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
 use crate::limits::{INBOUND_BYTES, INBOUND_MESSAGES};
-use crate::replica::message::PeerMessage;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_replica::message::PeerMessage;
 
 /// What the node hears from its links.
 #[derive(Debug)]

@@ -12,12 +12,12 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client};
 
 use super::frame::{Frame, Hello, VERSION, write_message};
 use super::link::{LinkError, exchange_hello, handshake_error, next_frame};
-use super::tls::{self, Pinned};
 use super::*;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::{INBOUND_MESSAGES, LINK_IDLE_MS, MAX_FRAME, MAX_QUICK_PINGS, OUTBOX_BYTES, PENDING_HANDSHAKES};
+use torrens_client::tls::{self, Pinned};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
 
 const NETWORK: Digest = Digest([9; 32]);
 const OURS: Hello = Hello { version: VERSION, rules: 8, network: NETWORK };

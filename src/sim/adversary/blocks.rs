@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::{Conduct, Mind};
-use crate::codec;
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::MAX_OPERATIONS_PER_BLOCK;
-use crate::order::{Header, VerifiedBlock};
-use crate::replica::message::PeerMessage;
-use crate::replica::payload::Payload;
-use crate::replica::sealed::Opening;
-use crate::signing::{NonceBatch, Share};
-use crate::sim::stream::Stream;
+use crate::stream::Stream;
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_machine::payload::Payload;
+use torrens_machine::sealed::Opening;
+use torrens_order::{Header, VerifiedBlock};
+use torrens_registry::signing::{NonceBatch, Share};
+use torrens_replica::message::PeerMessage;
 
 /// Different blocks of one round for different replicas.
 pub struct Equivocator {

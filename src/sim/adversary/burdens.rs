@@ -4,18 +4,18 @@
 use std::sync::Arc;
 
 use super::{Conduct, Mind};
-use crate::committee::ReplicaId;
-use crate::crypto::bls::HeadSignature;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, Operation};
 use crate::limits::{MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD, OPERATION_VALIDITY_MS};
-use crate::order::{BlockRef, VerifiedBlock};
-use crate::replica::heads::{Head, SignedHead};
-use crate::replica::message::PeerMessage;
-use crate::replica::payload::Payload;
-use crate::sim::stream::Stream;
-use crate::time::Timestamp;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::HeadSignature;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::payload::Payload;
+use torrens_order::{BlockRef, VerifiedBlock};
+use torrens_registry::directory::operation::{Action, Operation};
+use torrens_registry::protocol::head::{Head, SignedHead};
+use torrens_replica::message::PeerMessage;
 
 /// By the name of the strategy.
 pub(super) fn full(name: &str) -> Option<Box<dyn Conduct>> {

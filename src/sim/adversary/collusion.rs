@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use super::floods::invented;
 use super::{Conduct, Mind};
-use crate::committee::ReplicaId;
-use crate::order::VerifiedBlock;
-use crate::replica::message::PeerMessage;
-use crate::sim::keys::START_MS;
-use crate::sim::stream::Stream;
+use crate::keys::START_MS;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_order::VerifiedBlock;
+use torrens_replica::message::PeerMessage;
 
 /// Blocks of a crowd that go out at each tick.
 const CROWD: usize = 32;

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use super::{Conduct, Mind};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::hash;
+use crate::keys::START_MS;
 use crate::limits::{ACCEPT_WINDOW, MAX_FRAME};
-use crate::order::{BlockRef, OrderPublic, VerifiedBlock};
-use crate::replica::message::PeerMessage;
-use crate::sim::keys::START_MS;
-use crate::sim::stream::Stream;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::hash;
+use torrens_order::{BlockRef, OrderPublic, VerifiedBlock};
+use torrens_replica::message::PeerMessage;
 
 /// Names that no block has, of all authors.
 pub(super) fn invented(mind: &mut Mind, round: u64) -> Vec<BlockRef> {
@@ -196,7 +196,7 @@ impl Conduct for EpochReplayer {
             1 => OrderPublic { network: hash("another network", &[]), ..own },
             _ => own,
         };
-        let header = crate::order::Header { epoch: other.epoch, ..header };
+        let header = torrens_order::Header { epoch: other.epoch, ..header };
         let bytes = mind.forge_under(&other, header, block.payload());
         mind.broadcast(&PeerMessage::Block(bytes));
         mind.broadcast(&PeerMessage::Block(block.bytes().to_vec()));

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::{Conduct, Mind};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::bls::{HeadShare, HeadSignature};
-use crate::crypto::digest::Digest;
 use crate::limits::MAX_HEAD_MESSAGE;
-use crate::replica::heads::{Head, SignedHead};
-use crate::replica::message::{PeerMessage, StatePart};
-use crate::sim::stream::Stream;
+use crate::stream::Stream;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::{HeadShare, HeadSignature};
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::protocol::head::{Head, SignedHead};
+use torrens_replica::message::{PeerMessage, StatePart};
 
 fn share_message(head: &Head, share: HeadShare) -> PeerMessage {
     PeerMessage::HeadShare(codec::encode(&(head, share)))

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::{Conduct, Mind};
-use crate::codec;
-use crate::committee::ReplicaId;
+use crate::keys::START_MS;
 use crate::limits::MAX_ROUND;
-use crate::order::VerifiedBlock;
-use crate::order::startup::{Answer, Question};
-use crate::replica::message::PeerMessage;
-use crate::sim::keys::START_MS;
-use crate::sim::stream::Stream;
+use crate::stream::Stream;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_order::VerifiedBlock;
+use torrens_order::startup::{Answer, Question};
+use torrens_replica::message::PeerMessage;
 
 /// Claims rounds that it never reached, forgets what it holds of the asker, or shows somebody else's block instead.
 pub struct LyingStartup;

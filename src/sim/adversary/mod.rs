@@ -18,17 +18,17 @@ use std::sync::Arc;
 
 use super::delays::Micros;
 pub use super::stream::Stream;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::crypto::bls::{SealingPublic, SealingSecret};
-use crate::crypto::coin::CoinSecret;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::order::{BlockRef, Header, OrderPublic, VerifiedBlock, Verifier};
-use crate::replica::genesis::Genesis;
-use crate::replica::heads::HeadSigning;
-use crate::replica::message::PeerMessage;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::{SealingPublic, SealingSecret};
+use torrens_core::crypto::coin::CoinSecret;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_machine::genesis::Genesis;
+use torrens_order::{BlockRef, Header, OrderPublic, VerifiedBlock, Verifier};
+use torrens_replica::heads::HeadSigning;
+use torrens_replica::message::PeerMessage;
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
 
 /// A way to misbehave.
 #[derive(Debug)]
@@ -326,7 +326,7 @@ impl Mind {
             author: self.me,
             parents,
             coin: self.public.share_name(round).map(|name| self.coin.shares(&name)).unwrap_or_default(),
-            timestamp: crate::time::Timestamp(now_ms),
+            timestamp: torrens_core::time::Timestamp(now_ms),
             gap: round > 1 && !linked,
         }
     }

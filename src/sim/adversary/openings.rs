@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use super::blocks::edit;
 use super::{Conduct, Mind};
-use crate::committee::ReplicaId;
-use crate::crypto::bls::DecryptionShare;
-use crate::crypto::bls::sealing::second_reading;
-use crate::crypto::digest::Digest;
 use crate::limits::{MAX_OPENINGS_PER_BLOCK, MAX_SEALED_PER_BLOCK};
-use crate::order::VerifiedBlock;
-use crate::replica::envelope::{self, Envelope};
-use crate::replica::message::PeerMessage;
-use crate::replica::payload::Payload;
-use crate::replica::sealed::{Opening, Ticket};
-use crate::sim::stream::Stream;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::DecryptionShare;
+use torrens_core::crypto::bls::sealing::second_reading;
+use torrens_core::crypto::digest::Digest;
+use torrens_machine::payload::Payload;
+use torrens_machine::sealed::{Opening, Ticket};
+use torrens_order::VerifiedBlock;
+use torrens_registry::protocol::envelope::{self, Envelope};
+use torrens_replica::message::PeerMessage;
 
 /// Gives its share of every envelope as soon as it sees it, under the ticket that it may get.
 pub struct EarlyOpener {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::{Conduct, Mind};
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::order::VerifiedBlock;
-use crate::replica::message::PeerMessage;
-use crate::sim::delays::{MS, Micros};
-use crate::sim::stream::Stream;
+use crate::delays::{MS, Micros};
+use crate::stream::Stream;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_order::VerifiedBlock;
+use torrens_replica::message::PeerMessage;
 
 fn as_message(block: &VerifiedBlock) -> PeerMessage {
     PeerMessage::Block(block.bytes().to_vec())

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use super::blocks::edit;
 use super::{Conduct, Mind};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits::{MAX_CHANGE_PARTS_PER_BLOCK, MAX_VOTES_PER_BLOCK};
-use crate::order::VerifiedBlock;
-use crate::replica::message::PeerMessage;
-use crate::replica::payload::Payload;
-use crate::replica::primary::{Candidate, Part, Vote};
-use crate::sim::registry::with_serial;
-use crate::sim::stream::Stream;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use crate::registry::with_serial;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_machine::payload::Payload;
+use torrens_machine::primary::{Candidate, Part, Vote};
+use torrens_order::VerifiedBlock;
+use torrens_replica::message::PeerMessage;
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Votes and parts that are remembered.
 const MEMORY: usize = 8;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{Checker, Sight};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::order::CURSOR_KEY;
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_order::CURSOR_KEY;
 
 /// What the first replica wrote at a height.
 struct First {

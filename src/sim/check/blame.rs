@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{Checker, Sight};
-use crate::committee::ReplicaId;
-use crate::sim::plan::Plan;
+use crate::plan::Plan;
+use torrens_core::committee::ReplicaId;
 
 pub struct Blame {
     guilty: BTreeSet<ReplicaId>,

@@ -2,7 +2,7 @@
 
 use super::{Checker, Sight};
 use crate::limits::{ACCEPT_WINDOW, MAX_POOL_BYTES, MAX_SUSPENDED_BLOCKS, MAX_UNUSED_NONCES};
-use crate::sim::plan::Plan;
+use crate::plan::Plan;
 
 pub struct Bounds {
     replicas: usize,

@@ -14,13 +14,13 @@ use std::sync::Arc;
 
 use super::client::Submitted;
 use super::plan::Plan;
-use crate::committee::ReplicaId;
-use crate::order::VerifiedBlock;
-use crate::replica::machine::Snapshot;
-use crate::replica::{Usage, Work};
-use crate::rows::Row;
-use crate::store::view::View;
-use crate::zone::master::ZoneFile;
+use torrens_core::committee::ReplicaId;
+use torrens_core::rows::Row;
+use torrens_machine::machine::Snapshot;
+use torrens_order::VerifiedBlock;
+use torrens_replica::{Usage, Work};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::view::View;
 
 /// What a checker sees of a correct replica.
 pub enum Sight<'a> {

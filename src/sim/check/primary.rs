@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 
 use super::{Checker, Sight};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::{Digest, hash};
-use crate::store::view::View;
-use crate::zone::master::ZoneFile;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{NodeRef, SignedZone};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_zone::master::ZoneFile;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{NodeRef, SignedZone};
+use torrens_zone::view::View;
 
 #[derive(Default)]
 pub struct Primary {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Checker, Sight};
-use crate::rows::Table;
+use torrens_core::rows::Table;
 
 #[derive(Default)]
 pub struct Secrecy {

@@ -10,15 +10,15 @@
 use std::collections::BTreeMap;
 
 use super::{Checker, Sight};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::{Digest, hash};
-use crate::replica::machine::Snapshot;
-use crate::replica::outcome::Outcome;
-use crate::sim::client::{Act, Submitted};
-use crate::store::view::View;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::{NodeRef, SignedZone};
+use crate::client::{Act, Submitted};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_machine::machine::Snapshot;
+use torrens_registry::protocol::outcome::Outcome;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::{NodeRef, SignedZone};
+use torrens_zone::view::View;
 
 #[derive(Default)]
 pub struct Served {

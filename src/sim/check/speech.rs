@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checker, Sight};
-use crate::codec;
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::replica::payload::Payload;
-use crate::signing::{Share, TaskId};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_machine::payload::Payload;
+use torrens_registry::signing::{Share, TaskId};
 
 #[derive(Default)]
 pub struct Speech {

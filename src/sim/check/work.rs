@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use super::{Checker, Sight};
-use crate::committee::ReplicaId;
 use crate::limits::{
     HEADS_PER_PEER, LOOKUPS_PER_FETCH_COST, MAX_DOUBTFUL_OPERATIONS, MAX_FETCH_COST, MAX_IDLE_BYTES,
     MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD,
 };
-use crate::sim::plan::Plan;
+use crate::plan::Plan;
+use torrens_core::committee::ReplicaId;
 
 pub struct Work {
     replicas: usize,

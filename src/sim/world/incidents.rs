@@ -1,9 +1,9 @@
 //! What befalls processes, disks, clocks and links, and the end of it.
 
 use super::{Event, World};
-use crate::sim::check::Sight;
-use crate::sim::delays::{MS, Micros};
-use crate::sim::plan::{DiskFault, Incident};
+use crate::check::Sight;
+use crate::delays::{MS, Micros};
+use crate::plan::{DiskFault, Incident};
 
 impl World {
     pub(super) fn incident(&mut self, incident: Incident) {

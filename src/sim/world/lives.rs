@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use super::{Event, TICK, World};
-use crate::directory::rules::NEWEST;
-use crate::order::{Verifier, VerifyEach};
-use crate::replica::heads::HeadKeys;
-use crate::replica::published::RecoverError;
-use crate::replica::recovery::{self, Recovery};
-use crate::replica::{Parts, Replica};
-use crate::sim::check::Sight;
-use crate::sim::delays::{MS, Micros};
-use crate::sim::process::{CheckOnce, Input};
-use crate::store::Store;
+use crate::check::Sight;
+use crate::delays::{MS, Micros};
+use crate::process::{CheckOnce, Input};
+use torrens_order::{Verifier, VerifyEach};
+use torrens_registry::directory::rules::NEWEST;
+use torrens_replica::heads::HeadKeys;
+use torrens_replica::published::RecoverError;
+use torrens_replica::recovery::{self, Recovery};
+use torrens_replica::{Parts, Replica};
+use torrens_store::Store;
 
 impl World {
     pub(super) fn restart(&mut self, process: usize) {

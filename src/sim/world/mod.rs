@@ -10,21 +10,21 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::order::OrderPublic;
-use crate::replica::Replica;
-use crate::signing::ShareEntry;
-use crate::sim::adversary::{Kind, Mind};
-use crate::sim::check::{Checks, Sight, Violation};
-use crate::sim::client::Client;
-use crate::sim::delays::{Delays, MS, Micros};
-use crate::sim::keys::Network;
-use crate::sim::links::Links;
-use crate::sim::plan::{Incident, Plan};
-use crate::sim::process::{CheckOnce, Input, Process};
-use crate::sim::registry::Registry;
-use crate::sim::stream::Stream;
+use crate::adversary::{Kind, Mind};
+use crate::check::{Checks, Sight, Violation};
+use crate::client::Client;
+use crate::delays::{Delays, MS, Micros};
+use crate::keys::Network;
+use crate::links::Links;
+use crate::plan::{Incident, Plan};
+use crate::process::{CheckOnce, Input, Process};
+use crate::registry::Registry;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_order::OrderPublic;
+use torrens_registry::signing::ShareEntry;
+use torrens_replica::Replica;
 
 /// Between two looks at what is missing.
 const TICK: Micros = 250 * MS;

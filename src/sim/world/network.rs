@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::{Event, World};
-use crate::committee::ReplicaId;
-use crate::order::Verifier;
-use crate::replica::message::PeerMessage;
-use crate::sim::adversary::{Conduct, Mind};
-use crate::sim::check::Sight;
-use crate::sim::process::Input;
+use crate::adversary::{Conduct, Mind};
+use crate::check::Sight;
+use crate::process::Input;
+use torrens_core::committee::ReplicaId;
+use torrens_order::Verifier;
+use torrens_replica::message::PeerMessage;
 
 impl World {
     pub(super) fn deliver(&mut self, from: usize, to: usize, epoch: u32, bytes: Arc<[u8]>) {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{Event, World};
-use crate::replica::Replica;
-use crate::sim::check::Sight;
-use crate::sim::process::Input;
-use crate::sim::registry::Registry;
+use crate::check::Sight;
+use crate::process::Input;
+use crate::registry::Registry;
+use torrens_replica::Replica;
 
 impl World {
     pub(super) fn schedule_registry(&mut self) {

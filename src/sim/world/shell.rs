@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use super::{Event, MAX_COPIES, TICK, World};
-use crate::committee::ReplicaId;
-use crate::order::{VerifiedBlock, Verifier};
-use crate::replica::heads::Head;
-use crate::replica::machine::Snapshot;
-use crate::replica::message::PeerMessage;
-use crate::replica::shell::{Shell, Todo};
-use crate::replica::{Effect, NotVotedFor, Replica, admission};
-use crate::signing::CertificateShare;
-use crate::sim::check::Sight;
-use crate::sim::delays::MS;
-use crate::sim::process::Input;
-use crate::store::memory::MemoryStore;
-use crate::store::{Store, StoreError};
+use crate::check::Sight;
+use crate::delays::MS;
+use crate::process::Input;
+use torrens_core::committee::ReplicaId;
+use torrens_machine::machine::Snapshot;
+use torrens_order::{VerifiedBlock, Verifier};
+use torrens_registry::protocol::head::Head;
+use torrens_registry::signing::CertificateShare;
+use torrens_replica::message::PeerMessage;
+use torrens_replica::shell::{Shell, Todo};
+use torrens_replica::{Effect, NotVotedFor, Replica, admission};
+use torrens_store::memory::MemoryStore;
+use torrens_store::{Store, StoreError};
 
 /// What every system gives at every moment, as that of a machine may which is started from one image again and again:
 /// nonces have to differ all the same.
@@ -159,7 +159,7 @@ impl World {
     }
 
     fn spoke(&mut self, process: usize, block: &Arc<VerifiedBlock>) {
-        use crate::store::Read;
+        use torrens_store::Read;
         let state = &self.processes[process];
         let (by, durable) = (state.id, state.store.own_last().map_or(0, |own| own.round));
         self.check(&Sight::Spoke { by, block, durable });

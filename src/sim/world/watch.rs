@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::{COMMITS, Event, PATIENCE, TICK, World};
-use crate::committee::ReplicaSet;
-use crate::crypto::digest::Digest;
-use crate::replica::Replica;
-use crate::replica::primary::Ballot;
-use crate::sim::check::Sight;
-use crate::sim::client::{self, Client};
-use crate::sim::delays::MS;
-use crate::sim::process::Input;
+use crate::check::Sight;
+use crate::client::{self, Client};
+use crate::delays::MS;
+use crate::process::Input;
+use torrens_core::committee::ReplicaSet;
+use torrens_core::crypto::digest::Digest;
+use torrens_machine::primary::Ballot;
+use torrens_replica::Replica;
 
 impl World {
     pub(super) fn client(&mut self, index: usize) {

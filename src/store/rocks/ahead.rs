@@ -10,9 +10,9 @@ use rocksdb::{DBRawIterator, ReadOptions};
 
 use super::reader::{RocksReader, database_error, io_error, read_options};
 use crate::limits::{PAGE_AHEAD, PAGES_AHEAD, READ_AHEAD};
-use crate::rows::Table;
-use crate::store::schema::{self, ROWS};
-use crate::store::{See, StoreError};
+use crate::schema::{self, ROWS};
+use crate::{See, StoreError};
+use torrens_core::rows::Table;
 
 struct Rows<'r> {
     reader: &'r RocksReader,
@@ -117,11 +117,11 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
-    use crate::crypto::digest::Digest;
-    use crate::rows::{Row, TableRows};
-    use crate::store::memory::MemoryStore;
-    use crate::store::rocks::RocksStore;
-    use crate::store::{Batch, Durability, Read, Store};
+    use crate::memory::MemoryStore;
+    use crate::rocks::RocksStore;
+    use crate::{Batch, Durability, Read, Store};
+    use torrens_core::crypto::digest::Digest;
+    use torrens_core::rows::{Row, TableRows};
 
     const NETWORK: Digest = Digest([7; 32]);
     /// Many pages of them.

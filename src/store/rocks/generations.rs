@@ -8,8 +8,8 @@ use super::RocksStore;
 use super::paths::{current_path, database_path, generation_path, mark_path, staged_path};
 use super::reader::io_error;
 use crate::limits;
-use crate::rows::{Row, Table};
-use crate::store::{Batch, Counters, Durability, Local, Read, Store, StoreError};
+use crate::{Batch, Counters, Durability, Local, Read, Store, StoreError};
+use torrens_core::rows::{Row, Table};
 
 /// A staged store apart from the one it will take the place of: it is made ready on another thread, while that one
 /// serves.

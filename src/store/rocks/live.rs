@@ -20,7 +20,7 @@ use super::generations::{current_generation, sync_directories};
 use super::paths::{copy_path, database_path, generation_path, mark_path};
 use super::reader::io_error;
 use super::{copies, log};
-use crate::store::StoreError;
+use crate::StoreError;
 
 /// Attempts to open a database between two changes of its manifest.
 const ATTEMPTS: u32 = 200;
@@ -188,11 +188,11 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
-    use crate::crypto::digest::Digest;
-    use crate::rows::{Row, Table};
-    use crate::store::rocks::{RocksStore, open_rows};
-    use crate::store::schema::ROWS;
-    use crate::store::{Batch, Durability, Store};
+    use crate::rocks::{RocksStore, open_rows};
+    use crate::schema::ROWS;
+    use crate::{Batch, Durability, Store};
+    use torrens_core::crypto::digest::Digest;
+    use torrens_core::rows::{Row, Table};
 
     const NETWORK: Digest = Digest([1; 32]);
 
@@ -206,7 +206,7 @@ mod tests {
     }
 
     /// Counts the rows, and checks that none is missing in between.
-    fn count(store: &impl crate::store::Read) -> u64 {
+    fn count(store: &impl crate::Read) -> u64 {
         let rows = store.scan(Table::Title, &[]).unwrap();
         assert!(rows.iter().zip(0u64..).all(|((key, _), number)| *key == number.to_be_bytes()));
         rows.len() as u64

@@ -16,14 +16,14 @@ use super::generations::current_generation;
 use super::live::open_consistently;
 use super::log::{self, SetAside};
 use super::paths::{copy_path, database_path, generation_path};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
 use crate::limits;
-use crate::rows::{Table, TableRows};
-use crate::store::schema::{
+use crate::schema::{
     self, BLOCKS, BOOT_KEY, GENESIS_KEY, META, NETWORK_KEY, OWN_KEY, ROWS, SCHEMA, SCHEMA_KEY, WITH_RULES_7,
 };
-use crate::store::{Batch, Durability, Local, OwnRecord, Read, See, StoreError, StoredBlock};
+use crate::{Batch, Durability, Local, OwnRecord, Read, See, StoreError, StoredBlock};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Table, TableRows};
 
 /// A handle for reading, from any thread.
 #[derive(Clone)]

@@ -17,9 +17,9 @@ use std::fs;
 use rustix::fs::{Advice, fadvise};
 
 use super::reader::{RocksReader, database_error, read_options};
+use crate::StoreError;
 use crate::limits::STORE_BLOCK_CACHE;
-use crate::store::StoreError;
-use crate::store::schema::{META, ROWS};
+use crate::schema::{META, ROWS};
 
 /// What is walked: blocks of the order are verified whenever they are read, and others have them.
 const FAMILIES: [&str; 2] = [META, ROWS];

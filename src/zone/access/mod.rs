@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 pub use self::tsig_key::{TsigAlgorithm, TsigKey};
-use crate::zone::name::Name;
+use crate::name::Name;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

@@ -6,7 +6,7 @@ use data_encoding::BASE64;
 use zeroize::Zeroizing;
 
 use crate::limits::{MAX_TSIG_SECRET, MIN_TSIG_SECRET};
-use crate::zone::name::Name;
+use crate::name::Name;
 
 /// HMAC algorithms that RFC 8945 §6 has implementations offer, without those it advises against.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

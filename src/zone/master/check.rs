@@ -6,10 +6,10 @@ use std::mem;
 use super::parse::{Collected, Reader};
 use super::token::Token;
 use super::{ZoneFile, dnssec};
-use crate::zone::name::Name;
-use crate::zone::rdata::parse_name;
-use crate::zone::records::{self, OWNER_KEY, Placed, RecordsError, check_labels};
-use crate::zone::rrset::{Rrset, Rtype};
+use crate::name::Name;
+use crate::rdata::parse_name;
+use crate::records::{self, OWNER_KEY, Placed, RecordsError, check_labels};
+use crate::rrset::{Rrset, Rtype};
 
 /// The zone that was read, as far as there is one. What is wrong or odd is noted.
 pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use crate::name::Name;
+use crate::rrset::Rtype;
 
 /// Discarded at any name.
 pub(super) const REPLACED: [Rtype; 5] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3, Rtype::NSEC3PARAM, Rtype::ZONEMD];
@@ -11,7 +11,8 @@ pub(super) const REPLACED: [Rtype; 5] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3
 pub(super) const REPLACED_AT_APEX: [Rtype; 3] = [Rtype::DNSKEY, Rtype::CDS, Rtype::CDNSKEY];
 
 /// Returns the warning for a zone transfer with these owners and types, if it is signed.
-pub(crate) fn transfer_warning<'a>(apex: &Name, records: impl Iterator<Item = (&'a Name, Rtype)>) -> Option<String> {
+#[doc(hidden)]
+pub fn transfer_warning<'a>(apex: &Name, records: impl Iterator<Item = (&'a Name, Rtype)>) -> Option<String> {
     let replaced =
         records.filter(|(name, rtype)| REPLACED.contains(rtype) || *name == apex && REPLACED_AT_APEX.contains(rtype));
     let types: BTreeSet<Rtype> = replaced.map(|(_, rtype)| rtype).collect();

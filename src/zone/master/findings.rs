@@ -70,7 +70,8 @@ impl Findings {
     }
 
     /// Replaces the findings in `file` with `message` at the line of the first.
-    pub(crate) fn redact(&mut self, file: &str, message: &str) {
+    #[doc(hidden)]
+    pub fn redact(&mut self, file: &str, message: &str) {
         self.found.dedup_by(|next, first| next.file == file && first.file == file);
         for finding in self.found.iter_mut().filter(|finding| finding.file == file) {
             finding.message = message.to_owned();

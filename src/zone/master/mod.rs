@@ -24,7 +24,8 @@ mod signed;
 mod tests;
 mod text;
 pub(super) mod token;
-pub(crate) mod transferred;
+#[doc(hidden)]
+pub mod transferred;
 
 use std::collections::BTreeMap;
 
@@ -34,10 +35,12 @@ use super::rrset::{Rrset, Rtype};
 use super::signed::SignedZone;
 use crate::limits::MAX_ENTRY_TOKENS;
 pub use check::{check_contents, check_place, left_out};
-pub(crate) use dnssec::transfer_warning;
+#[doc(hidden)]
+pub use dnssec::transfer_warning;
 pub use findings::{Finding, Findings};
 use parse::{Reader, State};
-pub(crate) use text::redaction;
+#[doc(hidden)]
+pub use text::redaction;
 pub use text::text_from_bytes;
 pub use token::parse_seconds;
 

@@ -8,11 +8,11 @@ use super::signed::Builder;
 use super::token::{Entries, Entry, Token, parse_seconds};
 use super::{Loader, check, dnssec, generate};
 use crate::limits::{MAX_INCLUDE_DEPTH, MAX_INCLUDED_FILES, MAX_TTL, MAX_UNDOTTED_HOSTS, MAX_ZONE_RECORDS};
-use crate::text::BOM;
-use crate::zone::name::Name;
-use crate::zone::rdata::{parse_name, rdata_from_tokens, rtype_from_text};
-use crate::zone::rrset::Rtype;
-use crate::zone::signed::SignedZone;
+use crate::name::Name;
+use crate::rdata::{parse_name, rdata_from_tokens, rtype_from_text};
+use crate::rrset::Rtype;
+use crate::signed::SignedZone;
+use torrens_core::text::BOM;
 
 /// The records of an RRset as they come, and where the first of them stands.
 pub(super) struct Collected {

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use crate::limits::MAX_STREAM_MESSAGE;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{SignedRrset, SignedZone};
+use crate::name::Name;
+use crate::rrset::{Rrset, Rtype};
+use crate::signed::{SignedRrset, SignedZone};
 
 /// TTL and RDATA by type, signatures among them.
 type Records = BTreeMap<Rtype, (u32, Vec<Vec<u8>>)>;

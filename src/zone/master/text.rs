@@ -1,10 +1,11 @@
 //! Bytes of a file to text.
 
 use super::parse::resembles_master_file;
-use crate::text::{self, secret};
+use torrens_core::text::{self, secret};
 
 /// Returns the message that must replace parse errors in `text`, if quoting it could reveal a secret.
-pub(crate) fn redaction(text: &str) -> Option<&'static str> {
+#[doc(hidden)]
+pub fn redaction(text: &str) -> Option<&'static str> {
     if !resembles_master_file(text) {
         Some("not a zone file: no line is a valid record or directive, such as www 300 IN A 192.0.2.1")
     } else if secret::is_recognized(text) {

@@ -4,7 +4,7 @@ use crate::limits::MAX_ENTRY_TOKENS;
 
 /// A token as written: escapes are still in it, the quotes around it are not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::zone) struct Token<'a> {
+pub(crate) struct Token<'a> {
     pub text: &'a str,
     pub quoted: bool,
     /// Nothing stands between it and the token before it: `key="value"` is two such tokens.
@@ -13,7 +13,8 @@ pub(in crate::zone) struct Token<'a> {
 
 /// The tokens of one entry: a line, or several held together by parentheses.
 #[derive(PartialEq, Eq, Debug)]
-pub(in crate::zone) struct Entry<'a> {
+#[doc(hidden)]
+pub struct Entry<'a> {
     /// Line of the first token, from 1.
     pub line: usize,
     /// The line starts with a blank: the owner is the one before.
@@ -22,7 +23,7 @@ pub(in crate::zone) struct Entry<'a> {
 }
 
 /// Reads entries off a text.
-pub(in crate::zone) struct Entries<'a> {
+pub(crate) struct Entries<'a> {
     text: &'a str,
     /// Bytes that stand for themselves within a word.
     plain: &'static [bool; 256],
@@ -32,7 +33,7 @@ pub(in crate::zone) struct Entries<'a> {
 }
 
 /// Line and what is wrong there.
-pub(in crate::zone) type TokenError = (usize, String);
+pub(crate) type TokenError = (usize, String);
 
 /// Room made for the tokens of an entry: a signature has 13.
 const USUAL_TOKENS: usize = 16;
@@ -54,23 +55,23 @@ const fn all_but(special: &[u8]) -> [bool; 256] {
 }
 
 impl<'a> Entries<'a> {
-    pub(in crate::zone) fn new(text: &'a str) -> Self {
+    pub(crate) fn new(text: &'a str) -> Self {
         Self { text, plain: &IN_FILES, at: 0, line: 1 }
     }
 
     /// Of an argument on a command line: `;` stands for itself.
-    pub(in crate::zone) fn of_argument(text: &'a str) -> Self {
+    pub(crate) fn of_argument(text: &'a str) -> Self {
         Self { plain: &IN_ARGUMENTS, ..Self::new(text) }
     }
 
     /// Leaves the rest of the line out, after an error in it.
-    pub(in crate::zone) fn skip_line(&mut self) {
+    pub(crate) fn skip_line(&mut self) {
         let rest = &self.text[self.at..];
         self.at += rest.find('\n').unwrap_or(rest.len());
     }
 
     /// The next entry that has tokens; none at the end of the text.
-    pub(in crate::zone) fn next_entry(&mut self) -> Result<Option<Entry<'a>>, TokenError> {
+    pub(crate) fn next_entry(&mut self) -> Result<Option<Entry<'a>>, TokenError> {
         loop {
             if self.at == self.text.len() {
                 return Ok(None);

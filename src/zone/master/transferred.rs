@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{ZoneFile, check_contents, check_place, left_out};
-use crate::codec::CodecError;
 use crate::limits::{MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, MAX_ZONE_RECORDS};
-use crate::zone::name::Name;
-use crate::zone::rdata::{RdataError, check_rdata};
-use crate::zone::records::{self, LabelTooLarge, RecordsError, check_labels};
-use crate::zone::rrset::{Rrset, Rtype};
+use crate::name::Name;
+use crate::rdata::{RdataError, check_rdata};
+use crate::records::{self, LabelTooLarge, RecordsError, check_labels};
+use crate::rrset::{Rrset, Rtype};
+use torrens_core::codec::CodecError;
 
 /// Why a primary's zone cannot be taken over.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -107,7 +107,8 @@ impl ZoneFile {
 }
 
 /// Checks that a primary may supply an RRset of this type at this name.
-pub(crate) fn check_allowed(name: &Name, rtype: Rtype, apex: &Name) -> Result<(), ContentError> {
+#[doc(hidden)]
+pub fn check_allowed(name: &Name, rtype: Rtype, apex: &Name) -> Result<(), ContentError> {
     let place = |why: String| ContentError::Place { name: name.clone(), rtype, why };
     check_place(name, rtype, apex).map_err(place)?;
     let made_here = name == apex && DROPPED_AT_APEX.contains(&rtype);

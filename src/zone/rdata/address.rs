@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use super::fault::Fault;
 use super::field::Field;
 use super::{Checked, RdataError, Result};
-use crate::zone::master::token::Token;
-use crate::zone::name::Name;
+use crate::master::token::Token;
+use crate::name::Name;
 
 /// `00-00-5e-00-53-2a` (RFC 7043 §3.2).
 pub(super) fn parse_eui(text: &str, length: usize) -> Option<Vec<u8>> {

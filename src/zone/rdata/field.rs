@@ -4,10 +4,10 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::fault::Fault;
 use super::{Checked, RdataError, Result, address, gateway, loc, mnemonic, rewrite, rtype_from_text, svcb};
-use crate::zone::master::token::{Token, parse_seconds};
-use crate::zone::name::{self, Name};
-use crate::zone::name_ref::NameBuffer;
-use crate::zone::rrset::Rtype;
+use crate::master::token::{Token, parse_seconds};
+use crate::name::{self, Name};
+use crate::name_ref::NameBuffer;
+use crate::rrset::Rtype;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Field {
@@ -303,7 +303,7 @@ impl Field {
 }
 
 /// A domain name in text, absolute or relative to `origin`.
-pub(in crate::zone) fn parse_name(token: &Token<'_>, origin: Option<&Name>) -> Result<Name> {
+pub(crate) fn parse_name(token: &Token<'_>, origin: Option<&Name>) -> Result<Name> {
     let text = token.text;
     if token.quoted {
         return Err(RdataError(format!("{text:?} is not a domain name: write it without quotes")));

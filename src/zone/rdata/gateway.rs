@@ -3,8 +3,8 @@
 use super::fault::Fault;
 use super::field::{self, Field, cut};
 use super::{Checked, RdataError, Result};
-use crate::zone::master::token::Token;
-use crate::zone::name::Name;
+use crate::master::token::Token;
+use crate::name::Name;
 
 /// What follows the number that says what a gateway or relay is; none: nothing, written as a dot.
 fn host(kind: u8) -> Checked<Option<Field>> {

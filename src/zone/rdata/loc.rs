@@ -2,7 +2,7 @@
 
 use super::fault::Fault;
 use super::{Checked, RdataError, Result};
-use crate::zone::master::token::Token;
+use crate::master::token::Token;
 
 /// Centimetres from the lowest altitude that can be written to the reference spheroid.
 const ALTITUDE_ZERO: i64 = 10_000_000;

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use super::fault::{Fault, ParameterFault};
 use super::field::{escape, quote, unescape};
 use super::{Checked, RdataError, Result};
-use crate::zone::master::token::Token;
+use crate::master::token::Token;
 
 const KEYS: &[&str] =
     &["mandatory", "alpn", "no-default-alpn", "port", "ipv4hint", "ech", "ipv6hint", "dohpath", "ohttp"];

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::zone::master::parse_records;
+use crate::master::parse_records;
 
 fn name(text: &str) -> Name {
     Name::parse(text, None).unwrap()
@@ -192,7 +192,7 @@ proptest! {
         if let Ok(canonical) = check_rdata(rtype, &bytes) {
             prop_assert_eq!(check_rdata(rtype, &canonical).unwrap(), canonical.clone());
             let printed = rdata_to_text(rtype, &canonical);
-            let mut entries = crate::zone::master::token::Entries::new(&printed);
+            let mut entries = crate::master::token::Entries::new(&printed);
             let tokens = entries.next_entry().unwrap().map_or(Vec::new(), |entry| entry.tokens);
             prop_assert_eq!(rdata_from_tokens(rtype, &tokens, None).unwrap(), canonical, "{} {}", rtype, text);
         }
@@ -209,7 +209,7 @@ proptest! {
         }
         if let Ok(canonical) = check_rdata(rtype, &bytes) {
             let printed = rdata_to_text(rtype, &canonical);
-            let mut entries = crate::zone::master::token::Entries::new(&printed);
+            let mut entries = crate::master::token::Entries::new(&printed);
             let tokens = entries.next_entry().unwrap().map_or(Vec::new(), |entry| entry.tokens);
             prop_assert_eq!(rdata_from_tokens(rtype, &tokens, None).unwrap(), canonical);
         }

@@ -4,7 +4,7 @@
 use super::hiding::Hiding;
 use super::node::Node;
 use super::{Key, SignedRrset, SignedZone};
-use crate::zone::name::Name;
+use crate::name::Name;
 
 /// Names with their records, until all are there.
 pub struct Gathering {
@@ -49,7 +49,7 @@ impl Gathering {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::zone::rrset::{Rrset, Rtype};
+    use crate::rrset::{Rrset, Rtype};
 
     #[test]
     fn names_in_any_order_make_the_zone_that_putting_each_makes() {

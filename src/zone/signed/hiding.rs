@@ -7,9 +7,9 @@
 
 use super::node::Node;
 use super::{Around, Key, NodeRef, SignedZone};
-use crate::zone::name::Name;
-use crate::zone::name_ref::NameRef;
-use crate::zone::rrset::Rtype;
+use crate::name::Name;
+use crate::name_ref::NameRef;
+use crate::rrset::Rtype;
 
 impl SignedZone {
     /// What hides `name`: the topmost name above it at which the zone is delegated or redirected. `around`: what
@@ -75,8 +75,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::zone::rrset::Rrset;
-    use crate::zone::signed::{Gathering, SignedRrset};
+    use crate::rrset::Rrset;
+    use crate::signed::{Gathering, SignedRrset};
 
     fn apex() -> Name {
         Name::parse("example.", None).unwrap()

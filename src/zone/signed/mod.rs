@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 pub use self::gather::Gathering;
 use self::node::Node;
 pub use self::node::{NodeRef, Records, RrsetRef, readdress};
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[doc(hidden)]
 pub use self::tree::SEARCHES;
 use self::tree::{FETCHED, Key, Seek, Tree};
 use super::name::Name;
@@ -25,7 +26,7 @@ use super::rrset::{Rrset, Rtype};
 pub struct SignedRrset {
     pub rrset: Rrset,
     /// RDATA of the RRSIG record (RFC 4034 §3.1).
-    #[serde(with = "crate::codec::bytes")]
+    #[serde(with = "torrens_core::codec::bytes")]
     pub rrsig: Option<Vec<u8>>,
 }
 

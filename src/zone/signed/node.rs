@@ -15,8 +15,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::SignedRrset;
-use crate::zone::name_ref::NameRef;
-use crate::zone::rrset::{Rrset, Rtype};
+use crate::name_ref::NameRef;
+use crate::rrset::{Rrset, Rtype};
 
 const CLASS_IN: u16 = 1;
 /// Bytes before the owner.

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use arrayvec::ArrayVec;
 
 use super::node::Node;
-use crate::zone::name_ref::NameRef;
+use crate::name_ref::NameRef;
 
 /// Entries of a page: four lines of cache with their keys.
 const FANOUT: usize = 32;
@@ -196,7 +196,7 @@ struct Inner {
     pages: ArrayVec<Arc<Page>, FANOUT>,
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
 thread_local! {
     /// How many names this thread has looked for.
     pub static SEARCHES: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
@@ -215,7 +215,7 @@ impl Tree {
     }
 
     pub fn seek(&self, key: Key<'_>) -> Seek<'_> {
-        #[cfg(test)]
+        #[cfg(any(test, debug_assertions))]
         SEARCHES.set(SEARCHES.get() + 1);
         let (mut page, mut after) = (&*self.0, None);
         loop {
@@ -511,7 +511,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::zone::name::Name;
+    use crate::name::Name;
 
     fn name() -> impl Strategy<Value = Name> {
         let byte = prop_oneof![Just(0u8), Just(1), Just(b'*'), Just(b'a'), Just(b'b'), Just(255), any::<u8>()];

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use self::model::{DELAY, Links, Model, Ordered, Scheduler};
 use crate::cli::bench::{bar, broken, cell, round};
 use crate::cli::output::{Failure, Report, table};
-use crate::committee::Committee;
-use crate::order::WaveLength;
+use torrens_core::committee::Committee;
+use torrens_order::WaveLength;
 
 /// Measure commit latency in message delays, in virtual time
 #[derive(Debug, clap::Args)]

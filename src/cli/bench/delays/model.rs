@@ -6,15 +6,15 @@ use std::sync::Arc;
 use rand_chacha::ChaCha20Rng;
 use rand_core::RngCore;
 
-use crate::codec;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::coin;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::MAX_BLOCKS_ANSWER;
-use crate::order::startup::Outcome;
-use crate::order::{BlockRef, Commit, Effect, Order, OrderPublic, Recovered, VerifiedBlock, WaveLength};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::coin;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_order::startup::Outcome;
+use torrens_order::{BlockRef, Commit, Effect, Order, OrderPublic, Recovered, VerifiedBlock, WaveLength};
 
 /// Virtual time of the mean message delay.
 pub const DELAY: u64 = 100_000;

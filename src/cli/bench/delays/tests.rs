@@ -5,8 +5,8 @@ use rand_core::SeedableRng;
 
 use super::Args;
 use super::model::{DELAY, Links, Model, Ordered, Scheduler};
-use crate::committee::Committee;
-use crate::order::WaveLength;
+use torrens_core::committee::Committee;
+use torrens_order::WaveLength;
 
 fn ordered(scheduler: Scheduler, seed: u64) -> Ordered {
     let committee = Committee::new(4).unwrap();

@@ -6,7 +6,7 @@
 //! 3, hashing 2. Of the curves' time in a round, about 310 µs for each replica, a third each goes into three signatures
 //! of blocks, the own share of the coin and the check of two others. What a round costs does not depend on how much it
 //! carries, so an operation's part falls with the load, and under load rounds keep a distance
-//! ([`crate::node::pace`]). What every operation costs is hashing, copies and RocksDB, which writes it three times
+//! ([`torrens_server::node::pace`]). What every operation costs is hashing, copies and RocksDB, which writes it three times
 //! (log, flush, compaction): at 20,000 a second curves have 26 %, RocksDB 23.
 //!
 //! Memory: 27 MiB at the start, 50 a minute later (names of blocks up to the order's depth, write buffers), 55 after
@@ -35,10 +35,10 @@ use self::node::{Measured, Setup};
 use crate::cli::bench::usage::Cpu;
 use crate::cli::bench::{Spread, bar, broken, cell, round};
 use crate::cli::output::{Exit, Failure, Report, table};
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::coin;
-use crate::crypto::ed25519::SecretKey;
 use crate::limits::{BENCH_PORT_BASE, BENCH_WARM_UP_S, PAYLOAD_FOR_OPERATIONS};
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::coin;
+use torrens_core::crypto::ed25519::SecretKey;
 
 /// What the slow peer waits after each message: the others send it fifty times as many.
 const SLOW_PEER_PAUSE: Duration = Duration::from_millis(50);

@@ -21,21 +21,21 @@ use crate::cli::bench::broken;
 use crate::cli::bench::usage::{Cpu, resident_kib};
 use crate::cli::local_time;
 use crate::cli::output::{Failure, Report};
-use crate::codec;
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::coin::{CoinPublic, CoinSecret};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::{PublicKey, SecretKey};
 use crate::limits::{
     BENCH_WARM_UP_S, CORE_BATCH, CORE_INPUTS, FLUSH_INTERVAL, MAX_BLOCKS_ANSWER, MAX_STARTUP_ANSWER,
     PAYLOAD_FOR_OPERATIONS, RETRY_INTERVAL,
 };
-use crate::node::pace::{self, Pace};
-use crate::order::startup::{Question, Startup};
-use crate::order::{Commit, Effect, Order, OrderPublic, Recovered, VerifiedBlock};
-use crate::peer::{Mesh, MeshConfig, MeshHandle, PeerAddress, PeerEvent, PeerMessage};
-use crate::store::rocks::RocksStore;
-use crate::store::{Batch, Durability, OwnRecord, Read as _, Store};
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::coin::{CoinPublic, CoinSecret};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_order::startup::{Question, Startup};
+use torrens_order::{Commit, Effect, Order, OrderPublic, Recovered, VerifiedBlock};
+use torrens_server::node::pace::{self, Pace};
+use torrens_server::peer::{Mesh, MeshConfig, MeshHandle, PeerAddress, PeerEvent, PeerMessage};
+use torrens_store::rocks::RocksStore;
+use torrens_store::{Batch, Durability, OwnRecord, Read as _, Store};
 
 /// Latencies that one node keeps: enough for a 99th percentile, 400 KB.
 const LATENCIES: usize = 100_000;
@@ -125,7 +125,7 @@ fn mesh_config(setup: &Setup, network: Digest) -> MeshConfig {
         listen: address(setup.port_base, setup.me),
         peers: peers.collect(),
         network,
-        rules: crate::directory::rules::NEWEST,
+        rules: torrens_registry::directory::rules::NEWEST,
         link_delay: Duration::from_millis(setup.link_delay_ms),
     }
 }
@@ -197,7 +197,7 @@ impl Node {
         Ok(())
     }
 
-    /// The next block, if a round is due: as [`crate::replica::Replica::advance`] has it.
+    /// The next block, if a round is due: as [`torrens_replica::Replica::advance`] has it.
     fn propose(&mut self) -> anyhow::Result<()> {
         let due = self.load.has_due() || self.order.unfinished();
         if !due || self.order.next_round().is_none() || self.must_wait().is_some() {

@@ -18,22 +18,22 @@ use super::network::deal;
 use crate::cli::bench::{bar, broken, round};
 use crate::cli::local_time;
 use crate::cli::output::{Failure, Report};
-use crate::committee::ReplicaId;
-use crate::config::ReplicaConfig;
-use crate::crypto::digest::{Digest, hash};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::Directory;
-use crate::directory::operation::{Action, Operation, RecordChange, SignedOperation};
-use crate::directory::rules::Rules;
-use crate::dns::{Requestor, Settings, Transport, respond};
 use crate::limits::{BENCH_PORT_BASE, OPERATION_VALIDITY_MS};
-use crate::replica::admission;
-use crate::replica::genesis::Genesis;
-use crate::store::Read;
-use crate::store::rocks::RocksStore;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_dns::{Requestor, Settings, Transport, respond};
+use torrens_machine::genesis::Genesis;
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
+use torrens_registry::directory::rules::Rules;
+use torrens_replica::admission;
+use torrens_server::config::ReplicaConfig;
+use torrens_store::Read;
+use torrens_store::rocks::RocksStore;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Measure how long a replica takes to catch up after an outage
 #[derive(Debug, clap::Args)]
@@ -241,7 +241,7 @@ fn still_serves(shown: &Shown) -> bool {
 impl World {
     fn deal(folder: &Path, titles: u64, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<Self> {
         let zone = include_str!("../../../../zones/names.example.zone");
-        let zone = crate::zone::master::parse_zone(zone, "names.example.zone", None, &mut |name| {
+        let zone = torrens_zone::master::parse_zone(zone, "names.example.zone", None, &mut |name| {
             Err(format!("{name}: nothing to include from"))
         })?;
         let apex = zone.apex.clone();

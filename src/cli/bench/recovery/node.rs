@@ -13,25 +13,25 @@ use arc_swap::ArcSwap;
 use rand_core::{OsRng, RngCore};
 
 use crate::cli::local_time;
-use crate::committee::{ReplicaId, ReplicaSet};
-use crate::config::{ReplicaConfig, SecretBundle};
-use crate::crypto::digest::Digest;
 use crate::limits::{CORE_BATCH, CORE_INPUTS, RETRY_INTERVAL};
-use crate::node::run::{Conduct, recover};
-use crate::node::takeover::{Preparing, Restart};
-use crate::replica::admission::Submission;
-use crate::replica::genesis::Genesis;
-use crate::replica::heads::Head;
-use crate::replica::message::{PeerMessage, StatePart};
-use crate::replica::shell::{Shell, Todo};
-use crate::replica::sync::{self, SyncProgress};
-use crate::replica::{Effect, NotVotedFor, Replica};
-use crate::rows::Row;
-use crate::store::rocks::{RocksReader, RocksStore};
-use crate::store::serve::{StateServer, tree_of};
-use crate::store::tree::StateTree;
-use crate::store::view::View;
-use crate::store::{Read, Store};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Row;
+use torrens_machine::genesis::Genesis;
+use torrens_registry::protocol::head::Head;
+use torrens_replica::admission::Submission;
+use torrens_replica::message::{PeerMessage, StatePart};
+use torrens_replica::shell::{Shell, Todo};
+use torrens_replica::sync::{self, SyncProgress};
+use torrens_replica::{Effect, NotVotedFor, Replica};
+use torrens_server::config::{ReplicaConfig, SecretBundle};
+use torrens_server::node::run::{Conduct, recover};
+use torrens_server::node::takeover::{Preparing, Restart};
+use torrens_store::rocks::{RocksReader, RocksStore};
+use torrens_store::serve::{StateServer, tree_of};
+use torrens_store::tree::StateTree;
+use torrens_store::{Read, Store};
+use torrens_zone::view::View;
 
 pub enum Input {
     Message(ReplicaId, PeerMessage),
@@ -207,7 +207,7 @@ impl Node {
     fn check(&mut self, rows: &[Row]) {
         let Some(tree) = self.checker.as_mut().filter(|_| !rows.is_empty()) else { return };
         rows.iter().for_each(|row| tree.apply(row));
-        let height = crate::replica::progress::Progress::in_rows(rows).map(|progress| progress.height);
+        let height = torrens_registry::protocol::progress::Progress::in_rows(rows).map(|progress| progress.height);
         if let Some(height) = height {
             self.shown.roots.lock().expect("as above").insert(height, tree.root());
         }

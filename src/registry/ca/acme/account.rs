@@ -12,10 +12,10 @@ use sha2::{Digest as _, Sha256};
 
 use super::json::Strings;
 use crate::ca::public_key::{curve_public_key_info, rsa_public_key_info};
-use crate::codec;
-use crate::crypto::ed25519::{PublicKey, Signature};
 use crate::limits::{MAX_ACCOUNT, MAX_RSA_BITS, MIN_RSA_BITS};
-use crate::zone::name::Name;
+use torrens_core::codec;
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_zone::name::Name;
 
 /// Where the URL of an account has the key, or its thumbprint.
 const IN_URL: &str = "/acme/acct/";

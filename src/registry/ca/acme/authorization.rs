@@ -17,12 +17,12 @@ use sha2::{Digest as _, Sha256};
 use super::account::Account;
 use super::json::strings;
 use super::jws::{NotSigned, SignedRequest};
-use crate::codec;
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_AUTHORIZATION, MAX_CHALLENGE_RESPONSE};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::records::CHALLENGE_LABEL;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::records::CHALLENGE_LABEL;
 
 /// What such a request begins with, where other operations have the digest of a network.
 const MARK: &[u8; 32] = b"torrens: ACME challenge was met ";
@@ -140,7 +140,9 @@ impl ChallengeResponse {
     }
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
 pub mod tests {
     use super::*;
     use crate::ca::acme::request::tests::Client;

@@ -14,9 +14,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::account::{Account, thumbprint_of_uri};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::records::CONSENT_LABEL;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::records::CONSENT_LABEL;
 
 /// Where the records for a name stand; none if it is too long for that.
 pub fn place(name: &Name) -> Option<Name> {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::Account;
 use super::json::{Strings, strings};
-use crate::codec::{self, CodecError};
+use torrens_core::codec::{self, CodecError};
 
 /// A flattened JWS: its parts as bytes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use super::account::{Account, Jwk};
 use super::json::{Value, strings, values};
 use super::jws::{NotSigned, SignedRequest};
-use crate::codec;
-use crate::crypto::digest::Digest;
 use crate::limits::{MAX_KEY_CHANGE, MAX_META_ROW};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
 
 /// What such a request begins with, where other operations have the digest of a network.
 const MARK: &[u8; 32] = b"torrens: change ACME account key";

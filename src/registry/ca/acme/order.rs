@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use super::authorization::Authorization;
 use crate::ca::uses::Uses;
-use crate::codec::{self, CodecError};
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::{MAX_ORDER, MAX_SANS};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec::{self, CodecError};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// What certificate it is to be.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -99,15 +99,17 @@ fn order_in(url: &str) -> Option<Order> {
     Order::of_id(path.strip_suffix("/finalize")?)
 }
 
-#[cfg(test)]
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
 pub mod tests {
     use super::*;
     use crate::ca::acme::authorization::Authorization;
     use crate::ca::acme::key_change::KeyChangePlace;
     use crate::ca::testing::golden;
-    use crate::crypto::ed25519::SecretKey;
-    use crate::time::Timestamp;
-    use crate::zone::name::Name;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_core::time::Timestamp;
+    use torrens_zone::name::Name;
 
     /// A client with a key of its own.
     pub struct Client {

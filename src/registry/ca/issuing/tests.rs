@@ -8,10 +8,10 @@ use x509_cert::ext::pkix::{BasicConstraints, NameConstraints};
 use super::*;
 use crate::ca::root::{NOWHERE, NOWHERE_BEFORE};
 use crate::ca::testing::{P256_KEY, RSA_KEY, name};
-use crate::committee::Committee;
-use crate::crypto::shoup::{self, RsaPublic, RsaSecret};
 use crate::limits::RSA_AUTHORITY_BYTES;
-use crate::zone::name::Name;
+use torrens_core::committee::Committee;
+use torrens_core::crypto::shoup::{self, RsaPublic, RsaSecret};
+use torrens_zone::name::Name;
 
 const FROM: u64 = 1_767_225_600;
 const YEAR: u64 = 365 * 24 * 3600;

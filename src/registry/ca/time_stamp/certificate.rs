@@ -10,8 +10,8 @@ use crate::ca::certificate::{RsaSignature, assemble};
 use crate::ca::encoding::{extension, octets};
 use crate::ca::profile::Serial;
 use crate::ca::tbs::{self, Fields};
-use crate::codec;
-use crate::crypto::digest::hash;
+use torrens_core::codec;
+use torrens_core::crypto::digest::hash;
 
 const SERIAL_DOMAIN: &str = "torrens v1 time-stamping certificate serial";
 

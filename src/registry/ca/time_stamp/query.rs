@@ -7,9 +7,9 @@ use x509_cert::spki::AlgorithmIdentifierRef;
 
 use super::response::Failure;
 use crate::ca::encoding::{der, octets, sequence, tagged};
-use crate::codec;
 use crate::limits::{MAX_TIME_STAMP_NONCE, MAX_TIME_STAMP_QUERY, MAX_TIME_STAMP_REQUEST};
-use crate::time::Timestamp;
+use torrens_core::codec;
+use torrens_core::time::Timestamp;
 
 /// `anyPolicy` (RFC 5280 §4.2.1.4).
 pub(super) const POLICY: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.32.0");

@@ -14,7 +14,7 @@ use crate::ca::encoding::{der, explicit, octets, sequence, tagged};
 use crate::ca::profile::Period;
 use crate::ca::testing::{NOW, authority, issued};
 use crate::limits::{MAX_TIME_STAMP_NONCE, MAX_TIME_STAMP_REQUEST};
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
 
 /// `openssl ts -query -sha256 -cert`.
 fn stock() -> Vec<u8> {

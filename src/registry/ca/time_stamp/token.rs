@@ -11,7 +11,7 @@ use super::query::{Content, Hash, POLICY};
 use crate::ca::certificate::RsaSignature;
 use crate::ca::encoding::{der, explicit, octets, sequence, tagged};
 use crate::limits::TIME_STAMP_ACCURACY_S;
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
 
 const fn id(text: &str) -> ObjectIdentifier {
     ObjectIdentifier::new_unwrap(text)

@@ -1,7 +1,6 @@
 //! Whose signatures an operation takes, and what waits until others had time to object
 //! ([`crate::directory::protection`]).
 
-use crate::crypto::ed25519::PublicKey;
 use crate::directory::decide::Context;
 use crate::directory::delays::Delays;
 use crate::directory::operation::{Action, RecordChange};
@@ -10,7 +9,8 @@ use crate::directory::refusal::Refusal;
 use crate::directory::rules::{WITH_OWNERS_TOLD, WITH_UNDISTURBED_OWNERS};
 use crate::directory::title::{Event, Title};
 use crate::limits::MAX_PROTECTION_DELAY;
-use crate::time::Timestamp;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
 
 /// When a decision over a title takes effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,12 +4,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Consent, Delegate, Party, Protection};
-use crate::codec::{self, CodecError};
-use crate::crypto::ed25519::PublicKey;
 use crate::directory::operation::Action;
 use crate::directory::rules::{WITH_DELAYS, WITH_JOINT_DECISIONS, WITH_UNDISTURBED_OWNERS};
 use crate::limits::{MAX_PROTECTION_ROW, OBJECTING_DELAYS};
-use crate::time::Timestamp;
+use torrens_core::codec::{self, CodecError};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
 
 /// What one party decided, and others can cancel until it is completed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -25,10 +25,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{Terms, ZoneTerms};
-use crate::codec::{self, CodecError};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::{Digest, Domain};
-use crate::crypto::ed25519::{PublicKey, SecretKey, Signature};
 use crate::directory::delays::Delays;
 use crate::directory::policy::{Policy, PolicyError, heartbeat_name};
 use crate::directory::primary::ZoneSource;
@@ -37,9 +33,13 @@ use crate::directory::rules::{NotUpgraded, Rules, WITH_DELAYS, WITH_ORDERED_POLI
 use crate::directory::state::{Directory, title_key, zone_key};
 use crate::directory::title::{Event, HistoryEntry};
 use crate::limits::MAX_UPGRADE;
-use crate::rows::{Row, Table};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::codec::{self, CodecError};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, Domain};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// What such an operation begins with, where others have the digest of a network.
 const MARK: &[u8; 32] = b"torrens: change terms of a zone ";

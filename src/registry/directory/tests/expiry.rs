@@ -10,7 +10,7 @@ use crate::directory::protection::{Delegate, KeySet, Protection};
 use crate::directory::rules::WITH_TERMS;
 use crate::directory::terms::{AllTerms, Terms};
 use crate::directory::title::{Event, HistoryEntry};
-use crate::rows::Table;
+use torrens_core::rows::Table;
 
 const ALICE: &str = "alice.example.";
 const DAY: u32 = 86_400;
@@ -172,7 +172,7 @@ fn what_was_registered_for_ever_stays_so_and_what_ends_can_be_renewed_for_ever()
 
 /// The registry's `held`; `alice`, and `inner` above another zone, which came with Alice's key from an earlier network.
 fn with_owners() -> Directory {
-    let mut earlier = crate::zone::master::ZoneFile { apex: name("example."), records: BTreeMap::new() };
+    let mut earlier = torrens_zone::master::ZoneFile { apex: name("example."), records: BTreeMap::new() };
     for (owner, key) in [("alice.example.", &alice()), ("inner.example.", &alice()), ("held.example.", &registry())] {
         let rrset = crate::directory::publish::owner_key(&key.public());
         earlier.records.insert((name(owner), Rtype::KEY), rrset);
@@ -213,7 +213,7 @@ fn names_of_the_registry_have_no_end_and_those_that_came_with_an_owner_begin_a_t
 fn the_end_of_a_title_has_a_row_of_its_own_that_is_loaded_again() {
     let mut case = Case::new(TERMS);
     let mut stored = BTreeMap::new();
-    let mut load = |rows: Vec<crate::rows::Row>, expected: &Directory| {
+    let mut load = |rows: Vec<torrens_core::rows::Row>, expected: &Directory| {
         stored.extend(rows.into_iter().map(|row| ((row.table, row.key), row.value)));
         let of = |wanted: Table| -> Vec<(Vec<u8>, Vec<u8>)> {
             let rows = stored.iter().filter(|((table, _), _)| *table == wanted);
@@ -222,7 +222,7 @@ fn the_end_of_a_title_has_a_row_of_its_own_that_is_loaded_again() {
         let mut read = genesis();
         read.set_terms(expected.terms().clone());
         for (_, row) in of(Table::Title) {
-            read.put(crate::codec::decode(&row, usize::MAX).unwrap());
+            read.put(torrens_core::codec::decode(&row, usize::MAX).unwrap());
         }
         read.load_expiries(&of(Table::Term)).unwrap();
         assert!(read == *expected);

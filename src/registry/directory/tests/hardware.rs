@@ -1,12 +1,12 @@
 //! Owners whose keys live in hardware.
 
 use super::*;
-use crate::crypto::ed25519::{PublicKey, Signature};
-use crate::crypto::p256::HardwareKey;
-use crate::crypto::p256::tests::Token;
 use crate::directory::operation::VerifiedOperation;
 use crate::directory::protection::{KeySet, Protection};
 use crate::directory::rules::{OLDEST, WITH_HARDWARE_KEYS, WITH_PROTECTION};
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_core::crypto::p256::HardwareKey;
+use torrens_core::crypto::p256::tests::Token;
 
 /// Signed by the token and by these.
 fn signed(operation: Operation, token: &Token, others: &[&SecretKey]) -> SignedOperation {
@@ -53,7 +53,7 @@ fn its_key_is_forgotten_when_another_owns_the_name() {
     let rekey = next(&directory, "token.example.", Action::Protect { protection });
     let operation = admitted(&signed(rekey, &token, &[&bob()]));
     let applied = directory.apply(decide(&directory, &operation, context(2)).unwrap());
-    assert!(applied.rows.iter().any(|row| row.table == crate::rows::Table::HardwareKey && row.value.is_none()));
+    assert!(applied.rows.iter().any(|row| row.table == torrens_core::rows::Table::HardwareKey && row.value.is_none()));
     assert_eq!(directory.title(&name("token.example.")).unwrap().hardware, None);
     assert_eq!(key_record(&directory)[..4], [2, 0, 3, 15]);
 }
@@ -111,7 +111,7 @@ fn a_key_counts_for_its_own_signature_only_and_none_is_named_that_did_not_sign()
 /// Made once; ECDSA gives another signature each time.
 #[test]
 fn an_operation_that_hardware_signed_is_read_for_good() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/operation-hardware.hex");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/golden/operation-hardware.hex");
     if std::env::var_os("TORRENS_WRITE_GOLDEN").is_some() && !std::path::Path::new(path).exists() {
         let made = signed(next(&genesis(), "token.example.", Action::Register), &Token::new(), &[&alice()]);
         std::fs::write(path, data_encoding::HEXLOWER.encode(&made.to_bytes()) + "\n").unwrap();

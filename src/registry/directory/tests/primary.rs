@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::codec;
 use crate::directory::primary::{Changes, ContentError, ZoneSource};
 use crate::limits::{MAX_RRSETS_PER_TITLE, MAX_TITLE_ROW};
-use crate::rows::Table;
-use crate::zone::master::ZoneFile;
-use crate::zone::records::LabelTooLarge;
+use torrens_core::codec;
+use torrens_core::rows::Table;
+use torrens_zone::master::ZoneFile;
+use torrens_zone::records::LabelTooLarge;
 
 const CHILD: &str = "
 $ORIGIN example.

@@ -1,9 +1,9 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::crypto::ed25519::PublicKey;
 use crate::limits::MAX_RRSETS_PER_TITLE;
-use crate::zone::records::{check_rrset, check_together};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_zone::records::{check_rrset, check_together};
 
 const TITLES: [&str; 5] =
     ["alice.example.", "held.example.", "bob.example.", "x.alice.example.", "alice.zone.inner.example."];

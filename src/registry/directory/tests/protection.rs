@@ -5,12 +5,12 @@ mod one_key;
 mod rekeying;
 
 use super::*;
-use crate::crypto::ed25519::PublicKey;
 use crate::directory::delays::{AllDelays, Delays};
 use crate::directory::protection::{Delegate, KeySet, Protection, ProtectionFault};
 use crate::directory::rules::{WITH_JOINT_DECISIONS, WITH_UNDISTURBED_OWNERS};
 use crate::directory::title::Title;
 use crate::limits::OBJECTING_DELAYS;
+use torrens_core::crypto::ed25519::PublicKey;
 
 const DAY: u64 = 86_400_000;
 const ALICE: &str = "alice.example.";

@@ -1,8 +1,8 @@
 use super::*;
-use crate::crypto::ed25519::{PublicKey, Signature};
 use crate::directory::refusal::LabelFault;
 use crate::directory::title::Event;
 use crate::limits::{MAX_OPERATION, MAX_TTL};
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
 
 #[track_caller]
 fn refused(directory: &Directory, operation: Operation, signer: &SecretKey, code: &str) -> Refusal {
@@ -186,12 +186,12 @@ fn records_out_of_order_are_a_second_spelling_and_refused() {
     let mut bytes = codec_of(next(&directory, "alice.example.", set(&["@ A 192.0.2.1", "@ A 192.0.2.2"])));
     let at = bytes.windows(5).position(|window| window == [4, 192, 0, 2, 1]).unwrap();
     bytes[at + 4] = 3;
-    let operation: Operation = crate::codec::decode(&bytes, MAX_OPERATION).unwrap();
+    let operation: Operation = torrens_core::codec::decode(&bytes, MAX_OPERATION).unwrap();
     refused(&directory, operation, &alice(), "bad-record-data");
 }
 
 fn codec_of(operation: Operation) -> Vec<u8> {
-    crate::codec::encode(&operation)
+    torrens_core::codec::encode(&operation)
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn a_certificate_does_not_reach_into_another_zone() {
 #[test]
 fn refusals_are_values_that_travel() {
     let refusal = Refusal::WrongZone { name: name("a.example."), expected: name("example.") };
-    assert_eq!(crate::codec::decode(&crate::codec::encode(&refusal), 1000), Ok(refusal.clone()));
+    assert_eq!(torrens_core::codec::decode(&torrens_core::codec::encode(&refusal), 1000), Ok(refusal.clone()));
     let json = serde_json::to_string(&refusal).unwrap();
     assert_eq!(json, r#"{"WrongZone":{"name":"a.example.","expected":"example."}}"#);
     assert_eq!(serde_json::from_str::<Refusal>(&json).unwrap(), refusal);

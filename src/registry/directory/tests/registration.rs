@@ -1,7 +1,6 @@
 //! Who may register, and at what price; and how operators change that.
 
 use super::*;
-use crate::committee::{Committee, ReplicaId};
 use crate::directory::decide::pass::Used;
 use crate::directory::delays::{AllDelays, DELAYS_ROW, Delays};
 use crate::directory::invitation::{Invitation, InvitationCode};
@@ -15,7 +14,8 @@ use crate::directory::terms::{AllTerms, OpenTo, Terms};
 use crate::directory::title::{Event, HistoryEntry};
 use crate::directory::work::{Puzzle, paid, paid_by, to_be_paid};
 use crate::limits::{BEACON_INTERVAL_MS, BEACON_KEPT_MS, MAX_ANNOUNCED_TERMS, TRIES_PER_SECOND};
-use crate::rows::Table;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::rows::Table;
 
 const WEEK: u64 = 7 * 86_400_000;
 
@@ -355,7 +355,7 @@ fn the_history_of_a_zone_stands_beside_that_of_the_title_with_its_name() {
     let (digest, signer) = (Digest::ZERO, operators()[0].public());
     let entry = HistoryEntry { sequence: 0, position: 1, time: NOW, digest, signer, event: change.event() };
     let changed = directory.change_terms(&change, &entry);
-    let of_title = |row: &crate::rows::Row| row.table == Table::History && row.key.starts_with(zone.as_wire());
+    let of_title = |row: &torrens_core::rows::Row| row.table == Table::History && row.key.starts_with(zone.as_wire());
     assert!(rows.iter().any(of_title) && !changed.iter().any(of_title));
     let [of_title, of_zone] = [directory.history(&zone), directory.history_of_zone(&zone)].map(Option::unwrap);
     assert_ne!(of_title.0, of_zone.0);

@@ -1,9 +1,9 @@
 use super::*;
-use crate::codec;
 use crate::directory::genesis::GenesisError;
 use crate::directory::state::{LoadError, ZONES_ROW, history_key, title_key};
 use crate::directory::title::{Event, HistoryEntry};
-use crate::rows::{Row, Table};
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table};
 
 fn hex(bytes: &[u8]) -> String {
     data_encoding::HEXLOWER.encode(bytes)
@@ -12,7 +12,7 @@ fn hex(bytes: &[u8]) -> String {
 /// The bytes that owners sign and replicas store are for good: a change here is a new protocol version.
 #[track_caller]
 pub(super) fn golden(file: &str, bytes: &[u8]) {
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden").join(file);
     if std::env::var_os("TORRENS_WRITE_GOLDEN").is_some() {
         std::fs::write(&path, hex(bytes) + "\n").unwrap();
     }
@@ -107,7 +107,7 @@ fn a_genesis_wants_zones_each_once_and_a_usable_key() {
     let twice = Directory::genesis(vec![file(), file()], key, NOW);
     assert_eq!(twice.unwrap_err(), GenesisError::ZoneTwice(name("example.")));
     assert_eq!(Directory::genesis(vec![], key, NOW).unwrap_err(), GenesisError::NoZones);
-    let unusable = crate::crypto::ed25519::PublicKey([0; 32]);
+    let unusable = torrens_core::crypto::ed25519::PublicKey([0; 32]);
     let refused = Directory::genesis(vec![file()], unusable, NOW).unwrap_err();
     assert_eq!(refused, GenesisError::BadRegistryKey(unusable));
 }

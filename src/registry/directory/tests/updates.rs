@@ -5,11 +5,11 @@ use std::slice::from_ref;
 use crate::directory::operation::RecordChange;
 use crate::directory::update::testing::{ANY, NONE, ZONE, add, bare, given, message, name, record, records};
 use crate::directory::update::{Effect, Records, UpdateFault, apply, check};
-use crate::zone::name::Name;
-use crate::zone::rdata::rdata_to_text;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::update::{Change, Prerequisite, Refusal, Signature, read};
-use crate::zone::wire::Rcode;
+use torrens_zone::name::Name;
+use torrens_zone::rdata::rdata_to_text;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::update::{Change, Prerequisite, Refusal, Signature, read};
+use torrens_zone::wire::Rcode;
 
 /// The code that a message gets, with these records in the zone.
 fn code(there: &Records, prerequisites: &[Vec<u8>], updates: &[Vec<u8>]) -> Rcode {
@@ -242,7 +242,6 @@ mod signed {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::crypto::ed25519::SecretKey;
     use crate::directory::Directory;
     use crate::directory::decide::Context;
     use crate::directory::expiry::{Expiry, Period};
@@ -255,8 +254,9 @@ mod signed {
     use crate::directory::update::signed::Decided;
     use crate::directory::update::testing::signed;
     use crate::directory::update::{SignedUpdate, rcode};
-    use crate::time::Timestamp;
-    use crate::zone::master::parse_zone;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_core::time::Timestamp;
+    use torrens_zone::master::parse_zone;
 
     const NOW_S: u32 = (NOW.0 / 1000) as u32;
     const ALICE: &str = "alice.names.example.";
@@ -373,8 +373,8 @@ mod signed {
         for flags in [[2, 0], [0, 0], [1, 0]] {
             let rdata = [&flags[..], &[3, 15], &alice().public().0].concat();
             let mut message = message(&[], &[]);
-            let (place, times) = ((&name("alice"), 15, crate::zone::sig0::key_tag(&rdata)), (NOW_S, NOW_S + 1));
-            crate::zone::sig0::sign(&mut message, place, times, |signed| alice().sign(signed).to_bytes());
+            let (place, times) = ((&name("alice"), 15, torrens_zone::sig0::key_tag(&rdata)), (NOW_S, NOW_S + 1));
+            torrens_zone::sig0::sign(&mut message, place, times, |signed| alice().sign(signed).to_bytes());
             assert!(decide(&directory(), &message, None).is_ok());
         }
     }
@@ -391,7 +391,7 @@ mod signed {
         );
         for (inception, expiration) in [(NOW_S, NOW_S + 601), (NOW_S, NOW_S - 1), (0, u32::MAX)] {
             let mut message = message(&[], &[]);
-            crate::zone::sig0::sign(&mut message, (&name("alice"), 15, 7), (inception, expiration), |_| [0; 64]);
+            torrens_zone::sig0::sign(&mut message, (&name("alice"), 15, 7), (inception, expiration), |_| [0; 64]);
             assert_eq!(read(&message).unwrap_err().rcode, Rcode::NOTAUTH);
         }
     }

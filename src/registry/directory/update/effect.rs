@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 
 use super::fault::UpdateFault;
 use crate::directory::operation::RecordChange;
-use crate::zone::name::Name;
-use crate::zone::records::why_not_allowed;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::update::{Change, Prerequisite};
+use torrens_zone::name::Name;
+use torrens_zone::records::why_not_allowed;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::update::{Change, Prerequisite};
 
 const WKS: Rtype = Rtype(11);
 

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::limits::MAX_TITLES_PER_UPDATE;
-use crate::zone::name::Name;
-use crate::zone::records::why_not_allowed;
-use crate::zone::rrset::Rtype;
-use crate::zone::update::Refusal;
-use crate::zone::wire::Rcode;
+use torrens_zone::name::Name;
+use torrens_zone::records::why_not_allowed;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::update::Refusal;
+use torrens_zone::wire::Rcode;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum UpdateFault {

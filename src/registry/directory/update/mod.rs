@@ -9,8 +9,10 @@
 mod effect;
 pub mod fault;
 pub mod signed;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, debug_assertions))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
+#[doc(hidden)]
+pub mod testing;
 
 use std::collections::BTreeSet;
 
@@ -19,10 +21,10 @@ pub use self::fault::UpdateFault;
 pub use self::signed::SignedUpdate;
 use super::refusal::Refusal;
 use crate::limits::MAX_TITLES_PER_UPDATE;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::update::{Change, Prerequisite, Update};
-use crate::zone::wire::Rcode;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::update::{Change, Prerequisite, Update};
+use torrens_zone::wire::Rcode;
 
 /// What of a zone an update is about.
 #[derive(Clone, PartialEq, Eq, Debug)]

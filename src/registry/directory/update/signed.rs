@@ -14,7 +14,7 @@
 //!
 //! An update has no sequence number. Two rules prevent anyone from replaying one:
 //!
-//! - A message has a single encoding ([`crate::zone::sig0`]) and hence a single digest, which replicas remember while
+//! - A message has a single encoding ([`torrens_zone::sig0`]) and hence a single digest, which replicas remember while
 //!   the signature is valid (`replica::outcome`). The same bytes are one operation with one outcome, however often and
 //!   to whichever replica they are sent.
 //! - A message is valid from inception to expiration in consensus time, for at most [`MAX_SIG0_VALIDITY_S`].
@@ -53,8 +53,6 @@
 use std::sync::Arc;
 
 use super::{Records, Scope, UpdateFault, apply, check, names};
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::{PublicKey, Signature};
 use crate::directory::Directory;
 use crate::directory::apply::Change;
 use crate::directory::decide::{Context, decide_records};
@@ -66,12 +64,14 @@ use crate::directory::rules::WITH_CLOCKS_APART;
 use crate::directory::state::ZoneRegistry;
 use crate::directory::title::Title;
 use crate::limits::{MAX_SIG0_KEYS, MAX_SIG0_VALIDITY_S, MAX_SIGNED_UPDATE, SIG0_BEHIND_S, SIG0_FUDGE_S};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::sig0::{Sig0, key_tag};
-use crate::zone::update::{self, Update};
-use crate::zone::wire::Rcode;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::sig0::{Sig0, key_tag};
+use torrens_zone::update::{self, Update};
+use torrens_zone::wire::Rcode;
 
 /// What such an operation begins with, where others have the digest of a network.
 const MARK: &[u8; 32] = b"torrens: DNS UPDATE with SIG(0) ";

@@ -1,12 +1,12 @@
 //! Updates as they are sent, for tests.
 
 use super::Records;
-use crate::crypto::ed25519::SecretKey;
 use crate::directory::publish::owner_key;
-use crate::zone::master::parse_records;
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
-use crate::zone::sig0::{key_tag, sign};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_zone::master::parse_records;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::sig0::{key_tag, sign};
 
 pub const ZONE: &str = "names.example.";
 pub const NONE: u16 = 254;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::world::{Conduct, World};
-use crate::committee::{ReplicaId, ReplicaSet};
 use crate::limits::{MAX_UNPROVEN_CERTIFICATES_AT_ONCE, PROBE_ROUNDS};
-use crate::rows::Table;
 use crate::signing::{KeyId, Role};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::rows::Table;
 
 /// Certificates and some zone tasks, which probes need.
 fn run(replicas: usize, seed: u64, conduct: &[(u8, Conduct)]) -> World {

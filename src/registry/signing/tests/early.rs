@@ -6,10 +6,10 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 
 use super::world::{Conduct, World, zone};
-use crate::committee::{Committee, ReplicaId};
-use crate::crypto::frost;
-use crate::rows::Table;
 use crate::signing::{KeyId, Scheduler, Signer};
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::frost;
+use torrens_core::rows::Table;
 
 /// Some load, then time to finish, where each commit's tasks are followed by one whose message is made of their
 /// signatures.

@@ -7,15 +7,15 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 
 use super::world::{Conduct, World, zone};
-use crate::codec;
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::frost::{self, FrostShare};
 use crate::limits::{
     MAX_CERTIFICATES_AT_ONCE, MAX_LIVE_ATTEMPTS, MAX_NONCE_BATCH, MAX_REMEMBERED_NONCES, MAX_UNUSED_NONCES,
 };
-use crate::rows::{Row, Table, TableRows};
 use crate::signing::task::State;
 use crate::signing::{Event, FaultKind, KeyId, NonceBatch, Scheduler, Share, ShareEntry, Signer, TaskId};
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::frost::{self, FrostShare};
+use torrens_core::rows::{Row, Table, TableRows};
 
 /// Some load, then time to finish.
 fn run(replicas: usize, seed: u64, conduct: &[(u8, Conduct)]) -> World {
@@ -267,7 +267,7 @@ fn hostile_batches_are_refused_or_cut() {
     let mut world = World::new(4, 21, &[]);
     world.alive = ReplicaSet::EMPTY;
     let mut rng = ChaCha20Rng::from_seed([1; 32]);
-    let (_, secrets) = crate::crypto::frost::deal(&world.committee, &mut rng);
+    let (_, secrets) = torrens_core::crypto::frost::deal(&world.committee, &mut rng);
     let author = ReplicaId(2);
     let batch = |boot: u64, index: u64, count: usize| {
         let commitment = |at: usize| frost::commit(&secrets[0], &codec::encode(&(boot, index, at)), &[1; 32]).1;
@@ -351,7 +351,7 @@ fn rows_that_contradict_themselves_are_refused() {
 
 #[test]
 fn what_rides_in_blocks_has_frozen_bytes() {
-    let commitment = crate::crypto::frost::NonceCommitment { hiding: [0xaa; 32], binding: [0xbb; 32] };
+    let commitment = torrens_core::crypto::frost::NonceCommitment { hiding: [0xaa; 32], binding: [0xbb; 32] };
     let batch = NonceBatch { boot: 300, index: 2, commitments: vec![commitment] };
     let hex = |bytes: Vec<u8>| data_encoding::HEXLOWER.encode(&bytes);
     assert_eq!(hex(codec::encode(&batch)), format!("ac020201{}{}", "aa".repeat(32), "bb".repeat(32)));

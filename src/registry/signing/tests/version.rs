@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use crate::signing::rrsig::nsec_rdata;
 use crate::signing::version::{Change, VersionPlan, apply_version, plan};
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
-use crate::zone::signed::{SignedRrset, SignedZone};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::signed::{SignedRrset, SignedZone};
 
 type Content = BTreeMap<Name, Vec<Rrset>>;
 
@@ -30,7 +30,7 @@ fn soa(serial: u32, minimum: u32) -> Rrset {
 
 /// Stands for a signature: what it is of, without times.
 fn signature(name: &Name, rrset: &Rrset) -> Vec<u8> {
-    crate::codec::encode(&(name, rrset))
+    torrens_core::codec::encode(&(name, rrset))
 }
 
 /// The zone that holds `content`, from nothing.

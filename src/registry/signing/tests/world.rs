@@ -7,19 +7,19 @@ use std::sync::Arc;
 use rand_chacha::ChaCha20Rng;
 use rand_core::{CryptoRngCore, RngCore, SeedableRng};
 
-use crate::committee::{Committee, ReplicaId, ReplicaSet};
-use crate::crypto::digest::hash;
-use crate::crypto::ed25519::Signature;
-use crate::crypto::frost::bulk::BulkShare;
-use crate::crypto::frost::{self, FrostPublic, FrostSecret, FrostShare, NonceCommitment};
-use crate::rows::{Row, Table, TableRows};
 use crate::signing::bulk::{Joined, lists};
 use crate::signing::stored::META_KEY;
 use crate::signing::{
     Assignment, CertificateShare, Event, Fault, KeyId, Liars, NonceBatch, Role, RsaCombiner, RsaSigner, Scheduler,
     Share, ShareEntry, Signer, TaskId,
 };
-use crate::zone::name::Name;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::crypto::frost::bulk::BulkShare;
+use torrens_core::crypto::frost::{self, FrostPublic, FrostSecret, FrostShare, NonceCommitment};
+use torrens_core::rows::{Row, Table, TableRows};
+use torrens_zone::name::Name;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Conduct {

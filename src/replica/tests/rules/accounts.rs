@@ -1,16 +1,16 @@
 //! ACME accounts: challenges that they meet, and keys that they change.
 
 use super::{MINUTE, Writer, alice, bob, records};
-use crate::ca::acme::authorization::ChallengeRecord;
-use crate::ca::acme::key_change::KeyChangePlace;
-use crate::ca::acme::request::tests::{Client, order};
-use crate::ca::acme::{Authorization, ChallengeResponse, Finalization, KeyChange, Order, SignedRequest};
-use crate::committee::ReplicaId;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, RecordChange};
-use crate::time::Timestamp;
-use crate::zone::rrset::Rtype;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::authorization::ChallengeRecord;
+use torrens_registry::ca::acme::key_change::KeyChangePlace;
+use torrens_registry::ca::acme::request::tests::{Client, order};
+use torrens_registry::ca::acme::{Authorization, ChallengeResponse, Finalization, KeyChange, Order, SignedRequest};
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_zone::rrset::Rtype;
 
 /// An order for one name beneath the zone, which ends in ten minutes.
 fn order_for(log: &Writer, label: &str) -> Order {

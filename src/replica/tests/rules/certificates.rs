@@ -3,16 +3,16 @@
 use data_encoding::BASE64URL_NOPAD;
 
 use super::{MINUTE, TITLES, Writer, alice, apex, bob, records};
-use crate::ca::Uses;
-use crate::ca::acme::request::tests::{Client, order as acme_order};
-use crate::ca::acme::{Finalization, Order, Revocation};
-use crate::ca::crl::Serial;
-use crate::crypto::ed25519::{PublicKey, SecretKey};
-use crate::directory::operation::{Action, Side};
-use crate::directory::protection::{KeySet, Protection};
 use crate::limits;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Uses;
+use torrens_registry::ca::acme::request::tests::{Client, order as acme_order};
+use torrens_registry::ca::acme::{Finalization, Order, Revocation};
+use torrens_registry::ca::crl::Serial;
+use torrens_registry::directory::operation::{Action, Side};
+use torrens_registry::directory::protection::{KeySet, Protection};
+use torrens_zone::name::Name;
 
 /// The base point of P-256.
 fn spki() -> Vec<u8> {

@@ -3,13 +3,13 @@
 use super::protections::{key, keys, order};
 use super::terms::TERMS;
 use super::{MINUTE, SLOW, Writer, apex, registration};
-use crate::directory::delays::Delays;
-use crate::directory::operation::{Action, RecordChange};
-use crate::directory::protection::{Delegate, Party, Protection};
-use crate::directory::terms::change::TermsChange;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::delays::Delays;
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_registry::directory::protection::{Delegate, Party, Protection};
+use torrens_registry::directory::terms::change::TermsChange;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Of [`SLOW`]: two minutes, but in the first one.
 pub(super) const DELAYS: Delays = Delays { decision: Some(120), setup: 60, least: 30, longest: Some(600) };

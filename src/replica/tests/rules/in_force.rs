@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::directory::rules::{
+use crate::limits;
+use torrens_registry::directory::rules::{
     WITH_BEACONS, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_FREE_RENEWALS, WITH_LONG_LIVES, WITH_PROTECTION,
     WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
 };
-use crate::limits;
-use crate::zone::rdata::check_rdata;
-use crate::zone::records::why_not_allowed;
-use crate::zone::rrset::Rtype;
+use torrens_zone::rdata::check_rdata;
+use torrens_zone::records::why_not_allowed;
+use torrens_zone::rrset::Rtype;
 
 /// Which of these every type takes, as one digit each; types that owners cannot set have a mark.
 pub fn rdata_of_types() -> String {

@@ -1,11 +1,11 @@
 //! Owners protect a title: with a lock, keys for a recovery, and one that may change some records.
 
 use super::{MINUTE, TITLES, Writer, alice, apex, records};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, Operation};
-use crate::directory::protection::{Delegate, KeySet, Protection};
-use crate::zone::name::Name;
-use crate::zone::rrset::Rtype;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_registry::directory::operation::{Action, Operation};
+use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 pub(super) fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed(&[seed; 32])

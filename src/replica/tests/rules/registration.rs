@@ -1,16 +1,16 @@
 //! Operators change on what terms names are registered, and people register by them.
 
 use super::{OTHER, Writer, alice, apex, bob};
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::invitation::InvitationCode;
-use crate::directory::operation::{Action, Pass};
-use crate::directory::policy::Policy;
-use crate::directory::terms::change::{ApprovedTerms, TermsApproval, TermsChange};
-use crate::directory::terms::{OpenTo, Terms};
-use crate::directory::work::{Puzzle, paid, paid_by, to_be_paid};
 use crate::limits::MAX_ANNOUNCED_TERMS;
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::invitation::InvitationCode;
+use torrens_registry::directory::operation::{Action, Pass};
+use torrens_registry::directory::policy::Policy;
+use torrens_registry::directory::terms::change::{ApprovedTerms, TermsApproval, TermsChange};
+use torrens_registry::directory::terms::{OpenTo, Terms};
+use torrens_registry::directory::work::{Puzzle, paid, paid_by, to_be_paid};
 
 /// The first that operators set.
 const FIRST: Terms = Terms { open_to: OpenTo::Invited, notice: 0, ..Terms::FOR_EVER };

@@ -1,14 +1,14 @@
 //! Titles that end: renewed, redeemed, and free again.
 
 use super::{MINUTE, OTHER, Writer, alice, apex, bob};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::{Action, RecordChange};
-use crate::directory::terms::Terms;
-use crate::directory::update::SignedUpdate;
-use crate::directory::update::testing::{ANY, NONE, bare, message_for, signed};
 use crate::limits::MAX_TERMS_AHEAD;
-use crate::zone::name::Name;
-use crate::zone::rrset::{Rrset, Rtype};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_registry::directory::terms::Terms;
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::directory::update::testing::{ANY, NONE, bare, message_for, signed};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Of [`OTHER`]: two hours, ten minutes, twenty.
 pub(super) const TERMS: Terms = Terms { term: Some(7200), grace: 600, redemption: 1200, notice: 0, ..Terms::FOR_EVER };

@@ -1,12 +1,12 @@
 //! DNS updates as `nsupdate -k` signs them.
 
 use super::{Writer, alice, bob};
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::operation::Action;
-use crate::directory::update::SignedUpdate;
-use crate::directory::update::testing::{ANY, NONE, add, bare, message, record, signed};
 use crate::limits::{MAX_TITLES_PER_UPDATE, SIG0_BEHIND_S};
-use crate::zone::rrset::Rtype;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::directory::update::testing::{ANY, NONE, add, bare, message, record, signed};
+use torrens_zone::rrset::Rtype;
 
 const DYN: &str = "dyn.names.example.";
 
@@ -26,7 +26,7 @@ pub(super) fn updates(log: &mut Writer) {
         bare("www.dyn", Rtype::ANY, NONE),
         bare("www.dyn", Rtype::TXT, ANY),
         bare("www.dyn", Rtype::A, NONE),
-        record(&crate::directory::update::testing::name("www.dyn"), Rtype::A, 1, 0, &[192, 0, 2, 9]),
+        record(&torrens_registry::directory::update::testing::name("www.dyn"), Rtype::A, 1, 0, &[192, 0, 2, 9]),
         bare("@", Rtype::DNSKEY, ANY),
         bare("x.zone.inner", Rtype::A, NONE),
     ];

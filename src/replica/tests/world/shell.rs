@@ -1,13 +1,13 @@
 //! What carries out a replica's effects.
 
 use super::{Node, World};
-use crate::committee::ReplicaId;
-use crate::replica::heads::Head;
-use crate::replica::message::PeerMessage;
-use crate::replica::shell::{Shell, Todo};
-use crate::replica::{Effect, NotVotedFor, Replica, sync};
-use crate::store::memory::MemoryStore;
-use crate::store::{Store, StoreError};
+use crate::message::PeerMessage;
+use crate::shell::{Shell, Todo};
+use crate::{Effect, NotVotedFor, Replica, sync};
+use torrens_core::committee::ReplicaId;
+use torrens_registry::protocol::head::Head;
+use torrens_store::memory::MemoryStore;
+use torrens_store::{Store, StoreError};
 
 /// One replica's place in the world: its shell.
 pub(super) struct At<'a> {

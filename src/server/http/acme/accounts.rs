@@ -10,11 +10,11 @@ use serde_json::json;
 use super::problem::Problem;
 use super::request::Signed;
 use super::{Issuer, Server};
-use crate::ca::acme::KeyChange;
 use crate::http::Until;
-use crate::http::report::OperationResult;
 use crate::limits::ACME_WAIT_MS;
-use crate::replica::account_keys::Holder;
+use torrens_client::report::OperationResult;
+use torrens_machine::account_keys::Holder;
+use torrens_registry::ca::acme::KeyChange;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]

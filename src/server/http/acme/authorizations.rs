@@ -16,15 +16,15 @@ use super::orders::parse_host;
 use super::problem::Problem;
 use super::request::Signed;
 use super::{Issuer, Server};
-use crate::ca::acme::{Authorization, Challenge, ChallengeResponse};
-use crate::directory::refusal::Refusal;
 use crate::http::Until;
-use crate::http::report::OperationResult;
 use crate::limits::{ACME_RECORD_WAIT_MS, ACME_WAIT_MS, ORDER_VALIDITY_MS};
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::OperationResult;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::{Authorization, Challenge, ChallengeResponse};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::name::Name;
 
-/// That which the owner's standing word meets ([`crate::ca::acme::consent`]).
+/// That which the owner's standing word meets ([`torrens_registry::ca::acme::consent`]).
 const PERSISTENT: &str = "dns-persist-01";
 
 /// How an authorization stands.

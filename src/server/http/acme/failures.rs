@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
-use crate::ca::acme::{Account, Authorization};
-use crate::crypto::digest::{Digest, hash};
 use crate::limits::MAX_FAILED_CHALLENGES;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_registry::ca::acme::{Account, Authorization};
 
 /// The last ones, the oldest first: of whom, for what, and how it went.
 #[derive(Default)]
@@ -51,8 +51,8 @@ impl Failures {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ca::acme::authorization::tests::authorization;
-    use crate::ca::acme::request::tests::Client;
+    use torrens_registry::ca::acme::authorization::tests::authorization;
+    use torrens_registry::ca::acme::request::tests::Client;
 
     #[test]
     fn the_last_failures_are_known_each_to_its_account() {

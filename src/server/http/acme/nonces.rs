@@ -32,10 +32,10 @@ use data_encoding::BASE64URL_NOPAD;
 use rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
-use crate::committee::ReplicaId;
-use crate::crypto::ed25519::{PublicKey, SecretKey};
 use crate::limits::{ACME_NONCE_VALIDITY_MS, MAX_USED_NONCES};
-use crate::time::Timestamp;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::time::Timestamp;
 
 /// Bytes before the MACs, and of each.
 const TOLD: usize = 1 + 8 + 16;

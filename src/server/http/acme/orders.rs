@@ -12,19 +12,19 @@ use serde_json::{Value, json};
 use super::problem::Problem;
 use super::request::Signed;
 use super::{Issuer, Server};
-use crate::ca::Uses;
-use crate::ca::acme::{Finalization, Order};
-use crate::ca::authorize::Hostname;
-use crate::ca::certificate::to_pem;
-use crate::directory::rules::{WITH_CHALLENGES, WITH_ONE_SIDED_CERTIFICATES};
 use crate::http::Until;
-use crate::http::report::OperationResult;
 use crate::limits::{
     ACME_RECORD_WAIT_MS, ACME_REQUESTS, ACME_REQUESTS_PER_CHALLENGE, ACME_WAIT_MS, MAX_CERTIFICATE_DAYS, MAX_SANS,
     ORDER_VALIDITY_MS,
 };
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::OperationResult;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Uses;
+use torrens_registry::ca::acme::{Finalization, Order};
+use torrens_registry::ca::authorize::Hostname;
+use torrens_registry::ca::certificate::to_pem;
+use torrens_registry::directory::rules::{WITH_CHALLENGES, WITH_ONE_SIDED_CERTIFICATES};
+use torrens_zone::name::Name;
 
 /// What certificates a client can order.
 pub struct Profile {

@@ -4,11 +4,11 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
-use crate::ca::acme::account::ALGORITHMS;
-use crate::ca::acme::revocation::NotRevoked;
-use crate::directory::refusal::Refusal;
 use crate::http::rates::ComeLater;
-use crate::replica::refusal::AdmissionError;
+use torrens_registry::ca::acme::account::ALGORITHMS;
+use torrens_registry::ca::acme::revocation::NotRevoked;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::protocol::refusal::AdmissionError;
 
 /// Why there is no answer (§6.7): what clients act upon, and words for people.
 pub struct Problem {

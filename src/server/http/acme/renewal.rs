@@ -13,10 +13,10 @@ use serde_json::json;
 
 use super::problem::Problem;
 use super::{Issuer, Server, Validity};
-use crate::ca::crl::Serial;
 use crate::http::serve::Source;
 use crate::limits::RENEWAL_CHECK_S;
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::crl::Serial;
 
 /// `certificate`: key identifier of its authority and its serial number, both in base64url, a dot between them (§4.1).
 pub async fn information<B: Issuer>(

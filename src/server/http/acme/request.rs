@@ -6,10 +6,10 @@ use serde::de::IgnoredAny;
 
 use super::problem::Problem;
 use super::{Issuer, Server};
-use crate::ca::acme::account::Jwk;
-use crate::ca::acme::{Account, SignedRequest, revocation};
-use crate::directory::refusal::Refusal;
 use crate::http::serve::Encrypted;
+use torrens_registry::ca::acme::account::Jwk;
+use torrens_registry::ca::acme::{Account, SignedRequest, revocation};
+use torrens_registry::directory::refusal::Refusal;
 
 /// Scheme and host under which the client reached this replica, or whoever passes its requests on.
 pub fn base(headers: &HeaderMap, Encrypted(is_encrypted): Encrypted) -> Result<String, Problem> {

@@ -11,11 +11,11 @@ use axum::response::{IntoResponse, Response};
 use super::problem::Problem;
 use super::request::Signed;
 use super::{Issuer, Server};
-use crate::ca::acme::Revocation;
 use crate::http::Until;
-use crate::http::report::OperationResult;
 use crate::http::serve::Source;
 use crate::limits::ACME_WAIT_MS;
+use torrens_client::report::OperationResult;
+use torrens_registry::ca::acme::Revocation;
 
 pub async fn list<B: Issuer>(
     State(server): State<Arc<Server<B>>>,

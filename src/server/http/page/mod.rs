@@ -18,7 +18,7 @@
 //!
 //! What many people look at costs little: a [`Telling`] is made once a second, and all are sent the same bytes. Who
 //! reads slowly misses some. A live page holds a connection, which is the first to give way when others need its place
-//! ([`crate::dns::connections`]).
+//! ([`torrens_dns::connections`]).
 
 mod live;
 mod network;
@@ -40,12 +40,12 @@ pub use self::network::{Happening, NetworkReport, Recorder, ReplicaSeen, Sample,
 
 use super::problem::Problem;
 use super::reads::paid_by_length;
-use super::report::{Answer, CertificateLine, TitleReport};
 use super::{Backend, Rates, Unreadable};
-use crate::crypto::digest::hash;
-use crate::crypto::ed25519::PublicKey;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::{Answer, CertificateLine, TitleReport};
+use torrens_core::crypto::digest::hash;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// What those who look need of a replica, beside what owners do.
 pub trait Explorer: Backend {

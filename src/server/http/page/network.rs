@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use axum::body::Bytes;
 use serde::Serialize;
 
-use crate::crypto::digest::Digest;
-use crate::http::report::{Answer, Misbehaviour, as_text};
 use crate::limits::PAGE_SAMPLES;
-use crate::time::Timestamp;
-use crate::zone::name::Name;
+use torrens_client::report::{Answer, Misbehaviour, as_text};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
 
 /// What is told of the network in one second.
 pub struct Telling {

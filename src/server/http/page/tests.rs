@@ -1,6 +1,6 @@
 use super::*;
-use crate::http::report::Answer;
 use crate::limits::PAGE_SAMPLES;
+use torrens_client::report::Answer;
 
 fn text(name: &str) -> String {
     let (_, _, content) = FILES.iter().find(|(file, ..)| *file == name).unwrap();
@@ -50,7 +50,7 @@ fn a_browser_that_has_a_file_is_not_sent_it_again() {
 #[test]
 fn the_newest_samples_are_told_and_the_oldest_forgotten() {
     let report = NetworkReport {
-        network: crate::crypto::digest::Digest::ZERO,
+        network: torrens_core::crypto::digest::Digest::ZERO,
         fingerprint: None,
         me: 0,
         may_fail: "any 1 of 4 replicas".into(),

@@ -1,11 +1,11 @@
 //! Objects as the examples of RFC 9083 have them.
 
 use super::*;
-use crate::crypto::digest::Digest;
-use crate::crypto::ed25519::SecretKey;
-use crate::directory::protection::{KeySet, Protected, Protection};
-use crate::http::report::HistoryLine;
-use crate::http::report::expiry::ExpiryReport;
+use torrens_client::report::HistoryLine;
+use torrens_client::report::expiry::ExpiryReport;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_registry::directory::protection::{KeySet, Protected, Protection};
 
 const KEY: PublicKey = PublicKey([0xab; 32]);
 

@@ -9,19 +9,20 @@ use indicatif::ProgressBar;
 use serde::Serialize;
 
 use super::{SECRETS_FILE, checksums, ensure_state, referenced_files};
-use crate::client::Cluster;
 use crate::config::{ReplicaConfig, SecretBundle};
-use crate::directory::rules;
 use crate::node::ceremony::{GENESIS_FILE, cluster_file};
 use crate::node::run::{check_keys, order_public};
-use crate::replica::genesis::Genesis;
-use crate::replica::progress::Progress;
-use crate::replica::recovery::{self, Reading};
-use crate::store::Read;
-use crate::store::rocks::{PinnedDatabase, RocksStore};
+use torrens_client::Cluster;
+use torrens_machine::genesis::Genesis;
+use torrens_registry::directory::rules;
+use torrens_registry::protocol::progress::Progress;
+use torrens_replica::recovery::{self, Reading};
+use torrens_store::Read;
+use torrens_store::rocks::{PinnedDatabase, RocksStore};
 
 /// The contents of a valid backup.
-pub(crate) struct Verified {
+#[doc(hidden)]
+pub struct Verified {
     pub progress: Progress,
     pub titles: usize,
     pub has_checksums: bool,
@@ -31,7 +32,8 @@ pub(crate) struct Verified {
 /// The state of `secrets.key` in a backup.
 #[derive(Clone, Copy, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Keys {
+#[doc(hidden)]
+pub enum Keys {
     Valid,
     /// Encrypted with a passphrase, so only the checksum was verified.
     Locked,
@@ -39,7 +41,8 @@ pub(crate) enum Keys {
 }
 
 /// Checks that a replica can start from `backup`, which is only read.
-pub(crate) fn verify(backup: &Path, bar: &ProgressBar) -> anyhow::Result<Verified> {
+#[doc(hidden)]
+pub fn verify(backup: &Path, bar: &ProgressBar) -> anyhow::Result<Verified> {
     bar.set_message("verifying checksums");
     let has_checksums = checksums::verify(backup)?;
     let mut config = ReplicaConfig::read(&backup.join("replica.toml"))?;

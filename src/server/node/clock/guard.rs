@@ -13,7 +13,7 @@
 
 use std::time::Duration;
 
-use crate::time::Timestamp;
+use torrens_core::time::Timestamp;
 
 const DAY: Duration = Duration::from_secs(86_400);
 

@@ -13,8 +13,8 @@ use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use super::{Account, Kind, RSA_EXPONENT};
 use crate::ca::public_key::{EC_PUBLIC_KEY, ED25519, RSA_ENCRYPTION, check_public_key, curve_public_key_info};
-use crate::crypto::ed25519::SecretKey;
-use crate::text::{pem, without_whitespace};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::text::{pem, without_whitespace};
 
 /// The public key that is in these bytes, DER.
 type Reading = fn(&[u8]) -> Option<(Kind, Vec<u8>)>;

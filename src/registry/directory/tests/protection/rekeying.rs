@@ -77,7 +77,7 @@ fn by_earlier_rules_a_change_of_keys_keeps_records_certificates_and_what_is_dele
     let change =
         decide(&case.directory, &signed(operation, &[OWNER, NEW_OWNER]), Context { rules: before, ..context(1) });
     let rows = case.directory.clone().apply(change.unwrap()).rows;
-    assert!(rows.iter().all(|row| row.table != crate::rows::Table::Protection), "one key needs no protection");
+    assert!(rows.iter().all(|row| row.table != torrens_core::rows::Table::Protection), "one key needs no protection");
     assert_eq!(revoked(&mut case, rekey, &[OWNER, NEW_OWNER], before), (None, 3));
     let keeps = next(&case.directory, ALICE, Action::CompleteWithCertificates).sign(&alice()).to_bytes();
     assert_eq!(admit(&keeps, before), Err(Refusal::Malformed));

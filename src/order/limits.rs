@@ -1,26 +1,14 @@
-//! Limits of the committee and of consensus.
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
-// --- committee ---
+pub use torrens_core::limits::*;
 
-/// Replicas, at most. A set of replicas is one machine word; protocols with n² messages are not meant for more.
-pub const MAX_REPLICAS: usize = 64;
-/// Maximal sets that may fail together: asked at every quorum, and their triples at a start. 16 replicas of which any
-/// four may fail have 1,820; those are a threshold.
-pub const MAX_FAIL_PRONE_SETS: usize = 1024;
-/// Unions of classes looked at to find the maximal sets.
-pub const MAX_FAIL_PRONE_UNIONS: usize = 16_384;
-/// Shares that one secret is dealt in, over all replicas: verified one by one where a batch fails.
-pub const MAX_SHARING_ROWS: usize = 256;
-/// Shares of one secret at one replica: what each of its blocks carries of a coin.
-pub const MAX_SHARES_PER_REPLICA: usize = 32;
-/// Weight of one replica, which is how many shares it has.
-pub const MAX_WEIGHT: usize = MAX_SHARES_PER_REPLICA;
-/// Steps of the search for a schedule that stops the order: some seconds, once for each structure that is loaded.
-pub const MAX_CORE_STEPS: u64 = 4_000_000;
-/// Bytes of a structure as it is written.
-pub const MAX_STRUCTURE_TEXT: usize = 8 * 1024;
+// --- Cryptography ---
 
-// --- order ---
+/// Quorums whose Lagrange coefficients are kept: all there are with 4 and 7 replicas, and with more those that are fast
+/// lately.
+pub const MAX_RECOMBINATIONS: usize = 64;
+
+// --- Ordering ---
 
 /// Bytes of one block's payload: a few round trips' worth at gigabit speed; larger ones delay everybody's round.
 pub const MAX_PAYLOAD: usize = 1024 * 1024;
@@ -34,9 +22,6 @@ pub const MAX_PARENTS: usize = PARENTS_PER_REPLICA * MAX_REPLICAS;
 pub const MAX_BLOCK: usize = MAX_PAYLOAD + 50 * MAX_PARENTS + 512;
 /// Rounds, at most: far beyond any run (8,900 years at a thousand a second), so that sums of rounds cannot overflow.
 pub const MAX_ROUND: u64 = 1 << 48;
-/// Rounds below a committed leader whose blocks it may still emit, and that a block's parents may lie below it. A round
-/// costs a synced write and a message delay, hence at least 1 ms: 10,000 rounds are at least 10 s.
-pub const ORDER_DEPTH: u64 = 10_000;
 /// Rounds that a block may be ahead of the last complete round and still be kept. What is further ahead is pulled when
 /// the rounds between have come.
 pub const ACCEPT_WINDOW: u64 = 128;

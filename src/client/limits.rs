@@ -1,6 +1,14 @@
-//! Client timeouts and input size limits.
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
-use super::HEAD_INTERVAL_MS;
+pub use torrens_order::limits::*;
+pub use torrens_registry::limits::*;
+
+// --- Certificates and ACME ---
+
+/// Bytes of a list: an entry has 53 with its reason.
+pub const MAX_CRL: usize = MAX_CRL_ENTRIES * 56 + 4096;
+
+// --- Client ---
 
 /// Bytes of an answer that a client reads: a title with its full allowance of records in presentation form.
 pub const MAX_ANSWER: usize = 8 * 1024 * 1024;
@@ -43,8 +51,6 @@ pub const POLL_WAIT_MS: u64 = 5_000;
 pub const RETRY_MS: (u64, u64) = (25, 1_000);
 /// Milliseconds that an owner waits for a confirmation, unless told otherwise.
 pub const CLIENT_TIMEOUT_MS: u64 = 30_000;
-/// Milliseconds from now that a new operation stays valid.
-pub const OPERATION_VALIDITY_MS: u64 = 600_000;
 /// Milliseconds that a client waits for a signed head that covers what it has done: two intervals between heads,
 /// as long as they are while there is much to do.
 pub const HEAD_PATIENCE_MS: u64 = 4 * HEAD_INTERVAL_MS;
@@ -54,9 +60,47 @@ pub const MAX_RETRY_AFTER_S: u64 = 60;
 pub const STRAGGLERS_MS: u64 = 500;
 /// Bytes kept of what a replica lied with: 64 of them fit in a file that is read whole.
 pub const MAX_EVIDENCE: usize = 3 * 1024;
-
 /// Bytes of what an SSH agent answers: a signature, some hundred.
 pub const MAX_AGENT_ANSWER: usize = 4096;
-
 /// Milliseconds that somebody may take to confirm something in a browser: less than an operation is valid.
 pub const PASSKEY_WAIT_MS: u64 = 300_000;
+
+// --- DNS ---
+
+/// TSIG keys of a replica: one for each secondary.
+pub const MAX_TSIG_KEYS: usize = 256;
+
+// --- HTTP ---
+
+/// Milliseconds before the end of a title's term from which on its owner is reminded: 30 days.
+pub const REMIND_BEFORE_MS: u64 = 30 * 86_400_000;
+/// Seconds between two requests on a connection, and to read a request's head, before it is closed.
+pub const HTTP_HEAD_TIMEOUT_S: u64 = 10;
+/// Bytes of a request's head.
+pub const MAX_HTTP_HEAD: usize = 16 * 1024;
+/// Misbehaviour of others listed in a replica's status.
+pub const MAX_MISBEHAVIOUR_REPORTED: usize = 32;
+/// Entries in one answer about a title's history. On the disk each has up to 72 KiB: all are read in a tenth of a
+/// second.
+pub const MAX_HISTORY_ENTRIES: u64 = 50;
+/// Of these, on one title in one answer.
+pub const MAX_WAITING_REPORTED: usize = 8;
+/// Names listed in one event of a history.
+pub const MAX_EVENT_ITEMS: usize = 8;
+/// Bytes of a receipt: a title's whole history, if it has no more than `MAX_RECEIPT_KEYS` pages.
+pub const MAX_RECEIPT: usize = 8 * 1024 * 1024;
+/// Bytes of the proof of one place: 64 for each row in its bucket, of which there are some 60 in a state of a million
+/// rows. Whoever looks for names or operations that fall into one bucket has to have 32,000 of them there before it has
+/// no proofs.
+pub const MAX_PROOF: usize = 2 * 1024 * 1024;
+
+// --- Process ---
+
+/// Bytes of a configuration or key file: room for a replica's shares of the keys of a thousand zones.
+pub const MAX_CONFIG_FILE: u64 = 4 * 1024 * 1024;
+/// Jobs of one replica that a client shows: as many zones as anybody signs at a time, and a few more.
+pub const MAX_JOBS_SHOWN: usize = 16;
+/// Characters shown of the version that a replica claims to be.
+pub const MAX_VERSION_TEXT: usize = 24;
+/// Bytes of a key, CSR, certificate or cluster file.
+pub const MAX_INPUT_FILE: u64 = 256 * 1024;

@@ -1,11 +1,44 @@
-//! Limits on names, records and zone files.
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
-// --- names and records (RFC 1035 §2.3.4) ---
+pub use torrens_core::limits::*;
+
+// --- Titles and operations ---
+
+/// RRsets beneath one label of a zone that comes from a primary: ten thousand delegations with DS, and glue. A row of
+/// the state has them all, and is written anew when one of them changes.
+pub const MAX_RRSETS_PER_LABEL: usize = 32_768;
+/// Bytes of all RDATA beneath such a label, and of the owner name of each RRset.
+pub const MAX_LABEL_BYTES: usize = 2 * 1024 * 1024;
+const _: () = assert!(MAX_RRSETS_PER_LABEL >= MAX_RRSETS_PER_TITLE && MAX_LABEL_BYTES >= MAX_TITLE_BYTES);
+
+// --- DNS ---
+
+/// Bytes of a TSIG secret. Below 16 it could be guessed; more than a block of SHA-512 adds nothing.
+pub const MIN_TSIG_SECRET: usize = 16;
+pub const MAX_TSIG_SECRET: usize = 128;
+/// Bytes of a message over a stream (RFC 1035 §4.2.2).
+pub const MAX_STREAM_MESSAGE: usize = 65_535;
+/// Bytes of a query that is read, over any transport: a name, a type and some options are a tenth of it.
+pub const MAX_QUERY: usize = 4096;
+
+// --- Replication ---
+
+/// Bytes of an encoded genesis: a zone of a million names.
+pub const MAX_GENESIS: usize = 256 * 1024 * 1024;
+
+// --- Signing ---
+
+/// Versions of a zone that a secondary may be behind and still get the difference alone: minutes of a busy register,
+/// days of a quiet one. A row of the state each.
+pub const MAX_DIFFERENCES: usize = 4096;
+/// Bytes of what these versions changed, for each zone: at half a kilobyte for an operation more than 20,000 of them,
+/// or the renewals of 60,000 RRsets. A version that changes more than this is transferred as the whole zone.
+pub const MAX_DIFFERENCE_BYTES: usize = 16 * 1024 * 1024;
+
+// --- Names and records ---
 
 /// Bytes in a name on the wire (RFC 1035 §2.3.4).
 pub const MAX_NAME: usize = 255;
-/// Bytes in a label (RFC 1035 §2.3.4).
-pub const MAX_LABEL: usize = 63;
 /// Records in one RRset. More make an answer that no UDP client can use (CVE-2024-1737).
 pub const MAX_RECORDS_PER_RRSET: usize = 100;
 /// Types at one name. BIND as a secondary refuses a zone with more than 100 at a name (CVE-2024-1737), where it counts
@@ -23,9 +56,6 @@ pub const MAX_NAME_RECORDS_BYTES: usize = 48 * 1024;
 pub const MAX_TITLE_BYTES: usize = 64 * 1024;
 /// Seconds a record may be cached: a week, so that a transfer is seen everywhere within that time.
 pub const MAX_TTL: u32 = 7 * 24 * 3600;
-
-// --- master files (RFC 1035 §5) ---
-
 /// Errors, and warnings, of a master file that are listed: who mends these may ask again.
 pub const MAX_FINDINGS: usize = 100;
 /// Hosts of several labels without a last dot that are looked for in the zone: where there are more, they are meant so.

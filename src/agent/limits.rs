@@ -1,4 +1,9 @@
-//! Limits of `torrens agent`.
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
+
+pub use torrens_client::limits::*;
+pub use torrens_dns::limits::*;
+
+// --- Agent ---
 
 /// Maximum size of a request on any transport, in bytes (RFC 1035 §4.2.2).
 pub const MAX_AGENT_MESSAGE: usize = 65_535;

@@ -1,6 +1,8 @@
-//! Limits of the DNS service for resolvers and secondaries.
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
-use std::time::Duration;
+pub use torrens_zone::limits::*;
+
+// --- DNS ---
 
 /// Bytes of a UDP response without EDNS (RFC 1035 §4.2.1), and the least that EDNS can ask for (RFC 6891 §6.2.3).
 pub const MIN_UDP_RESPONSE: usize = 512;
@@ -14,35 +16,12 @@ pub const TRANSFER_MESSAGE: usize = 12 * 1024;
 pub const MAX_TSIG_RECORD: usize = 512;
 /// Seconds by which the clocks of the two ends of a TSIG exchange may differ (RFC 8945 §10 recommends it).
 pub const TSIG_FUDGE_SECONDS: u16 = 300;
-/// Bytes of a TSIG secret. Below 16 it could be guessed; more than a block of SHA-512 adds nothing.
-pub const MIN_TSIG_SECRET: usize = 16;
-pub const MAX_TSIG_SECRET: usize = 128;
-/// Secondaries that are told of new versions: a task and a socket each.
-pub const MAX_NOTIFIED: usize = 64;
-/// Zones that a secondary is told of at a time.
-pub const NOTIFY_BATCH: usize = 64;
-/// Time that a secondary has to reply to the first NOTIFY; the distance doubles with each that is not replied to.
-pub const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
-/// Times that a secondary is told of one version, over a minute in all; the next version begins anew.
-pub const NOTIFY_TRIES: u32 = 6;
-/// Milliseconds between two moments at which secondaries are told of versions: faster ones are told of together. NSD
-/// loads what it was given once a second, and takes what comes meanwhile for a failure after which it asks for the
-/// whole zone.
-pub const NOTIFY_DISTANCE_MS: u64 = 2000;
-/// TSIG keys of a replica: one for each secondary.
-pub const MAX_TSIG_KEYS: usize = 256;
 /// Seconds that a zone transfer may take: a large zone over a slow line, and no version of a zone held for ever.
 pub const DNS_TRANSFER_SECONDS: u64 = 3600;
-/// Bytes of a message over a stream (RFC 1035 §4.2.2).
-pub const MAX_STREAM_MESSAGE: usize = 65_535;
-/// Bytes of a query that is read, over any transport: a name, a type and some options are a tenth of it.
-pub const MAX_QUERY: usize = 4096;
 /// Records after the question of a query: OPT, TSIG or SIG(0), and the SOA of an IXFR; one to spare.
 pub const MAX_QUERY_RECORDS: usize = 4;
 /// CNAME and DNAME records followed in one answer. Resolvers give up at about the same length.
 pub const MAX_CNAME_CHAIN: usize = 8;
-/// Responses a second to one network of clients and question, unless the configuration says otherwise: what NSD has.
-pub const DEFAULT_RATE_LIMIT: u32 = 200;
 /// Accounts of a worker's response rate limiting, 12 bytes each: networks that ask within a second.
 pub const RATE_ACCOUNTS: usize = 1 << 16;
 /// Datagrams taken and sent with one system call: enough to make the call cheap, little enough to stay in cache.
@@ -51,10 +30,6 @@ pub const UDP_BATCH: usize = 64;
 pub const UDP_STOP_CHECK_MS: u64 = 200;
 /// Bytes of socket buffer asked for in each direction: a burst of some thousand queries.
 pub const UDP_SOCKET_BUFFER: usize = 4 * 1024 * 1024;
-/// Descriptors that a replica takes beside those of clients: the database's files, links, and what listens.
-pub const DESCRIPTORS_BESIDE: usize = 1024;
-/// Stream connections that wait to be accepted: as many as may be served.
-pub const DNS_BACKLOG: u32 = 1024;
 /// Stream connections served at once by each listener. At the limit clients have equal shares of them.
 pub const MAX_DNS_CONNECTIONS: usize = 1024;
 /// Stream connections from one client address (an IPv6 client counts by its /64).
@@ -103,12 +78,8 @@ pub const DNS_STREAM_WRITE_BUFFER: usize = 16 * 1024;
 pub const UPDATE_WAIT_MS: u64 = 10_000;
 /// The same, with the time that it may wait before somebody looks at it.
 pub const UPDATE_PATIENCE_MS: u64 = UPDATE_WAIT_MS + 2_000;
-/// Updates of one network of clients that wait to be looked at.
-pub const MAX_UPDATES_PER_NETWORK: usize = 4;
-/// Networks whose updates wait after which none that comes over UDP is taken: 16 MiB if all are of the greatest length.
-pub const MAX_UPDATING_NETWORKS: usize = 1024;
-/// Updates that are submitted and not answered, at a time.
-pub const MAX_UPDATES_UNDER_WAY: usize = 1024;
-/// What looks at updates rests so many times as long as it works: it has a tenth of one core, and verifies over a
-/// thousand signatures a second.
-pub const UPDATE_REST: u32 = 9;
+
+// --- Hidden primaries ---
+
+/// Bytes of a zone as a primary transfers it: as much as fits into a genesis.
+pub const MAX_TRANSFER_BYTES: usize = MAX_GENESIS;

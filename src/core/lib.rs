@@ -1,0 +1,21 @@
+//! Primitives of Torrens that know nothing about DNS and do no I/O.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`committee`] | Replica sets, quorums and general failure structures |
+//! | [`crypto`] | Common coin, FROST, threshold RSA, BLS12-381, Ed25519, P-256, digests and Merkle proofs |
+//! | [`codec`], [`rows`], [`time`] | Canonical encoding, stored rows and consensus time |
+//! | [`text`] | Decoding of user-supplied text: encodings, line endings, wrapping and PEM |
+//! | [`throttle`], [`metrics`] | Token bucket, fair queue, rejection counters and OpenMetrics encoding |
+//! | [`mutants`] | Planted bugs that the simulators must detect, in test builds only |
+
+pub mod codec;
+pub mod committee;
+pub mod crypto;
+pub mod limits;
+pub mod metrics;
+pub mod mutants;
+pub mod rows;
+pub mod text;
+pub mod throttle;
+pub mod time;

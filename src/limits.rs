@@ -1,0 +1,10 @@
+//! The limits of all crates. `docs/limits.md` lists those that users meet.
+
+#[cfg(feature = "server")]
+mod deprecated;
+
+#[cfg(feature = "server")]
+pub use self::deprecated::*;
+pub use torrens_agent::limits::*;
+#[cfg(feature = "server")]
+pub use torrens_server::limits::*;

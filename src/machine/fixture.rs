@@ -1,0 +1,291 @@
+//! Keys of a network of four, and owners who act on its names.
+
+use std::sync::{Arc, OnceLock};
+
+use rand_chacha::ChaCha20Rng;
+use rand_core::SeedableRng;
+use zeroize::Zeroizing;
+
+use crate::authorities::certify_dealt;
+use crate::genesis::{Genesis, GenesisZone};
+use crate::rsa::AuthorityShare;
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::bls::{HeadSecret, SealingSecret, heads, sealing};
+use torrens_core::crypto::coin::{self, CoinSecret};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::crypto::frost::{self, FrostSecret};
+use torrens_core::crypto::shoup::{self, RsaSecret};
+use torrens_core::time::Timestamp;
+use torrens_order::OrderPublic;
+use torrens_registry::directory::operation::{Action, Operation, RecordChange};
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::protection::{KeySet, Protection};
+use torrens_registry::directory::rules;
+use torrens_registry::directory::terms::Terms;
+use torrens_registry::signing::Signer;
+use torrens_registry::signing::policy::Policy;
+use torrens_zone::master::{parse_records, parse_zone};
+use torrens_zone::name::Name;
+
+pub const START: u64 = 1_800_000_000_000;
+const ZONE: &str = include_str!("../../zones/names.example.zone");
+
+/// Keys of a network of four, dealt once.
+pub struct Fixture {
+    /// Owns the titles of the genesis.
+    pub registry: SecretKey,
+    pub genesis: Arc<Genesis>,
+    pub public: Arc<OrderPublic>,
+    secrets: Vec<Secrets>,
+}
+
+impl Fixture {
+    pub fn identity(&self, id: ReplicaId) -> SecretKey {
+        SecretKey::from_seed(&self.secrets[id.index()].identity)
+    }
+
+    pub fn coin(&self, id: ReplicaId) -> CoinSecret {
+        CoinSecret::from_bytes(self.secrets[id.index()].coin.as_slice()).unwrap()
+    }
+
+    pub fn sealing(&self, id: ReplicaId) -> SealingSecret {
+        SealingSecret::from_bytes(self.secrets[id.index()].sealing.as_slice()).unwrap()
+    }
+
+    pub fn head_secret(&self, id: ReplicaId) -> HeadSecret {
+        HeadSecret::from_bytes(self.secrets[id.index()].head.as_slice()).unwrap()
+    }
+
+    /// Who answers assignments in one process of `id`.
+    pub fn signer(&self, id: ReplicaId, boot: u64) -> Signer {
+        let secret = &self.secrets[id.index()];
+        let zones = self.genesis.zones.iter().zip(&secret.zones);
+        let shares =
+            zones.map(|(zone, share)| (zone.apex.clone(), FrostSecret::from_bytes(id, share, &zone.key).unwrap()));
+        let public = Arc::new(self.genesis.authority.key.clone());
+        let authority = AuthorityShare::new(public, RsaSecret::from_bytes(&secret.rsa).unwrap());
+        let mut signer = Signer::new(id, boot, shares.collect(), Some(Arc::new(authority)));
+        signer.answered = Some(Vec::new());
+        signer
+    }
+}
+
+struct Secrets {
+    identity: [u8; 32],
+    coin: Zeroizing<Vec<u8>>,
+    /// In the order of the genesis.
+    zones: Vec<Zeroizing<[u8; 32]>>,
+    rsa: Zeroizing<Vec<u8>>,
+    sealing: Zeroizing<Vec<u8>>,
+    head: Zeroizing<Vec<u8>>,
+}
+
+pub fn fixture() -> &'static Fixture {
+    static FIXTURE: OnceLock<Fixture> = OnceLock::new();
+    FIXTURE.get_or_init(|| deal(&[(ZONE, Policy::default())]))
+}
+
+/// A network of four whose zone comes from its registry's primary.
+pub fn registry_fixture() -> &'static Fixture {
+    static FIXTURE: OnceLock<Fixture> = OnceLock::new();
+    FIXTURE.get_or_init(|| deal(&[(ZONE, Policy { source: ZoneSource::Primary, ..Policy::default() })]))
+}
+
+/// A network of four whose zone takes in eight titles an hour.
+pub fn small_fixture() -> &'static Fixture {
+    static FIXTURE: OnceLock<Fixture> = OnceLock::new();
+    FIXTURE.get_or_init(|| deal(&[(ZONE, Policy { titles_per_hour: 8, ..Policy::default() })]))
+}
+
+/// A network of four whose operators need not give notice of what they change.
+pub fn notice_fixture() -> &'static Fixture {
+    static FIXTURE: OnceLock<Fixture> = OnceLock::new();
+    let terms = Terms { notice: 0, ..Terms::FOR_EVER };
+    FIXTURE.get_or_init(|| deal(&[(ZONE, Policy { terms, ..Policy::default() })]))
+}
+
+/// A network of four whose names are registered for three hours, and can be redeemed for ten minutes: 300 from an
+/// earlier one, too.
+pub fn terms_fixture() -> &'static Fixture {
+    static FIXTURE: OnceLock<Fixture> = OnceLock::new();
+    FIXTURE.get_or_init(|| {
+        let key = data_encoding::BASE64.encode(&SecretKey::from_seed(&[77; 32]).public().0);
+        let names = (0..300).map(|at| format!("owned{at} KEY 512 3 15 {key}\n"));
+        let head = "$ORIGIN names.example.\n$TTL 300\n@ SOA ns host 7 3600 600 86400 60\n@ NS ns\nns A 192.0.2.3\n";
+        let zone = [head.to_string()].into_iter().chain(names).collect::<String>();
+        let terms = Terms { term: Some(3 * 3600), redemption: 600, ..Terms::FOR_EVER };
+        deal(&[(&zone, Policy { terms, heartbeat: None, zonemd_names: 0, ..Policy::default() })])
+    })
+}
+
+/// A network of four with a zone of more names than are signed one by one, some of them delegated.
+pub fn large_fixture() -> &'static Fixture {
+    static FIXTURE: OnceLock<Fixture> = OnceLock::new();
+    FIXTURE.get_or_init(|| {
+        let names = (0..400).map(|at| format!("name{at} A 192.0.2.1\ncut{at} NS ns.cut{at}\nns.cut{at} A 192.0.2.2\n"));
+        let head = "$ORIGIN names.example.\n$TTL 300\n@ SOA ns host 7 3600 600 86400 60\n@ NS ns\nns A 192.0.2.3\n";
+        let zone = [head.to_string()].into_iter().chain(names).collect::<String>();
+        let terms = Terms { notice: 0, ..Terms::FOR_EVER };
+        deal(&[(&zone, Policy { zonemd_names: 0, terms, ..Policy::default() })])
+    })
+}
+
+/// A network of four with these zones, in the text of their files.
+pub fn deal(zones: &[(&str, Policy)]) -> Fixture {
+    let mut rng = ChaCha20Rng::seed_from_u64(1);
+    let committee = Committee::new(4).unwrap();
+    let (p, q) = shoup::fixture_primes();
+    let (rsa, rsa_shares) = shoup::deal(&committee, p, q, &mut rng).unwrap();
+    let (coin, coin_shares) = coin::deal(&committee, &mut rng);
+    let identities: Vec<SecretKey> = committee.ids().map(|_| SecretKey::generate(&mut rng)).collect();
+    let mut zone_shares = vec![Vec::new(); committee.len()];
+    let zone = |(text, policy): &(&str, Policy)| {
+        let file = parse_zone(text, "test.zone", None, &mut |_| Err("no includes".into())).unwrap();
+        let (key, shares) = frost::deal(&committee, &mut rng);
+        zone_shares.iter_mut().zip(shares).for_each(|(all, share)| all.push(share.to_bytes()));
+        GenesisZone::new(file, key, *policy)
+    };
+    let zones: Vec<GenesisZone> = zones.iter().map(zone).collect();
+    let (p, q) = shoup::fixture_primes_of(1);
+    let (root, dealt) = (shoup::deal(&committee, p, q, &mut rng).unwrap(), (rsa, rsa_shares));
+    let facts = (&[zones[0].apex.clone()][..], Timestamp(START), rules::NEWEST);
+    let (authority, root, _) = certify_dealt(&dealt, Some(&root), facts, &mut rng).unwrap();
+    let (sealing, sealing_shares) = sealing::deal(&committee, &mut rng);
+    let (head_key, head_shares) = heads::deal(&committee, &mut rng);
+    let publics: Vec<_> = identities.iter().map(SecretKey::public).collect();
+    let registry = SecretKey::generate(&mut rng);
+    let genesis = Genesis {
+        rules: rules::NEWEST,
+        created: Timestamp(START),
+        committee: committee.clone(),
+        identities: publics.clone(),
+        links: publics.clone(),
+        coin: coin.clone(),
+        heads: head_key,
+        sealing,
+        zones,
+        registry: registry.public(),
+        authority,
+        crl_urls: ["a", "b"].map(|host| format!("http://{host}.example:5304/ca.crl")).into(),
+        root,
+    };
+    let public = OrderPublic::new(committee, genesis.network(), 0, publics, coin).unwrap();
+    let secrets = identities.iter().zip(coin_shares).zip(zone_shares).zip(dealt.1).zip(sealing_shares);
+    let secrets = secrets.zip(head_shares).map(|(((((identity, coin), zones), rsa), sealing), head)| Secrets {
+        identity: *identity.seed(),
+        coin: coin.to_bytes(),
+        zones,
+        rsa: rsa.to_bytes(),
+        sealing: sealing.to_bytes(),
+        head: head.to_bytes(),
+    });
+    Fixture { public: Arc::new(public), secrets: secrets.collect(), genesis: Arc::new(genesis), registry }
+}
+
+/// An owner's operations on one title, each after the one before.
+pub struct Owner {
+    key: SecretKey,
+    pub title: Name,
+    sequence: u64,
+    previous: Digest,
+    valid_until: Timestamp,
+}
+
+impl Owner {
+    pub fn new(label: &str) -> Self {
+        let apex = fixture().genesis.zones[0].apex.clone();
+        let seed = hash("test owner", &[label.as_bytes()]).0;
+        let title = Name::parse(label, Some(&apex)).unwrap();
+        let valid_until = Timestamp(START + 3_000_000);
+        Self { key: SecretKey::from_seed(&seed), title, sequence: 0, previous: Digest::ZERO, valid_until }
+    }
+
+    /// What it signs is valid until then.
+    pub fn until(self, valid_until: Timestamp) -> Self {
+        Self { valid_until, ..self }
+    }
+
+    /// Somebody else who is after the same title.
+    pub fn rival(label: &str) -> Self {
+        Self { key: SecretKey::from_seed(&hash("test rival", &[label.as_bytes()]).0), ..Self::new(label) }
+    }
+
+    pub fn key(&self) -> &SecretKey {
+        &self.key
+    }
+
+    pub fn public(&self) -> PublicKey {
+        self.key.public()
+    }
+
+    pub fn title(&self) -> &Name {
+        &self.title
+    }
+
+    pub fn is_new(&self) -> bool {
+        self.sequence == 0
+    }
+
+    /// Goes on with the title of another, which he was offered.
+    pub fn after(self, other: &Self) -> Self {
+        let (title, sequence, previous) = (other.title.clone(), other.sequence, other.previous);
+        Self { title, sequence, previous, ..self }
+    }
+
+    pub fn act(&mut self, action: Action) -> Vec<u8> {
+        self.act_in(fixture().genesis.network(), action)
+    }
+
+    pub fn act_in(&mut self, network: Digest, action: Action) -> Vec<u8> {
+        let operation = Operation {
+            network,
+            zone: fixture().genesis.zones[0].apex.clone(),
+            title: self.title.clone(),
+            sequence: self.sequence,
+            previous: self.previous,
+            valid_until: self.valid_until,
+            action,
+        };
+        let signed = operation.sign(&self.key);
+        self.sequence += 1;
+        let bytes = signed.to_bytes();
+        self.previous = signed.verify().unwrap().digest();
+        bytes
+    }
+
+    pub fn set(&mut self, record: &str) -> Vec<u8> {
+        self.set_all(&[record.to_string()])
+    }
+
+    pub fn set_all(&mut self, records: &[String]) -> Vec<u8> {
+        let rrsets = parse_records(records, &self.title, 300).unwrap();
+        let changes = rrsets.into_iter().map(|(name, rrset)| RecordChange::Put { name, rrset }).collect();
+        self.act(Action::Set { changes })
+    }
+
+    /// Names a key for a recovery.
+    pub fn protect(&mut self) -> Vec<u8> {
+        let recovery = KeySet::one(SecretKey::from_seed(&[99; 32]).public());
+        let protection = Protection { recovery: Some(recovery), ..Protection::none(self.key.public()) };
+        self.act(Action::Protect { protection: Box::new(protection) })
+    }
+
+    /// Asks for a certificate.
+    pub fn certify(&mut self) -> Vec<u8> {
+        self.certify_as(self.title.clone())
+    }
+
+    /// Likewise, for this name.
+    pub fn certify_as(&mut self, name: Name) -> Vec<u8> {
+        self.act(certificate_for(name))
+    }
+}
+
+/// Asks for a certificate for a key on P-256: its base point.
+pub fn certificate_for(name: Name) -> Action {
+    let spki = "3059301306072a8648ce3d020106082a8648ce3d030107034200046b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4\
+                a13945d898c2964fe342e2fe1a7f9b8ee7eb4a7c0f9e162bce33576b315ececbb6406837bf51f5";
+    let public_key = data_encoding::HEXLOWER.decode(spki.as_bytes()).unwrap();
+    Action::IssueCertificate { public_key, names: vec![name] }
+}

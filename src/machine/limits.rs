@@ -1,0 +1,154 @@
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
+
+pub use torrens_order::limits::*;
+pub use torrens_registry::limits::*;
+
+// --- Certificates and ACME ---
+
+/// Days from a certificate's first to its last second, if its owner asks for no other life: the most that needs no
+/// revocation pointers.
+pub const CERTIFICATE_DAYS: u8 = 7;
+const _: () = assert!(CERTIFICATE_DAYS as u64 * 24 * 3600 == MAX_CERTIFICATE_VALIDITY_S);
+/// Bytes of the addresses of the list of revoked certificates, which each has that lives long: those of f + 1 replicas,
+/// and [`MAX_TBS`] has room for them.
+pub const MAX_CRL_URLS: usize = 1024;
+/// Authorizations that one commit forgets, at most: the rest is void all the same.
+pub const MAX_AUTHORIZATIONS_FORGOTTEN: usize = 256;
+pub const KEY_CHANGE_PERIOD_MS: u64 = 30 * 86_400_000;
+/// Milliseconds from one list of revoked certificates to the next, if something was revoked meanwhile, and a little
+/// more for each certificate in it: a long one takes replicas and readers longer, and is to come within a minute all
+/// the same.
+pub const CRL_INTERVAL_MS: u64 = 10_000;
+pub const CRL_ENTRIES_PER_MS: u64 = 10;
+/// Seconds after which there is a new one though nothing was revoked: a quarter of its validity.
+pub const CRL_RENEWAL_S: u64 = 12 * 3600;
+/// Valid certificates of one title at most, with those that were revoked: who had all of them revoked may have new
+/// ones, but not for ever.
+pub const MAX_CERTIFICATES_WITH_REVOKED: usize = 4 * MAX_CERTIFICATES_PER_TITLE;
+/// The same since rules of version 13, with those that were renewed: sixteen for each set of names, since some clients
+/// renew twice a day whatever they have. That is 1 MB of state for an owner with one host name in each, and 12 MB with
+/// as many as fit.
+pub const MAX_CERTIFICATES_WITH_RENEWED: usize = MAX_CERTIFICATES_OF_NAMES * MAX_CERTIFICATES_PER_TITLE;
+/// Certificates beside which a title may have one more each hour, however many it had revoked: a thousand more than
+/// otherwise while one holds, and whoever bought it does not wait for weeks.
+pub const FEW_CERTIFICATES: usize = 8;
+pub const NEXT_OF_FEW_CERTIFICATES_MS: u64 = 3_600_000;
+/// Of these, for one set of names: whoever may order for one host takes no others' places.
+pub const MAX_CERTIFICATES_OF_NAMES: usize = 16;
+
+// --- Key ceremony ---
+
+/// Bytes of what a member says at a time: dealings of so many zones' keys among 64 members are 700 kB.
+pub const MAX_CEREMONY_MESSAGE: usize = 1024 * 1024;
+
+// --- Titles and operations ---
+
+/// Sets of names for which one title has valid certificates, since rules of version 13: a server each. Before,
+/// certificates, of which some clients have a dozen for the same names.
+pub const MAX_CERTIFICATES_PER_TITLE: usize = 64;
+/// Certificates forgotten in one commit when they are not valid any more: less than a millisecond.
+pub const MAX_CERTIFICATES_FORGOTTEN: usize = 256;
+/// Names that one commit takes out of all zones because the terms of their titles are over, each title counting one
+/// more. Even a build without optimizations takes some 20 ms for as many, and the last title may have 512 names beyond.
+pub const MAX_NAMES_ENDED: usize = 128;
+/// Titles of a zone that wait for its next version, from which on a commit ends no more than one of its titles: half as
+/// many as the version has room for, so that what owners change rides in it all the same.
+pub const MAX_WAITING_WHILE_ENDING: usize = VERSION_SIGNATURES / 2;
+
+// --- Hidden primaries ---
+
+/// Parts in one block: operations and shares have the rest of it.
+pub const MAX_CHANGE_PARTS_PER_BLOCK: usize = 2;
+/// Votes on zones' versions in one block.
+pub const MAX_VOTES_PER_BLOCK: usize = 8;
+/// Votes of one replica on one zone that count: its latest. Several, since the versions that replicas see may differ
+/// while a registry changes its zone more often than it is voted on.
+pub const MAX_VOTES_PER_ZONE: usize = 4;
+
+// --- Replication ---
+
+/// Operations in one block: bounds the work that one block can make everybody do.
+pub const MAX_OPERATIONS_PER_BLOCK: usize = 1024;
+/// Signature shares in one block. The genesis of a large zone needs thousands, in a few blocks.
+pub const MAX_SHARES_PER_BLOCK: usize = 4096;
+/// Rounds after which an operation that is in the DAG but not ordered is proposed again: several waves.
+pub const REPROPOSE_ROUNDS: u64 = 30;
+/// Operations, none of them large, whose signatures were verified on admission and are not verified again: those of a
+/// second.
+pub const MAX_ADMITTED_REMEMBERED: usize = 1024;
+/// Bytes from which on an operation is large: it changes more than a few records.
+pub const LARGE_OPERATION: usize = 4 * 1024;
+/// Envelopes in one block. Each costs every replica some 6 ms to check and open: with 4, what one liar puts in a round
+/// takes 25 ms, and full rounds carry more than a hundred registrations a second.
+pub const MAX_SEALED_PER_BLOCK: usize = 4;
+/// Envelopes of one author's blocks that are ordered and not executed: those of eight full blocks, as many as come
+/// while the first of them is opened.
+pub const MAX_SEALED_WAITING: usize = 8 * MAX_SEALED_PER_BLOCK;
+/// Decryption shares in one block: 64 replicas open what all of them sealed in a round in four blocks.
+pub const MAX_OPENINGS_PER_BLOCK: usize = 64;
+/// Bytes of one author's blocks that wait behind what is sealed: four of the largest. At 64 replicas, 256 MiB at most.
+pub const MAX_BACKLOG_BYTES: usize = 4 * MAX_PAYLOAD;
+/// Bytes that a waiting block counts beyond its contents.
+pub const BACKLOG_BLOCK_OVERHEAD: usize = 64;
+/// Envelopes that passed the check on admission and are remembered until they are ordered: 5 MiB if all are of the
+/// largest.
+pub const MAX_CHECKED_ENVELOPES: usize = 64;
+/// Milliseconds of agreed time in which a replica makes up for one refused operation that it carried. At four a second
+/// one liar takes everybody 0.1 % of a core, and what they remember of it for an hour is some 25 MB.
+pub const VAIN_OPERATION_MS: u64 = 250;
+/// How far ahead it may be with that: a block full of refused operations.
+pub const MAX_VAIN_MS: u64 = MAX_OPERATIONS_PER_BLOCK as u64 * VAIN_OPERATION_MS;
+/// Operations in one block of a replica beyond that which are looked at: a fifth of a millisecond in each round. Owners
+/// whose operations it carries are served more slowly, not given up.
+pub const MAX_DOUBTFUL_OPERATIONS: usize = 4;
+/// Refused operations that an envelope in vain costs as much as: six milliseconds, and two outcomes.
+pub const COST_OF_VAIN_ENVELOPE: u64 = 32;
+/// Milliseconds of agreed time for which nothing sealed is taken of who carried an envelope that is none: correct
+/// replicas look at each before, and one among others costs everybody a check of all.
+pub const FALSE_ENVELOPE_MS: u64 = 60_000;
+/// Commits between the one that executes an operation and one that carries it again, at most, if its carrier did not
+/// know of the first: several proposals after [`REPROPOSE_ROUNDS`].
+pub const SAME_TIME_COMMITS: u64 = 256;
+/// Operations of which a replica remembers in whose blocks they were of use: those of some seconds.
+pub const MAX_CREDITED: usize = 8 * MAX_OPERATIONS_PER_BLOCK;
+/// Bytes of a stored certificate with its to-be-signed part.
+pub const MAX_CERTIFICATE_ROW: usize = 16 * 1024;
+
+// --- Signing ---
+
+/// Signatures of a zone's first version from which on they are made in bulks. Fewer are a second's work.
+pub const BULK_FROM: usize = 1024;
+/// Signatures in one bulk: 12 ms of each of two signers and 4 ms of every replica. Its share takes 16 KiB of a block at
+/// most.
+pub const BULK_SIGNATURES: usize = 256;
+/// Bulks of one zone under way at a time: as many nonces of each of four replicas as there are ([`MAX_UNUSED_NONCES`]).
+pub const MAX_BULKS_AT_ONCE: usize = 32;
+/// Signatures of small changes in one version, for each second between two versions as many again: some hundred owners.
+pub const VERSION_SIGNATURES: usize = 256;
+/// Signatures of one version from which on it is told how many there are: some seconds of four replicas on two cores.
+pub const LONG_SIGNING: usize = 4096;
+/// Signatures that a small change needs at most: those of a few records and of what proves that there are no others.
+pub const SMALL_CHANGE: u32 = 8;
+/// Signatures for what has waited longest, large or small, beside these: where four replicas share two cores they take
+/// 8 ms, a quarter of what a version takes without them.
+pub const SIGNATURES_FOR_OLDEST: usize = 16;
+/// Signatures of large changes that are under way at a time, in each zone. A share is ordered some eight rounds after
+/// it was asked for, so this is one signature a round: an eighth more than a round takes without it.
+pub const SIGNATURES_AHEAD: usize = 8;
+/// How often it is found out what a title still needs signed ahead, before a version takes it as it is: its owner has
+/// changed most of it each time.
+pub const MAX_PASSES_AHEAD: u32 = 4;
+/// Names of one title that wait for a version, before those at which nothing is left to show are let go: twice as many
+/// as there can be at a time, old and new.
+pub const MAX_NAMES_WAITING: usize = 4 * MAX_RRSETS_PER_TITLE;
+
+// --- Time-stamps ---
+
+/// Time-stamps that wait for their signature because blocks of one replica carried them. A corrupt one can keep so many
+/// before everybody else's, which are signed in a second or two.
+pub const MAX_TIME_STAMPS_PER_CARRIER: usize = 16;
+/// Time-stamps whose shares replicas are asked for at a time: half of what is under way then, so that there is always a
+/// place for certificates.
+pub const MAX_TIME_STAMPS_AT_ONCE: usize = MAX_UNPROVEN_CERTIFICATES_AT_ONCE / 2;
+/// Milliseconds that a time-stamp can be had once it is signed. Its client waits for it; nobody comes for it later.
+pub const TIME_STAMP_KEPT_MS: u64 = 60_000;

@@ -1,0 +1,14 @@
+//! The registry's rules, as deterministic functions without I/O.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`directory`] | Titles, the operations on them and who may authorize each; protocol versions |
+//! | [`ca`] | Certificates, CRLs, time-stamps and ACME requests |
+//! | [`signing`] | Scheduling of threshold signatures and zone versions |
+//! | [`protocol`] | Outcomes, signed state roots and sealed operations, which clients use too |
+
+pub mod ca;
+pub mod directory;
+pub mod limits;
+pub mod protocol;
+pub mod signing;

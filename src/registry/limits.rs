@@ -1,0 +1,297 @@
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
+
+pub use torrens_zone::limits::*;
+
+// --- Certificates and ACME ---
+
+/// Certificates that wait for their signature, in all: replicas far from each other sign eight a second and more, so
+/// that the last one is there while its owner's client still waits.
+pub const MAX_WAITING_CERTIFICATES: usize = 128;
+/// Certificates of one title that wait for their signature: of every kind of key one, and one to spare.
+pub const MAX_WAITING_CERTIFICATES_PER_TITLE: usize = 4;
+/// By rules before version 13: seconds that it is valid from agreed time on.
+pub const CERTIFICATE_VALIDITY_S: u64 = 6 * 24 * 3600;
+/// Seconds from a certificate's first to its last second, at most, if it does not say where the list of revoked ones
+/// is: what the BR call short-lived.
+pub const MAX_CERTIFICATE_VALIDITY_S: u64 = 7 * 24 * 3600;
+/// Days from a certificate's first to its last second, at most, whatever its owner asks for: what public ones may hold
+/// from 2029 on (BR §6.3.2).
+pub const MAX_CERTIFICATE_DAYS: u8 = 47;
+/// Seconds by which validity starts before agreed time, for clients whose clocks are late (`ca::profile`).
+pub const CERTIFICATE_BACKDATE_S: u64 = 3600;
+/// Seconds that a title must still live to be worth a certificate.
+pub const MIN_CERTIFICATE_VALIDITY_S: u64 = 3600;
+/// Seconds since the epoch of the last second of the year 9999, the last that X.509 can name (RFC 5280 §4.1.2.5).
+pub const MAX_CERTIFICATE_TIME_S: u64 = 253_402_300_799;
+/// Bytes of a to-be-signed certificate: the names and the key at their largest, and 2 KiB for the rest.
+pub const MAX_TBS: usize = MAX_SANS * 260 + MAX_SPKI + 2048;
+/// Bytes of a certification request, in DER or PEM: one with a hundred names and an RSA-4096 key has under 8 KiB.
+pub const MAX_CSR: usize = 16 * 1024;
+/// Bits of an RSA modulus in a certificate, at least (BR §6.1.5).
+pub const MIN_RSA_BITS: u32 = 2048;
+/// Bits of an RSA modulus in a certificate, at most: larger ones cost every client, and some refuse them.
+pub const MAX_RSA_BITS: u32 = 4096;
+/// The largest prime tried against an RSA modulus (BR §6.1.6: no factors smaller than 752).
+pub const MAX_SMALL_PRIME: u16 = 751;
+/// Rounds of Fermat's factorization tried against an RSA modulus (BR §6.1.1.3 asks for 100).
+pub const FERMAT_ROUNDS: usize = 100;
+/// Bytes of the authority's RSA modulus and of its signatures: 2048 bits, which every client accepts.
+pub const RSA_AUTHORITY_BYTES: usize = 256;
+/// Zones in the authority's name constraints: verifiers compare each with each name of a chain, and cap that work.
+pub const MAX_CONSTRAINED_ZONES: usize = 256;
+/// Bytes of an ACME account in its URL: an RSA modulus of 4096 bits, and its kind.
+pub const MAX_ACCOUNT: usize = 520;
+/// Bytes of an order in its URL: its names.
+pub const MAX_ORDER: usize = MAX_SANS * 256 + 64;
+/// Bytes of a request to finalize an order: the order in its URL and the certification request, both in base64, and the
+/// rest.
+pub const MAX_FINALIZATION: usize = (MAX_CSR + MAX_ORDER) * 4 / 3 + 4096;
+/// Bytes of a request to revoke a certificate: that in base64, and the rest.
+pub const MAX_ACME_REVOCATION: usize = (MAX_TBS + 512) * 4 / 3 + 4096;
+const _: () = assert!(MAX_ACME_REVOCATION <= MAX_FINALIZATION);
+/// Bytes of an authorization in its URL: its name, and the rest.
+pub const MAX_AUTHORIZATION: usize = 256 + 64;
+/// Bytes of a request that says that a challenge is met: two URLs with an RSA key and a name in them, and a signature.
+pub const MAX_CHALLENGE_RESPONSE: usize = 4096;
+/// Bytes of a request to change an account's key: three RSA keys of 4096 bits, two of them in base64 three times over.
+pub const MAX_KEY_CHANGE: usize = 16 * 1024;
+/// Names of one title that accounts may order for by a challenge at a time: those of eight large orders.
+pub const MAX_AUTHORIZATIONS_PER_TITLE: usize = 8 * MAX_SANS;
+/// Keys of accounts that one title's certificates speak for in so many milliseconds, 30 days: each is remembered for
+/// ever, in at most 1.2 KB.
+pub const MAX_KEY_CHANGES_PER_TITLE: usize = 32;
+/// Seconds that a list may be gone by: whoever keeps the newest one from a client can do it for so long. Two days, so
+/// that operators have a weekend to start enough replicas again.
+pub const CRL_VALIDITY_S: u64 = 48 * 3600;
+/// Certificates in a list.
+pub const MAX_CRL_ENTRIES: usize = 100_000;
+
+// --- Client ---
+
+/// Milliseconds from now that a new operation stays valid.
+pub const OPERATION_VALIDITY_MS: u64 = 600_000;
+
+// --- Cryptography ---
+
+/// Bytes of an envelope: the ciphertext's two points and the message.
+pub const MAX_ENVELOPE: usize = 48 + 96 + MAX_SEALED_MESSAGE;
+
+// --- Titles and operations ---
+
+/// Bytes of a title's stored row: records beneath such a label at their bounds, type, TTL and lengths beside them
+/// (RDATA of a byte takes two), and the title's own fields.
+pub const MAX_TITLE_ROW: usize = 8 * 1024 * 1024;
+const _: () = assert!(2 * MAX_LABEL_BYTES + 16 * MAX_RRSETS_PER_LABEL < MAX_TITLE_ROW);
+/// Bytes of an upgrade of the rules: a signature of 64 bytes for each of 128 replicas, which is more than there are.
+pub const MAX_UPGRADE: usize = 16 * 1024;
+/// Milliseconds that an operation's validity may reach beyond agreed time: how long outcomes must be kept to know a
+/// replay.
+pub const MAX_OPERATION_VALIDITY_MS: u64 = 3_600_000;
+/// Milliseconds after its validity during which an operation that is ordered is refused, and its owner hears why. Later
+/// it is void, and nothing is said.
+pub const LATE_OPERATION_MS: u64 = 60_000;
+/// subjectAltName entries in one certificate.
+pub const MAX_SANS: usize = 32;
+/// Bytes of a SubjectPublicKeyInfo: RSA-8192 fits.
+pub const MAX_SPKI: usize = 1200;
+/// Changed RRsets that one entry of a title's history names: it is kept for ever.
+pub const MAX_CHANGES_TOLD: usize = 8;
+/// Places that come free in a zone in an hour, unless its policy says otherwise: 86,400 new titles a day, a gigabyte of
+/// memory and disk at every replica at most.
+pub const TITLES_PER_HOUR: u32 = 3600;
+/// Bytes of records that a title has for one place in its zone. The first place has room for what most titles ever
+/// have.
+pub const PLACE_BYTES: usize = 4096;
+/// Bytes that an RRset counts beyond its own: its signature, its part of the chain, and the memory around them.
+pub const RRSET_OVERHEAD: usize = 224;
+/// Terms from now until the end of a title, at most: ten years where names are registered by the year, as registries
+/// do.
+pub const MAX_TERMS_AHEAD: u64 = 10;
+/// Signatures under one operation: some owners', a lock's and a recovery's, and new keys'. Each costs every replica 50
+/// µs.
+pub const MAX_SIGNATURES: usize = 8;
+/// Keys of which some sign together.
+pub const MAX_KEYS_PER_SET: usize = 8;
+/// Seconds that a decision over a title may have to wait: 90 days.
+pub const MAX_PROTECTION_DELAY: u32 = 90 * 86_400;
+/// Seconds after its registration in which a title need not wait for its one key, if the policy does not say: an hour,
+/// for its owner to name a second one.
+pub const SETUP_TIME: u32 = 3600;
+/// Delays for which the lock alone can object to what the owners ask for, where nobody else could decide with them:
+/// with a week, two months to bring the second key into play.
+pub const OBJECTING_DELAYS: u64 = 8;
+/// Keys of a title that may change some of its records: a server each.
+pub const MAX_DELEGATES: usize = 16;
+/// Types of records that one of them may be for.
+pub const MAX_DELEGATED_TYPES: usize = 16;
+/// Bytes of a stored protection, with one more that each of three parties asked for: 24 keys each, and names of 255
+/// bytes for every delegate. No replica starts with a row that is longer.
+pub const MAX_PROTECTION_ROW: usize = 4 * (MAX_DELEGATES * (32 + 255 + 3 * MAX_DELEGATED_TYPES + 8) + 1024);
+/// Titles that one update may look at: each is read from the replicas, or copied in each of them.
+pub const MAX_TITLES_PER_UPDATE: usize = 8;
+/// Bytes of an update that is signed with SIG(0): some dozens of records.
+pub const MAX_SIGNED_UPDATE: usize = MAX_QUERY;
+/// Seconds that a SIG(0) may hold: as many as `nsupdate` gives it.
+pub const MAX_SIG0_VALIDITY_S: u32 = 600;
+/// Seconds by which it may begin after agreed time: as far as clocks may be apart for TSIG (RFC 8945 §10).
+pub const SIG0_FUDGE_S: u32 = 300;
+/// Seconds that it may begin before the latest one that the same key had accepted: less than the twelve after which
+/// `nsupdate` gives one up, more than clocks are apart that somebody sets.
+pub const SIG0_BEHIND_S: u32 = 10;
+/// Keys under which a signature is tried: two of a title may have the same tag, more are nobody's need.
+pub const MAX_SIG0_KEYS: usize = 2;
+/// Seconds that a core works for a name where a price is set and not how high: a minute at most for a person, whose
+/// machine has four.
+pub const NAME_PRICE: u32 = 20;
+/// The highest price that terms can set, in seconds: an hour. It can still double ten times.
+pub const MAX_NAME_PRICE: u32 = 3600;
+/// Names that can be sold in a day and leave the price as it is, if the terms do not say.
+pub const NAMES_PER_DAY: u32 = 1000;
+/// Tries of work that a core makes in a second: one takes 30 to 40 µs, less than a signature takes to verify.
+pub const TRIES_PER_SECOND: u64 = 32_768;
+/// Milliseconds from one beacon to the next: as long as from one heartbeat to the next, which wake everybody anyway.
+pub const BEACON_INTERVAL_MS: u64 = 600_000;
+/// Milliseconds for which a beacon is remembered, and work that was done for it pays: an operation may be valid for an
+/// hour, and twice that leaves several people the time to sign. A dozen rows.
+pub const BEACON_KEPT_MS: u64 = 7_200_000;
+const _: () = assert!(BEACON_KEPT_MS > MAX_OPERATION_VALIDITY_MS + 2 * BEACON_INTERVAL_MS);
+/// KiB that a try fills: as much as the fast memory beside a core has room for, and too much for all the units of a
+/// graphics card at a time.
+pub const WORK_MEMORY: u32 = 64;
+/// Milliseconds of sales at the rate that leaves the price as it is, with which it doubles: half a day.
+pub const PRICE_DOUBLING_MS: u64 = 43_200_000;
+/// How often the price doubles at most: 1024 times the price is a night's work of a laptop, and falls back within five
+/// days. Whoever has the machines for more would otherwise keep everybody else out.
+pub const MAX_PRICE_DOUBLINGS: u64 = 10;
+/// Seconds between the order of other terms and their effect, if the terms do not say: a week, for owners to see it
+/// coming.
+pub const TERMS_NOTICE: u32 = 7 * 86_400;
+/// The longest notice that terms can promise, in seconds: two years.
+pub const MAX_TERMS_NOTICE: u32 = 731 * 86_400;
+/// Terms of a zone that are announced at a time: operators agree on one after the other.
+pub const MAX_ANNOUNCED_TERMS: usize = 8;
+/// Used invitations forgotten in one commit when they have ended: less than a millisecond.
+pub const MAX_INVITATIONS_FORGOTTEN: usize = 256;
+
+// --- HTTP ---
+
+/// Bytes of a name as strangers write it, in UTF-8 or with each byte as `\\DDD`: what is longer takes long to convert.
+pub const MAX_NAME_TEXT: usize = 4 * MAX_NAME;
+/// Names that one search gives, and titles that it looks at: those of a zone beneath may lie between them.
+pub const MAX_NAMES_FOUND: usize = 8;
+pub const MAX_TITLES_SEARCHED: usize = 1000;
+/// Operations and changes of replicas that the page shows.
+pub const MAX_HAPPENINGS: usize = 24;
+
+// --- Hidden primaries ---
+
+/// Bytes of the changes from one version of a primary's zone to the next: all of a zone of a hundred thousand names, or
+/// what changes in a day in one of ten million. A new zone begins with its file in the genesis.
+pub const MAX_CHANGES: usize = MAX_CHANGE_PARTS * CHANGE_PART;
+/// Bytes of the parts that changes are ordered in, the last aside: an eighth of a payload.
+pub const CHANGE_PART: usize = 128 * 1024;
+/// Parts of the changes of one version: 4 KiB of digests in a vote.
+pub const MAX_CHANGE_PARTS: usize = 128;
+
+// --- Replication ---
+
+/// Bytes of the stored state machine's small rows.
+pub const MAX_META_ROW: usize = 1024 * 1024;
+/// Milliseconds that an outcome can be asked for at least.
+pub const OUTCOME_KEPT_MS: u64 = 600_000;
+/// Refusals that can be asked for at most; of older ones the digest alone is kept. With all its names one may have a
+/// kilobyte.
+pub const MAX_REFUSALS: usize = 10_000;
+
+// --- Signing ---
+
+/// Commitments of one replica that are used and still known, so that none of them counts again: what a machine uses
+/// that is started from the same image again and again within an hour of an ordinary load, at 128 KiB of state a
+/// replica.
+pub const MAX_REMEMBERED_NONCES: usize = 2 * MAX_NONCE_BATCH;
+/// Commitments in one batch of nonces: 64 bytes each, so that a full batch is a sixteenth of a block's payload.
+pub const MAX_NONCE_BATCH: usize = 1024;
+/// Commitments of one replica that are ordered and not yet used: enough to sign the real root zone at genesis in one go
+/// (2,800 RRsets, two signers of four), at 256 KiB of memory a replica.
+pub const MAX_UNUSED_NONCES: usize = 4096;
+/// Nonces that a replica keeps for its commitments: those ordered, twice as many on their way, and what was lost with
+/// blocks.
+pub const MAX_NONCES_KEPT: usize = 4 * MAX_UNUSED_NONCES;
+/// Rounds from an assignment to its first deadline. A share is ordered two wave lengths later if all goes well (one to
+/// see the commit, one to commit the share); half as much again for unequal links.
+pub const SHARE_DEADLINE_ROUNDS: u64 = 16;
+/// Certificates whose shares replicas are asked for at a time, with proofs: each keeps two of four replicas busy for
+/// 20 ms, so that the last of eight is there long before its deadline. The others wait their turn.
+pub const MAX_CERTIFICATES_AT_ONCE: usize = 8;
+/// The same where shares need no proof, which takes a fifth of that. If one lies, all of these are asked for again.
+pub const MAX_UNPROVEN_CERTIFICATES_AT_ONCE: usize = 16;
+/// Rounds from an assignment of a certificate to its deadline: its shares are made one after the other, and after those
+/// of zones.
+pub const CERTIFICATE_DEADLINE_ROUNDS: u64 = 64;
+/// Doublings of that distance, at most: 2¹⁹ rounds are more than an hour at the fastest pace.
+pub const MAX_DEADLINE_DOUBLINGS: u32 = 15;
+/// Attempts at one task whose late shares still count. Distances double, so the sixteenth is hours after the first.
+pub const MAX_LIVE_ATTEMPTS: usize = 16;
+/// Rounds from a demotion to the first probe: a few deadlines, so that what delayed the signer may have passed.
+pub const PROBE_ROUNDS: u64 = 64;
+/// Doublings of that distance, at most: a replica that is back after days is tried again within minutes.
+pub const MAX_PROBE_DOUBLINGS: u32 = 10;
+/// Rounds without a demotion after which an earlier one is forgotten.
+pub const STRIKE_DECAY_ROUNDS: u64 = 1 << 14;
+/// Bytes of a share of an RSA signature: RSA-4096 with a proof of twice that size fits.
+pub const MAX_RSA_SHARE: usize = 2048;
+/// Rounds from the assignment of a bulk to its deadline. The last of 32 is answered after the others, half a second
+/// later.
+pub const BULK_DEADLINE_ROUNDS: u64 = 64;
+/// Seconds that resolvers may keep the DNSKEY RRset.
+pub const DNSKEY_TTL: u32 = 3600;
+/// Seconds that a signature may hold: so long a replica that lies can show what was, and nobody can tell.
+pub const MAX_SIGNATURE_VALIDITY: u32 = 90 * 24 * 3600;
+/// Seconds from a signature to its renewal, at least: a zone of a few names renewed all the time is still a small load.
+pub const MIN_RENEWAL: u32 = 2;
+/// Seconds between two heartbeats, at least. Each is a version of the zone, which takes a few rounds to sign.
+pub const MIN_HEARTBEAT: u32 = 1;
+/// Names up to which a zone has a digest of all its records unless its policy says otherwise: some 1.5 MB of records,
+/// hashed in a few milliseconds at each version.
+pub const ZONEMD_NAMES: u32 = 2000;
+/// Names of a larger zone with a digest, for each second between two of its versions: a tenth of a core is spent on
+/// hashing.
+pub const ZONEMD_NAMES_PER_SECOND: u32 = 50_000;
+/// Seconds between two versions of a zone, at most: what owners would wait to see their changes.
+pub const MAX_VERSION_INTERVAL: u32 = 3600;
+/// RRsets renewed in one version: a large zone is renewed in steps, so that changes do not wait for all of it.
+pub const MAX_RENEWALS_PER_VERSION: usize = 512;
+/// Times as many, where versions are rare: 32,768 signatures take about a minute.
+pub const MAX_INTERVALS_OF_RENEWALS: usize = 64;
+
+// --- Storage and state sync ---
+
+/// Milliseconds of agreed time between two heads: at four a second they were a sixth of all that a busy replica
+/// computed, and a change waits for its proof no longer than a resolver waits for a retry.
+pub const HEAD_INTERVAL_MS: u64 = 500;
+/// Operations since the last head, from which on the next one comes after twice that time: what each costs is then
+/// saved for them.
+pub const MANY_FOR_A_HEAD: u64 = 32;
+/// Bytes of a signed head, or of a head with a share: nine numbers and digests, and 96 bytes.
+pub const MAX_HEAD_MESSAGE: usize = 512;
+/// Milliseconds of agreed time between two checkpoints.
+pub const CHECKPOINT_INTERVAL_MS: u64 = 60_000;
+/// Operations after which a checkpoint comes earlier, so that under load those who join have little to replay.
+pub const CHECKPOINT_OPERATIONS: u64 = 5_000;
+/// Milliseconds of agreed time between two checkpoints all the same: each writes the memory's rows to the disk, some 20
+/// ms.
+pub const CHECKPOINT_PAUSE_MS: u64 = 2_000;
+/// Rounds after which a checkpoint comes though nothing changed: a corrupt replica can keep rounds going with blocks
+/// that do nothing, and what is below a checkpoint can go.
+pub const CHECKPOINT_ROUNDS: u64 = ORDER_DEPTH;
+
+// --- Time-stamps ---
+
+/// Seconds by which the clocks of correct replicas may be wrong: operators are told of a clock that is off by more.
+pub const TIME_STAMP_ACCURACY_S: u8 = 60;
+/// Bytes of a query: one with a policy, a long nonce and SHA-512 has under 200.
+pub const MAX_TIME_STAMP_QUERY: usize = 1024;
+/// Bytes of a query's nonce: clients take 8, and some 20.
+pub const MAX_TIME_STAMP_NONCE: usize = 32;
+/// Bytes of what is ordered of a query: digest and nonce at their largest, a time, a number, and what tells them apart.
+pub const MAX_TIME_STAMP_REQUEST: usize = 64 + MAX_TIME_STAMP_NONCE + 10 + 16 + 6;

@@ -1,0 +1,14 @@
+//! The replica process: it connects the deterministic `torrens_replica` to threads, sockets, RocksDB and the clock.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`node`] | Start-up, the main loop, backups and monitoring |
+//! | [`peer`] | Authenticated links between replicas |
+//! | [`http`] | The owner API, ACME, RDAP and the web page |
+//! | [`config`] | Configuration, plan and key files |
+
+pub mod config;
+pub mod http;
+pub mod limits;
+pub mod node;
+pub mod peer;

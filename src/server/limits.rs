@@ -1,0 +1,323 @@
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
+
+use std::time::Duration;
+
+pub use torrens_ceremony::limits::*;
+pub use torrens_client::limits::*;
+pub use torrens_dns::limits::*;
+pub use torrens_sim::limits::*;
+
+// --- Certificates and ACME ---
+
+/// Bytes of a request in JSON: all that in base64 once more.
+pub const MAX_ACME_REQUEST: usize = MAX_FINALIZATION * 4 / 3 + 4096;
+/// Nonces of one replica of which another remembers that they were used: those of some minutes, or of a moment under
+/// attack, after which clients are asked to take new ones. 400 KB.
+pub const MAX_USED_NONCES: usize = 16 * 1024;
+/// Milliseconds for which a nonce counts, and by which the clocks of replicas may differ: an order takes less.
+pub const ACME_NONCE_VALIDITY_MS: u64 = 3_600_000;
+/// Challenges of which a replica remembers that they were not met, in some 2 KB each: clients ask within seconds.
+pub const MAX_FAILED_CHALLENGES: usize = 512;
+/// Milliseconds for which an order stands: as long as any operation, less what its way into the order may take.
+pub const ORDER_VALIDITY_MS: u64 = 50 * 60 * 1000;
+
+// --- Key ceremony ---
+
+/// Seconds that a member which has finished waits for the others to say so too: whoever does not has to be helped by
+/// another run.
+pub const FAREWELL: Duration = Duration::from_secs(15);
+/// Bytes of the public part of a member's share of the root's key: the key with what shares of 64 members are checked
+/// against, and a certificate that names 256 zones.
+pub const MAX_ROOT_SHARE: usize = 128 * 1024;
+/// Time for which links outlive the last message.
+pub const LAST_WORDS: Duration = Duration::from_millis(300);
+/// Time between two lines about who is waited for.
+pub const CEREMONY_REPORT: Duration = Duration::from_secs(5);
+/// Statements that one member passes on to another at a time, which lacks them. Each is at most
+/// [`MAX_CEREMONY_MESSAGE`].
+pub const PASSED_ON: usize = 16;
+/// Seconds by which the clocks of members may differ: agreed time follows the slower ones, and signatures begin an hour
+/// before it.
+pub const CEREMONY_CLOCK_SKEW: u64 = 60;
+/// Bytes of a plan: the text of a zone of a few hundred thousand names.
+pub const MAX_PLAN: u64 = 64 * 1024 * 1024;
+
+// --- Cryptography ---
+
+/// Argon2id as RFC 9106 §4 recommends where memory is short: KiB, passes, and lanes. A guess costs a tenth of a second.
+pub const PASSPHRASE_MEMORY_KIB: u32 = 64 * 1024;
+pub const PASSPHRASE_PASSES: u32 = 3;
+pub const PASSPHRASE_LANES: u32 = 4;
+
+// --- DNS ---
+
+/// Secondaries that are told of new versions: a task and a socket each.
+pub const MAX_NOTIFIED: usize = 64;
+/// Zones that a secondary is told of at a time.
+pub const NOTIFY_BATCH: usize = 64;
+/// Time that a secondary has to reply to the first NOTIFY; the distance doubles with each that is not replied to.
+pub const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Times that a secondary is told of one version, over a minute in all; the next version begins anew.
+pub const NOTIFY_TRIES: u32 = 6;
+/// Milliseconds between two moments at which secondaries are told of versions: faster ones are told of together. NSD
+/// loads what it was given once a second, and takes what comes meanwhile for a failure after which it asks for the
+/// whole zone.
+pub const NOTIFY_DISTANCE_MS: u64 = 2000;
+/// Responses a second to one network of clients and question, unless the configuration says otherwise: what NSD has.
+pub const DEFAULT_RATE_LIMIT: u32 = 200;
+/// Descriptors that a replica takes beside those of clients: the database's files, links, and what listens.
+pub const DESCRIPTORS_BESIDE: usize = 1024;
+/// Stream connections that wait to be accepted: as many as may be served.
+pub const DNS_BACKLOG: u32 = 1024;
+/// Updates of one network of clients that wait to be looked at.
+pub const MAX_UPDATES_PER_NETWORK: usize = 4;
+/// Networks whose updates wait after which none that comes over UDP is taken: 16 MiB if all are of the greatest length.
+pub const MAX_UPDATING_NETWORKS: usize = 1024;
+/// Updates that are submitted and not answered, at a time.
+pub const MAX_UPDATES_UNDER_WAY: usize = 1024;
+/// What looks at updates rests so many times as long as it works: it has a tenth of one core, and verifies over a
+/// thousand signatures a second.
+pub const UPDATE_REST: u32 = 9;
+
+// --- HTTP ---
+
+/// Connections to the HTTP API at a time: each may hold a long poll, none costs more than some ten kilobytes.
+pub const MAX_HTTP_CONNECTIONS: usize = 1024;
+/// Of these, from one client address (an IPv6 client counts by its /64): a load generator of 64 workers fits in. What
+/// is over takes the place of the client's own.
+pub const MAX_HTTP_CONNECTIONS_PER_CLIENT: usize = 512;
+/// Submissions a second from one network of clients, unless the configuration says otherwise: more than people do, and
+/// a fiftieth of what a cluster orders.
+pub const DEFAULT_SUBMISSION_RATE: u32 = 10;
+/// Seconds' worth of submissions that may come at once.
+pub const SUBMISSION_BURST_S: u64 = 10;
+/// Open operations that submitting a sealed one costs as much as: some 6 ms of each replica against a fraction of one.
+pub const COST_OF_SUBMITTED_ENVELOPE: u32 = 5;
+/// TLS handshakes a second from one network, each for some 0.3 ms: a client makes two for an operation.
+pub const HANDSHAKE_RATE: u32 = 50;
+/// Bytes of answers about the state that count as one, beside the request itself.
+pub const READ_UNIT: u64 = 1024;
+/// Units a second for one network of clients, and [`SUBMISSION_BURST_S`] times as many at once: two thousand small titles,
+/// or seven of 300 KB, which take 2 ms each to write. A registrar looks at all its names within seconds.
+pub const READ_RATE: u32 = 2048;
+/// Networks whose submissions are counted at a time: 4 MiB.
+pub const MAX_RATED_NETWORKS: usize = 1 << 16;
+/// Milliseconds that one request may wait for an outcome.
+pub const MAX_HTTP_WAIT_MS: u64 = 30_000;
+/// Milliseconds between two looks for an outcome below which a request that waits looks at each commit.
+pub const HTTP_LOOK_PAUSE_MS: u64 = 4;
+/// Seconds in which a request's body must have come: 72 KiB in 10 s is slower than any modem.
+pub const HTTP_BODY_TIMEOUT_S: u64 = 10;
+/// Seconds that a client may leave an answer unread before it is cut off.
+pub const HTTP_WRITE_TIMEOUT_S: u64 = 10;
+/// Seconds for which a client may go on sending after its last answer: 1 MB, the longest body that nginx passes on.
+pub const HTTP_END_TIMEOUT_S: u64 = 2;
+/// Bytes of the name of a replica's operator, and of the address of its page.
+pub const MAX_OPERATOR: usize = 64;
+pub const MAX_PAGE_ADDRESS: usize = 256;
+/// Operations at a time of which it is measured how long they take to a signed answer.
+pub const MAX_OPERATIONS_FOLLOWED: usize = 16;
+/// Seconds that the page's plots go back, with a sample each.
+pub const PAGE_SAMPLES: usize = 300;
+/// Questions to the registration data service (RDAP) a second from one network of clients: many more than people have.
+pub const RDAP_RATE: u32 = 20;
+/// Which of these a search for an owner counts as: it may look at each title.
+pub const COST_OF_HOLDER_LOOKUP: u32 = 20;
+/// Searches for an owner at a time.
+pub const MAX_HOLDER_LOOKUPS: usize = 1;
+/// Seconds that a page is told what is new on one connection: then its place is free, and it comes again.
+pub const LIVE_STREAM_S: u64 = 300;
+/// Blocks that prove the misbehaviour of one replica in one round: twins, and one with a false share of the coin.
+pub const MAX_PROOF_BLOCKS: usize = 3;
+/// Histories read from the disk at a time: nobody's readers keep the machine busy.
+pub const MAX_HISTORY_READS: usize = 1;
+/// Requests of one network that wait for one of these, or for a search for an owner. A page takes a tenth of a second at
+/// most: the last has its own before it gives up, after [`REQUEST_TIMEOUT_MS`].
+pub const MAX_READS_WAITING: usize = 16;
+/// Operations taken in last that a replica can tell of while they are not ordered: a second of its greatest load, some
+/// 200 KiB.
+pub const MAX_TAKEN_IN: usize = 1024;
+/// Milliseconds that an ACME client waits for its certificate within one request: afterwards it asks again, by itself.
+pub const ACME_WAIT_MS: u64 = 15_000;
+/// Milliseconds that a replica waits for the record which is to meet a challenge, or for word that one was met, before
+/// anything is ordered: the client may have been told by others that it is there.
+pub const ACME_RECORD_WAIT_MS: u64 = 5000;
+/// Seconds after which ACME clients ask again whether a certificate is to be renewed (RFC 9773 §4.3.2 has six hours):
+/// one that is revoked is to be replaced soon.
+pub const RENEWAL_CHECK_S: u64 = 2 * 3600;
+/// Renewal information and lists of revoked certificates a second for one network of clients.
+pub const ACME_READ_RATE: u32 = 20;
+/// Signed requests by ACME a second of one network of clients of which no certificate comes. Checking a signature takes
+/// longer than making one, so whoever sends junk gets refusals for most of it, which cost us less.
+pub const ACME_RATE: u32 = 2;
+/// Seconds' worth of them that may come at once: fifty certificates are under way then.
+pub const ACME_BURST_S: u64 = 200;
+/// How long a refusal of one too many is held back on an encrypted connection: as many as there can be get a hundred a
+/// second, which takes a hundredth of a core. No client waits less for an answer.
+pub const ACME_REFUSAL_DELAY: Duration = Duration::from_secs(10);
+/// Requests that a certificate takes, beside one for each of its names, and how many more for a challenge: what is given
+/// back for it.
+pub const ACME_REQUESTS: u32 = 8;
+pub const ACME_REQUESTS_PER_CHALLENGE: u32 = 3;
+/// Bytes of one request, as these are counted: longer ones count as several.
+pub const ACME_REQUEST: u32 = 4096;
+/// Bytes of the rows in one, which take a third more as text.
+pub const MAX_RECEIPT_ROWS: usize = 5 * 1024 * 1024;
+/// Places of the state that one receipt proves: 16,128 operations on a title. Each costs the core a copy of some
+/// kilobytes.
+pub const MAX_RECEIPT_KEYS: usize = 65;
+/// Submissions that the receipt of a history costs as much as: thousands of rows may be read for it.
+pub const COST_OF_HISTORY_RECEIPT: u32 = 10;
+/// Milliseconds between two looks whether what a receipt is asked for is under a signed head.
+pub const RECEIPT_PAUSE_MS: u64 = 100;
+
+// --- Process ---
+
+/// Threads that answer DNS over UDP: more than any machine we run on has cores.
+pub const MAX_DNS_WORKERS: usize = 64;
+/// Lines that a kind of message may have in the log at once: what happens at a start, or to all peers, fits in.
+pub const LOG_BURST: u32 = 64;
+/// Seconds after which such a kind may have one more line: 8,640 a day, a megabyte.
+pub const LOG_LINE_SECONDS: u64 = 10;
+/// Secrets of DNS cookies that are good at a time: the one in use, and that before or after it.
+pub const MAX_COOKIE_SECRETS: usize = 4;
+/// How often the testbed looks after its replicas.
+pub const TESTBED_POLL: Duration = Duration::from_millis(100);
+/// Inputs that wait for the core: peers' budgets and owners' operations.
+pub const CORE_INPUTS: usize = 4096;
+/// Inputs that the core takes before it looks whether a round is due: blocks of several rounds at once.
+pub const CORE_BATCH: usize = 256;
+/// Time for which writes that need no sync are gathered, at least: each is a system call. The next own block takes them
+/// along; a process that is killed reads the same from its peers again.
+pub const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
+/// Bytes of blocks with payloads that wait to be ordered, above which rounds keep a distance: what is under way at some
+/// 8,000 operations of 300 bytes a second.
+pub const PACED_ABOVE: usize = 32 * 1024;
+/// That distance. Without it four replicas on one machine of two cores make 500 rounds a second under load, each for
+/// 0.5 ms of every replica; p50 to commit is 5 rounds, thus below 15 ms still.
+pub const ROUND_DISTANCE: Duration = Duration::from_micros(2500);
+/// The distance while nothing is awaited but that shares of certificates are computed. Their deadlines count rounds.
+pub const SHARE_ROUND_DISTANCE: Duration = Duration::from_millis(20);
+/// The distance for each certificate that waits while there are other things to do: a part of what its shares take.
+pub const DISTANCE_PER_CERTIFICATE: Duration = Duration::from_millis(1);
+/// Certificates that it is counted for, at most: whoever asks for many holds up the updates of others by no more.
+pub const MAX_CERTIFICATES_PACED: usize = 8;
+/// Time after which the core asks again for what is missing: links lose messages only when they break.
+pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// Requests for state of one peer that wait for the thread that answers them. A replica that copies has one under way
+/// with each peer; a second may follow when the first was given up.
+pub const STATE_REQUESTS_PER_PEER: usize = 2;
+/// Copies of the state that are open for others at a time: the newest, and the one before for who began with it.
+pub const STATE_COPIES_OPEN: usize = 2;
+/// Time that the threads which answer peers rest after an answer, at most: as long as it took, or this.
+pub const MAX_REST: Duration = Duration::from_secs(1);
+/// Requests for old blocks of one peer that wait for the thread that reads them: one for what is missing and one for
+/// the rest, and some more when many blocks come at once.
+pub const BLOCK_REQUESTS_PER_PEER: usize = 8;
+/// Time without a request after which the copy of a state that others took is closed.
+pub const STATE_IDLE: Duration = Duration::from_secs(30);
+/// Time that one copy is held for those who take it, at most: its files take room.
+pub const STATE_HELD: Duration = Duration::from_secs(1800);
+/// Time between two steps of the scrubber, of [`ROWS_AT_A_TIME`] rows each: a million rows are
+/// read in an hour, by 0.1 % of a core.
+pub const SCRUB_PAUSE: Duration = Duration::from_secs(15);
+/// Ticks of the core between two looks at what the blocks take on the disk.
+pub const BLOCK_BYTES_TICKS: u64 = 240;
+/// Time that tasks have to end when the process is told to stop.
+pub const STOP_WITHIN: Duration = Duration::from_secs(2);
+/// Time between two lines in the log about work that takes long.
+pub const JOB_LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// Time between two looks whether the service manager is to hear another status: people read it, and each goes through
+/// the system's first process.
+pub const SERVICE_STATUS_INTERVAL: Duration = Duration::from_secs(5);
+/// Time that a message to the service manager may wait for room, which there is at once unless that hangs.
+pub const SERVICE_MANAGER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Port of replica 0's DNS in a testbed that a benchmark starts: beside the demonstration's.
+pub const BENCH_PORT_BASE: u16 = 8300;
+/// Seconds of load before anything is measured: connections are open and caches are warm.
+pub const BENCH_WARM_UP_S: u64 = 2;
+/// Registrations under way at a time before the load.
+pub const BENCH_REGISTER_WORKERS: usize = 32;
+
+// --- Peer links ---
+
+/// Bytes of the hello of another version of the peer protocol, which is read to say that it is another.
+pub const MAX_HELLO: usize = 1024;
+/// Bytes that a replica says of itself with a ping.
+pub const MAX_ABOUT: usize = 512;
+/// Bytes queued towards one peer. At 15 peers that are all gone, what is queued takes 60 MiB at most.
+pub const OUTBOX_BYTES: usize = 4 * 1024 * 1024;
+/// Bytes that a queued message counts beyond its own, for the memory around it.
+pub const OUTBOX_OVERHEAD: usize = 128;
+/// Bytes gathered into one write to a link, unless one message is longer.
+pub const WRITE_BATCH: usize = 64 * 1024;
+/// Messages of one peer that the node has not yet dealt with: enough to keep it busy, few enough to leave room for
+/// others.
+pub const INBOUND_MESSAGES: usize = 64;
+/// Bytes of one peer's messages that the node has not yet dealt with: two of the largest.
+pub const INBOUND_BYTES: usize = 2 * MAX_FRAME;
+/// Connections that have not shown a member's key yet. When there are more, the oldest is closed: a stranger who wants
+/// to keep members out must open this many within one round trip.
+pub const PENDING_HANDSHAKES: usize = 128;
+/// Milliseconds for TCP connect, TLS handshake and hello, together.
+pub const HANDSHAKE_TIMEOUT_MS: u64 = 5_000;
+/// Milliseconds between pings. Releases whose own interval is 5,000 close a link on which they come faster than each
+/// 2,500.
+pub const PING_INTERVAL_MS: u64 = 2_600;
+/// Milliseconds after which whoever has sent nothing is said not to answer, to people: a ping, and some time for a busy
+/// machine. Nothing else depends on it.
+pub const SILENT_AFTER_MS: u64 = 4_000;
+/// Pings in a row that come in less than half that time, as they may after a stall; more are an attempt to keep us
+/// busy.
+pub const MAX_QUICK_PINGS: u32 = 16;
+/// Milliseconds without a whole frame after which a link counts as dead: eleven pings, or the largest frame at 70 kB/s.
+pub const LINK_IDLE_MS: u64 = 30_000;
+/// Milliseconds for one write to be taken by the peer. A dead process closes its links at once; this is for the others.
+pub const WRITE_TIMEOUT_MS: u64 = 30_000;
+/// Milliseconds before the second attempt to reach a peer.
+pub const RECONNECT_FIRST_MS: u64 = 50;
+/// Milliseconds between attempts, at most.
+pub const RECONNECT_LAST_MS: u64 = 2_000;
+
+// --- Hidden primaries ---
+
+/// Primaries that a replica asks: one for each zone, and more zones than one cluster signs.
+pub const MAX_PRIMARIES: usize = 64;
+/// Seconds between two looks at a primary's serial, at least and at most, whatever its SOA record says.
+pub const PRIMARY_REFRESH: std::ops::RangeInclusive<u32> = 1..=86_400;
+/// Seconds until a primary that did not answer is asked again.
+pub const PRIMARY_RETRY: u32 = 30;
+/// How long a connection to a primary, or its next message, may take.
+pub const PRIMARY_TIMEOUT: Duration = Duration::from_secs(30);
+
+// --- Replication ---
+
+/// Envelopes checked on admission at a time, each for 5 ms of one core: whoever sends junk leaves the others to the
+/// order.
+pub const MAX_ENVELOPE_CHECKS: usize = 1;
+/// Envelopes lately taken in whose digests are remembered: one that is sent again is not checked again.
+pub const MAX_ENVELOPES_REMEMBERED: usize = 1024;
+
+// --- Signing ---
+
+/// What a thread that computes a certificate's share is put behind the others by (nice(2)): it gets a tenth of what
+/// they get where there is too little for all.
+pub const NICE_OF_CERTIFICATES: i32 = 10;
+
+// --- Storage and state sync ---
+
+/// Rounds kept even if the blocks are large: what a replica [`SYNC_BEHIND_ROUNDS`] behind still needs, while the others
+/// move on.
+pub const MIN_BLOCKS_KEPT_ROUNDS: u64 = SYNC_BEHIND_ROUNDS + 2 * ORDER_DEPTH;
+/// Bytes of blocks on the disk beyond which no more than [`MIN_BLOCKS_KEPT_ROUNDS`] are kept.
+pub const STORE_BLOCKS: u64 = 4 * 1024 * 1024 * 1024;
+
+// --- Time-stamps ---
+
+/// Queries of one network of clients that wait at a replica while it has [`MAX_TIME_STAMPS_AT_ONCE`] under way: with
+/// those, as many as a network may send at once. If more were under way, they would wait where nobody has turns.
+pub const MAX_TIME_STAMPS_WAITING: usize = 16;
+/// Milliseconds that a client waits for its time-stamp: later, it is not signed any more.
+pub const TIME_STAMP_WAIT_MS: u64 = 20_000;
+/// Submissions that a time-stamp costs as much as: a threshold RSA signature takes replicas some milliseconds each.
+pub const COST_OF_TIME_STAMP: u32 = 5;
