@@ -32,6 +32,7 @@ mod operation;
 #[cfg(feature = "server")]
 mod operator;
 pub mod output;
+mod pasted;
 mod registry;
 #[cfg(feature = "server")]
 mod replica;
@@ -151,7 +152,7 @@ Examples:
         after_help = "\
 Examples:
   torrens operator new --name \"Example Org\" --address torrens.example.org --dir /var/lib/torrens
-  torrens operator approve draft --dir /var/lib/torrens"
+  torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens"
     )]
     #[cfg(feature = "server")]
     Operator(operator::Command),

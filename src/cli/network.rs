@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report, table};
+use super::pasted::find;
 use crate::limits::{CEREMONY_CLOCK_SKEW, MAX_CONFIG_FILE};
 use torrens_ceremony::{Card, Plan, addresses};
 use torrens_client::files::rollback::Rollback;
@@ -20,7 +21,7 @@ use torrens_client::input::InputError;
 use torrens_client::{Cluster, ReplicaWord, input, keyfile};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_core::text::{decode_lossy, layout, normalize, token};
+use torrens_core::text::layout;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::directory::rules::{self, Approval, Upgrade};
@@ -172,21 +173,6 @@ impl UpgradeArgs {
             json!({ "result": "accepted", "rules": rules, "left_behind": behind.iter().map(|id| id.0).collect::<Vec<_>>() }),
         ))
     }
-}
-
-/// What another command printed, among its other words, written out or in a file.
-pub(super) fn find<T>(text_or_path: &str, what: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, Failure> {
-    let path = Path::new(text_or_path);
-    let is_file = path.exists();
-    let text = if is_file { decode_lossy(&input::read_up_to(path, MAX_CONFIG_FILE)?) } else { normalize(text_or_path) };
-    token::find(&text, parse).map_err(|token::NotFound { line }| {
-        let cause = match line {
-            Some(_) => format!("no {what}: the token is truncated, changed or of another kind"),
-            None if is_file => format!("no {what} in this file"),
-            None => format!("no {what} in this argument, and no such file"),
-        };
-        InputError::new(path, line.filter(|_| is_file), cause).into()
-    })
 }
 
 fn wrong(error: impl std::fmt::Display) -> Failure {

@@ -8,8 +8,8 @@ use rand_core::OsRng;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use super::network::find;
 use super::output::{Failure, Report};
+use super::pasted::find;
 use crate::limits::MIN_PASSPHRASE;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys, addresses};

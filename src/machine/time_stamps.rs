@@ -20,7 +20,7 @@
 //! Anyone may request a time-stamp, and each CA signature costs the replicas several milliseconds. The limits are:
 //!
 //! - Each replica charges requests to the client prefix's rate limit for submissions
-//!   ([`COST_OF_TIME_STAMP`](crate::limits::COST_OF_TIME_STAMP)).
+//!   (`COST_OF_TIME_STAMP`).
 //! - Each proposer may have at most [`MAX_TIME_STAMPS_PER_CARRIER`] in progress. Further requests from a Byzantine
 //!   proposer are skipped and counted as wasted ([`super::carriers`]). It can keep that many ahead of other clients'
 //!   requests, but no more.

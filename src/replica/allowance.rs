@@ -106,7 +106,7 @@ impl Allowances {
         peer.owes <= MAX_FORWARDED_CHECKS && take(&mut peer.operations, cost)
     }
 
-    /// An operation that `from` forwarded was refused. Whoever carried it paid for it ([`torrens_machine::carriers`]): a corrupt
+    /// An operation that `from` forwarded was refused. Whoever carried it paid for it (`torrens_machine::carriers`): a corrupt
     /// replica must not have correct ones pay.
     /// `cost`: of as many open ones.
     pub fn forwarded_in_vain(&mut self, from: ReplicaId, cost: u32) {

@@ -25,7 +25,7 @@
 //! `torrens` does.
 //!
 //! If one key signs two operations with the same sequence number, the second waits until the first has executed. It
-//! would be refused, and a replica that proposes too many refused operations is throttled ([`torrens_machine::carriers`]).
+//! would be refused, and a replica that proposes too many refused operations is throttled (`torrens_machine::carriers`).
 //!
 //! The state machine does not buffer out-of-order operations itself. That would need replicated, per-title bounded
 //! state about what waits for what and for how long, only to save the owner one signature. Sealed operations are
@@ -33,7 +33,7 @@
 //!
 //! # Zone growth
 //!
-//! An operation that grows a zone takes effect only if its proposer has growth quota left ([`torrens_machine::growth`]). A
+//! An operation that grows a zone takes effect only if its proposer has growth quota left (`torrens_machine::growth`). A
 //! replica proposes, in rank order, as many of them as its quota allows. The rest trigger no round until the quota
 //! refills. Meanwhile they are forwarded to other replicas, which may have quota.
 //!

@@ -36,7 +36,7 @@ This command only prints a draft. Each operator reviews the draft and signs it w
 
 Example:
   torrens network propose names.example. 'price = \"on\"' 'heartbeat = \"1m\"' > draft
-  torrens operator approve draft --dir /var/lib/torrens > st-marys.approval
+  torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens > st-marys.approval
   torrens network change st-marys.approval university.approval archive.approval")]
 pub struct ProposeArgs {
     /// Zone whose policy to change
@@ -148,7 +148,7 @@ impl ProposeArgs {
         rest += &change.delays.map_or_else(String::new, |_| format!("\nbefore: {}", before.delays));
         let text = format!(
             "{change}\n\n{}\nbefore: {}{rest}\n\nSave this output as `draft`. Each operator reviews and signs it:\n  \
-             torrens operator approve draft --dir /var/lib/torrens\n\
+             torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens\n\
              Submit the approvals with `torrens network change` by {hand_in}, or the notice period will be too short.\n",
             change.in_words(),
             before.terms

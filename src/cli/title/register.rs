@@ -1,9 +1,9 @@
 //! `torrens title register`
 
 use super::renew::end_of_term;
-use crate::cli::network::find;
 use crate::cli::operation::{Done, Owner, OwnerArgs};
 use crate::cli::output::{Failure, Report, date};
+use crate::cli::pasted::find;
 use crate::limits::MAX_PROTECTION_DELAY;
 use torrens_client::signer::Signer;
 use torrens_registry::directory::invitation::InvitationCode;

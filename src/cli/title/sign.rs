@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::cli::cluster::ClusterArgs;
-use crate::cli::network::find;
 use crate::cli::operation::{Done, Draft, submit};
 use crate::cli::output::{Failure, Report};
+use crate::cli::pasted::find;
 use torrens_client::signer::Signer;
 
 #[derive(Debug, clap::Args)]

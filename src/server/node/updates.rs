@@ -10,7 +10,7 @@
 //!   right. No key has a quota: whoever names another's would use it up.
 //!
 //! Under 10,000 false signatures a second over UDP a replica takes 6 to 9 % of one core more: this thread 4 %, the rest
-//! goes into receiving as many datagrams. `benches/README.md` has what queries lose.
+//! goes into receiving as many datagrams. `docs/benchmarks.md` has what queries lose.
 //!
 //! What holds is submitted as by the HTTP API, by the same allowances. Over UDP no address proves who is to pay, so the
 //! title does, once the signature holds: with one allowance for everybody, whoever had a name could use it up.

@@ -36,7 +36,7 @@ fn so_many_names_a_day_leave_the_price_as_it_is_and_ten_times_as_many_cost_years
     assert_eq!(cost_of_a_day(usual), usual * BASE);
     assert!(cost_of_a_day(2 * usual) < 10 * usual * BASE, "a busy day costs everybody some minutes");
     let core_days = cost_of_a_day(10_000) / TRIES_PER_SECOND / 86_400;
-    assert!((900..1500).contains(&core_days), "`deploy/titles.md` says what 10,000 names cost: {core_days} days");
+    assert!((900..1500).contains(&core_days), "`docs/names.md` says what 10,000 names cost: {core_days} days");
 }
 
 #[test]
