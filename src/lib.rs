@@ -1,75 +1,71 @@
-//! Torrens: a DNS registry and certificate authority that no single party controls.
+//! Torrens is a Byzantine-fault-tolerant DNS registry and certificate authority.
 //!
-//! Two ways in: owners submit signed operations ([`client`], [`http`], [`dns::update`]); resolvers and TLS
-//! clients read what follows from them ([`dns`], [`ca`]). Between them lies one total order of operations, made by
-//! `n = 3f + 1` replicas that do not trust each other.
+//! This crate contains the command-line interface ([`cli`]) and re-exports the other crates of the workspace. To manage
+//! names from a program, start at [`client`]. To audit the protocol, read [`order`], [`directory`] and [`replica`].
 //!
-//! Owners give an operation to f + 1 replicas, which put it into signed blocks of a directed acyclic graph. The graph
-//! alone decides the order: leaders are drawn by a common coin after the fact, so there is none to stop or to delay on
-//! purpose, and no timeout to tune. Every replica executes the same operations. What changes is signed under keys of
-//! which each replica has a share and f + 1 make a signature: FROST Ed25519 (RFC 9591) for DNSSEC, Shoup's threshold
-//! RSA for certificates. Who signs, and with which nonces, is decided by the order too, so all replicas publish the
-//! same bytes.
+//! # Protocol
 //!
-//! ```text
-//! owner ─ operation ─▶ http ─▶ replica ─▶ order (DAG, coin) ─▶ Commit ─▶ directory (pure) ─▶ signing: what is due
-//!                                ▲                                                             │
-//!                                └────────── signature shares ride in later blocks ◀───────────┘
-//!                                                                                              ▼
-//! resolver ◀─ dns::answer(&View, &Query) ◀─ View: immutable zones at a height ◀─ RRset + threshold RRSIG
-//! ```
+//! A cluster has `n = 3f + 1` replicas, of which up to `f` may be Byzantine. Name owners submit signed operations, and
+//! the replicas put them in signed blocks that form a directed acyclic graph (DAG). A common coin selects leader blocks
+//! retrospectively, and each committed leader orders its ancestors. Consensus is asynchronous: it has no leader timeout.
 //!
-//! Follow one update. An owner's client posts it: `http::api::submit`, [`replica::admission::check`],
-//! `Replica::submit`, where it waits (`Pool::add`). The next block takes it (`Replica::payload`, `Order::propose`), is
-//! made durable and then sent (`Shell::perform`). Others take that in (`Order::receive`) until the graph commits a
-//! leader (`Order::advance`), and what it leads to is executed: `Machine::execute`, [`directory::decide::decide`],
-//! `Directory::apply`. The zone gathers what changed and begins a version (`ZoneMachine::gather`,
-//! `ZoneMachine::start`); the scheduler assigns who signs what (`Scheduler::step`), shares come in the next blocks
-//! (`Signer::sign`). Whoever has received all of them answers questions from the version (`ZoneMachine::foresee`); once
-//! they are ordered it is published (`ZoneMachine::publish`): the shell gives readers another
-//! [`View`](store::view::View).
+//! Every replica executes the operations in that order. The replicas sign the results with threshold keys, for which
+//! `f + 1` shares make a signature: FROST Ed25519 (RFC 9591) for DNSSEC, and Shoup's threshold RSA for certificates.
+//! Consensus also selects the signers and their nonces, so all replicas publish identical signatures.
 //!
-//! Follow one query. `dns::udp::serve` reads a batch, `dns::respond` parses each ([`dns::query::parse`]),
-//! [`dns::answer()`] finds the zone and the place of the name in it (`dns::lookup::place`) and writes records and
-//! proofs as they were signed.
+//! # Path of an update
 //!
-//! Imports go downwards only (`tests/layers.rs` checks it): `cli → node, sim → agent → client → http → dns, peer →
-//! ceremony → replica → store → order | directory, ca, signing → zone → crypto → committee, codec, limits, rows, time`.
+//! 1. The client posts the operation to `f + 1` replicas ([`http`]). Each validates it ([`replica::admission::check`])
+//!    and adds it to its pool (`Replica::submit`).
+//! 2. A replica includes it in a block (`Order::propose`), syncs the block to disk and broadcasts it (`Shell::perform`).
+//! 3. The other replicas add the block to their DAG (`Order::receive`) until a committed leader orders it.
+//! 4. Every replica executes the commit (`Machine::execute`). [`directory::decide::decide`] accepts or refuses the
+//!    operation, and `Directory::apply` changes the state.
+//! 5. The zone batches changes into a new version (`ZoneMachine::start`), and the scheduler assigns signers
+//!    (`Scheduler::step`). Their signature shares (`Signer::sign`) travel in later blocks.
+//! 6. A replica serves the version as soon as it has received all shares (`ZoneMachine::foresee`). The version becomes
+//!    replicated state when consensus has ordered the shares (`ZoneMachine::publish`).
 //!
-//! | module | what it is |
-//! |---|---|
-//! | [`limits`], [`committee`], [`codec`], [`rows`], [`time`] | every bound; quorums and kernels; canonical bytes; rows to store; agreed time |
-//! | `text` | decoding of user-supplied text: encodings, line endings, wrapping, PEM |
-//! | `net` | listening sockets for IPv4 and IPv6 |
-//! | [`access`] | networks of clients, as operators write them |
-//! | [`mutants`] | planted bugs, in test builds only: what the simulators have to find |
-//! | [`crypto`] | schemes only: coin, FROST, threshold RSA, BLS12-381 (heads, sealing), Ed25519, P-256 in hardware, digests, the state root and proofs to it. `crypto/powers` is a crate of its own, which debug builds optimise |
-//! | [`zone`] | DNS data: names, RRsets, RDATA, master files, signed zones |
-//! | [`order`] | the DAG, its commit rule, coin-drawn leaders, start-up and recovery |
-//! | [`directory`] | the law of titles: operations and DNS updates, who may register and for how long, who may change what, what a zone publishes; the version of the rules |
-//! | `throttle`, `metrics` | token bucket, fair queue and rejection counters of local limits; OpenMetrics encoding |
-//! | [`ca`] | certificates from state: authorize, build, lint; what ACME clients order; lists of revoked ones; time-stamps |
-//! | [`signing`] | which signature is due, who signs it, shares → signature; zone versions, renewals |
-//! | [`store`] | RocksDB and memory behind one trait; the root over all rows; the [`View`](store::view::View) that readers see |
-//! | [`replica`] | the whole node as a value: inputs → effects; the replicated state machine; votes on registries' zones |
-//! | [`ceremony`] | how the members of a new network make its keys together, before there is an order |
-//! | [`peer`], [`dns`], [`http`] | links between replicas; answers to resolvers; the owners' API, the page, RDAP, ACME |
-//! | [`client`] | for owners: submit, vote, believe no single replica |
-//! | [`agent`] | a DNS server on an owner's machine, for tools that speak RFC 2136 |
-//! | [`sim`] | whole replicas under virtual time: one seed, one universe |
-//! | [`node`], [`config`] | the shell: threads, disk, clock, what deals and joins; its files |
-//! | [`cli`] | one file for each command |
+//! # Path of a query
 //!
-//! Invariants, each with the module that argues it: a replica's own block is durable before anybody sees it ([`store`],
-//! [`replica`]); commits are a function of the graph ([`order`]); whatever is ordered has an answer and nothing panics
-//! on it ([`replica::machine`]); a nonce answers once ([`signing`]); only linted bytes are signed as certificates
-//! ([`ca`]); zones that are transferred under equal serials are equal to the byte ([`replica::zones`]); a head is
-//! signed only when it is durable ([`replica::heads`]), and nothing that is not under a signed root becomes state
-//! ([`replica::sync`]).
+//! [`dns::udp`] reads a batch of datagrams, and [`dns::query::parse`] parses each one. [`dns::answer()`] looks up the
+//! name in a [`View`](zone::view::View), an immutable snapshot of the signed zones, and copies the records and their
+//! signatures into the response. A query never waits for consensus or for signing.
 //!
-//! Functional core: `zone`, `order`, `directory`, `ca`, `signing`, `replica`, `ceremony` take values and give values;
-//! they have no clock, socket, disk, thread or hash-map order. Start reading at [`order`], then [`directory`], then
-//! [`replica`].
+//! # Crates
+//!
+//! The crate `torrens-NAME` is in `src/NAME` and depends only on crates above it in this table. [`limits`] re-exports
+//! the crates' limits. Crates marked † need the default feature `server`.
+//!
+//! | Crate | Re-exported as | Contents |
+//! |---|---|---|
+//! | `powers` | | Modular exponentiation, optimized even in debug builds |
+//! | `core` | [`crypto`], [`committee`], [`codec`], [`rows`], [`time`] | Cryptography, quorums, encodings, rate limiters |
+//! | `zone` | [`zone`], [`access`] | DNS names, records, zone files, signed zones, address lists |
+//! | `order` | [`order`] | Consensus |
+//! | `registry` | [`directory`], [`ca`], [`signing`] | Rules for titles (name ownership), certificates and signing |
+//! | `dns` | [`dns`] | Authoritative DNS server |
+//! | `client` | [`client`] | Client library, which trusts no single replica |
+//! | `agent` | [`agent`] | Local RFC 2136 gateway for name owners |
+//! | `store` † | [`store`] | Storage in RocksDB or memory, and the Merkle tree over the state |
+//! | `machine` † | [`replica::machine`] and its siblings | Replicated state machine, which executes commits |
+//! | `ceremony` † | [`ceremony`] | Key generation for a new cluster |
+//! | `replica` † | [`replica`] | Replication driver: operation pool, signed state roots, state sync |
+//! | `sim` † | [`sim`] | Deterministic cluster simulator |
+//! | `server` † | [`node`], [`peer`], [`http`], [`config`] | Replica process: threads, clock, peer links, HTTP API, ACME |
+//!
+//! # Invariants
+//!
+//! - Consensus, execution and the replication driver use no clock, socket, disk, thread or hash-map iteration order.
+//!   They turn inputs into effects, which [`node`] or [`sim`] performs.
+//! - A replica's own block is on disk before any peer sees it, so a restart cannot cause equivocation ([`replica`]).
+//! - The sequence of commits depends only on the DAG ([`order`]).
+//! - Every ordered operation has an outcome, and none causes a panic ([`replica::machine`]).
+//! - A signing nonce is used at most once ([`signing`]).
+//! - A certificate is signed only after its encoded form has passed the linter ([`ca`]).
+//! - Transfers of a zone with the same serial contain identical data ([`replica::zones`]).
+//! - A replica signs a state root only after that state is on disk ([`replica::heads`]).
+//! - State sync accepts only data that verifies against a signed state root ([`replica::sync`]).
 
 pub mod cli;
 pub mod limits;
