@@ -123,7 +123,8 @@ impl Client {
         }
         let mut rest = Some(rest);
         let mut tally = Tally::new(self.cluster.committee.clone());
-        let mut until = deadline;
+        // The first result whose message lacks f + 1 senders, and how long to wait for more.
+        let (mut provisional, mut until) = (None, deadline);
         loop {
             tokio::select! {
                 Some((id, event)) = events.recv() => {
@@ -136,8 +137,11 @@ impl Client {
                             self.note_lies(&tally, &done);
                             return Ok(self.with_memory(done).await);
                         }
-                        Some(_) => until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS)),
-                        None => {}
+                        Some(done) if provisional.is_none() => {
+                            provisional = Some(done);
+                            until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
+                        }
+                        _ => {}
                     }
                 }
                 () = sleep_until(escalate_at), if rest.is_some() => {
@@ -146,7 +150,9 @@ impl Client {
                     }
                 }
                 () = sleep_until(until) => {
-                    return match tally.done().or_else(|| tally.confirmed(false).map(Submission::Confirmed)) {
+                    // A Byzantine replica may have withdrawn its reply, but a correct one gave the same.
+                    let done = tally.done().or(provisional);
+                    return match done.or_else(|| tally.confirmed(false).map(Submission::Confirmed)) {
                         Some(done) => Ok(self.with_memory(done).await),
                         None => Err(self.not_confirmed(tally.why_not())),
                     };
