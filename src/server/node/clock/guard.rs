@@ -7,6 +7,8 @@
 //!   no blocks.
 //! - While running, the clock may gain at most [`MAX_STEP`] a day on the monotonic clock. Otherwise the replica
 //!   continues from its last accepted reading at the monotonic clock's pace.
+//! - For [`BOOT_GRACE`] after the machine boots, the start rule still applies. A host without a hardware clock boots
+//!   with the time of its shutdown, and NTP corrects that later.
 //! - Consensus time confirms a jump of any size, because it never exceeds the timestamps of all correct replicas.
 //!
 //! The guard follows backward steps: they only pause consensus time, and may be the correction of an error.
@@ -19,6 +21,9 @@ const DAY: Duration = Duration::from_secs(86_400);
 
 /// Longest downtime after which a cluster starts without its operators' confirmation.
 pub(crate) const MAX_START_GAP: Duration = DAY.saturating_mul(30);
+
+/// Uptime of the machine by which NTP is expected to have set the clock.
+const BOOT_GRACE: Duration = Duration::from_secs(900);
 
 /// Sum of the forward steps accepted per day. It is well under the default backdating of signatures, one hour.
 const MAX_STEP: Duration = Duration::from_secs(600);
@@ -40,6 +45,8 @@ pub(super) enum Verdict {
 pub(super) struct Guard {
     /// The latest time that consensus or the operator has confirmed.
     known: Timestamp,
+    /// The value of `known` when the replica started.
+    started: Timestamp,
     anchor: Option<Anchor>,
 }
 
@@ -57,7 +64,7 @@ fn millis(duration: Duration) -> i128 {
 
 impl Guard {
     pub fn new(known: Timestamp) -> Self {
-        Self { known, anchor: None }
+        Self { known, started: known, anchor: None }
     }
 
     /// Records that the real time is at least `time`.
@@ -88,6 +95,10 @@ impl Guard {
             anchor.offset = offset;
             return Verdict::Accepted;
         }
+        if uptime < BOOT_GRACE && system <= self.started.later_by(MAX_START_GAP.as_secs()) {
+            *anchor = with_budget(MAX_STEP);
+            return Verdict::Accepted;
+        }
         let peers_jumped = self.known > expected.later_by(MAX_STEP.as_secs() / 2);
         if peers_jumped && system <= self.known.later_by(MAX_SKEW.as_secs()) {
             *anchor = with_budget(MAX_SKEW);
@@ -108,9 +119,9 @@ mod tests {
         Timestamp((1_800_000_000 + seconds).cast_unsigned() * 1000)
     }
 
-    /// Checks a clock that is `error` seconds ahead after `uptime` seconds.
+    /// Checks a clock that is `error` seconds ahead after `uptime` seconds, on a machine that booted long before.
     fn check(guard: &mut Guard, uptime: i64, error: i64) -> Verdict {
-        guard.check(at(uptime + error), Duration::from_secs(uptime.cast_unsigned()))
+        guard.check(at(uptime + error), BOOT_GRACE + Duration::from_secs(uptime.cast_unsigned()))
     }
 
     fn running() -> Guard {
@@ -173,6 +184,17 @@ mod tests {
         assert_eq!(check(&mut guard, 0, 31 * DAYS), Unconfirmed(at(0)));
         guard.confirm(at(31 * DAYS));
         assert_eq!(check(&mut guard, 1, 31 * DAYS), Accepted);
+    }
+
+    #[test]
+    fn ntp_may_correct_a_clock_that_booted_with_its_shutdown_time() {
+        let mut guard = Guard::new(at(0));
+        let mut check =
+            |uptime: i64, error| guard.check(at(uptime + error), Duration::from_secs(uptime.cast_unsigned()));
+        assert_eq!(check(20, 0), Accepted);
+        assert_eq!(check(30, 365 * DAYS), Replaced(at(30)));
+        assert_eq!(check(40, 10 * DAYS), Accepted);
+        assert_eq!(check(1000, 20 * DAYS), Replaced(at(10 * DAYS + 1000)));
     }
 
     #[test]
