@@ -189,10 +189,11 @@ impl Agent {
                 return Some(reply);
             }
         };
-        let digest = match self.recent().hear(message, seconds_now()) {
+        // The MAC identifies the update. It does not cover the message ID, which a forwarder or an attacker may change.
+        let digest = match self.recent().hear(session.mac(), seconds_now()) {
             Heard::New(digest) => digest,
             Heard::UnderWay => return None,
-            Heard::Answered(reply) => return Some(reply),
+            Heard::Answered(reply) => return Some([&message[..2], &reply[2..]].concat()),
         };
         let mut reply = match self.carry_out(&update).await {
             Ok(()) => reply(message, Rcode::NOERROR),

@@ -1,6 +1,7 @@
-//! Updates of the last minutes. Tools that hear nothing send the same datagram again (`nsupdate` every three seconds):
-//! that is one update, and gets one answer. An answer that got lost is sent again; what somebody else recorded and
-//! sends once more has no effect.
+//! Replay cache for updates, keyed by their TSIG MAC.
+//!
+//! A client that gets no response retransmits (`nsupdate` does so every three seconds). The agent applies the update
+//! once and repeats its response. A replayed update has no effect either.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -27,15 +28,15 @@ pub enum Heard {
 }
 
 impl Recent {
-    /// A message whose signature was verified came at `now`, seconds since 1970.
-    pub fn hear(&mut self, message: &[u8], now: u32) -> Heard {
+    /// Records a message with this verified MAC. `now` is in seconds since 1970.
+    pub fn hear(&mut self, mac: &[u8], now: u32) -> Heard {
         while let Some((since, digest)) = self.order.front()
             && (self.order.len() >= MAX_REMEMBERED_UPDATES || now.saturating_sub(*since) > MEMORY)
         {
             self.updates.remove(digest);
             self.order.pop_front();
         }
-        let digest = hash("torrens agent update", &[message]);
+        let digest = hash("torrens agent update", &[mac]);
         match self.updates.get(&digest) {
             Some(Some(answer)) => Heard::Answered(answer.clone()),
             Some(None) => Heard::UnderWay,

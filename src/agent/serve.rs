@@ -3,7 +3,7 @@
 //! They take the place of the listeners of [`hickory_server::Server`], which do not limit TCP connections or concurrent
 //! UDP requests, and which truncate datagrams at 4,096 bytes (`knsupdate` sends larger updates over UDP).
 
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,9 @@ use hickory_server::net::runtime::iocompat::AsyncIoTokioAsStd;
 use hickory_server::net::tcp::TcpStream as MessageStream;
 use hickory_server::net::xfer::Protocol;
 use hickory_server::server::{Request, RequestHandler, ResponseHandle};
+use quinn::udp::{RecvMeta, Transmit, UdpSocketState};
 use socket2::{Domain, Socket, Type};
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -44,12 +46,14 @@ fn bind_once(address: SocketAddr, only_v6: bool) -> io::Result<(UdpSocket, TcpLi
     let open = |kind: Type| {
         let socket = Socket::new(Domain::for_address(address), kind, None)?;
         socket.set_nonblocking(true)?;
-        if only_v6 && address.is_ipv6() {
-            socket.set_only_v6(true)?;
+        if address.is_ipv6() {
+            socket.set_only_v6(only_v6)?;
         }
         io::Result::Ok(socket)
     };
     let udp = open(Type::DGRAM)?;
+    // Requests destination addresses before the first datagram can arrive.
+    UdpSocketState::new((&udp).into())?;
     udp.bind(&address.into())?;
     let tcp = open(Type::STREAM)?;
     // Allows a restart while earlier connections are in TIME_WAIT.
@@ -61,36 +65,55 @@ fn bind_once(address: SocketAddr, only_v6: bool) -> io::Result<(UdpSocket, TcpLi
 
 /// Serves one address until the future is dropped.
 pub async fn serve(agent: Arc<Agent>, udp: UdpSocket, tcp: TcpListener) {
-    let datagrams = serve_datagrams(Arc::clone(&agent), Arc::new(udp));
+    let datagrams = serve_datagrams(Arc::clone(&agent), udp);
     let streams = serve_connections(tcp, |stream, _, activity| serve_stream(Arc::clone(&agent), stream, activity));
     tokio::join!(datagrams, streams);
 }
 
-async fn serve_datagrams(agent: Arc<Agent>, socket: Arc<UdpSocket>) {
+/// Responds from the address that was queried (RFC 2181 §4.1). `quinn_udp` reports and sets it portably.
+async fn serve_datagrams(agent: Arc<Agent>, socket: UdpSocket) {
+    let state = match UdpSocketState::new((&socket).into()) {
+        Ok(state) => state,
+        Err(error) => return tracing::error!("cannot serve UDP: {error}"),
+    };
+    let udp = Arc::new((socket, state));
     let permits = Arc::new(Semaphore::new(MAX_AGENT_DATAGRAMS));
     let mut buffer = vec![0; MAX_AGENT_MESSAGE];
     loop {
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-        let (length, client) = match socket.recv_from(&mut buffer).await {
-            Ok(received) => received,
-            // For example, an ICMP error caused by an earlier response.
-            Err(error) => {
-                tracing::debug!("cannot receive a datagram: {error}");
-                sleep(Duration::from_millis(1)).await;
-                continue;
-            }
-        };
-        let (message, agent, socket) = (buffer[..length].to_vec(), Arc::clone(&agent), Arc::clone(&socket));
-        tokio::spawn(async move {
-            let (sender, mut responses) = BufDnsStreamHandle::new(client);
-            dispatch(&agent, &message, client, Protocol::Udp, sender).await;
-            if let Some(response) = responses.next().await
-                && let Err(error) = socket.send_to(response.bytes(), client).await
-            {
-                tracing::debug!("cannot send a response to {client}: {error}");
-            }
-            drop(permit);
-        });
+        let (socket, state) = &*udp;
+        let mut meta = [RecvMeta::default()];
+        let receive = || state.recv(socket.into(), &mut [IoSliceMut::new(&mut buffer)], &mut meta);
+        // An error may be an ICMP message caused by an earlier response.
+        if let Err(error) = socket.async_io(Interest::READABLE, receive).await {
+            tracing::debug!("cannot receive a datagram: {error}");
+            sleep(Duration::from_millis(1)).await;
+            continue;
+        }
+        let [RecvMeta { addr: client, dst_ip, len, stride, .. }] = meta;
+        // The kernel may coalesce datagrams from one client.
+        for message in buffer[..len].chunks(stride.max(1)) {
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+            let (message, agent, udp) = (message.to_vec(), Arc::clone(&agent), Arc::clone(&udp));
+            tokio::spawn(async move {
+                let (sender, mut responses) = BufDnsStreamHandle::new(client);
+                dispatch(&agent, &message, client, Protocol::Udp, sender).await;
+                let Some(response) = responses.next().await else { return };
+                let (socket, state) = &*udp;
+                let transmit = Transmit {
+                    destination: client,
+                    ecn: None,
+                    contents: response.bytes(),
+                    segment_size: None,
+                    src_ip: dst_ip,
+                };
+                if let Err(error) =
+                    socket.async_io(Interest::WRITABLE, || state.try_send(socket.into(), &transmit)).await
+                {
+                    tracing::debug!("cannot send a response to {client}: {error}");
+                }
+                drop(permit);
+            });
+        }
     }
 }
 

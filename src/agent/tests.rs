@@ -103,3 +103,28 @@ async fn every_cut_of_an_update_is_answered_or_ignored() {
     update[2] |= 0x80;
     assert_eq!(ask(&agent, &update).await, None, "a reply");
 }
+
+#[tokio::test]
+async fn an_update_replayed_with_another_message_id_is_not_applied_again() {
+    let (agent, mut update) = (agent(), message(&[], &[add("www A 192.0.2.1")]));
+    let session = Session::request(&key(SECRET), &mut update, seconds_now());
+    let replay = [&[9, 9], &update[2..]].concat();
+    let (first, while_pending) = tokio::join!(biased; ask(&agent, &update), ask(&agent, &replay));
+    assert_eq!(while_pending, None);
+    let cached = ask(&agent, &replay).await.unwrap();
+    assert_eq!((&cached[..2], &cached[2..]), (&[9, 9][..], &first.unwrap()[2..]));
+    assert!(session.is_reply(&cached, seconds_now()));
+}
+
+/// RFC 2181 §4.1. A connected socket discards responses from any other address.
+#[tokio::test]
+async fn a_wildcard_socket_responds_from_the_queried_address() {
+    let (udp, tcp) = super::serve::bind(([0, 0, 0, 0], 0).into(), false).unwrap();
+    let client = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    client.connect(("127.0.0.2", udp.local_addr().unwrap().port())).await.unwrap();
+    tokio::spawn(super::serve::serve(Arc::new(agent()), udp, tcp));
+    client.send(&message(&[], &[add("www A 192.0.2.1")])).await.unwrap();
+    let mut reply = [0; 512];
+    tokio::time::timeout(Duration::from_secs(30), client.recv(&mut reply)).await.unwrap().unwrap();
+    assert_eq!(reply[..4], [7, 7, 0xa8, 5]);
+}

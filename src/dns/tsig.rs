@@ -130,6 +130,12 @@ impl Session {
         session
     }
 
+    /// The MAC of the last message that was verified or signed.
+    #[doc(hidden)]
+    pub fn mac(&self) -> &[u8] {
+        &self.before
+    }
+
     pub fn key(&self) -> &Arc<TsigKey> {
         &self.key
     }
