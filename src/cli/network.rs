@@ -88,8 +88,8 @@ pub struct PlanArgs {
 /// Transfer Policy gives a registrar to object to a transfer.
 const USUAL_POLICY: &str = "\
 [default]
-price = \"on\"  # each name costs 20 s of work of its owner's computer; \"off\": nothing
-decision-delay = \"5d\"  # whoever steals a name's one key cannot give it away before; \"0s\": at once
+price = \"on\"  # a registration needs about 20 s of proof of work; \"off\" disables it
+decision-delay = \"5d\"  # a transfer signed by a single key waits this long; \"0s\" disables it
 ";
 
 #[derive(Debug, clap::Args)]

@@ -123,8 +123,8 @@ impl Tally {
     pub(super) fn why_not(&self) -> String {
         let replicas = self.committee.len();
         let mut why = format!(
-            "{} of {replicas} replicas admitted the operation, {} rejected it and {} reported an outcome, but too \
-             few replies matched (required: {})",
+            "too few matching outcomes (required: {3}): {0} of {replicas} replicas queued the operation, {1} rejected it and \
+             {2} executed it; `torrens status` shows whether the cluster has a quorum",
             self.acknowledged.len(),
             self.refused.len(),
             self.outcomes.len(),

@@ -120,7 +120,7 @@ impl SecretBundle {
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let damaged = || "damaged: its checksum does not match. Restore it from the ceremony's copy".to_string();
+        let damaged = || "damaged: its checksum does not match. Restore it from your copy of this file".to_string();
         let (bytes, stored) = bytes.split_at_checked(bytes.len().saturating_sub(CHECKSUM)).ok_or_else(damaged)?;
         if checksum(bytes) != stored {
             return Err(damaged());
