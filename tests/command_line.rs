@@ -55,7 +55,7 @@ fn what_is_wrong_in_a_zones_file_is_the_result_of_its_check() {
     let run = Run::of(torrens().args(["zone", "check"]).arg(file.path()));
     assert_eq!((run.code, run.err.as_str()), (1, ""));
     assert!(
-        run.out.contains(":4: error: ") && run.out.contains(":3: warning: ns.names.example. serves"),
+        run.out.contains(":4: error: ") && run.out.contains(":3: warning: name server ns.names.example. of"),
         "{}",
         run.out
     );

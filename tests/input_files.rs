@@ -115,7 +115,7 @@ fn a_failed_plan_names_its_input_and_leaves_no_files() {
         ("--policy input", "\n[zone.\"other.\"]\n", "input:2: the policy has a table for other."),
         ("--structure input", "\nthreshold = { n = 4, f = 2 }\n", "input:2: "),
         ("--policy absent", "", "absent: cannot be read"),
-        ("--authority-dealer 9", "", "torrens: member 9"),
+        ("--authority-dealer 9", "", "torrens: the CA key dealer is member 9"),
     ] {
         fs::write(directory.join("input"), text).unwrap();
         run(directory, &format!("{plan} {option}")).wrong(expected);
