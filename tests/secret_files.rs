@@ -138,3 +138,22 @@ fn a_secret_given_as_an_argument_is_not_repeated() {
         result.wrong("possible secret");
     }
 }
+
+#[test]
+fn output_options_do_not_overwrite_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    // Every command fails on its output file before it contacts this cluster.
+    fs::write(directory.join("cluster.toml"), corpus::file("text_file", "cluster")).unwrap();
+    run(directory, "key generate --out owner.key").ok();
+    let key = fs::read_to_string(directory.join("owner.key")).unwrap();
+    let chain_with_key = format!("-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n{key}");
+    for text in [key, chain_with_key, format!("Private-key-format: v1.3\nPrivateKey: {CANARY}\n")] {
+        write_private(&directory.join("target"), &text);
+        for command in ["cert crl", "title prove alice.names.example"] {
+            run(directory, &format!("{command} --cluster cluster.toml --state state --out target"))
+                .wrong("not overwritten");
+            assert_eq!(fs::read_to_string(directory.join("target")).unwrap(), text);
+        }
+    }
+}

@@ -7,7 +7,6 @@ mod public;
 mod request;
 mod revoke;
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -19,6 +18,7 @@ use self::request::Request;
 use super::cluster::{absolute_name, authority_file};
 use super::operation::{Accepted, Done, Owner, OwnerArgs, local_time};
 use super::output::{Exit, Failure, Report, date};
+use super::replacement::Replacement;
 use crate::limits::MAX_CERTIFICATE_DAYS;
 use torrens_client::input::{self, InputError};
 use torrens_client::{Client, Cluster};
@@ -277,48 +277,4 @@ impl TrustAnchor {
     fn chain(&self, certificate: &[u8]) -> String {
         to_pem(certificate) + &to_pem(self.issuer.as_ref().unwrap_or(&self.certificate))
     }
-}
-
-/// A file that takes the place of another only when it is whole.
-pub(super) struct Replacement {
-    place: PathBuf,
-    new: PathBuf,
-    done: bool,
-}
-
-impl Replacement {
-    pub(super) fn open(place: &Path) -> Result<Self, Failure> {
-        if place.is_dir() {
-            return Err(InputError::new(place, None, "is a directory").into());
-        }
-        let mut new = place.as_os_str().to_owned();
-        new.push(".new");
-        let new = PathBuf::from(new);
-        fs::write(&new, "").map_err(|error| cannot_write(place, &error))?;
-        Ok(Self { place: place.to_path_buf(), new, done: false })
-    }
-
-    pub(super) fn finish(self, text: &str) -> Result<(), Failure> {
-        self.finish_bytes(text.as_bytes())
-    }
-
-    pub(super) fn finish_bytes(mut self, bytes: &[u8]) -> Result<(), Failure> {
-        fs::write(&self.new, bytes)
-            .and_then(|()| fs::rename(&self.new, &self.place))
-            .map_err(|error| cannot_write(&self.place, &error))?;
-        self.done = true;
-        Ok(())
-    }
-}
-
-impl Drop for Replacement {
-    fn drop(&mut self) {
-        if !self.done {
-            let _ = fs::remove_file(&self.new);
-        }
-    }
-}
-
-fn cannot_write(file: &Path, error: &std::io::Error) -> Failure {
-    InputError::new(file, None, format!("cannot be written: {error}")).into()
 }

@@ -34,6 +34,7 @@ mod operator;
 pub mod output;
 mod pasted;
 mod registry;
+mod replacement;
 #[cfg(feature = "server")]
 mod replica;
 mod seams;

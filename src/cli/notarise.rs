@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use super::cert::Replacement;
 use super::cluster::{ClusterArgs, authority_file};
 use super::output::{Failure, Report, date};
+use super::replacement::Replacement;
 use torrens_core::time::Timestamp;
 
 #[derive(Debug, clap::Args)]

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::cert::Replacement;
 use super::cluster::{ClusterArgs, absolute_name, public_key};
 pub use super::draft::Draft;
 use super::output::{Exit, Failure, Report, date};
+use super::replacement::Replacement;
 use crate::limits;
 use torrens_client::came_too_late;
 pub use torrens_client::local_time;

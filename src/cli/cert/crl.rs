@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::Replacement;
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::operation::local_time;
 use crate::cli::output::{Failure, Report};
+use crate::cli::replacement::Replacement;
 use torrens_core::text::decode_lossy;
 use torrens_registry::ca::certificate::{from_pem, labelled};
 use torrens_registry::ca::crl::edition;

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::cli::cert::Replacement;
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::output::{Failure, Report};
+use crate::cli::replacement::Replacement;
 use crate::cli::verify;
 use torrens_client::receipt::check_name;
 use torrens_client::report::receipt::Subject;
