@@ -40,7 +40,11 @@ fn every_outcome_and_every_history_is_proven_by_a_file() {
     act("register", "bob", &[], "refused").refused("verify refused");
     let said = act("set", "alice", &["@ 300 A 192.0.2.1", "@ 300 TXT first"], "set").ok();
     assert!(said.contains("Published at alice.names.example. now:"), "{said}");
+    // `--not-transferred` compares whole seconds, so this change needs a second of its own.
+    let next_second = || std::thread::sleep(std::time::Duration::from_millis(1100));
+    next_second();
     let said = act("set", "alice", &["@ 300 TXT second"], "again").ok();
+    next_second();
     assert!(said.contains("192.0.2.1") && said.contains("second") && !said.contains("first"), "{said}");
     act("transfer", "alice", &["--to", &bob], "offered").ok();
     act("accept", "bob", &[], "accepted").ok();
