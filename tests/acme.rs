@@ -222,7 +222,7 @@ fn stock_clients_get_and_renew_certificates_while_one_replica_is_down_and_one_li
         ("example.org", "choose a name under names.example."),
         ("xn--a.alice.names.example", "xn--a starts with xn-- but is not valid Punycode"),
         ("a_b.alice.names.example", "letters, digits"),
-        ("192.0.2.1", "number"),
+        ("192.0.2.1", "the last label is numeric"),
     ] {
         let lego = format!("--accept-tos --email a@example.org --domains {name} --path lego --http --http.port :0");
         let refused = clients.run("lego", &format!("--server {} {lego} run", clients.directory(2)));

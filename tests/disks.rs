@@ -167,7 +167,7 @@ fn foreign_shares_are_refused(bed: &Bed) {
     let swaps: [(&str, Swap); 5] = [
         ("coin share", |ours, theirs| ours.coin_share = theirs.coin_share),
         ("sealing share", |ours, theirs| ours.sealing_share = theirs.sealing_share),
-        ("head share", |ours, theirs| ours.head_share = theirs.head_share),
+        ("state root share", |ours, theirs| ours.head_share = theirs.head_share),
         ("RSA share", |ours, theirs| ours.rsa_share = theirs.rsa_share),
         ("secret share", |ours, theirs| ours.zone_shares = theirs.zone_shares),
     ];
