@@ -172,7 +172,7 @@ fn a_label_of_a_registry_has_thousands_of_delegations_beneath_it_and_one_with_to
     let too_many = transferred(&delegations(10, 22_000)).unwrap_err();
     let ContentError::LabelTooLarge(LabelTooLarge { label, rrsets, .. }) = &too_many else { panic!("{too_many}") };
     assert_eq!((label, *rrsets), (&name("co.example."), 33_000));
-    assert!(too_many.to_string().contains("serve co.example. as a zone of its own"), "{too_many}");
+    assert!(too_many.to_string().contains("serve co.example. from the primary as a zone of its own"), "{too_many}");
     // Whoever votes for it all the same is refused, too.
     let changes = Changes::between(&directory, &delegations(10, 22_000));
     let judged = directory.judge_changes(&zone, &changes, None).map(|update| update.serial());
