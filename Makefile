@@ -39,7 +39,7 @@ SCENARIOS ?= 2000
 OLD_RELEASE := 5139d82
 COMPAT_PORT_BASE ?= 25000
 
-.PHONY: help setup demo build release deb test compat compat-fixture simulate twins mutants golden lint bench compare
+.PHONY: help setup demo build release deb test debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
 
 help:
 	@sed -n '/^SHELL/q; s/^# //p' Makefile
@@ -82,8 +82,10 @@ test: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
 	cargo test $(TESTS)
 
 # Selecting a test gives the dependencies the same features as in `make test`, so that they are compiled only once.
-compat: setup $(PYTHON)/ready
+debug-binary: setup
 	cargo build --bin torrens --test allocations
+
+compat: debug-binary $(PYTHON)/ready
 	old=$$(tests/compat/build_release.sh $(OLD_RELEASE)) && \
 	  $(PYTHON)/bin/python -B tests/compat/upgrade.py "$$old" $(TARGET_DIR)/debug/torrens $(COMPAT_PORT_BASE)
 
@@ -101,12 +103,12 @@ $(SECURITY_KEY)/ready: Makefile | setup
 	cd $(SECURITY_KEY) && apt-get download -q openssh-tests && dpkg -x openssh-tests_*.deb . && rm openssh-tests_*.deb
 	touch $@
 
-# One simulation run per seed, in virtual time. Uses the same debug build as `make test`.
-simulate: setup
-	cargo run --quiet -- simulate --seed $(SEED) --seeds $(SEEDS)
+# One simulation run per seed, in virtual time.
+simulate: debug-binary
+	$(TARGET_DIR)/debug/torrens simulate --seed $(SEED) --seeds $(SEEDS)
 
-twins: setup
-	cargo run --quiet -- simulate --twins --seed $(SEED) --count $(SCENARIOS)
+twins: debug-binary
+	$(TARGET_DIR)/debug/torrens simulate --twins --seed $(SEED) --count $(SCENARIOS)
 
 # Prints a line for each detected bug. `src/core/mutants.rs` explains how to select a subset.
 mutants: setup
@@ -124,7 +126,7 @@ lint: setup
 	RUSTDOCFLAGS="-D warnings -A rustdoc::private_intra_doc_links" cargo doc --quiet --no-deps --document-private-items
 
 bench: setup
-	cargo bench
+	cargo bench -p torrens
 
 compare: release
 	/usr/bin/python3 -B benches/compare $(TARGET_DIR)/dist/torrens
