@@ -19,7 +19,7 @@ class Finalize(josepy.JSONObjectWithFields):
 
 
 class Client:
-    """One account that orders certificates for one name. `authorize(name, account_url)` runs before the first order."""
+    """One account that orders certificates for hosts under `name`. `authorize(name, account_url)` runs first."""
 
     def __init__(self, url, name, ca_file=True, authorize=None):
         warnings.simplefilter("ignore", DeprecationWarning)
@@ -31,13 +31,14 @@ class Client:
         account = self.acme.new_account(messages.NewRegistration.from_data(terms_of_service_agreed=True))
         if authorize:
             authorize(name, account.uri)
-        names = x509.SubjectAlternativeName([x509.DNSName(name)])
-        csr = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).add_extension(names, False)
-        self.csr = csr.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+        self.name = name
 
-    def order(self):
-        """Returns an order that is ready to be finalized."""
-        order = self.acme.new_order(self.csr.public_bytes(serialization.Encoding.PEM))
+    def order(self, host):
+        """Returns an order that is ready to be finalized, and its CSR."""
+        names = x509.SubjectAlternativeName([x509.DNSName(f"{host}.{self.name}")])
+        csr = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([])).add_extension(names, False)
+        csr = csr.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+        order = self.acme.new_order(csr.public_bytes(serialization.Encoding.PEM))
         for authorization in order.authorizations:
             if authorization.body.status == messages.STATUS_PENDING:
                 challenge = next(one for one in authorization.body.challenges if one.chall.typ == "http-01")
@@ -45,12 +46,12 @@ class Client:
             while authorization.body.status == messages.STATUS_PENDING:
                 time.sleep(POLL_SECONDS)
                 authorization, _ = self.acme.poll(authorization)
-        return order
+        return order, csr
 
-    def finalize(self, order):
+    def finalize(self, order, csr):
         """Returns the seconds until the chain arrives. The library's `finalize_order` would sleep for a second."""
         started = time.monotonic()
-        payload = Finalize(csr=self.csr.public_bytes(serialization.Encoding.DER))
+        payload = Finalize(csr=csr.public_bytes(serialization.Encoding.DER))
         state = self.acme._post(order.body.finalize, payload).json()
         while state["status"] != "valid":
             if state["status"] == "invalid":
@@ -61,7 +62,7 @@ class Client:
         seconds = time.monotonic() - started
         if (
             x509.load_pem_x509_certificate(chain).public_key().public_numbers()
-            != self.csr.public_key().public_numbers()
+            != csr.public_key().public_numbers()
         ):
             raise ValueError("the certificate is for a different key")
         return seconds

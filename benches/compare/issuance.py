@@ -14,7 +14,7 @@ import time
 from processes import HOST, TIMEOUT_SECONDS, Failure, Server, progress, require_free, run, testbed
 
 TOOLS = {"pebble": "pebble", "openssl": "openssl"}
-# Torrens allows 64 unexpired certificates per name.
+# Torrens allows certificates for 64 hosts per title.
 MAX_PER_CLIENT = 60
 
 
@@ -117,9 +117,9 @@ def work(pipe, url, name, count, settings):
         from acme_client import Client
 
         client = Client(url, name, **settings)
-        orders = [client.order() for _ in range(count)]
+        orders = [client.order(f"host{index}") for index in range(count)]
         pipe.send("ready")
         pipe.recv()
-        pipe.send([client.finalize(order) for order in orders])
+        pipe.send([client.finalize(*order) for order in orders])
     except Exception as error:
         pipe.send(Failure(f"ACME client for {name}: {error}"))
