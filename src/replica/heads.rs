@@ -38,7 +38,8 @@
 //! diverged through disk corruption or a bug. The replica stops immediately and serves nothing. It leaves its files
 //! unchanged and writes a marker that prevents a restart.
 
-#[cfg(test)]
+#[cfg(any(test, feature = "mutants"))]
+#[cfg_attr(not(test), allow(dead_code, unused_imports))]
 pub(super) mod tests;
 
 use std::collections::{BTreeMap, VecDeque};

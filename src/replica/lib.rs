@@ -147,7 +147,7 @@ pub struct Replica {
     verifier: Arc<dyn Verifier>,
     rng: ChaCha20Rng,
     /// What was executed since the start.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "mutants"))]
     commits: Vec<Commit>,
     /// The last block was empty because a quiet spell came before it.
     held_back: bool,
@@ -499,7 +499,7 @@ impl Replica {
             self.is_outdated = true;
             return vec![Effect::Outdated { rules }];
         }
-        #[cfg(test)]
+        #[cfg(any(test, feature = "mutants"))]
         self.commits.push(commit.clone());
         for digest in &executed.operations {
             let is_accepted = self.machine.accepted(digest);

@@ -138,7 +138,7 @@ impl Replica {
             round_at_tick: None,
             orders: BTreeMap::new(),
             is_outdated: false,
-            #[cfg(test)]
+            #[cfg(any(test, feature = "mutants"))]
             commits: Vec::new(),
         };
         for block in replica.order.unordered().cloned().collect::<Vec<_>>() {

@@ -29,6 +29,7 @@ pub mod limits;
 pub mod memory;
 #[cfg(feature = "rocksdb")]
 pub mod rocks;
+#[cfg_attr(not(feature = "rocksdb"), allow(dead_code))]
 mod schema;
 pub mod serve;
 #[cfg(test)]
@@ -118,6 +119,7 @@ pub enum Local {
 }
 
 impl Local {
+    #[cfg_attr(not(feature = "rocksdb"), allow(dead_code))]
     fn key(self) -> &'static [u8] {
         match self {
             Self::Head => b"head",

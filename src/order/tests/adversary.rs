@@ -416,7 +416,7 @@ fn nobody_can_claim_blocks_that_the_asker_never_made() {
 }
 
 /// One liar kept a replica that had lost its disk silent for ever, by claiming a round that nobody reaches.
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_claimed_round_that_the_graph_does_not_prove_counts_for_nothing() {
     let keys = keys();
     let mut startup = keys.fresh(r(0)).begin_start(None, [9; 32]);

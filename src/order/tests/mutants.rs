@@ -1,4 +1,6 @@
 //! Runs of the order alone in which planted bugs ([`torrens_core::mutants`]) are looked for: the ordinary ones.
+//!
+//! `torrens_sim` calls these from outside the crate, so a test that is listed here needs `#[cfg_attr(test, test)]`.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

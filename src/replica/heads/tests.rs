@@ -118,7 +118,7 @@ fn heads_are_half_as_many_while_much_is_executed() {
 }
 
 /// Or a corrupt replica that keeps rounds going with blocks that do nothing would fill the disks.
-#[test]
+#[cfg_attr(test, test)]
 pub fn many_rounds_make_a_checkpoint_due_though_nothing_changes() {
     let mut schedule = Schedule::default();
     let at = |round| Progress { height: round, agreed_time: Timestamp(1000 * round), position: 0, round };

@@ -46,7 +46,7 @@ fn faults(effects: &[Effect]) -> u32 {
     effects.iter().filter(|effect| matches!(effect, Effect::Fault { .. })).count() as u32
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_peer_that_floods_junk_is_not_heard_until_the_next_tick_and_then_asked_for_what_it_has() {
     let mut world = quiet_world();
     let junk = junk(&world, 200);
@@ -66,7 +66,7 @@ pub fn a_peer_that_floods_junk_is_not_heard_until_the_next_tick_and_then_asked_f
 }
 
 /// Each costs a pairing, of which a core does two hundred a second.
-#[test]
+#[cfg_attr(test, test)]
 pub fn who_sends_heads_that_nobody_signed_is_heard_ever_more_seldom() {
     let mut world = quiet_world();
     let replica = world.replica_mut(0);
@@ -108,7 +108,7 @@ pub fn block_of_liar(world: &World, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Each is checked by everybody, and its outcome remembered for an hour.
-#[test]
+#[cfg_attr(test, test)]
 pub fn refused_operations_cost_who_carries_them() {
     let mut world = World::new(0, &[0, 1, 2]);
     world.run_until_quiet();
@@ -131,7 +131,7 @@ pub fn refused_operations_cost_who_carries_them() {
 
 /// Nobody is refused for changes that are large. But a commit is executed as a whole, and correct replicas propose one
 /// at a time.
-#[test]
+#[cfg_attr(test, test)]
 pub fn of_large_operations_in_one_block_no_more_are_executed_than_a_correct_replica_proposes() {
     let mut world = World::new(0, &[0, 1, 2]);
     world.run_until_quiet();
@@ -175,7 +175,7 @@ pub fn refused_operations_of_strangers_do_not_make_others_doubt_who_carries_them
 }
 
 /// Everybody stored a megabyte a round for it, and had time for little else.
-#[test]
+#[cfg_attr(test, test)]
 pub fn who_fills_its_blocks_with_junk_is_a_slow_author() {
     let mut world = World::new(0, &[0, 1, 2]);
     world.run_until_quiet();
@@ -200,7 +200,7 @@ fn served(replica: &mut Replica, refs: &[BlockRef], times: u32) -> u32 {
     (0..times).map(|_| replica.receive(LIAR, fetch.clone()).len() as u32).sum()
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn requests_for_blocks_are_served_within_an_allowance() {
     let mut world = quiet_world();
     let replica = world.replica_mut(0);
@@ -273,7 +273,7 @@ fn twins() -> [Vec<u8>; 2] {
     })
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn equivocation_is_said_once_also_across_restarts_and_its_proof_is_kept() {
     let twins = twins();
     let mut world = World::new(0, &[0, 1, 2]);

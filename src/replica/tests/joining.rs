@@ -116,7 +116,7 @@ fn a_head_that_was_due_when_all_were_cut_is_signed_after_the_restart() {
     }
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_replica_far_behind_copies_the_state_and_its_rows_are_a_veterans_ever_after() {
     let (mut world, mut alice) = with_one_that_copies();
     world.start(3);
@@ -131,7 +131,7 @@ pub fn a_replica_far_behind_copies_the_state_and_its_rows_are_a_veterans_ever_af
     assert_eq!((world.joined, world.faults.as_slice()), (1, [].as_slice()));
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_replica_that_lost_its_disk_joins_under_its_old_name() {
     let (mut world, mut alice) = with_one_left_behind(7);
     world.lose_disk(3);
@@ -222,7 +222,7 @@ fn lying_server(lie: Lie) -> Corrupt {
 }
 
 /// The copy comes from the others. What else a server may send is tried in `replica::sync`.
-#[test]
+#[cfg_attr(test, test)]
 pub fn one_lying_server_is_given_up_and_the_copy_is_not() {
     for lie in [Lie::OldHeads, Lie::UnsignedHeads, Lie::Manifest, Lie::Rows] {
         let (mut world, mut alice) = with_one_that_copies();

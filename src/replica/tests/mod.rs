@@ -15,6 +15,7 @@ mod outcomes;
 mod policies;
 mod registry;
 mod reload;
+#[cfg(test)]
 mod revocation;
 mod rules;
 mod scenarios;

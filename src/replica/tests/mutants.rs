@@ -1,5 +1,7 @@
 //! Scenarios of whole replicas in which planted bugs ([`torrens_core::mutants`]) are looked for: those of this directory, each
 //! with its own claims.
+//!
+//! `torrens_sim` calls these from outside the crate, so a test that is listed here needs `#[cfg_attr(test, test)]`.
 
 use super::fixture::fixture;
 use super::{hostile, joining, outcomes, scenarios, sealed, versions};

@@ -42,7 +42,7 @@ fn order(world: &mut World, all: &[(Digest, Vec<u8>, Kind)]) {
 
 /// A replica had an operation ordered in the first round, at agreed time zero: it was refused as valid for too long,
 /// and accepted when that was forgotten, an hour or a moment later.
-#[test]
+#[cfg_attr(test, test)]
 pub fn an_operation_has_one_outcome_whenever_it_is_ordered_again() {
     let open = |bytes: Vec<u8>| {
         let (zone, title, previous) = (Name::root(), Name::root(), Digest::ZERO);

@@ -64,7 +64,7 @@ fn sealed_operations_are_executed_with_one_replica_silent() {
     }
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn nothing_after_a_sealed_operation_is_executed_before_it() {
     for seed in 0..4 {
         let mut world = World::new(seed, &[0, 1, 2, 3]);
@@ -83,7 +83,7 @@ pub fn nothing_after_a_sealed_operation_is_executed_before_it() {
     }
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn an_envelope_that_waits_when_all_are_cut_is_opened_after_the_restart() {
     for seed in 0..6 {
         let mut world = World::new(seed, &[0, 1, 2]);
@@ -173,7 +173,7 @@ fn an_operation_that_comes_sealed_and_open_is_executed_once() {
     }
 }
 
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_tampered_envelope_is_refused_on_admission() {
     let sound = sealed(&Owner::new("alice").act(Action::Register), 5);
     assert!(admission::check_envelope(&sound).is_ok());
@@ -284,7 +284,7 @@ fn first_carrier(world: &World, digest: &Digest) -> ReplicaId {
 
 /// Promise 4: it sees every message, copies the envelope, has the copy ordered first and reads each share at once. In
 /// half of the runs the replica that holds the envelope is slower than all others.
-#[test]
+#[cfg_attr(test, test)]
 pub fn who_reads_everything_and_orders_first_cannot_take_a_sealed_name() {
     let (mut first, mut read) = (0, 0);
     for seed in 0..8 {

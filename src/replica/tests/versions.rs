@@ -107,7 +107,7 @@ pub fn the_first_version_of_a_large_zone_grows_over_restarts_and_is_shown_whole(
 
 /// Anyone could freeze a zone: a version took all that had gathered, and with 150 free names and a change of 20 kB to
 /// each it had 150,000 signatures. An honest change was served after 133 seconds instead of 0.05.
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_small_change_rides_in_the_next_version_whatever_others_queue() {
     let mut world = World::new(0, &[0, 1, 2, 3]);
     world.run_until_quiet();
@@ -177,7 +177,7 @@ pub fn a_small_change_is_shown_as_soon_as_ever_while_large_ones_are_signed() {
 }
 
 /// Small changes go first, but not for ever.
-#[test]
+#[cfg_attr(test, test)]
 pub fn a_large_change_is_shown_though_smaller_ones_keep_coming() {
     const SMALL: usize = 40;
     let mut world = World::new(1, &[0, 1, 2, 3]);
@@ -272,7 +272,7 @@ pub fn a_corrupt_replica_uses_up_its_own_share_only_and_has_nobody_refused_for_i
 }
 
 /// It was proposed again and again, its carrier paid each time until others doubted it, and rounds went on for an hour.
-#[test]
+#[cfg_attr(test, test)]
 pub fn what_there_is_no_room_for_waits_in_silence_until_a_place_comes_free() {
     let mut world = World::of_small_zone(0, &[0, 1, 2, 3]);
     world.run_until_quiet();
