@@ -35,6 +35,7 @@ pub struct Args {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let client = self.cluster.client()?;
+        let new = Replacement::open(&self.out)?;
         let list = client.revocation_list(local_time()).await?;
         let before = fs::read(&self.out).ok().and_then(|bytes| from_pem(&decode_lossy(&bytes), &[LABEL]));
         if before
@@ -45,7 +46,6 @@ impl Args {
                 format!("the replicas returned an older CRL than {}; the file was not changed", self.out.display());
             return Err(Failure::NotConfirmed(why));
         }
-        let new = Replacement::open(&self.out)?;
         let of_root = client.cluster().issuer.as_ref().map(|issuer| labelled(LABEL, &issuer.root_list));
         new.finish(&(labelled(LABEL, &list) + &of_root.unwrap_or_default()))?;
         let file = self.out.display();
