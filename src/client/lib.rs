@@ -20,9 +20,9 @@
 //! This example looks up a name's owner and saves a receipt that proves it:
 //!
 //! ```no_run
-//! use torrens::client::{Client, Cluster, seen::Seen};
-//! use torrens::http::report::receipt::Subject;
-//! use torrens::zone::name::Name;
+//! use torrens_client::{Client, Cluster, seen::Seen};
+//! use torrens_client::report::receipt::Subject;
+//! use torrens_zone::name::Name;
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let cluster = Cluster::load("cluster.toml".as_ref())?;
