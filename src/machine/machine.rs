@@ -26,6 +26,7 @@
 
 mod accounts;
 mod expiring;
+mod issuing;
 mod operations;
 mod orders;
 mod revoking;

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use super::{Executed, Machine, Moment, since_rules};
 use crate::limits::{
-    CERTIFICATE_DAYS, CERTIFICATE_VALIDITY_S, COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_CREDITED,
-    MAX_DOUBTFUL_OPERATIONS, MAX_OPERATION, SAME_TIME_COMMITS,
+    COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_CREDITED, MAX_DOUBTFUL_OPERATIONS, MAX_OPERATION, SAME_TIME_COMMITS,
 };
 use crate::sealed::Ticket;
 use torrens_core::committee::ReplicaId;
@@ -15,24 +14,17 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
-use torrens_registry::ca::{self, Issuable};
-use torrens_registry::directory::apply::{Applied, CertificateRequest, Change};
+use torrens_registry::directory::apply::{Applied, Change};
 use torrens_registry::directory::decide::{admit, decide, read};
 use torrens_registry::directory::operation::{SignedOperation, VerifiedOperation};
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{
-    NotUpgraded, WITH_ACME, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_REVOCATION, WITH_SIG0, WITH_UNPROVEN_SHARES,
-    WITH_WHOLE_WEEKS,
-};
+use torrens_registry::directory::rules::{NotUpgraded, WITH_ACME, WITH_CHALLENGES, WITH_REVOCATION, WITH_SIG0};
 use torrens_registry::directory::terms::change::{ApprovedTerms, TermsChange};
 use torrens_registry::directory::title::HistoryEntry;
 use torrens_registry::directory::update::SignedUpdate;
 use torrens_registry::protocol::envelope::operation_of;
 use torrens_registry::protocol::outcome::{self, Accepted, Outcome};
 use torrens_registry::protocol::progress::Progress;
-use torrens_registry::protocol::uses_of;
-use torrens_registry::signing::KeyId;
-use torrens_zone::name::Name;
 
 impl Machine {
     /// Executes what was in an envelope. Its outcome is kept under both digests: that of the operation, which its owner
@@ -320,44 +312,5 @@ impl Machine {
         let position = self.progress.position + 1;
         let zone = self.zones.get_mut(&applied.zone).expect("titles lie in zones of the genesis");
         zone.gather(&self.directory, &applied.title, position, applied.dirty)
-    }
-
-    /// The certificate that an owner asks for, likewise.
-    pub(super) fn asked(&self, asked: &CertificateRequest, coin: &CoinValue) -> Result<Issuable, Refusal> {
-        let CertificateRequest { title, names, public_key, days, side, .. } = asked;
-        let title_expires = self.directory.title(title).and_then(|title| title.published_until());
-        let uses = side.map(uses_of);
-        self.certificate(&ca::Request { title, names, public_key, days: *days, uses, title_expires }, coin)
-    }
-
-    /// The certificate that is asked for at the next position, if the title may have one more.
-    pub(super) fn certificate(&self, request: &ca::Request, coin: &CoinValue) -> Result<Issuable, Refusal> {
-        let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
-        let rules = self.rules.in_force();
-        self.certificates.check((request.title, request.names), now, &self.revocations, rules)?;
-        self.certificates.check_room(request.title, rules)?;
-        let place = ca::Place { coin: &coin.0, position, agreed_time: now };
-        let usual = (rules >= WITH_WHOLE_WEEKS).then_some(CERTIFICATE_DAYS);
-        let request = ca::Request { days: request.days.or(usual), ..*request };
-        let issued = ca::issue(&self.authority, &request, &place);
-        issued.map_err(|error| Refusal::NotIssued { reason: error.frozen_text() })
-    }
-
-    /// Opens the task that signs it.
-    pub(super) fn have_signed(&mut self, issuable: Issuable, title: Name, executed: &mut Executed) {
-        let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
-        let expires = if self.rules.in_force() >= WITH_LONG_LIVES {
-            Timestamp(issuable.not_after().0 + 1000)
-        } else {
-            Timestamp(now.0.saturating_add(1000 * CERTIFICATE_VALIDITY_S))
-        };
-        let to_be_signed = issuable.into_tbs();
-        let task = if self.rules.in_force() >= WITH_UNPROVEN_SHARES {
-            self.scheduler.open_unproven(to_be_signed.clone())
-        } else {
-            self.scheduler.open(KeyId::Authority, to_be_signed.clone())
-        };
-        let task = task.expect("the scheduler was made with the authority's key");
-        executed.rows.push(self.certificates.wait(position, title, expires, task, to_be_signed));
     }
 }

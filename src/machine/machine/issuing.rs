@@ -1,0 +1,54 @@
+//! Builds certificates and queues them for threshold signing.
+
+use super::{Executed, Machine};
+use crate::limits::{CERTIFICATE_DAYS, CERTIFICATE_VALIDITY_S};
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::{self, Issuable};
+use torrens_registry::directory::apply::CertificateRequest;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{WITH_LONG_LIVES, WITH_UNPROVEN_SHARES, WITH_WHOLE_WEEKS};
+use torrens_registry::protocol::uses_of;
+use torrens_registry::signing::KeyId;
+use torrens_zone::name::Name;
+
+impl Machine {
+    /// The certificate that an owner asks for, likewise.
+    pub(super) fn asked(&self, asked: &CertificateRequest, coin: &CoinValue) -> Result<Issuable, Refusal> {
+        let CertificateRequest { title, names, public_key, days, side, .. } = asked;
+        let title_expires = self.directory.title(title).and_then(|title| title.published_until());
+        let uses = side.map(uses_of);
+        self.certificate(&ca::Request { title, names, public_key, days: *days, uses, title_expires }, coin)
+    }
+
+    /// The certificate that is asked for at the next position, if the title may have one more.
+    pub(super) fn certificate(&self, request: &ca::Request, coin: &CoinValue) -> Result<Issuable, Refusal> {
+        let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
+        let rules = self.rules.in_force();
+        self.certificates.check((request.title, request.names), now, &self.revocations, rules)?;
+        self.certificates.check_room(request.title, rules)?;
+        let place = ca::Place { coin: &coin.0, position, agreed_time: now };
+        let usual = (rules >= WITH_WHOLE_WEEKS).then_some(CERTIFICATE_DAYS);
+        let request = ca::Request { days: request.days.or(usual), ..*request };
+        let issued = ca::issue(&self.authority, &request, &place);
+        issued.map_err(|error| Refusal::NotIssued { reason: error.frozen_text() })
+    }
+
+    /// Opens the task that signs it.
+    pub(super) fn have_signed(&mut self, issuable: Issuable, title: Name, executed: &mut Executed) {
+        let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
+        let expires = if self.rules.in_force() >= WITH_LONG_LIVES {
+            Timestamp(issuable.not_after().0 + 1000)
+        } else {
+            Timestamp(now.0.saturating_add(1000 * CERTIFICATE_VALIDITY_S))
+        };
+        let to_be_signed = issuable.into_tbs();
+        let task = if self.rules.in_force() >= WITH_UNPROVEN_SHARES {
+            self.scheduler.open_unproven(to_be_signed.clone())
+        } else {
+            self.scheduler.open(KeyId::Authority, to_be_signed.clone())
+        };
+        let task = task.expect("the scheduler was made with the authority's key");
+        executed.rows.push(self.certificates.wait(position, title, expires, task, to_be_signed));
+    }
+}
