@@ -57,6 +57,16 @@ impl Client {
         self.read(format!("/v1/titles/{}", escaped(name)), Some).await
     }
 
+    /// Like [`Self::title`], but with only the records at `owners`. Pass none to get the title's keys and sequence number.
+    pub async fn title_at(&self, name: &Name, owners: &[Name]) -> Result<Agreed<Option<TitleReport>>, NotConfirmed> {
+        let mut agreed = self.title(name).await?;
+        let owners: BTreeSet<String> = owners.iter().map(Name::to_string).collect();
+        if let Some(title) = &mut agreed.body {
+            title.records.retain(|line| line.split_whitespace().next().is_some_and(|owner| owners.contains(owner)));
+        }
+        Ok(agreed)
+    }
+
     /// The newest operations on the title, of those with a sequence number below `before`.
     pub async fn history(
         &self,

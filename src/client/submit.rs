@@ -29,6 +29,7 @@ use crate::report::{OutcomeReport, Received};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::directory::quota::change::SignedChange;
 use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::protocol::envelope;
 use torrens_registry::protocol::rank::{rank, turn_of};
@@ -89,6 +90,13 @@ impl Client {
     /// Submits other terms of registration for a zone, as a quorum of its operators approved.
     pub async fn change_terms(&self, approved: &ApprovedTerms) -> Result<Submission, NotConfirmed> {
         let bytes = Bytes::from(approved.to_bytes());
+        let digest = SignedOperation::digest_of_bytes(&bytes);
+        self.carry(bytes, digest, digest, "/v1/operations").await
+    }
+
+    /// Submits a change to the quota of a zone or a title.
+    pub async fn change_quota(&self, change: &SignedChange) -> Result<Submission, NotConfirmed> {
+        let bytes = Bytes::from(change.to_bytes());
         let digest = SignedOperation::digest_of_bytes(&bytes);
         self.carry(bytes, digest, digest, "/v1/operations").await
     }

@@ -29,6 +29,7 @@ mod expiring;
 mod issuing;
 mod operations;
 mod orders;
+mod requests;
 mod revoking;
 mod room;
 mod snapshot;
@@ -68,7 +69,9 @@ use torrens_registry::ca;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::delays::{AllDelays, DELAYS_ROW};
 use torrens_registry::directory::primary::ZoneSource;
-use torrens_registry::directory::rules::{self, RULES_ROW, Rules, WITH_BEACONS, WITH_FALSE_ENVELOPES_HELD_AGAINST};
+use torrens_registry::directory::rules::{
+    self, RULES_ROW, Rules, WITH_BEACONS, WITH_FALSE_ENVELOPES_HELD_AGAINST, WITH_QUOTAS,
+};
 use torrens_registry::directory::state::ZONES_ROW;
 use torrens_registry::directory::terms::{AllTerms, TERMS_ROW};
 use torrens_registry::protocol::envelope::digest_of_bytes;
@@ -83,6 +86,8 @@ pub use self::accounts::check_challenge;
 #[doc(hidden)]
 pub use self::orders::since_rules;
 pub use self::orders::{judge_account, not_allowed};
+#[doc(hidden)]
+pub use self::requests::Request;
 pub use self::snapshot::Snapshot;
 
 // Deprecated paths from release e43a5b6.
@@ -183,6 +188,9 @@ impl Machine {
         directory.set_terms(genesis.terms());
         directory.set_delays(genesis.delays());
         directory.set_policies(genesis.policies());
+        for zone in genesis.zones.iter().filter(|_| genesis.rules >= WITH_QUOTAS) {
+            rows.extend(zone.quota().map(|quota| directory.begin_quota(&zone.apex, quota)));
+        }
         rows.extend(directory.begin_terms(genesis.created));
         let mut machine = Self::with(genesis, directory)?;
         machine.progress.agreed_time = genesis.created;
@@ -263,6 +271,7 @@ impl Machine {
         let mut policies = genesis.policies();
         policies.load(&table(Table::Policy)).map_err(|_| missing("policies"))?;
         directory.load_beacons(&table(Table::Beacon)).map_err(|_| missing("beacons"))?;
+        directory.load_quotas(&meta).ok_or_else(|| missing("quotas"))?;
         directory.set_policies(policies);
         let mut machine = Self::with(genesis, directory)?;
         machine.progress = codec::decode(progress, MAX_META_ROW).map_err(|_| missing("progress"))?;

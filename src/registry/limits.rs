@@ -173,6 +173,21 @@ pub const MAX_ANNOUNCED_TERMS: usize = 8;
 /// Used invitations forgotten in one commit when they have ended: less than a millisecond.
 pub const MAX_INVITATIONS_FORGOTTEN: usize = 256;
 
+// --- Quotas ---
+
+/// Default RRsets per title in a zone where anyone may register: several each for a few hundred hosts.
+pub const OPEN_ZONE_RRSETS: u32 = 4096;
+/// Default sets of names with a valid certificate, per title, in such a zone.
+pub const OPEN_ZONE_CERTIFICATES: u32 = 1000;
+/// Default RRsets per title in other zones and in testbeds: ten each for 10,000 hosts.
+pub const MANAGED_ZONE_RRSETS: u32 = 100_000;
+/// Default sets of names with a valid certificate, per title, in those zones: two each for 10,000 hosts.
+pub const MANAGED_ZONE_CERTIFICATES: u32 = 20_000;
+/// Upper bound on either quota. A title of this size takes gigabytes of memory on every replica.
+pub const MAX_QUOTA: u32 = 1_000_000;
+/// Bytes of owner names and RDATA that a title may have for each RRset in its quota.
+pub const QUOTA_BYTES_PER_RRSET: usize = 128;
+
 // --- HTTP ---
 
 /// Bytes of a name as strangers write it, in UTF-8 or with each byte as `\\DDD`: what is longer takes long to convert.

@@ -3,13 +3,17 @@
 //! is executed, with a position in the order; but for what a name costs, or strangers would have all replicas look at
 //! what is not paid for. An upgrade of the rules is judged by those in force.
 
+mod released;
+
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use self::released::Content;
 use super::pool::{Kind, Place};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
-use torrens_machine::machine::since_rules;
+use torrens_machine::machine::{Request, since_rules};
 use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
 use torrens_registry::ca::time_stamp;
 use torrens_registry::directory::operation::{Operation, SignedOperation, VerifiedOperation};
@@ -29,11 +33,11 @@ use torrens_zone::name::Name;
 pub struct Submission {
     digest: Digest,
     bytes: Arc<[u8]>,
-    content: Content,
+    content: Subject,
 }
 
 #[derive(Clone, Debug)]
-pub enum Content {
+pub(crate) enum Subject {
     Operation(Box<VerifiedOperation>),
     Envelope(Box<Envelope>),
     /// Of the rules.
@@ -52,9 +56,10 @@ pub enum Content {
     TimeStamp(Box<time_stamp::Request>),
     /// Of records, by DNS.
     Update(Box<SignedUpdate>),
+    Request(Box<Request>),
 }
 
-impl Content {
+impl Subject {
     pub(super) fn kind(&self) -> Kind {
         match self {
             Self::Operation(verified) => {
@@ -75,6 +80,9 @@ impl Content {
             Self::Response(response) => Kind::Operation { valid_until: response.authorization.until, place: nowhere() },
             Self::KeyChange(change) => Kind::Operation { valid_until: change.place.until, place: nowhere() },
             Self::TimeStamp(request) => Kind::Operation { valid_until: request.until, place: nowhere() },
+            Self::Request(request) => {
+                Kind::Operation { valid_until: request.valid_until().unwrap_or(Timestamp(u64::MAX)), place: nowhere() }
+            }
             Self::Update(update) => {
                 let place = Place { zone: update.zone().clone(), ..nowhere() };
                 Kind::Operation { valid_until: update.valid_until(), place }
@@ -98,14 +106,14 @@ impl Submission {
     /// The title that it is on, if that can be read, and until when it is valid.
     pub fn title(&self) -> Option<(Name, Timestamp)> {
         match &self.content {
-            Content::Operation(verified) => {
+            Subject::Operation(verified) => {
                 let operation = verified.operation();
                 Some((operation.title.clone(), operation.valid_until))
             }
-            Content::Update(update) => Some((update.title()?, update.valid_until())),
-            Content::Envelope(_) | Content::Upgrade | Content::Terms(_) => None,
-            Content::Order(_) | Content::Revocation(_) | Content::TimeStamp(_) => None,
-            Content::Response(_) | Content::KeyChange(_) => None,
+            Subject::Update(update) => Some((update.title()?, update.valid_until())),
+            Subject::Envelope(_) | Subject::Upgrade | Subject::Terms(_) => None,
+            Subject::Order(_) | Subject::Revocation(_) | Subject::TimeStamp(_) => None,
+            Subject::Response(_) | Subject::KeyChange(_) | Subject::Request(_) => None,
         }
     }
 
@@ -113,7 +121,7 @@ impl Submission {
         &self.bytes
     }
 
-    pub(super) fn content(&self) -> &Content {
+    pub(super) fn content(&self) -> &Subject {
         &self.content
     }
 }
@@ -124,13 +132,13 @@ pub fn check(bytes: &[u8], rules: &Rules, directory: &Directory, now: Timestamp)
     if let Some(upgrade) = rules.read(bytes) {
         upgrade?;
         let digest = SignedOperation::digest_of_bytes(bytes);
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::Upgrade });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Upgrade });
     }
     if Finalization::is_meant(bytes) {
         since(WITH_ACME, rules)?;
         let (digest, finalization) = (SignedOperation::digest_of_bytes(bytes), Finalization::read(bytes)?);
         since(since_rules(&finalization), rules)?;
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::Order(Box::new(finalization)) });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Order(Box::new(finalization)) });
     }
     if Revocation::is_meant(bytes) {
         since(WITH_REVOCATION, rules)?;
@@ -138,33 +146,38 @@ pub fn check(bytes: &[u8], rules: &Rules, directory: &Directory, now: Timestamp)
         if revocation.key().is_some() {
             since(WITH_CHALLENGES, rules)?;
         }
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::Revocation(Box::new(revocation)) });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Revocation(Box::new(revocation)) });
     }
     if ChallengeResponse::is_meant(bytes) {
         since(WITH_CHALLENGES, rules)?;
         let (digest, response) = (SignedOperation::digest_of_bytes(bytes), ChallengeResponse::read(bytes)?);
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::Response(Box::new(response)) });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Response(Box::new(response)) });
     }
     if KeyChange::is_meant(bytes) {
         since(WITH_CHALLENGES, rules)?;
         let (digest, change) = (SignedOperation::digest_of_bytes(bytes), KeyChange::read(bytes)?);
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::KeyChange(Box::new(change)) });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::KeyChange(Box::new(change)) });
     }
     if time_stamp::Request::is_meant(bytes) {
         since(WITH_TIME_STAMPS, rules)?;
         let request = time_stamp::Request::read(bytes).ok_or(Refusal::Malformed)?;
         let digest = SignedOperation::digest_of_bytes(bytes);
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::TimeStamp(Box::new(request)) });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::TimeStamp(Box::new(request)) });
     }
     if SignedUpdate::is_meant(bytes) {
         since(WITH_SIG0, rules)?;
         return check_update(SignedUpdate::read(bytes)?, bytes, directory);
     }
+    if let Some(version) = Request::since_rules(bytes) {
+        since(version, rules)?;
+        let (digest, request) = (SignedOperation::digest_of_bytes(bytes), Request::read(bytes, rules, directory)?);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Request(Box::new(request)) });
+    }
     if let Some(version) = ApprovedTerms::since_rules(bytes) {
         since(version, rules)?;
         let (change, _) = ApprovedTerms::read(bytes, rules)?;
         let digest = SignedOperation::digest_of_bytes(bytes);
-        return Ok(Submission { digest, bytes: bytes.into(), content: Content::Terms(Box::new(change)) });
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Terms(Box::new(change)) });
     }
     let signed = decide::read(bytes, NEWEST)?;
     since(signed.since_rules(), rules)?;
@@ -176,13 +189,13 @@ pub fn check(bytes: &[u8], rules: &Rules, directory: &Directory, now: Timestamp)
         decide::pass::check(directory, zone, &signed.operation, &signers, now, rules.in_force())?;
     }
     let verified = decide::verify(signed)?;
-    Ok(Submission { digest: verified.digest(), bytes: bytes.into(), content: Content::Operation(Box::new(verified)) })
+    Ok(Submission { digest: verified.digest(), bytes: bytes.into(), content: Subject::Operation(Box::new(verified)) })
 }
 
 /// The same for an update, which was read from these bytes. Whose key it is signed with, the state alone says.
 pub fn check_update(update: SignedUpdate, bytes: &[u8], directory: &Directory) -> Result<Submission, AdmissionError> {
     update.signer(directory).map_err(AdmissionError::NotByOwner)?;
-    Ok(Submission { digest: update.digest(), bytes: bytes.into(), content: Content::Update(Box::new(update)) })
+    Ok(Submission { digest: update.digest(), bytes: bytes.into(), content: Subject::Update(Box::new(update)) })
 }
 
 /// Whether rules of this version are in force.
@@ -194,5 +207,5 @@ fn since(version: u16, rules: &Rules) -> Result<(), AdmissionError> {
 /// that was changed on its way, is refused. Takes milliseconds.
 pub fn check_envelope(bytes: &[u8]) -> Result<Submission, AdmissionError> {
     let envelope = envelope::check(bytes)?;
-    Ok(Submission { digest: envelope.digest, bytes: bytes.into(), content: Content::Envelope(Box::new(envelope)) })
+    Ok(Submission { digest: envelope.digest, bytes: bytes.into(), content: Subject::Envelope(Box::new(envelope)) })
 }

@@ -69,7 +69,7 @@ pub use self::effect::{Effect, Usage};
 pub use self::fetching::BlocksAnswer;
 pub use self::starting::{Absence, Parts};
 
-use self::admission::{Content, Submission};
+use self::admission::{Subject, Submission};
 use self::allowance::Allowances;
 use self::heads::{Heads, SignedHead};
 use self::message::PeerMessage;
@@ -180,10 +180,10 @@ impl Replica {
             return Err(AdmissionError::GrowsTooFast);
         }
         self.check_of_strangers(submission)?;
-        if let Content::Envelope(envelope) = submission.content() {
+        if let Subject::Envelope(envelope) = submission.content() {
             self.machine.sealed_mut().checked_on_admission(envelope);
         }
-        if let Content::Operation(verified) = submission.content()
+        if let Subject::Operation(verified) = submission.content()
             && submission.bytes().len() < LARGE_OPERATION
         {
             self.machine.admitted_mut().remember(verified);
@@ -197,16 +197,16 @@ impl Replica {
     fn has_room(&self, submission: &Submission) -> bool {
         let now = self.clock.max(self.machine.progress().agreed_time);
         match submission.content() {
-            Content::Operation(verified) => {
+            Subject::Operation(verified) => {
                 let others = self.pool.growing(&verified.operation().zone);
                 self.machine.has_room_beside(others, self.me, verified, now)
             }
-            Content::Envelope(_) => self.machine.has_room_for_sealed(self.me, now),
-            Content::Update(update) => {
+            Subject::Envelope(_) => self.machine.has_room_for_sealed(self.me, now),
+            Subject::Update(update) => {
                 self.machine.has_room_for_update(self.pool.growing(update.zone()), self.me, update, now)
             }
-            Content::Upgrade | Content::Terms(_) | Content::Order(_) => true,
-            Content::Revocation(_) | Content::Response(_) | Content::KeyChange(_) | Content::TimeStamp(_) => true,
+            Subject::Upgrade | Subject::Terms(_) | Subject::Order(_) | Subject::Request(_) => true,
+            Subject::Revocation(_) | Subject::Response(_) | Subject::KeyChange(_) | Subject::TimeStamp(_) => true,
         }
     }
 
@@ -215,19 +215,20 @@ impl Replica {
     fn check_of_strangers(&mut self, submission: &Submission) -> Result<(), AdmissionError> {
         let now = self.machine.progress().agreed_time;
         match submission.content() {
-            Content::Order(finalization) => self.take_place_in_line(submission.digest(), finalization),
-            Content::Revocation(revocation) => Ok(self.machine.check_acme_revocation(revocation, now).map(drop)?),
-            Content::Response(response) => Ok(self.machine.check_response(response, now).map(drop)?),
-            Content::KeyChange(change) => Ok(self.machine.check_key_change(change, now).map(drop)?),
-            Content::TimeStamp(_) if !self.machine.may_stamp(self.me, now) => Err(AdmissionError::Busy),
-            Content::TimeStamp(_) => Ok(()),
+            Subject::Order(finalization) => self.take_place_in_line(submission.digest(), finalization),
+            Subject::Revocation(revocation) => Ok(self.machine.check_acme_revocation(revocation, now).map(drop)?),
+            Subject::Response(response) => Ok(self.machine.check_response(response, now).map(drop)?),
+            Subject::KeyChange(change) => Ok(self.machine.check_key_change(change, now).map(drop)?),
+            Subject::TimeStamp(_) if !self.machine.may_stamp(self.me, now) => Err(AdmissionError::Busy),
+            Subject::TimeStamp(_) => Ok(()),
             // Its signature was looked at on admission.
-            Content::Update(_) => Ok(()),
-            Content::Terms(change) => Ok(self.machine.directory().check_terms(change, now)?),
-            Content::Operation(verified) if self.machine.is_pressed(self.me, self.clock) => {
+            Subject::Update(_) => Ok(()),
+            Subject::Request(request) => Ok(self.machine.check_request(request, now)?),
+            Subject::Terms(change) => Ok(self.machine.directory().check_terms(change, now)?),
+            Subject::Operation(verified) if self.machine.is_pressed(self.me, self.clock) => {
                 self.check_worth(verified, now)
             }
-            Content::Operation(_) | Content::Envelope(_) | Content::Upgrade => Ok(()),
+            Subject::Operation(_) | Subject::Envelope(_) | Subject::Upgrade => Ok(()),
         }
     }
 
@@ -262,13 +263,14 @@ impl Replica {
     fn is_too_early(&self, submission: &Submission) -> bool {
         let now = self.clock.max(self.machine.progress().agreed_time);
         match submission.content() {
-            Content::Operation(verified) => outcome::is_too_early(verified.operation().valid_until, now),
-            Content::Order(finalization) => outcome::is_too_early(finalization.order().until, now),
-            Content::Response(response) => outcome::is_too_early(response.authorization.until, now),
-            Content::KeyChange(change) => outcome::is_too_early(change.place.until, now),
-            Content::TimeStamp(request) => outcome::is_too_early(request.until, now),
-            Content::Update(update) => update.is_too_early(now),
-            Content::Envelope(_) | Content::Upgrade | Content::Terms(_) | Content::Revocation(_) => false,
+            Subject::Operation(verified) => outcome::is_too_early(verified.operation().valid_until, now),
+            Subject::Order(finalization) => outcome::is_too_early(finalization.order().until, now),
+            Subject::Response(response) => outcome::is_too_early(response.authorization.until, now),
+            Subject::KeyChange(change) => outcome::is_too_early(change.place.until, now),
+            Subject::TimeStamp(request) => outcome::is_too_early(request.until, now),
+            Subject::Request(request) => request.valid_until().is_some_and(|until| outcome::is_too_early(until, now)),
+            Subject::Update(update) => update.is_too_early(now),
+            Subject::Envelope(_) | Subject::Upgrade | Subject::Terms(_) | Subject::Revocation(_) => false,
         }
     }
 

@@ -1,7 +1,7 @@
 //! What peers send: each message to where it belongs, and the dear checks only for who has not had too many in vain
 //! ([`super::allowance`]).
 
-use super::admission::{self, Content, Submission};
+use super::admission::{self, Subject, Submission};
 use super::heads::SignedHead;
 use super::message::PeerMessage;
 use super::{Effect, Replica};
@@ -168,7 +168,7 @@ impl Replica {
                 Vec::new()
             }
             Ok(submission) => {
-                if let Content::Envelope(envelope) = submission.content() {
+                if let Subject::Envelope(envelope) = submission.content() {
                     self.machine.sealed_mut().checked_on_admission(envelope);
                 }
                 let round = self.order.own_last_round() + 1;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Executed, Machine, Moment, since_rules};
+use super::{Executed, Machine, Moment, Request, since_rules};
 use crate::limits::{
     COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_CREDITED, MAX_DOUBTFUL_OPERATIONS, MAX_OPERATION, SAME_TIME_COMMITS,
 };
@@ -164,6 +164,9 @@ impl Machine {
                 }
                 Err(_) => None,
             }
+        } else if Request::since_rules(bytes).is_some_and(|since| rules >= since) {
+            let read = Request::read(bytes, &self.rules, &self.directory).ok();
+            read.map(|request| self.execute_request(&request, digest, author, moment, executed))
         } else if ApprovedTerms::since_rules(bytes).is_some_and(|since| rules >= since) {
             let read = ApprovedTerms::read(bytes, &self.rules).ok();
             read.map(|(change, signer)| self.execute_terms(&change, (digest, signer), author, moment, executed))

@@ -1,7 +1,7 @@
 //! What replicas ask before they propose: whether a zone has room for an operation ([`super::super::growth`]), and
 //! whether it would be accepted.
 
-use super::Machine;
+use super::{Machine, Request};
 use crate::growth::Growth;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
@@ -85,6 +85,10 @@ impl Machine {
         }
         if SignedUpdate::is_meant(bytes) {
             return SignedUpdate::read(bytes).is_ok_and(|update| self.decide_update(&update, now).is_ok());
+        }
+        if Request::since_rules(bytes).is_some() {
+            let read = Request::read(bytes, &self.rules, &self.directory);
+            return read.is_ok_and(|request| self.check_request(&request, now).is_ok());
         }
         if ApprovedTerms::since_rules(bytes).is_some() {
             let read = ApprovedTerms::read(bytes, &self.rules);

@@ -13,6 +13,7 @@
 //! |---|---|
 //! | [`protection`] | which signatures an operation requires |
 //! | [`terms`] | the registration policy: who may register, and at what proof-of-work difficulty |
+//! | [`quota`] | how many records and certificates a title may have |
 //! | [`expiry`] | how long a registration lasts |
 //! | [`delays`] | how long ownership changes are delayed |
 //! | [`policies`] | the policy that applies to each zone |
@@ -37,6 +38,7 @@ pub mod policy;
 pub mod primary;
 pub mod protection;
 pub mod publish;
+pub mod quota;
 pub mod refusal;
 pub mod rrsets;
 pub mod rules;

@@ -78,6 +78,12 @@ impl Rrsets {
         at_names.map(|entries| (&entries[0].0.0, entries))
     }
 
+    /// Like [`Self::names`], starting at `start` or the next name after it.
+    pub fn names_from<'a>(&'a self, start: &Name) -> impl Iterator<Item = (&'a Name, &'a [Entry])> + use<'a> {
+        let begin = self.0.partition_point(|((owner, _), _)| owner < start);
+        self.0[begin..].chunk_by(|((a, _), _), ((b, _), _)| a == b).map(|entries| (&entries[0].0.0, entries))
+    }
+
     /// What `make` makes of them, made once: for what is asked more often than the title changes. There is room for
     /// one kind; of another, each is made anew.
     pub fn once<T: Send + Sync + 'static>(&self, make: impl Fn(&Self) -> T) -> Arc<T> {

@@ -155,7 +155,7 @@ impl Rules {
     }
 
     /// Whether a quorum of the operators signed this, and nobody else. The key of the first.
-    pub(super) fn check_quorum(
+    pub(crate) fn check_quorum(
         &self,
         digest: &Digest,
         approvals: &BTreeMap<ReplicaId, Signature>,

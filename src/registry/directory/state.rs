@@ -14,6 +14,7 @@ use super::invitation::Invitation;
 use super::policies::Policies;
 use super::policy::Policy;
 use super::primary::ZoneSource;
+use super::quota::Quotas;
 use super::terms::AllTerms;
 use super::title::Title;
 use crate::limits::{MAX_INVITATIONS_FORGOTTEN, MAX_TITLE_ROW};
@@ -32,6 +33,7 @@ pub struct Directory {
     terms: AllTerms,
     policies: Policies,
     delays: AllDelays,
+    pub(super) quotas: Quotas,
     beacons: Beacons,
     expiries: Expiries,
     /// Used ones, by their end.
@@ -138,6 +140,7 @@ impl Directory {
             terms: AllTerms::default(),
             policies: Policies::default(),
             delays: AllDelays::default(),
+            quotas: Quotas::default(),
             beacons: Beacons::default(),
             expiries: Expiries::default(),
             invitations: OrdSet::new(),

@@ -7,7 +7,7 @@
 pub const OLDEST: u16 = 7;
 /// The newest supported protocol version, which new clusters start with. Any change to replicated behaviour needs a new
 /// version and must preserve the earlier ones; `replica::tests::rules` checks this.
-pub const NEWEST: u16 = 14;
+pub const NEWEST: u16 = 15;
 
 /// Defines one documented constant per row, and checks at compile time that its version is supported.
 macro_rules! switches {
@@ -52,4 +52,12 @@ switches! {
     14 WITH_HOURLY_CERTIFICATES          "a title with few certificates gets one per hour, however many were revoked";
     14 WITH_SHORT_HISTORIES              "history stores a count, not a list, when many records change";
     14 WITH_FALSE_ENVELOPES_HELD_AGAINST "a replica that proposes an invalid sealed operation is throttled";
+
+    15 WITH_QUOTAS                       "zone policy and the registry set a title's record and certificate quotas";
+    15 WITH_LARGE_TITLES                 "a large title's records are stored in one row per owner name";
+    15 WITH_CERTIFICATE_QUEUE            "certificates queue for signing, in round-robin order between titles";
+    15 WITH_ACME_ACCOUNTS                "ACME accounts have contacts, and they and authorizations can be deactivated";
+    15 WITH_CHALLENGE_ALIASES            "DNS challenges follow CNAME records within the cluster's zones";
+    15 WITH_SHA512_REQUESTS              "a CSR can be signed with ECDSA and SHA-512";
+    15 WITH_COST_BUDGET                  "each proposer has one budget of execution cost";
 }
