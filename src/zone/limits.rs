@@ -4,8 +4,7 @@ pub use torrens_core::limits::*;
 
 // --- Titles and operations ---
 
-/// RRsets beneath one label of a zone that comes from a primary: ten thousand delegations with DS, and glue. A row of
-/// the state has them all, and is written anew when one of them changes.
+/// RRsets under one label of a zone behind a primary, before protocol version 15, which stores them all in one row.
 pub const MAX_RRSETS_PER_LABEL: usize = 32_768;
 /// Bytes of all RDATA beneath such a label, and of the owner name of each RRset.
 pub const MAX_LABEL_BYTES: usize = 2 * 1024 * 1024;
@@ -45,14 +44,14 @@ pub const MAX_RECORDS_PER_RRSET: usize = 100;
 /// the signatures of a type as another: with what the service adds (NSEC; at the apex DNSKEY, CDS, CDNSKEY, ZONEMD)
 /// these are 98.
 pub const MAX_TYPES_PER_NAME: usize = 44;
-/// RRsets under one title, over all its names. The glue beneath `net.` in the root zone takes 337.
+/// RRsets per title before protocol version 15, and the smallest quota since. The glue beneath `net.` in the root zone takes 337.
 pub const MAX_RRSETS_PER_TITLE: usize = 512;
 /// Bytes of one record's RDATA: a message holds 65,535 bytes; leave room for header, owner, signature.
 pub const MAX_RDATA: usize = 16 * 1024;
 /// Bytes on the wire of all records at one name, owner names compressed: with their signatures and a question, they
 /// fit in one message of 65,535 bytes.
 pub const MAX_NAME_RECORDS_BYTES: usize = 48 * 1024;
-/// Bytes of all RDATA under one title, and of the owner name of each RRset.
+/// Bytes of a title's RDATA and of each RRset's owner name before protocol version 15, and the smallest quota since.
 pub const MAX_TITLE_BYTES: usize = 64 * 1024;
 /// Seconds a record may be cached: a week, so that a transfer is seen everywhere within that time.
 pub const MAX_TTL: u32 = 7 * 24 * 3600;

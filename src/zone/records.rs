@@ -46,15 +46,9 @@ pub enum RecordsError {
          use subdomains"
     )]
     TooManyBytesAtName { name: Name, bytes: usize },
-    #[error(
-        "{rrsets} RRsets exceed the limit of {MAX_RRSETS_PER_TITLE} per title: delete some, or delegate to your \
-         own name servers"
-    )]
+    #[error("the title would have {rrsets} RRsets, which exceeds its quota")]
     TooManyRrsets { rrsets: usize },
-    #[error(
-        "{bytes} bytes of records exceed the limit of {MAX_TITLE_BYTES} per title: delete some, or delegate to \
-         your own name servers"
-    )]
+    #[error("the title would have {bytes} bytes of records, which exceeds its quota")]
     TooManyBytes { bytes: usize },
     #[error("{name}: a CNAME cannot coexist with {other} records: delete one of them first")]
     CnameConflict { name: Name, other: Rtype },
@@ -204,11 +198,12 @@ pub fn first_over(
     })
 }
 
-/// More beneath a label than a zone may have.
+/// A label behind a primary exceeds the limits of protocol versions before 15.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
     "{label} and its subdomains have {rrsets} RRsets of {bytes} bytes, and the limits are {MAX_RRSETS_PER_LABEL} and \
-     {MAX_LABEL_BYTES} per label: serve {label} from the primary as a zone of its own and delegate to it"
+     {MAX_LABEL_BYTES} per label: activate protocol version 15, or serve {label} from the primary as a zone of its own \
+     and delegate to it"
 )]
 pub struct LabelTooLarge {
     pub label: Name,
@@ -216,7 +211,7 @@ pub struct LabelTooLarge {
     pub bytes: usize,
 }
 
-/// Whether there is no more beneath any label than a zone from a primary may have.
+/// Checks the per-label limits of a zone behind a primary, which apply before protocol version 15.
 pub fn check_labels(records: &BTreeMap<(Name, Rtype), Rrset>, apex: &Name) -> Result<(), LabelTooLarge> {
     match first_over(records, apex, MAX_RRSETS_PER_LABEL, MAX_LABEL_BYTES) {
         Some((label, rrsets, bytes)) => Err(LabelTooLarge { label, rrsets, bytes }),

@@ -8,7 +8,7 @@ use super::token::Token;
 use super::{ZoneFile, dnssec};
 use crate::name::Name;
 use crate::rdata::parse_name;
-use crate::records::{self, OWNER_KEY, Placed, RecordsError, check_labels};
+use crate::records::{self, OWNER_KEY, Placed, RecordsError};
 use crate::rrset::{Rrset, Rtype};
 
 /// The zone that was read, as far as there is one. What is wrong or odd is noted.
@@ -46,9 +46,6 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
         let at = error.place().map_or(0, |place| entries.partition_point(|(key, _)| **key < place));
         let (file, line) = places.get(at).copied().unwrap_or((0, 1));
         reader.errors.push(file, line, error.to_string());
-    }
-    if let Err(error) = check_labels(&records, &apex) {
-        reader.errors.push(0, 1, error.to_string());
     }
     records.extend(owners);
     Some(ZoneFile { apex, records })

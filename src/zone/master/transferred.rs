@@ -6,7 +6,7 @@ use super::{ZoneFile, check_contents, check_place, left_out};
 use crate::limits::{MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, MAX_ZONE_RECORDS};
 use crate::name::Name;
 use crate::rdata::{RdataError, check_rdata};
-use crate::records::{self, LabelTooLarge, RecordsError, check_labels};
+use crate::records::{self, LabelTooLarge, RecordsError};
 use crate::rrset::{Rrset, Rtype};
 use torrens_core::codec::CodecError;
 
@@ -35,12 +35,11 @@ pub enum ContentError {
     Missing(Rtype),
 }
 
-/// More beneath a label than a title may have.
+/// A title in a zone file exceeds the quota.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "{title} and its subdomains have {rrsets} RRsets totalling {bytes} bytes, but a title is limited to \
-     {MAX_RRSETS_PER_TITLE} RRsets and {MAX_TITLE_BYTES} bytes: delegate it as a separate zone, or transfer the zone \
-     from a primary (`source` in the policy)"
+    "{title} and its subdomains have {rrsets} RRsets totalling {bytes} bytes, which exceeds the quota of a title: \
+     raise the quota in the zone's policy, or transfer the zone from a primary (`source` in the policy)"
 )]
 pub struct TitleTooLarge {
     pub title: Name,
@@ -88,13 +87,17 @@ impl ZoneFile {
             records.get(&(apex.clone(), rtype)).ok_or(ContentError::Missing(rtype))?;
         }
         check_contents(&records, &apex)?;
-        check_labels(&records, &apex)?;
         Ok(Self { apex, records })
     }
 
-    /// Whether there is no more beneath any label than its owner could set, as in a zone whose names have owners.
+    /// Checks that every title fits the smallest quota.
     pub fn check_titles(&self) -> Result<(), TitleTooLarge> {
-        match records::first_over(&self.records, &self.apex, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES) {
+        self.check_titles_within(MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES)
+    }
+
+    /// Checks that no title has more than `rrsets` RRsets, or more than `bytes` as [`records::bytes_of`] counts them.
+    pub fn check_titles_within(&self, rrsets: usize, bytes: usize) -> Result<(), TitleTooLarge> {
+        match records::first_over(&self.records, &self.apex, rrsets, bytes) {
             Some((title, rrsets, bytes)) => Err(TitleTooLarge { title, rrsets, bytes }),
             None => Ok(()),
         }
