@@ -78,8 +78,16 @@ pub const MAX_ENVELOPE: usize = 48 + 96 + MAX_SEALED_MESSAGE;
 
 // --- Titles and operations ---
 
-/// Bytes of a title's stored row: records beneath such a label at their bounds, type, TTL and lengths beside them
-/// (RDATA of a byte takes two), and the title's own fields.
+/// RRsets that a title stores in its own row; a larger title has one row per owner name. This is what owners could have
+/// before protocol version 15, so earlier releases can still verify receipts for such titles.
+pub const MAX_INLINE_RRSETS: usize = MAX_RRSETS_PER_TITLE;
+/// Bytes of owner names and RDATA that a title stores in its own row.
+pub const MAX_INLINE_BYTES: usize = MAX_TITLE_BYTES;
+/// Names of a large title that one commit withdraws or restores after a release, expiry or renewal.
+pub const SWEEP_NAMES: usize = 512;
+/// RRsets that one version from a primary migrates to one row per owner name. Further labels wait for their next change.
+pub const MAX_MIGRATED_RRSETS: usize = MAX_RRSETS_PER_LABEL;
+/// Bytes of a title's own row. The largest is a label behind a primary that was stored before protocol version 15.
 pub const MAX_TITLE_ROW: usize = 8 * 1024 * 1024;
 const _: () = assert!(2 * MAX_LABEL_BYTES + 16 * MAX_RRSETS_PER_LABEL < MAX_TITLE_ROW);
 /// Bytes of an upgrade of the rules: a signature of 64 bytes for each of 128 replicas, which is more than there are.

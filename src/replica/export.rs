@@ -23,6 +23,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::Table;
 use torrens_core::time::Timestamp;
 use torrens_machine::zones::signed_key;
+use torrens_registry::directory::layout::{read_suffixed, read_title, split_key};
 use torrens_registry::directory::publish::{KEY_TTL, owner_key};
 use torrens_registry::directory::rrsets::Rrsets;
 use torrens_registry::directory::state::{ZONES_ROW, ZoneRegistry};
@@ -79,7 +80,22 @@ pub fn export<R: Read>(store: &R) -> Result<Vec<Exported>, ExportError> {
         })?;
     }
     let mut unreadable = None;
+    // The latest title whose records follow in rows of their own.
+    let mut split: Option<Title> = None;
     store.for_each_row(Table::Title, &[], &mut |key, value| {
+        if let (title_key, suffix @ [_, ..]) = split_key(key) {
+            // Other rows are left over from a released title.
+            let Some(title) = split.as_ref().filter(|title| title.name.as_wire() == title_key) else {
+                return ControlFlow::Continue(());
+            };
+            let read = read_suffixed(&title.name, suffix, value).ok().zip(zones.get_mut(&title.zone));
+            let Some((entries, (_, zone))) = read else {
+                unreadable = Some(format!("the records of {}", title.name));
+                return ControlFlow::Break(());
+            };
+            zone.file.records.extend(entries.iter().flat_map(|entries| entries.iter().cloned()));
+            return ControlFlow::Continue(());
+        }
         let read = title_in(value).and_then(|title| Some((zones.get_mut(&title.zone)?, title)));
         let Some(((registry, zone), title)) = read else {
             unreadable = Some(format!("the title {}", data_encoding::HEXLOWER.encode(key)));
@@ -88,6 +104,7 @@ pub fn export<R: Read>(store: &R) -> Result<Vec<Exported>, ExportError> {
         if !title.is_held() {
             return ControlFlow::Continue(());
         }
+        split = title.records.is_split().then(|| title.clone());
         let name = title.name;
         // An owner's records can be such that a row of an early layout reads as one of the present, with other records.
         let is_own = |((at, rtype), _): &((Name, Rtype), Rrset)| at.is_within(&name) && *rtype != Rtype::KEY;
@@ -180,7 +197,7 @@ fn title_in(row: &[u8]) -> Option<Title> {
             expiry: None,
         })
     };
-    codec::decode(row, MAX_TITLE_ROW).ok().or_else(early)
+    read_title(row).ok().or_else(early)
 }
 
 #[cfg(test)]
@@ -189,6 +206,9 @@ mod tests {
     use torrens_core::crypto::ed25519::SecretKey;
     use torrens_core::rows::Row;
     use torrens_registry::directory::Directory;
+    use torrens_registry::directory::rules::NEWEST;
+    use torrens_registry::directory::title::NOBODY;
+    use torrens_store::memory::MemoryStore;
     use torrens_store::rocks::{RocksStore, open_rows};
     use torrens_store::{Batch, Durability, Store};
     use torrens_zone::master::check_zone;
@@ -253,6 +273,25 @@ mod tests {
             let types = zone.file.records.keys().filter(|(at, _)| *at == name).map(|(_, rtype)| *rtype);
             assert_eq!(types.collect::<Vec<_>>(), [Rtype::TXT], "{name}");
         }
+    }
+
+    #[test]
+    fn a_large_title_is_exported_whole_and_the_rows_of_a_released_one_are_not() {
+        let hosts: String =
+            (0..600).map(|host| format!("host{host}.kept A 192.0.2.1\nhost{host}.gone A 192.0.2.1\n")).collect();
+        let text = format!("$ORIGIN example.\n$TTL 300\n@ SOA ns. h. 1 2 3 4 5\n@ NS ns.\n{hosts}");
+        let mut file = check_zone(&text, "zone", None, &mut |_: &str| Err(String::new())).zone.unwrap();
+        let registry = SecretKey::from_seed(&[9; 32]).public();
+        let (directory, mut rows) =
+            Directory::genesis_under(vec![file.clone()], registry, Timestamp(0), NEWEST).unwrap();
+        let gone = directory.title(&file.apex.child(b"gone").unwrap()).unwrap();
+        assert!(gone.records.is_split());
+        let released = Title { owner: NOBODY, records: Rrsets::default(), ..Title::clone(gone) };
+        rows.push(Row::put(Table::Title, gone.name.as_wire(), codec::encode(&released)));
+        let mut store = MemoryStore::create(Digest::ZERO, &[]);
+        store.commit(Batch { rows, ..Batch::default() }, Durability::Sync).unwrap();
+        file.records.retain(|(name, _), _| !name.is_within(&gone.name));
+        assert_eq!(export(&store).unwrap()[0].file, file);
     }
 
     /// In early layouts a number is missing before the records. Read with it, names and data that an owner chose are

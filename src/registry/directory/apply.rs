@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::decide::pass::Used;
 use super::operation::Side;
+use super::quota::Quota;
 use super::state::Directory;
+use super::sweep::Sweep;
 use super::title::{HistoryEntry, Title};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::Row;
@@ -20,6 +22,10 @@ pub struct Change {
     certificate: Option<CertificateRequest>,
     revocation: Option<Revocation>,
     used: Option<Used>,
+    /// The sorted owner names at which records may have changed, unless the title is released.
+    edited: Vec<Name>,
+    /// How many of the title's places count as one against the zone's growth rate.
+    places_per_unit: u32,
 }
 
 /// What an operation revokes of a title's certificates.
@@ -71,7 +77,15 @@ impl Change {
         certificate: Option<CertificateRequest>,
         revocation: Option<Revocation>,
     ) -> Self {
-        Self { title, entry, certificate, revocation, used: None }
+        Self { title, entry, certificate, revocation, used: None, edited: Vec::new(), places_per_unit: 1 }
+    }
+
+    /// Records where the records changed, in a title with this quota.
+    ///
+    /// The registry or the operators chose any quota above the default of an open zone. Filling such a quota counts no more
+    /// against the zone's growth rate than filling the default does.
+    pub(super) fn editing(self, edited: Vec<Name>, quota: Quota) -> Self {
+        Self { edited, places_per_unit: quota.rrsets.div_ceil(Quota::OPEN.rrsets), ..self }
     }
 
     /// What lets its owner register is used up with it.
@@ -97,22 +111,41 @@ impl Change {
 impl Directory {
     /// Carries out a change that was decided on this very state. Cannot fail.
     pub fn apply(&mut self, change: Change) -> Applied {
-        let Change { title, entry, certificate, used, .. } = change;
-        let dirty = self.dirty(&title);
+        let Change { title, entry, certificate, used, edited, .. } = change;
         let mut rows: Vec<Row> = title.rows(&entry).into();
         let before = self.title(&title.name).map(|title| &**title);
         rows.extend(title.protection_row(before));
         rows.extend(title.hardware_row(before));
         rows.extend(title.expiry_row(before));
         rows.extend(used.map(|used| self.use_up(&title.zone, used, entry.time)));
-        let applied = Applied { zone: title.zone.clone(), title: title.name.clone(), dirty, rows, entry, certificate };
-        self.put(title);
-        applied
+        let (zone, name) = (title.zone.clone(), title.name.clone());
+        let dirty = self.replace(title, &edited, &mut rows);
+        Applied { zone, title: name, dirty, rows, entry, certificate }
     }
 
-    /// Places in its zone that a title has after this change and had not before.
+    /// Stores `next`, whose records differ from the current ones only at `edited`, and appends the rows of its owner names.
+    /// Returns the names to publish, with their RRsets.
+    pub(super) fn replace(&mut self, next: Title, edited: &[Name], rows: &mut Vec<Row>) -> BTreeMap<Name, Vec<Rrset>> {
+        let name = next.name.clone();
+        let before = self.title(&name).map(|title| &**title);
+        if let Some(sweep) = before.and_then(|before| Sweep::between(before, &next)) {
+            self.put(next);
+            return self.begin_sweep(&name, sweep, rows);
+        }
+        let (mut dirty, name_rows) = (self.dirty(&next, edited), next.name_rows(before, edited));
+        let is_split = next.records.is_split();
+        self.put(next);
+        if is_split {
+            dirty.extend(self.delete_leftovers(&name, rows));
+        }
+        rows.extend(name_rows);
+        dirty
+    }
+
+    /// How many places this change counts against the zone's growth rate.
     pub fn growth(&self, change: &Change) -> u32 {
         let now = self.title(&change.title.name).map_or(0, |title| title.places);
-        change.title.places.saturating_sub(now)
+        let units = |places: u32| places.div_ceil(change.places_per_unit);
+        units(change.title.places).saturating_sub(units(now))
     }
 }

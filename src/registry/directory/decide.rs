@@ -19,7 +19,6 @@
 pub mod pass;
 mod signers;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use x509_cert::der::Decode;
@@ -30,11 +29,12 @@ use super::delays::Delays;
 use super::operation::{Action, Operation, RecordChange, SignedOperation, VerifiedOperation};
 use super::primary::ZoneSource;
 use super::protection::Protected;
+use super::quota::Quota;
 use super::refusal::{LabelFault, Refusal};
-use super::rrsets::Rrsets;
+use super::rrsets::{Edits, Rrsets, edited_names, is_consent};
 use super::rules::{
-    WITH_ACME, WITH_CHALLENGES, WITH_DELAYS, WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS,
-    WITH_UNDISTURBED_OWNERS,
+    WITH_ACME, WITH_CHALLENGES, WITH_DELAYS, WITH_LARGE_TITLES, WITH_REKEY_REVOKING, WITH_REVOCATION,
+    WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
 };
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
@@ -44,10 +44,7 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
-use torrens_zone::records::{
-    self, CHALLENGE_LABEL, CONSENT_LABEL, RecordsError, check_rrset, check_spelling, check_together,
-};
-use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::records::{self, RecordsError, check_rrset, check_spelling, check_together};
 
 /// What an operation is judged against beside the state: the same on all replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -116,10 +113,11 @@ pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Cont
     let sequence = check_succession(title, (like, operation), verified.signers(), context.rules)?;
 
     let mut next = Title { sequence, head: verified.digest(), ..Title::clone(title) };
-    let (mut certificate, mut revocation) = (None, None);
+    let quota = directory.quota(name, context.now, context.rules);
+    let (mut certificate, mut revocation, mut edited) = (None, None, Vec::new());
     let event = match &operation.action {
         Action::Register | Action::RegisterWith { .. } => unreachable!("registered above"),
-        Action::Set { changes } => set_records(&mut next, title, changes, context.rules)?,
+        Action::Set { changes } => set_records(&mut next, &mut edited, changes, quota, context.rules)?,
         Action::Transfer { to } => {
             check_recipient(title, *to)?;
             let effect = signers::effect(title, verified.signers(), context.now, one_key)?;
@@ -129,7 +127,7 @@ pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Cont
             delays.check_choice(protection, title.protected.as_ref().map(|protected| &protected.protection))?;
             let effect = signers::effect(title, verified.signers(), context.now, one_key)?;
             let event = signers::protect(&mut next, protection, verified.signers(), effect, context.rules)?;
-            revocation = rekeyed(title, &mut next, &operation.action, context.rules);
+            revocation = rekeyed(title, &mut next, &mut edited, &operation.action, context.rules);
             event
         }
         Action::Cancel => signers::cancel(&mut next, verified.signers(), context, one_key.is_some(), None)?,
@@ -155,7 +153,7 @@ pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Cont
                 // Not for whoever asked for it: a thief may have the old key.
                 signers::check_owners(&next, verified.signers())?;
             }
-            revocation = rekeyed(title, &mut next, &operation.action, context.rules);
+            revocation = rekeyed(title, &mut next, &mut edited, &operation.action, context.rules);
             event
         }
         Action::Accept | Action::AcceptWithCertificates => {
@@ -163,7 +161,7 @@ pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Cont
             next.offered_to = None;
             next.protected = None;
             if context.rules >= WITH_ACME {
-                next.records = without_consents(&title.records, context.rules);
+                edited = delete_consents(&mut next, context.rules);
             }
             if operation.action == Action::Accept {
                 revocation = (context.rules >= WITH_REVOCATION).then_some(Revocation::OfTitle);
@@ -208,12 +206,13 @@ pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Cont
         next.note_signed(verified.signers(), operation.sequence, is_decision(like));
     }
     let entry = entry(&next, verified, context, event);
-    Ok(Change::new(next, entry, certificate, revocation))
+    Ok(Change::new(next, entry, certificate, revocation).editing(edited, quota))
 }
 
 /// What a DNS update changes ([`super::update`]), as if `signer` had asked for it by [`Action::Set`]. `digest` names
 /// the update.
 pub(super) fn decide_records(
+    directory: &Directory,
     title: &Title,
     changes: Vec<RecordChange>,
     (signer, digest): (PublicKey, Digest),
@@ -224,22 +223,38 @@ pub(super) fn decide_records(
     signers::check(title, &set, &[signer], context.now)?;
     let Action::Set { changes } = set else { unreachable!("made above") };
     let mut next = Title { sequence: title.sequence.saturating_add(1), head: digest, ..Title::clone(title) };
-    let event = set_records(&mut next, title, &changes, context.rules)?;
+    let (quota, mut edited) = (directory.quota(&title.name, context.now, context.rules), Vec::new());
+    let event = set_records(&mut next, &mut edited, &changes, quota, context.rules)?;
     if context.rules >= WITH_UNDISTURBED_OWNERS {
         next.note_signed(&[signer], next.sequence, false);
     }
     let entry = entry_of(&next, (signer, digest), context, event);
-    Ok(Change::new(next, entry, None, None))
+    Ok(Change::new(next, entry, None, None).editing(edited, quota))
 }
 
-/// Gives `next` the records of `title` after these changes.
-fn set_records(next: &mut Title, title: &Title, changes: &[RecordChange], rules: u16) -> Result<Event, Refusal> {
-    next.records = set(title, changes)?.into();
-    next.places = title.places.max(next.places_needed());
+/// Applies `changes` to the records of `next`, and stores their owner names in `edited`.
+fn set_records(
+    next: &mut Title,
+    edited: &mut Vec<Name>,
+    changes: &[RecordChange],
+    quota: Quota,
+    rules: u16,
+) -> Result<Event, Refusal> {
+    let edits = check_changes(&next.name, changes)?;
+    *edited = edited_names(&edits);
+    let records = next.records.edited(&edits);
+    if rules >= WITH_LARGE_TITLES {
+        check_quota(&next.records, &records, quota)?;
+        records.check_edited(edited)?;
+    } else {
+        check_together(&records.to_map())?;
+    }
+    let before = std::mem::replace(&mut next.records, records.fitted(rules));
+    next.places = next.places.max(next.places_needed());
     if rules < WITH_SHORT_HISTORIES {
         return Ok(Event::RecordsSet { changed: changes.iter().map(|change| change.place()).collect() });
     }
-    let changed = title.records.differences(&next.records);
+    let changed = before.differences_at(&next.records, edited);
     let first = changed.iter().take(MAX_CHANGES_TOLD).map(|&place| place.clone()).collect();
     Ok(Event::RecordsChanged { first, count: changed.len() as u32 })
 }
@@ -255,23 +270,22 @@ fn entry_of(title: &Title, (signer, digest): (PublicKey, Digest), context: Conte
 
 /// What is revoked if others own `next` than `title`: as a transfer does, it loses those whom they let order
 /// certificates.
-fn rekeyed(title: &Title, next: &mut Title, action: &Action, rules: u16) -> Option<Revocation> {
+fn rekeyed(title: &Title, next: &mut Title, edited: &mut Vec<Name>, action: &Action, rules: u16) -> Option<Revocation> {
     let has_same = next.protected().protection.owners.keeps(&title.protected().protection.owners);
     if has_same || rules < WITH_REKEY_REVOKING {
         return None;
     }
-    next.records = without_consents(&next.records, rules);
+    *edited = delete_consents(next, rules);
     Some(if action.keeps_certificates() { Revocation::OfAccounts } else { Revocation::OfTitle })
 }
 
-/// Whom the owner before let order certificates, the new one did not. A record that meets a challenge lets whoever had
-/// it set, at any time: orders say themselves when they end.
-fn without_consents(records: &Rrsets, rules: u16) -> Rrsets {
-    let is_consent = |name: &Name| name.labels().next().is_some_and(|label| label == CONSENT_LABEL.as_bytes());
-    let is_challenge = |name: &Name| name.labels().any(|label| label == CHALLENGE_LABEL.as_bytes());
-    let mut records = records.to_map();
-    records.retain(|(name, _), _| !is_consent(name) && (rules < WITH_CHALLENGES || !is_challenge(name)));
-    records.into()
+/// Deletes the records with which the previous owner authorized ACME accounts, and returns their names. These include
+/// challenge records, which authorize an account for as long as they exist.
+fn delete_consents(next: &mut Title, rules: u16) -> Vec<Name> {
+    let names = next.records.acme_names().into_iter().filter(|name| rules >= WITH_CHALLENGES || is_consent(name));
+    let edits: Edits = names.flat_map(|name| next.records.at(name)).map(|(key, _)| (key.clone(), None)).collect();
+    next.records = next.records.edited(&edits).fitted(rules);
+    edited_names(&edits)
 }
 
 /// An operation for another cluster means nothing here.
@@ -416,39 +430,45 @@ fn is_decision(action: &Action) -> bool {
     )
 }
 
-/// The title's records after `changes`.
-fn set(title: &Title, changes: &[RecordChange]) -> Result<BTreeMap<(Name, Rtype), Rrset>, Refusal> {
+/// Validates each change by itself.
+fn check_changes(title: &Name, changes: &[RecordChange]) -> Result<Edits, Refusal> {
     if changes.is_empty() {
         return Err(Refusal::NoChanges);
     }
-    let mut records = title.records.to_map();
-    // There may be hundreds: bytes are compared faster than names, and what is put is sorted once.
-    let (mut seen, mut puts) = (BTreeSet::new(), Vec::with_capacity(changes.len()));
+    let mut edits = Edits::new();
     for change in changes {
         let (name, rtype) = change.place();
-        if !name.is_within(&title.name) {
-            return Err(Refusal::OutsideTitle { name, title: title.name.clone() });
+        if !name.is_within(title) {
+            return Err(Refusal::OutsideTitle { name, title: title.clone() });
         }
         if records::why_not_allowed(rtype).is_some() {
             return Err(RecordsError::TypeNotAllowed { name, rtype }.into());
         }
-        if !seen.insert((change.name().as_wire(), rtype)) {
+        let rrset = match change {
+            RecordChange::Put { rrset, .. } => Some(rrset),
+            RecordChange::Delete { .. } => None,
+        };
+        if edits.insert((name.clone(), rtype), rrset.cloned()).is_some() {
             return Err(Refusal::ChangedTwice { name, rtype });
         }
-        match change {
-            RecordChange::Put { rrset, .. } => {
-                check_rrset(&name, rrset)?;
-                check_spelling(&name, rrset)?;
-                puts.push(((name, rtype), rrset.clone()));
-            }
-            RecordChange::Delete { .. } => {
-                records.remove(&(name, rtype));
-            }
+        if let Some(rrset) = rrset {
+            check_rrset(&name, rrset)?;
+            check_spelling(&name, rrset)?;
         }
     }
-    records.append(&mut puts.into_iter().collect());
-    check_together(&records)?;
-    Ok(records)
+    Ok(edits)
+}
+
+/// Refuses growth beyond the quota. A title that exceeds a lowered quota can still replace and delete records.
+fn check_quota(before: &Rrsets, after: &Rrsets, quota: Quota) -> Result<(), RecordsError> {
+    let (before, after) = (before.size(), after.size());
+    if after.rrsets > before.rrsets.max(quota.rrsets as usize) {
+        return Err(RecordsError::TooManyRrsets { rrsets: after.rrsets });
+    }
+    if after.bytes > before.bytes.max(quota.bytes()) {
+        return Err(RecordsError::TooManyBytes { bytes: after.bytes });
+    }
+    Ok(())
 }
 
 fn check_recipient(title: &Title, to: PublicKey) -> Result<(), Refusal> {

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use super::primary::ZoneSource;
 use super::publish::owner_in;
-use super::rrsets::Rrsets;
+use super::rrsets::{Entry, Rrsets};
+use super::rules::WITH_LARGE_TITLES;
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
 use torrens_core::codec;
@@ -18,6 +19,7 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
 const GENESIS_DOMAIN: &str = "torrens v1 genesis title";
+const EDITED_DOMAIN: &str = "torrens v1 edited label";
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum GenesisError {
@@ -38,6 +40,17 @@ impl Directory {
         files: Vec<ZoneFile>,
         registry: PublicKey,
         time: Timestamp,
+    ) -> Result<(Self, Vec<Row>), GenesisError> {
+        Self::genesis_under(files, registry, time, WITH_LARGE_TITLES - 1)
+    }
+
+    /// Like [`Self::genesis`], with the storage layout of protocol version `rules`.
+    #[doc(hidden)]
+    pub fn genesis_under(
+        files: Vec<ZoneFile>,
+        registry: PublicKey,
+        time: Timestamp,
+        rules: u16,
     ) -> Result<(Self, Vec<Row>), GenesisError> {
         if !registry.is_usable() {
             return Err(GenesisError::BadRegistryKey(registry));
@@ -73,27 +86,35 @@ impl Directory {
                 let owner = owner_in(&key).filter(PublicKey::is_usable);
                 title.owner = owner.ok_or_else(|| GenesisError::BadOwnerKey(title.name.clone()))?;
             }
-            title.records = records.into();
+            title.records = Rrsets::from(records).fitted(rules);
             title.places = Title::places_for(&title.records);
             title.head = genesis_head(&title);
             rows.extend(title.rows(&genesis_entry(&title)));
+            rows.extend(title.name_rows(None, &[]));
             directory.put(title);
         }
         Ok((directory, rows))
     }
 }
 
-/// A title of the registry as it stands now, and the one entry of its history.
+/// The title of a label behind a primary after its names `edited` changed, and its only history entry.
 pub(super) fn registry_title(
     zone: &ZoneRegistry,
-    name: &Name,
-    records: Rrsets,
-    since: Timestamp,
-    position: u64,
+    (name, before): (&Name, Option<&Title>),
+    (records, edited): (Rrsets, &[Name]),
+    (now, position): (Timestamp, u64),
 ) -> (Title, HistoryEntry) {
+    let since = before.map_or(now, |title| title.since);
     let mut title =
         Title { places: Title::places_for(&records), records, ..empty(&zone.apex, name, zone.registry, since) };
-    title.head = genesis_head(&title);
+    title.head = match before.filter(|before| before.records.is_split() && title.records.is_split()) {
+        // Hashing all records would take time in proportion to the label.
+        Some(before) => {
+            let edits: Vec<(&Name, &[Entry])> = edited.iter().map(|name| (name, title.records.at(name))).collect();
+            hash(EDITED_DOMAIN, &[&before.head.0, &codec::encode(&edits)])
+        }
+        None => genesis_head(&title),
+    };
     let entry = HistoryEntry { position, ..genesis_entry(&title) };
     (title, entry)
 }

@@ -31,6 +31,8 @@ pub mod delays;
 pub mod expiry;
 mod genesis;
 pub mod invitation;
+#[doc(hidden)]
+pub mod layout;
 pub mod operation;
 pub mod place;
 pub mod policies;
@@ -44,6 +46,7 @@ pub mod rrsets;
 pub mod rules;
 mod search;
 pub mod state;
+mod sweep;
 pub mod terms;
 #[cfg(test)]
 mod tests;

@@ -6,8 +6,8 @@
 //! contents produce byte-identical changes on every replica.
 //!
 //! Validation matches that of a zone file at genesis ([`torrens_zone::master`]): names must be in the zone, and RRsets
-//! must be able to coexist. One label below the apex may hold more than an owner's title, as `co.uk` does, up to
-//! [`MAX_LABEL_BYTES`](crate::limits::MAX_LABEL_BYTES), because it is stored as one row. The primary's RRSIG, NSEC,
+//! must be able to coexist. A label below the apex, such as `co.uk`, has no quota. Before [`WITH_LARGE_TITLES`] it is
+//! stored as one row and therefore limited to [`MAX_LABEL_BYTES`]. The primary's RRSIG, NSEC,
 //! NSEC3 and ZONEMD records and its apex DNSKEY, CDS and CDNSKEY are dropped, since the cluster generates its own. So
 //! are records that the zone file parser skips with a warning, such as DS without NS.
 //!
@@ -19,9 +19,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::genesis::registry_title;
+use super::rrsets::{Edits, Rrsets, edited_names};
+use super::rules::WITH_LARGE_TITLES;
 use super::state::{Directory, ZoneRegistry, history_key, title_key};
 use super::title::Title;
-use crate::limits::MAX_CHANGES;
+use crate::limits::{
+    MAX_CHANGES, MAX_INLINE_BYTES, MAX_INLINE_RRSETS, MAX_LABEL_BYTES, MAX_MIGRATED_RRSETS, MAX_RRSETS_PER_LABEL,
+};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -56,8 +60,8 @@ pub struct Changes {
 pub struct Update {
     zone: Name,
     apex: BTreeMap<Rtype, Rrset>,
-    /// Records by title; none left: the title goes.
-    titles: BTreeMap<Name, BTreeMap<(Name, Rtype), Rrset>>,
+    /// The new records of each changed title, and the owner names that changed. A title without records is removed.
+    titles: BTreeMap<Name, (Rrsets, Vec<Name>)>,
 }
 
 impl Changes {
@@ -133,12 +137,25 @@ impl Directory {
         at_apex.chain(below)
     }
 
-    /// What `changes` make of a zone, if the rules let them. Nothing may be put at or beneath `reserved`.
+    /// Validates `changes` as protocol versions before [`WITH_LARGE_TITLES`] do. They must not put anything at or below
+    /// `reserved`.
     pub fn judge_changes(
         &self,
         zone: &Name,
         changes: &Changes,
         reserved: Option<&Name>,
+    ) -> Result<Update, ContentError> {
+        self.judge_changes_under(zone, changes, reserved, WITH_LARGE_TITLES - 1)
+    }
+
+    /// Like [`Self::judge_changes`], under protocol version `rules`.
+    #[doc(hidden)]
+    pub fn judge_changes_under(
+        &self,
+        zone: &Name,
+        changes: &Changes,
+        reserved: Option<&Name>,
+        rules: u16,
     ) -> Result<Update, ContentError> {
         let registry = self.zones().get(zone).filter(|registry| registry.source == ZoneSource::Primary);
         let registry = registry.ok_or_else(|| ContentError::NoPrimary(zone.clone()))?;
@@ -146,9 +163,20 @@ impl Directory {
             return Err(ContentError::NotCanonical);
         }
         let mut update = Update { zone: zone.clone(), apex: registry.records.clone(), titles: BTreeMap::new() };
+        let mut edits = BTreeMap::<Name, Edits>::new();
         for (name, rtype) in &changes.deletes {
-            let deleted = name.is_within(zone).then(|| self.set(&mut update, name, *rtype, None)).flatten();
-            deleted.ok_or(ContentError::NotCanonical)?;
+            let exists = match name.suffix(zone.label_count() + 1) {
+                _ if !name.is_within(zone) => false,
+                None => update.apex.remove(rtype).is_some(),
+                Some(title) => {
+                    let entries = self.title(&title).map_or(&[][..], |title| title.records.at(name));
+                    edits.entry(title).or_default().insert((name.clone(), *rtype), None);
+                    entries.iter().any(|((_, other), _)| other == rtype)
+                }
+            };
+            if !exists {
+                return Err(ContentError::NotCanonical);
+            }
         }
         for (name, rrset) in &changes.puts {
             check_allowed(name, rrset.rtype, zone)?;
@@ -156,34 +184,38 @@ impl Directory {
                 return Err(ContentError::Reserved(name.clone()));
             }
             records::check_rrset(name, rrset)?;
-            self.set(&mut update, name, rrset.rtype, Some(rrset.clone()));
+            let (key, rrset) = ((name.clone(), rrset.rtype), rrset.clone());
+            match name.suffix(zone.label_count() + 1) {
+                None => _ = update.apex.insert(rrset.rtype, rrset),
+                Some(title) => _ = edits.entry(title).or_default().insert(key, Some(rrset)),
+            }
         }
         for rtype in [Rtype::SOA, Rtype::NS] {
             update.apex.get(&rtype).ok_or(ContentError::Missing(rtype))?;
         }
         let at_apex = update.apex.iter().map(|(rtype, rrset)| ((zone.clone(), *rtype), rrset.clone()));
         records::check_together(&at_apex.collect())?;
-        for beneath in update.titles.values() {
-            check_labels(beneath, zone)?;
-            records::check_relations(beneath)?;
+        let mut migrated = 0;
+        for (title, edits) in edits {
+            let before = self.title(&title).map(|title| title.records.clone()).unwrap_or_default();
+            let (mut records, edited) = (before.edited(&edits), edited_names(&edits));
+            if rules >= WITH_LARGE_TITLES {
+                records.check_edited(&edited)?;
+            } else {
+                let all = records.to_map();
+                check_labels(&all, zone)?;
+                records::check_relations(&all)?;
+            }
+            // A large label from an earlier protocol version is split when it changes, but only so many at a time.
+            let is_unmigrated = !before.is_split() && before.size().exceeds(MAX_INLINE_RRSETS, MAX_INLINE_BYTES);
+            migrated += if is_unmigrated { before.len() } else { 0 };
+            let can_wait = is_unmigrated && !records.size().exceeds(MAX_RRSETS_PER_LABEL, MAX_LABEL_BYTES);
+            if migrated <= MAX_MIGRATED_RRSETS || !can_wait {
+                records = records.fitted(rules);
+            }
+            update.titles.insert(title, (records, edited));
         }
         Ok(update)
-    }
-
-    /// Puts or deletes an RRset of a name within the zone; what was there before.
-    fn set(&self, update: &mut Update, name: &Name, rtype: Rtype, rrset: Option<Rrset>) -> Option<Rrset> {
-        let Some(title) = name.suffix(update.zone.label_count() + 1) else {
-            return match rrset {
-                Some(rrset) => update.apex.insert(rtype, rrset),
-                None => update.apex.remove(&rtype),
-            };
-        };
-        let now = |title: &Name| self.title(title).map(|title| title.records.to_map()).unwrap_or_default();
-        let records = update.titles.entry(title).or_insert_with_key(now);
-        match rrset {
-            Some(rrset) => records.insert((name.clone(), rtype), rrset),
-            None => records.remove(&(name.clone(), rtype)),
-        }
     }
 
     /// Carries out an update that was judged on this very state. Names at which the zone is published otherwise now,
@@ -197,18 +229,18 @@ impl Directory {
             self.put_zone(ZoneRegistry { records: apex, ..registry.clone() });
             rows.push(self.zones_row());
         }
-        for (name, records) in titles {
-            let since = self.title(&name).map_or(now, |title| title.since);
-            let is_empty = records.is_empty();
-            let (title, entry) = registry_title(&registry, &name, records.into(), since, position);
-            dirty.extend(self.dirty(&title).into_keys());
+        for (name, (records, edited)) in titles {
+            let (before, is_empty) = (self.title(&name).map(|title| &**title), records.is_empty());
+            let (title, entry) = registry_title(&registry, (&name, before), (records, &edited), (now, position));
             if is_empty {
-                self.remove(&name);
                 rows.push(Row::delete(Table::Title, title_key(&name)));
                 rows.push(Row::delete(Table::History, history_key(&name, 0)));
             } else {
                 rows.extend(title.rows(&entry));
-                self.put(title);
+            }
+            dirty.extend(self.replace(title, &edited, &mut rows).into_keys());
+            if is_empty {
+                self.remove(&name);
             }
         }
         (dirty, rows)

@@ -11,7 +11,7 @@
 //! it would name the registry as owner of every name that is still free. Nor is one in a zone that comes from a
 //! primary, which is published as it came.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::rrsets::Entry;
@@ -56,7 +56,8 @@ impl Directory {
     /// Names in `zone` with something to publish, in canonical order, glue included; empty non-terminals are not.
     pub fn names<'a>(&'a self, zone: &Name) -> impl Iterator<Item = Name> + use<'a> {
         let apex = self.zones().get(zone).map(|registry| registry.apex.clone());
-        apex.into_iter().chain(self.titles(zone).flat_map(|title| self.published(title)).map(|(name, _)| name))
+        apex.into_iter()
+            .chain(self.titles(zone).flat_map(|title| self.published(title, &title.name)).map(|(name, _)| name))
     }
 
     /// Whether authority ends at `name`: it has NS below the apex, or is the apex of another zone of this service.
@@ -73,24 +74,25 @@ impl Directory {
         self.title_in(zone, name).filter(|title| title.is_published())
     }
 
-    /// Everything published under a title, in canonical order. One walk without searches: a title may have hundreds of
-    /// names, a hundred labels deep each.
-    pub(super) fn published(&self, title: &Title) -> Vec<(Name, Published)> {
+    /// Everything that `title` publishes at `root` and its subdomains, in canonical order. This is one pass without
+    /// lookups, because names can be a hundred labels deep.
+    fn published(&self, title: &Title, root: &Name) -> Vec<(Name, Published)> {
         if !title.is_published() {
             return Vec::new();
         }
-        let mut names: Vec<(&Name, &[Entry])> = title.records.names().collect();
+        let within = title.records.names_from(root).take_while(|(name, _)| name.is_within(root));
+        let mut names: Vec<(&Name, &[Entry])> = within.collect();
         // These may have no records.
-        let inner_zones = self.zones().keys().filter(|apex| apex.is_within(&title.name));
-        for name in inner_zones.chain([&title.name]) {
+        let inner_zones = self.zones().keys().filter(|apex| apex.is_within(root));
+        for name in inner_zones.chain([root]) {
             if let Err(at) = names.binary_search_by(|(there, _)| (*there).cmp(name)) {
                 names.insert(at, (name, &[]));
             }
         }
         let mut published = Vec::with_capacity(names.len());
-        let shows_owner = title.shows_owner(self);
-        // What is beneath a name follows it at once in canonical order (RFC 4034 §6.1).
-        let mut hiding: Option<(&Name, Hides)> = None;
+        let Place { hidden, shows_owner, .. } = self.place(title, root);
+        // In canonical order, a name's subdomains follow it directly (RFC 4034 §6.1).
+        let mut hiding: Option<(&Name, Hides)> = hidden.map(|hides| (root, hides));
         for (name, entries) in names {
             hiding = hiding.filter(|(above, _)| name.is_within(above));
             let hidden = hiding.map(|(_, hides)| hides);
@@ -106,35 +108,46 @@ impl Directory {
         published
     }
 
-    /// Where alone `next` may be published otherwise than `before`, if nothing but records changed and none of them
-    /// hides others: most changes are such, of one name among hundreds.
-    fn changed_alone<'t>(&self, before: &'t Title, next: &'t Title) -> Option<BTreeSet<&'t Name>> {
-        let about = |title: &Title| (title.is_published(), title.hardware.clone(), title.owners().to_vec());
-        let changed = before.records.differences(&next.records);
-        let hides = |rtype: Rtype| [Rtype::NS, Rtype::DNAME].contains(&rtype);
-        let is_alone = about(before) == about(next) && !changed.iter().any(|(_, rtype)| hides(*rtype));
-        is_alone.then(|| changed.into_iter().filter(|_| next.is_published()).map(|(name, _)| name).collect())
-    }
-
-    /// Names at which `next` is published otherwise than what stands under its name now, each with what is to be
-    /// published there.
-    pub(super) fn dirty(&self, next: &Title) -> BTreeMap<Name, Vec<Rrset>> {
-        let before = self.title(&next.name);
-        let changed = before.and_then(|before| Some((before, self.changed_alone(before, next)?)));
-        let Some((before, names)) = changed else { return self.dirty_of_all(next) };
-        let shown = names.into_iter().map(|name| (name, self.shown_at(before, name), self.shown_at(next, name)));
-        let dirty = shown.filter(|(_, was, now)| was != now).map(|(name, _, now)| (name.clone(), now)).collect();
-        debug_assert_eq!(dirty, self.dirty_of_all(next));
+    /// The names at which `next` publishes something other than the current title does, with their new RRsets. The two
+    /// have different records only at the sorted names `edited`.
+    ///
+    /// The cost is proportional to `edited`, plus the subdomains of any delegation or DNAME that appears or disappears.
+    pub(super) fn dirty(&self, next: &Title, edited: &[Name]) -> BTreeMap<Name, Vec<Rrset>> {
+        let is_visible = |title: &Title| title.is_held() && title.is_published();
+        let before = match self.title(&next.name) {
+            Some(before) if is_visible(before) && is_visible(next) => before,
+            Some(before) if !is_visible(before) && !is_visible(next) => return BTreeMap::new(),
+            _ => return self.dirty_within(next, &next.name),
+        };
+        let has_other_keys = before.owners() != next.owners() || before.hardware != next.hardware;
+        let mut dirty = BTreeMap::new();
+        let mut subtree: Option<&Name> = None;
+        for name in has_other_keys.then_some(&next.name).into_iter().chain(edited) {
+            if subtree.is_some_and(|root| name.is_within(root)) {
+                continue;
+            }
+            let (old, new) = (before.records.at(name), next.records.at(name));
+            // No ancestor began or ceased to hide this name, or `subtree` would contain it.
+            let place = self.place(next, name);
+            if place.hidden.is_none() && place.own != self.hides(name, old) {
+                subtree = Some(name);
+                dirty.extend(self.dirty_within(next, name));
+                continue;
+            }
+            let rrsets = next.rrsets_shown(name, new, place);
+            if rrsets != before.rrsets_shown(name, old, place) {
+                dirty.insert(name.clone(), rrsets);
+            }
+        }
         dirty
     }
 
-    /// The same, whatever changed.
-    fn dirty_of_all(&self, next: &Title) -> BTreeMap<Name, Vec<Rrset>> {
-        let before = self.title(&next.name).map(|title| self.published(title)).unwrap_or_default();
+    /// Like [`Self::dirty`], by comparing every name at or below `root`.
+    pub(super) fn dirty_within(&self, next: &Title, root: &Name) -> BTreeMap<Name, Vec<Rrset>> {
+        let before = self.title(&next.name).map(|title| self.published(title, root)).unwrap_or_default();
         let mut before = before.into_iter().peekable();
         let mut dirty = Vec::new();
-        // Both are in canonical order.
-        for (name, now) in self.published(next) {
+        for (name, now) in self.published(next, root) {
             while let Some((gone, _)) = before.next_if(|(there, _)| *there < name) {
                 dirty.push((gone, Vec::new()));
             }

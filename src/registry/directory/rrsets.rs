@@ -1,111 +1,365 @@
-//! The RRsets of a title in one piece of memory: there are as many titles as names, most have a handful of RRsets, and
-//! a map takes as much for one as for eleven.
+//! The RRsets of a title.
+//!
+//! A zone may have a million titles with a few RRsets each, so a small title keeps them in one slice. A large title keeps
+//! them in a persistent map, in which a change costs O(log n). The two forms correspond to the two storage layouts
+//! ([`super::layout`]).
 
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use imbl::{OrdMap, OrdSet};
+use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::rules::WITH_LARGE_TITLES;
+use crate::limits::{MAX_INLINE_BYTES, MAX_INLINE_RRSETS};
 use torrens_zone::name::Name;
+use torrens_zone::records::{CHALLENGE_LABEL, CONSENT_LABEL, Placed, RecordsError, bytes_of, conflicts};
 use torrens_zone::rrset::{Rrset, Rtype};
 
 pub type Entry = ((Name, Rtype), Rrset);
 
-/// RRsets by name and type, in canonical order. Encoded as the map of the same entries. Clones share them.
-#[derive(Clone, PartialEq, Eq, Default, Debug, Deserialize)]
+/// RRsets to put, or to delete if the value is `None`.
+pub(super) type Edits = BTreeMap<(Name, Rtype), Option<Rrset>>;
+
+/// The entries of each owner name. No slice is empty.
+pub(super) type ByName = OrdMap<Name, Arc<[Entry]>>;
+
+/// RRsets by name and type, in canonical order. Encoded like a map of the same entries. Cheap to clone.
+///
+/// A large title that comes from a receipt has only the names that the receipt proves. [`Self::len`] still counts all of
+/// its RRsets.
+#[derive(Clone, Deserialize)]
 #[serde(from = "BTreeMap<(Name, Rtype), Rrset>")]
-pub struct Rrsets(Arc<[Entry]>, Derived);
+pub struct Rrsets(Form, OnceLock<Arc<dyn Any + Send + Sync>>);
 
-/// What somebody made of the RRsets. It follows from them, so it is no part of what they are.
-#[derive(Clone, Default)]
-struct Derived(OnceLock<Arc<dyn Any + Send + Sync>>);
-
-impl PartialEq for Derived {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
+#[derive(Clone)]
+enum Form {
+    Inline(Arc<[Entry]>),
+    Split(Arc<Split>),
 }
 
-impl Eq for Derived {}
+#[derive(Clone, Default)]
+struct Split {
+    names: ByName,
+    /// The names that authorize ACME accounts. A change of owner deletes them without scanning the title.
+    acme_names: OrdSet<Name>,
+    size: Size,
+}
 
-impl fmt::Debug for Derived {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Derived")
+/// The totals that a quota limits.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub(super) struct Size {
+    pub rrsets: usize,
+    /// As [`bytes_of`] counts them.
+    pub bytes: usize,
+}
+
+impl Size {
+    pub fn of(entries: &[Entry]) -> Self {
+        Self { rrsets: entries.len(), bytes: entries.iter().map(|(key, rrset)| bytes_of((key, rrset))).sum() }
+    }
+
+    pub fn plus(self, other: Self) -> Self {
+        Self { rrsets: self.rrsets + other.rrsets, bytes: self.bytes + other.bytes }
+    }
+
+    pub fn exceeds(self, rrsets: usize, bytes: usize) -> bool {
+        self.rrsets > rrsets || self.bytes > bytes
     }
 }
 
 impl Rrsets {
     pub fn len(&self) -> usize {
-        self.0.len()
+        match &self.0 {
+            Form::Inline(entries) => entries.len(),
+            Form::Split(split) => split.size.rrsets,
+        }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.len() == 0
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&(Name, Rtype), &Rrset)> {
-        self.0.iter().map(|(key, rrset)| (key, rrset))
+        let split = self.by_name().into_iter().flat_map(|names| names.values()).flat_map(|entries| entries.iter());
+        self.inline().iter().chain(split).map(|(key, rrset)| (key, rrset))
     }
 
-    /// Where these and the others differ, in canonical order.
+    /// The keys at which `self` and `other` differ, in canonical order. Compares every RRset, unless one is a clone of
+    /// the other.
     pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<&'a (Name, Rtype)> {
-        let mut differences = Vec::new();
-        if Arc::ptr_eq(&self.0, &other.0) {
-            return differences;
-        }
-        let (mut own, mut others) = (self.0.iter().peekable(), other.0.iter().peekable());
-        while let Some(first) = own.peek().into_iter().chain(others.peek()).map(|(key, _)| key).min() {
-            let (here, there) = (own.next_if(|(key, _)| key == first), others.next_if(|(key, _)| key == first));
-            if here != there {
-                differences.push(first);
-            }
-        }
-        differences
+        if self.shares_memory(other) { Vec::new() } else { differing(self.iter(), other.iter()) }
     }
 
-    /// Those at a name, by type.
+    /// The RRsets at `name`, in order of type.
     pub fn at(&self, name: &Name) -> &[Entry] {
-        let begin = self.0.partition_point(|((owner, _), _)| owner < name);
-        let beyond = self.0[begin..].iter().position(|((owner, _), _)| owner != name);
-        &self.0[begin..beyond.map_or(self.0.len(), |length| begin + length)]
+        match &self.0 {
+            Form::Inline(entries) => {
+                let rest = &entries[entries.partition_point(|((owner, _), _)| owner < name)..];
+                &rest[..rest.iter().take_while(|((owner, _), _)| owner == name).count()]
+            }
+            Form::Split(split) => split.names.get(name).map_or(&[], |entries| entries),
+        }
     }
 
-    /// Each name, with the RRsets there.
+    /// Each owner name with its RRsets.
     pub fn names(&self) -> impl Iterator<Item = (&Name, &[Entry])> {
-        let at_names = self.0.chunk_by(|((a, _), _), ((b, _), _)| a == b);
-        at_names.map(|entries| (&entries[0].0.0, entries))
+        let split = self.by_name().into_iter().flat_map(|names| names.iter());
+        grouped(self.inline()).chain(split.map(|(name, entries)| (name, &**entries)))
     }
 
     /// Like [`Self::names`], starting at `start` or the next name after it.
     pub fn names_from<'a>(&'a self, start: &Name) -> impl Iterator<Item = (&'a Name, &'a [Entry])> + use<'a> {
-        let begin = self.0.partition_point(|((owner, _), _)| owner < start);
-        self.0[begin..].chunk_by(|((a, _), _), ((b, _), _)| a == b).map(|entries| (&entries[0].0.0, entries))
+        let inline = self.inline();
+        let inline = &inline[inline.partition_point(|((owner, _), _)| owner < start)..];
+        let split = self.by_name().map(|names| names.range(start.clone()..));
+        grouped(inline).chain(split.into_iter().flatten().map(|(name, entries)| (name, &**entries)))
     }
 
-    /// What `make` makes of them, made once: for what is asked more often than the title changes. There is room for
-    /// one kind; of another, each is made anew.
+    /// The result of `make`, cached until the records change. Only the first type that is requested is cached.
     pub fn once<T: Send + Sync + 'static>(&self, make: impl Fn(&Self) -> T) -> Arc<T> {
-        let made = self.1.0.get_or_init(|| Arc::new(make(self)));
+        let made = self.1.get_or_init(|| Arc::new(make(self)));
         Arc::clone(made).downcast().unwrap_or_else(|_| Arc::new(make(self)))
     }
 
-    /// A map to be changed.
+    /// A mutable copy.
     pub fn to_map(&self) -> BTreeMap<(Name, Rtype), Rrset> {
-        self.0.iter().cloned().collect()
+        self.iter().map(|(key, rrset)| (key.clone(), rrset.clone())).collect()
+    }
+
+    /// Whether each owner name is stored in a row of its own.
+    #[doc(hidden)]
+    pub fn is_split(&self) -> bool {
+        self.by_name().is_some()
+    }
+
+    pub(super) fn size(&self) -> Size {
+        match &self.0 {
+            Form::Inline(entries) => Size::of(entries),
+            Form::Split(split) => split.size,
+        }
+    }
+
+    pub(super) fn by_name(&self) -> Option<&ByName> {
+        match &self.0 {
+            Form::Inline(_) => None,
+            Form::Split(split) => Some(&split.names),
+        }
+    }
+
+    /// The owner names before `end`, or all of them, in reverse order.
+    pub(super) fn names_before<'a>(&'a self, end: Option<&Name>) -> impl Iterator<Item = &'a Name> + use<'a> {
+        let inline = self.inline();
+        let inline = &inline[..inline.partition_point(|((owner, _), _)| end.is_none_or(|end| owner < end))];
+        let split = self.by_name().map(|names| match end {
+            Some(end) => names.range(..end.clone()),
+            None => names.range::<_, Name>(..),
+        });
+        grouped(inline).rev().map(|(name, _)| name).chain(split.into_iter().flatten().rev().map(|(name, _)| name))
+    }
+
+    /// The names for which [`is_consent`] or [`is_challenge`] holds.
+    pub(super) fn acme_names(&self) -> Vec<&Name> {
+        match &self.0 {
+            Form::Inline(entries) => grouped(entries).map(|(name, _)| name).filter(|name| is_acme(name)).collect(),
+            Form::Split(split) => split.acme_names.iter().collect(),
+        }
+    }
+
+    /// Like [`Self::differences`], if only these sorted names can differ.
+    pub(super) fn differences_at<'a>(&'a self, other: &'a Self, names: &[Name]) -> Vec<&'a (Name, Rtype)> {
+        let at = |rrsets: &'a Self, name: &Name| rrsets.at(name).iter().map(|(key, rrset)| (key, rrset));
+        names.iter().flat_map(|name| differing(at(self, name), at(other, name))).collect()
+    }
+
+    /// The RRsets after `edits`, in the same form.
+    pub(super) fn edited(&self, edits: &Edits) -> Self {
+        match &self.0 {
+            Form::Inline(entries) => Self::new(Form::Inline(merged(entries, edits.iter()))),
+            Form::Split(split) => {
+                let mut split = Split::clone(split);
+                let edits: Vec<_> = edits.iter().collect();
+                for at_name in edits.chunk_by(|((a, _), _), ((b, _), _)| a == b) {
+                    let name = &at_name[0].0.0;
+                    let before = self.at(name);
+                    let (removed, entries) = (Size::of(before), merged(before, at_name.iter().copied()));
+                    let Size { rrsets, bytes } = split.size.plus(Size::of(&entries));
+                    split.size = Size { rrsets: rrsets - removed.rrsets, bytes: bytes - removed.bytes };
+                    split.set(name, entries);
+                }
+                Self::new(Form::Split(Arc::new(split)))
+            }
+        }
+    }
+
+    /// The same RRsets in the form that suits their size. A split title becomes inline again only at half the limits,
+    /// so that a title near a limit is not converted with every change.
+    pub(super) fn fitted(self, rules: u16) -> Self {
+        match &self.0 {
+            Form::Inline(entries) if rules >= WITH_LARGE_TITLES => {
+                let size = Size::of(entries);
+                if !size.exceeds(MAX_INLINE_RRSETS, MAX_INLINE_BYTES) {
+                    return self;
+                }
+                Self::split(size, grouped(entries).map(|(_, entries)| entries.into()))
+            }
+            Form::Split(split) if !split.size.exceeds(MAX_INLINE_RRSETS / 2, MAX_INLINE_BYTES / 2) => {
+                self.to_map().into()
+            }
+            _ => self,
+        }
+    }
+
+    /// A split title of this total size, with the entries of these names.
+    pub(super) fn split(size: Size, names: impl IntoIterator<Item = Arc<[Entry]>>) -> Self {
+        let mut split = Split { size, ..Split::default() };
+        for entries in names {
+            if let Some(name) = entries.first().map(|((name, _), _)| name.clone()) {
+                split.set(&name, entries);
+            }
+        }
+        Self::new(Form::Split(Arc::new(split)))
+    }
+
+    /// Checks that the RRsets can coexist, given that they could before the sorted names `edited` changed. Returns the
+    /// same error as [`torrens_zone::records::check_relations`].
+    pub(super) fn check_edited(&self, edited: &[Name]) -> Result<(), RecordsError> {
+        // Only a DNAME conflicts with other names, and the first name that it hides follows it directly.
+        let has_dname = |entries: &[Entry]| entries.iter().any(|((_, rtype), _)| *rtype == Rtype::DNAME);
+        let mut relevant = BTreeMap::new();
+        for name in edited {
+            let entries = self.at(name);
+            if entries.is_empty() {
+                continue;
+            }
+            let previous = self.names_before(Some(name)).next().filter(|previous| name.is_within(previous));
+            relevant.extend(previous.map(|previous| (previous, self.at(previous))).filter(|(_, it)| has_dname(it)));
+            relevant.insert(name, entries);
+            if has_dname(entries) {
+                relevant.extend(self.names_from(name).nth(1));
+            }
+        }
+        let placed: Vec<Placed<'_>> = relevant.into_values().flatten().map(|(key, rrset)| (key, rrset)).collect();
+        conflicts(&placed).into_iter().next().map_or(Ok(()), Err)
+    }
+
+    fn new(form: Form) -> Self {
+        Self(form, OnceLock::new())
+    }
+
+    /// Empty for a split title.
+    fn inline(&self) -> &[Entry] {
+        match &self.0 {
+            Form::Inline(entries) => entries,
+            Form::Split(_) => &[],
+        }
+    }
+
+    fn shares_memory(&self, other: &Self) -> bool {
+        match (&self.0, &other.0) {
+            (Form::Inline(a), Form::Inline(b)) => Arc::ptr_eq(a, b),
+            (Form::Split(a), Form::Split(b)) => Arc::ptr_eq(a, b),
+            _ => false,
+        }
+    }
+}
+
+impl Split {
+    /// Replaces the entries of `name`. The caller updates the size.
+    fn set(&mut self, name: &Name, entries: Arc<[Entry]>) {
+        if entries.is_empty() {
+            self.names.remove(name);
+            self.acme_names.remove(name);
+        } else if self.names.insert(name.clone(), entries).is_none() && is_acme(name) {
+            self.acme_names.insert(name.clone());
+        }
+    }
+}
+
+/// Whether records at `name` permanently authorize an ACME account.
+pub(super) fn is_consent(name: &Name) -> bool {
+    name.labels().next().is_some_and(|label| label == CONSENT_LABEL.as_bytes())
+}
+
+/// Whether records at `name` can answer an ACME challenge.
+pub(super) fn is_challenge(name: &Name) -> bool {
+    name.labels().any(|label| label == CHALLENGE_LABEL.as_bytes())
+}
+
+fn is_acme(name: &Name) -> bool {
+    is_consent(name) || is_challenge(name)
+}
+
+/// The owner names in `edits`, sorted and without duplicates.
+pub(super) fn edited_names(edits: &Edits) -> Vec<Name> {
+    let mut names: Vec<Name> = edits.keys().map(|(name, _)| name.clone()).collect();
+    names.dedup();
+    names
+}
+
+fn grouped(entries: &[Entry]) -> impl DoubleEndedIterator<Item = (&Name, &[Entry])> {
+    entries.chunk_by(|((a, _), _), ((b, _), _)| a == b).map(|entries| (&entries[0].0.0, entries))
+}
+
+/// Applies sorted edits to sorted entries.
+fn merged<'a>(mut rest: &[Entry], edits: impl Iterator<Item = (&'a (Name, Rtype), &'a Option<Rrset>)>) -> Arc<[Entry]> {
+    let mut entries = Vec::with_capacity(rest.len() + 1);
+    for (key, rrset) in edits {
+        let found = rest.binary_search_by(|(other, _)| other.cmp(key));
+        let (Ok(at) | Err(at)) = found;
+        entries.extend_from_slice(&rest[..at]);
+        entries.extend(rrset.clone().map(|rrset| (key.clone(), rrset)));
+        rest = &rest[at + usize::from(found.is_ok())..];
+    }
+    entries.extend_from_slice(rest);
+    entries.into()
+}
+
+/// The keys at which two sorted sequences differ.
+fn differing<'a>(a: impl Iterator<Item = Placed<'a>>, b: impl Iterator<Item = Placed<'a>>) -> Vec<&'a (Name, Rtype)> {
+    let (mut a, mut b, mut keys) = (a.peekable(), b.peekable(), Vec::new());
+    while let Some(first) = a.peek().into_iter().chain(b.peek()).map(|(key, _)| *key).min() {
+        if a.next_if(|(key, _)| *key == first) != b.next_if(|(key, _)| *key == first) {
+            keys.push(first);
+        }
+    }
+    keys
+}
+
+impl Default for Rrsets {
+    fn default() -> Self {
+        Self::new(Form::Inline(Arc::default()))
+    }
+}
+
+impl PartialEq for Rrsets {
+    fn eq(&self, other: &Self) -> bool {
+        self.shares_memory(other) || self.len() == other.len() && self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for Rrsets {}
+
+impl fmt::Debug for Rrsets {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
     }
 }
 
 impl From<BTreeMap<(Name, Rtype), Rrset>> for Rrsets {
     fn from(map: BTreeMap<(Name, Rtype), Rrset>) -> Self {
-        Self(map.into_iter().collect(), Derived::default())
+        Self::new(Form::Inline(map.into_iter().collect()))
     }
 }
 
 impl Serialize for Rrsets {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.0[..].serialize(serializer)
+        let mut sequence = serializer.serialize_seq(Some(self.iter().count()))?;
+        self.iter().try_for_each(|entry| sequence.serialize_element(&entry))?;
+        sequence.end()
     }
 }
 
@@ -136,6 +390,11 @@ mod tests {
         assert_eq!(rrsets.differences(&rrsets.clone()), rrsets.differences(&map.clone().into()));
         let reversed: Vec<_> = map.into_iter().rev().collect();
         assert!(codec::decode::<Rrsets>(&codec::encode(&reversed), 999).is_err(), "one encoding");
+    }
+
+    #[test]
+    fn small_titles_pay_nothing_for_the_split_form() {
+        assert_eq!(size_of::<Form>(), size_of::<Arc<[Entry]>>());
     }
 
     /// Any stranger could have a title's records read for milliseconds, as often as he liked.

@@ -11,13 +11,15 @@ use super::decide::pass::Used;
 use super::delays::AllDelays;
 use super::expiry::Expiries;
 use super::invitation::Invitation;
+use super::layout::{self, split_key};
 use super::policies::Policies;
 use super::policy::Policy;
 use super::primary::ZoneSource;
 use super::quota::Quotas;
+use super::sweep::Sweep;
 use super::terms::AllTerms;
 use super::title::Title;
-use crate::limits::{MAX_INVITATIONS_FORGOTTEN, MAX_TITLE_ROW};
+use crate::limits::MAX_INVITATIONS_FORGOTTEN;
 use torrens_core::codec::{self, CodecError};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table, TableRows};
@@ -30,6 +32,8 @@ use torrens_zone::rrset::{Rrset, Rtype};
 pub struct Directory {
     zones: Arc<BTreeMap<Name, ZoneRegistry>>,
     titles: OrdMap<Name, Arc<Title>>,
+    /// Large titles that are being withdrawn, restored or deleted.
+    pub(super) sweeps: OrdMap<Name, Sweep>,
     terms: AllTerms,
     policies: Policies,
     delays: AllDelays,
@@ -69,11 +73,13 @@ impl Directory {
     pub fn load(zones: &[u8], titles: &TableRows) -> Result<Self, LoadError> {
         let zones: BTreeMap<Name, ZoneRegistry> = codec::decode(zones, usize::MAX).map_err(LoadError::Zones)?;
         let mut directory = Self::new(zones);
-        for (key, value) in titles {
-            let damaged = |error| LoadError::Title { key: data_encoding::HEXLOWER.encode(key), error };
-            let title: Title = codec::decode(value, MAX_TITLE_ROW).map_err(damaged)?;
+        for rows in titles.chunk_by(|(a, _), (b, _)| split_key(a).0 == split_key(b).0) {
+            let (title, sweep) = layout::load(rows)?;
+            if let Some(sweep) = sweep {
+                directory.sweeps.insert(title.name.clone(), sweep);
+            }
             let zone = directory.zone_of_title(&title.name).map(|zone| zone.apex.clone());
-            match zone.filter(|zone| title_key(&title.name) == *key && *zone == title.zone) {
+            match zone.filter(|zone| *zone == title.zone) {
                 // All titles share one name of their zone.
                 Some(zone) => directory.put(Title { zone, ..title }),
                 None => return Err(LoadError::Misplaced { name: title.name }),
@@ -137,6 +143,7 @@ impl Directory {
         Self {
             zones: Arc::new(zones),
             titles: OrdMap::new(),
+            sweeps: OrdMap::new(),
             terms: AllTerms::default(),
             policies: Policies::default(),
             delays: AllDelays::default(),

@@ -2,6 +2,7 @@
 
 mod expiry;
 mod hardware;
+mod large;
 mod primary;
 mod properties;
 mod protection;

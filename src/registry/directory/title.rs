@@ -301,8 +301,8 @@ impl Title {
 
     /// Places that these records need.
     pub(super) fn places_for(records: &Rrsets) -> u32 {
-        let bytes: usize = records.iter().map(|entry| bytes_of(entry) + RRSET_OVERHEAD).sum();
-        1 + (bytes / PLACE_BYTES) as u32
+        let size = records.size();
+        1 + ((size.bytes + size.rrsets * RRSET_OVERHEAD) / PLACE_BYTES) as u32
     }
 
     /// Places that it needs now: a protection is kept as records are.
@@ -311,7 +311,7 @@ impl Title {
         Self::places_for(&self.records) + (protection / PLACE_BYTES) as u32
     }
 
-    /// Its first RRsets, as many as an owner could set: all, but beneath a label of a registry that has more.
+    /// The first RRsets, up to the smallest quota.
     pub fn first_records(&self) -> Vec<(&(Name, Rtype), &Rrset)> {
         let mut bytes = 0;
         let fits = |entry: &(&(Name, Rtype), &Rrset)| {
@@ -321,11 +321,8 @@ impl Title {
         self.records.iter().take(MAX_RRSETS_PER_TITLE).take_while(fits).collect()
     }
 
-    /// The rows to write when an operation, or the genesis, has left the title as it is now.
+    /// The title's own row and the row of its latest history entry.
     pub(super) fn rows(&self, entry: &HistoryEntry) -> [Row; 2] {
-        [
-            Row::put(Table::Title, title_key(&self.name), codec::encode(self)),
-            Row::put(Table::History, history_key(&self.name, entry.sequence), codec::encode(entry)),
-        ]
+        [self.own_row(), Row::put(Table::History, history_key(&self.name, entry.sequence), codec::encode(entry))]
     }
 }

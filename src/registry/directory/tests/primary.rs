@@ -169,14 +169,13 @@ fn a_label_of_a_registry_has_thousands_of_delegations_beneath_it_and_one_with_to
     assert_eq!(label.first_records().len(), MAX_RRSETS_PER_TITLE, "no answer shows more than of an owner's");
     let www = directory.title(&name("www.example.")).unwrap();
     assert_eq!(www.first_records().len(), www.records.len());
-    let too_many = transferred(&delegations(10, 22_000)).unwrap_err();
+    // Before protocol version 15, a label has limits of its own.
+    let changes = Changes::between(&directory, &transferred(&delegations(10, 22_000)).unwrap());
+    let too_many = directory.judge_changes(&zone, &changes, None).map(|update| update.serial()).unwrap_err();
     let ContentError::LabelTooLarge(LabelTooLarge { label, rrsets, .. }) = &too_many else { panic!("{too_many}") };
     assert_eq!((label, *rrsets), (&name("co.example."), 33_000));
     assert!(too_many.to_string().contains("serve co.example. from the primary as a zone of its own"), "{too_many}");
-    // Whoever votes for it all the same is refused, too.
-    let changes = Changes::between(&directory, &delegations(10, 22_000));
-    let judged = directory.judge_changes(&zone, &changes, None).map(|update| update.serial());
-    assert!(matches!(judged, Err(ContentError::LabelTooLarge(_))), "{judged:?}");
+    assert_eq!(directory.judge_changes_under(&zone, &changes, None, NEWEST).map(|update| update.serial()), Ok(10));
 }
 
 fn soa_rdata(zone: &ZoneFile) -> &[u8] {

@@ -211,11 +211,15 @@ fn bounds_hold_for_ttl_records_types_and_bytes() {
     let big = |first: u8| vec![first; 16_000];
     let at_name = vec![opaque("alice.example.", 65280, (0..4).map(big).collect())];
     set_refused(Action::Set { changes: at_name }, "too-many-bytes-at-name");
+    let mut directory = with_alice();
+    directory.begin_quota(&name("example."), crate::directory::quota::Quota::MINIMUM);
     let names = ["a.alice.example.", "b.alice.example."];
     let title = names.map(|owner| opaque(owner, 65280, (0..3).map(|first| vec![first; 11_500]).collect()));
-    set_refused(Action::Set { changes: title.into() }, "too-many-bytes");
     let rrsets = (0..513).map(|at| opaque(&format!("n{at}.alice.example."), 65280, vec![vec![]]));
-    set_refused(Action::Set { changes: rrsets.collect() }, "too-many-rrsets");
+    for (changes, code) in [(title.into(), "too-many-bytes"), (rrsets.collect(), "too-many-rrsets")] {
+        let refusal = try_act(&mut directory, "alice.example.", Action::Set { changes }, &alice()).unwrap_err();
+        assert_eq!(refusal.code(), code);
+    }
 }
 
 #[test]

@@ -233,7 +233,7 @@ impl SignedUpdate {
         let changes = apply(&self.update.changes, apex, &records)?.changes;
         let change = match changes.is_empty() {
             true => None,
-            false => Some(decide_records(title, changes, (signer, self.digest), context)?),
+            false => Some(decide_records(directory, title, changes, (signer, self.digest), context)?),
         };
         Ok(Decided { title: Arc::clone(title), signer, change })
     }
