@@ -1,157 +1,193 @@
 //! Owners' changes that wait for a version of their zone, and which of them the next version takes.
 //!
-//! A version is published when the last of its signatures is there. If it took all that waits, whoever asks for the
-//! most would decide how long everybody waits; so it has [`Room`] for some signatures only, shared between titles:
+//! A version is published when its last signature is final. If it took everything that waits, the owner with the largest
+//! change would set everybody's latency. A version therefore has [`Room`] for a limited number of signatures. Each title
+//! competes for it with the first batch in its [`queue`]:
 //!
-//! * Most of it is for small changes, the smallest first, however many others wait: they ride in the next version.
-//! * A few more are for those that have waited longest, large or small: every title's turn comes, and nobody else's
-//!   takes much longer for it.
-//! * A title whose changes need more than these few holds up nobody either: when it has waited longest of those, its
-//!   signatures are made ahead, and it rides when the last few fit ([`super::zones`]).
+//! * Most of the room is for small batches, smallest first, so they are in the next version whatever else waits.
+//! * The rest is for the oldest batches, so that every title is served. What they leave goes to further batches of the
+//!   titles in the version, in round-robin order.
+//! * A batch that needs more than that is signed in the background first ([`super::zones`]).
 //!
-//! All of a title's changes are shown together, with what came meanwhile. How many signatures they need is estimated
-//! when they come, from what is published then. All this follows from the order, and is state: a row for each title.
+//! The number of signatures is estimated when a change arrives, from what is published then. The queues are replicated
+//! state, with one row per name. Before [`WITH_LARGE_TITLES`](torrens_registry::directory::rules::WITH_LARGE_TITLES), a
+//! title has only one batch, which is stored in one row. Such a row is converted when the title next changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod queue;
 
-use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::limits::{MAX_META_ROW, SIGNATURES_FOR_OLDEST, SMALL_CHANGE, VERSION_SIGNATURES};
+use self::queue::{Queue, Storage};
+use crate::limits::{BATCH_SIGNATURES, MAX_META_ROW, SIGNATURES_FOR_OLDEST, SMALL_CHANGE, VERSION_SIGNATURES};
 use torrens_core::codec;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_zone::name::Name;
 
 pub struct Gathered {
-    /// What each version has room for.
     room: Room,
-    titles: BTreeMap<Name, Waiting>,
-    /// Signatures needed, then age.
+    titles: BTreeMap<Name, Queue>,
+    /// Titles by the signatures that their first batch needs, then by its age.
     by_size: BTreeSet<(u32, u64, Name)>,
-    /// Titles that a version has room for, by age.
+    /// Titles whose first batch fits in a version, by age.
     by_age: BTreeSet<(u64, Name)>,
-    /// Those that need more.
+    /// The other titles, by age.
     large: BTreeSet<(u64, Name)>,
-    /// Titles whose rows are to be written.
-    changed: BTreeSet<Name>,
+    /// Titles whose single row must be written or deleted.
+    changed_titles: BTreeSet<Name>,
+    /// Names whose row must be written or deleted, each with its title and whether the row exists.
+    changed_names: BTreeMap<Name, (Name, bool)>,
 }
 
-/// What waits of one title.
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Waiting {
-    /// Position of the first operation that no version shows.
-    since: u64,
-    /// Names at which something changed, with the signatures that each needs.
-    names: BTreeMap<Name, u32>,
-    /// The sum of these.
-    #[serde(skip)]
-    signatures: u32,
-    /// Whether a row says so.
-    #[serde(skip)]
-    is_written: bool,
-}
+/// The single row of a title: the position of its first operation, and the signatures that each name needs.
+type TitleRow = (u64, BTreeMap<Name, u32>);
 
-/// Signatures that a version has room for.
+/// How many signatures a version has room for.
 #[derive(Clone, Copy)]
 pub struct Room {
-    /// Of changes that need few each.
+    /// For small batches.
     pub small: usize,
-    /// Of what has waited longest.
+    /// For the oldest batches.
     pub oldest: usize,
 }
 
 impl Room {
-    /// Of a version with so many times the usual room.
-    pub fn of(versions: usize) -> Self {
-        Self { small: VERSION_SIGNATURES * versions, oldest: SIGNATURES_FOR_OLDEST * versions }
+    /// The room of `versions` ordinary versions.
+    pub fn of(versions: usize, in_batches: bool) -> Self {
+        let oldest = if in_batches { BATCH_SIGNATURES } else { SIGNATURES_FOR_OLDEST };
+        Self { small: VERSION_SIGNATURES * versions, oldest: oldest * versions }
     }
 }
 
 /// What a version takes.
 #[derive(Default)]
 pub struct Taken {
-    /// With the position of the first operation that it shows.
+    /// Each title with the position of the first operation that the version publishes.
     pub titles: Vec<(Name, u64)>,
     pub names: BTreeSet<Name>,
-    /// Signatures that there is room for still, of what has waited longest.
+    /// The unused part of [`Room::oldest`].
     pub room: usize,
 }
 
 impl Gathered {
     pub fn new(room: Room) -> Self {
-        let (titles, by_size, by_age, large, changed) = Default::default();
-        Self { room, titles, by_size, by_age, large, changed }
+        let (titles, by_size, by_age, large, changed_titles, changed_names) = Default::default();
+        Self { room, titles, by_size, by_age, large, changed_titles, changed_names }
     }
 
     pub fn room(&self) -> Room {
         self.room
     }
 
-    /// From now on versions have this room.
+    /// Changes the room of later versions.
     pub fn set_room(&mut self, room: Room) {
         self.room = room;
         let titles: Vec<Name> = self.titles.keys().cloned().collect();
-        titles.iter().for_each(|title| _ = self.update(title, 0, |_| {}));
+        titles.iter().for_each(|title| self.update(title, |_| {}));
+    }
+
+    /// Marks every title's single row as changed, as a new policy does before protocol version 15.
+    pub fn rewrite_title_rows(&mut self) {
+        self.changed_titles.extend(self.titles.keys().cloned());
     }
 
     pub fn is_empty(&self) -> bool {
         self.titles.is_empty()
     }
 
-    /// Titles that wait.
+    /// The number of titles that wait.
     pub fn len(&self) -> usize {
         self.titles.len()
     }
 
-    /// Whether there is something for the next version: [`Self::take`] takes at least the oldest.
+    /// Whether [`Self::take`] would take anything.
     pub fn is_ready(&self) -> bool {
         !self.by_age.is_empty() || planted(Mutant::VersionTakesAll) && !self.is_empty()
     }
 
-    /// Whether something changed at this name of a title that no version has taken.
+    /// Whether `name` has a change that no version has taken.
     pub fn is_at(&self, title: &Name, name: &Name) -> bool {
-        self.titles.get(title).is_some_and(|waiting| waiting.names.contains_key(name))
+        self.titles.get(title).is_some_and(|queue| queue.names().contains_key(name))
     }
 
-    /// Position of the first operation on a title that no version has taken.
+    /// The position of the first operation on `title` that no version has taken.
     pub fn since(&self, title: &Name) -> Option<u64> {
-        self.titles.get(title).map(|waiting| waiting.since)
+        Some(self.titles.get(title)?.first()?.since)
     }
 
-    /// Notes names at which the operation at `position` changed something, each with the signatures that it needs. How
-    /// many names of the title wait now.
+    /// The signatures that all batches of `title` need.
+    pub fn backlog(&self, title: &Name) -> usize {
+        self.titles.get(title).map_or(0, |queue| queue.signatures() as usize)
+    }
+
+    /// Queues the names that the operation at `position` changed, each with the signatures that it needs. `None` means
+    /// that there is nothing to publish or withdraw at a name.
+    pub fn enqueue(&mut self, title: &Name, position: u64, mut names: Vec<(Name, Option<u32>)>) {
+        // One row has to record the operation's position.
+        if names.iter().all(|(_, signatures)| signatures.is_none()) {
+            let Some((_, signatures)) = names.first_mut() else { return };
+            *signatures = Some(1);
+        }
+        let mut from = position;
+        if let Some(queue) = self.titles.get_mut(title).filter(|queue| queue.storage == Storage::TitleRow) {
+            (queue.storage, from) = (Storage::NameRows, queue.first().map_or(position, |batch| batch.since));
+            self.changed_titles.insert(title.clone());
+            self.changed_names.extend(queue.names().keys().map(|name| (name.clone(), (title.clone(), false))));
+        }
+        for (name, _) in &names {
+            let has_row = self.is_at(title, name);
+            self.changed_names.entry(name.clone()).or_insert_with(|| (title.clone(), has_row));
+        }
+        self.update(title, |queue| queue.push(from, position, names));
+    }
+
+    /// Like [`Self::enqueue`], before protocol version 15. Returns how many names of the title wait.
     pub fn add(&mut self, title: &Name, position: u64, names: impl IntoIterator<Item = (Name, u32)>) -> usize {
-        // Hundreds in order are put there at once.
-        let mut names = names.into_iter().collect();
-        self.update(title, position, |waiting| waiting.names.append(&mut names))
+        self.merge(title, position, names.into_iter().map(|(name, signatures)| (name, Some(signatures))).collect());
+        self.titles.get(title).map_or(0, |queue| queue.names().len())
     }
 
-    /// Lets go those names of a title at which there is nothing to be shown and nothing to be taken away.
-    pub fn retain(&mut self, title: &Name, matters: impl Fn(&Name) -> bool) {
-        self.update(title, 0, |waiting| waiting.names.retain(|name, _| matters(name)));
+    /// Drops names at which there is nothing to publish or withdraw, before protocol version 15.
+    pub fn discard(&mut self, title: &Name, names: BTreeSet<Name>) {
+        self.merge(title, 0, names.into_iter().map(|name| (name, None)).collect());
     }
 
-    fn update(&mut self, title: &Name, position: u64, update: impl FnOnce(&mut Waiting)) -> usize {
-        let waiting = self.titles.remove(title);
-        let mut waiting = waiting.unwrap_or_else(|| Waiting { since: position, ..Waiting::default() });
-        self.leave_line(title, &waiting);
-        update(&mut waiting);
-        waiting.signatures = waiting.names.values().sum();
-        let line = if waiting.signatures as usize > self.room.oldest { &mut self.large } else { &mut self.by_age };
-        line.insert((waiting.since, title.clone()));
-        self.by_size.insert((waiting.signatures, waiting.since, title.clone()));
-        self.changed.insert(title.clone());
-        let names = waiting.names.len();
-        self.titles.insert(title.clone(), waiting);
-        names
+    /// Changes the only batch of a title that is stored in a single row.
+    fn merge(&mut self, title: &Name, position: u64, names: Vec<(Name, Option<u32>)>) {
+        let since = self.since(title).unwrap_or(position);
+        self.changed_titles.insert(title.clone());
+        self.update(title, |queue| {
+            if queue.storage == Storage::NameRows {
+                queue.storage = Storage::UnwrittenTitleRow;
+            }
+            queue.push(since, since, names);
+        });
     }
 
-    fn leave_line(&mut self, title: &Name, waiting: &Waiting) {
-        self.by_size.remove(&(waiting.signatures, waiting.since, title.clone()));
-        let place = (waiting.since, title.clone());
-        let _ = self.by_age.remove(&place) || self.large.remove(&place);
+    fn update(&mut self, title: &Name, update: impl FnOnce(&mut Queue)) {
+        self.unlist(title);
+        update(self.titles.entry(title.clone()).or_default());
+        self.list(title);
     }
 
-    /// What the next version takes.
+    /// Lets the first batch of `title` compete for versions, or forgets the title if it has none.
+    fn list(&mut self, title: &Name) {
+        let Some(batch) = self.titles.get(title).and_then(Queue::first) else {
+            self.titles.remove(title);
+            return;
+        };
+        let line = if batch.signatures as usize > self.room.oldest { &mut self.large } else { &mut self.by_age };
+        line.insert((batch.since, title.clone()));
+        self.by_size.insert((batch.signatures, batch.since, title.clone()));
+    }
+
+    fn unlist(&mut self, title: &Name) {
+        let Some(batch) = self.titles.get(title).and_then(Queue::first) else { return };
+        self.by_size.remove(&(batch.signatures, batch.since, title.clone()));
+        let key = (batch.since, title.clone());
+        let _ = self.by_age.remove(&key) || self.large.remove(&key);
+    }
+
+    /// Removes what the next version publishes.
     pub fn take(&mut self) -> Taken {
         let mut taken = Taken { room: self.room.small, ..Taken::default() };
         let mut most = SMALL_CHANGE;
@@ -160,63 +196,105 @@ impl Gathered {
         }
         let fits = |size: u32, room: usize| size <= most && size as usize <= room;
         while let Some((_, _, title)) = self.by_size.first().filter(|(size, ..)| fits(*size, taken.room)) {
-            self.take_title(&title.clone(), &mut taken);
+            self.take_first(&title.clone(), &mut taken);
         }
         taken.room = self.room.oldest;
-        while let Some(title) = oldest(&self.by_age).filter(|title| self.size(title) <= taken.room) {
-            self.take_title(&title.clone(), &mut taken);
+        while let Some(title) = oldest(&self.by_age).filter(|title| self.fits(title, taken.room)).cloned() {
+            self.take_first(&title, &mut taken);
+        }
+        let mut turns: VecDeque<Name> = taken.titles.iter().map(|(title, _)| title.clone()).collect();
+        while let Some(title) = turns.pop_front() {
+            if self.fits(&title, taken.room) {
+                self.take_batch(&title, &mut taken);
+                turns.push_back(title);
+            } else {
+                self.list(&title);
+            }
         }
         taken
     }
 
-    /// Of the titles that no version has room for, the one that has waited longest.
-    pub fn oldest_large(&self) -> Option<&Name> {
-        oldest(&self.large)
+    /// The titles whose first batch does not fit in a version, oldest first.
+    pub fn large(&self) -> impl Iterator<Item = &Name> {
+        self.large.iter().filter(|_| !planted(Mutant::OldestPassedOver)).map(|(_, title)| title)
     }
 
-    fn size(&self, title: &Name) -> usize {
-        self.titles[title].signatures as usize
+    fn fits(&self, title: &Name, room: usize) -> bool {
+        self.titles.get(title).and_then(Queue::first).is_some_and(|batch| batch.signatures as usize <= room)
     }
 
-    /// Names of a title at which something changed.
+    /// The names in the first batch of `title`.
     pub fn names(&self, title: &Name) -> BTreeSet<Name> {
-        self.titles.get(title).into_iter().flat_map(|waiting| waiting.names.keys()).cloned().collect()
+        self.titles.get(title).and_then(Queue::first).map(|batch| batch.names.clone()).unwrap_or_default()
     }
 
-    /// Moves a title into what a version takes.
+    /// Adds the first batch of `title` to a version, whatever its size, unless the version already has that title.
     pub fn take_title(&mut self, title: &Name, taken: &mut Taken) {
-        let Some(waiting) = self.titles.remove(title) else { return };
-        self.leave_line(title, &waiting);
-        let Waiting { since, names, signatures, is_written } = waiting;
-        if is_written {
-            self.changed.insert(title.clone());
-        } else {
-            self.changed.remove(title);
+        if taken.titles.iter().all(|(other, _)| other != title) {
+            self.take_first(title, taken);
+            self.list(title);
         }
-        taken.room = taken.room.saturating_sub(signatures as usize);
-        taken.names.extend(names.into_keys());
-        taken.titles.push((title.clone(), since));
     }
 
-    /// Titles of which something else waits than when this was last asked, each with the value of its row, if there is
-    /// one to be.
+    /// Leaves the title unlisted.
+    fn take_first(&mut self, title: &Name, taken: &mut Taken) {
+        self.unlist(title);
+        taken.titles.extend(self.since(title).map(|since| (title.clone(), since)));
+        self.take_batch(title, taken);
+    }
+
+    fn take_batch(&mut self, title: &Name, taken: &mut Taken) {
+        let Some(queue) = self.titles.get_mut(title) else { return };
+        let Some(batch) = queue.pop() else { return };
+        match queue.storage {
+            Storage::TitleRow => _ = self.changed_titles.insert(title.clone()),
+            Storage::UnwrittenTitleRow => _ = self.changed_titles.remove(title),
+            Storage::NameRows => {
+                for name in &batch.names {
+                    self.changed_names.entry(name.clone()).or_insert_with(|| (title.clone(), true));
+                }
+            }
+        }
+        taken.room = taken.room.saturating_sub(batch.signatures as usize);
+        taken.names.extend(batch.names);
+    }
+
+    /// The titles whose single row changed since the last call, each with the row's value.
     pub fn take_rows(&mut self) -> impl Iterator<Item = (Name, Option<Vec<u8>>)> {
         let titles = &mut self.titles;
-        std::mem::take(&mut self.changed).into_iter().map(move |title| {
-            let value = titles.get_mut(&title).map(|waiting| {
-                waiting.is_written = true;
-                codec::encode(waiting)
+        std::mem::take(&mut self.changed_titles).into_iter().map(move |title| {
+            let value = titles.get_mut(&title).filter(|queue| queue.storage != Storage::NameRows).map(|queue| {
+                queue.storage = Storage::TitleRow;
+                let names = queue.names().iter().map(|(name, pending)| (name.clone(), pending.signatures));
+                codec::encode::<TitleRow>(&(queue.first().map_or(0, |batch| batch.since), names.collect()))
             });
             (title, value)
         })
     }
 
-    /// Reads the row of a title back.
+    /// The names whose row changed since the last call, each with the row's value.
+    pub fn take_name_rows(&mut self) -> impl Iterator<Item = (Name, Option<Vec<u8>>)> {
+        let titles = &self.titles;
+        std::mem::take(&mut self.changed_names).into_iter().filter_map(move |(name, (title, has_row))| {
+            let value = titles.get(&title).and_then(|queue| queue.names().get(&name)).map(codec::encode);
+            (has_row || value.is_some()).then_some((name, value))
+        })
+    }
+
+    /// Loads the single row of a title.
     pub fn load(&mut self, title: Name, row: &[u8]) -> Option<()> {
-        let Waiting { since, names, .. } = codec::decode(row, MAX_META_ROW).ok()?;
+        let (since, names): TitleRow = codec::decode(row, MAX_META_ROW).ok()?;
         self.add(&title, since, names);
-        self.titles.get_mut(&title)?.is_written = true;
-        self.changed.clear();
+        self.titles.get_mut(&title)?.storage = Storage::TitleRow;
+        self.changed_titles.clear();
+        Some(())
+    }
+
+    /// Loads the rows of all queued names of a title.
+    pub fn load_names(&mut self, title: &Name, rows: Vec<(Name, &[u8])>) -> Option<()> {
+        let names = rows.into_iter().map(|(name, row)| Some((name, codec::decode(row, MAX_META_ROW).ok()?)));
+        let loaded = Queue::load(names.collect::<Option<_>>()?);
+        self.update(title, |queue| *queue = loaded);
         Some(())
     }
 }
@@ -227,6 +305,9 @@ fn oldest(line: &BTreeSet<(u64, Name)>) -> Option<&Name> {
 
 #[cfg(test)]
 mod tests {
+    use rand_chacha::ChaCha20Rng;
+    use rand_core::{RngCore, SeedableRng};
+
     use super::*;
 
     const ROOM: Room = Room { small: 50, oldest: 50 };
@@ -285,12 +366,12 @@ mod tests {
         assert!(gathered.is_ready());
         let mut taken = gathered.take();
         assert_eq!(titles(&taken), ["c."]);
-        assert_eq!(gathered.oldest_large(), Some(&name("a.")));
+        assert_eq!(gathered.large().next(), Some(&name("a.")));
         // It is no longer large once most of it is undone.
         add(&mut gathered, "a.", 4, 1);
-        assert_eq!((gathered.oldest_large(), gathered.is_ready()), (Some(&name("b.")), true));
+        assert_eq!((gathered.large().next(), gathered.is_ready()), (Some(&name("b.")), true));
         gathered.take_title(&name("b."), &mut taken);
-        assert_eq!(gathered.oldest_large(), None);
+        assert_eq!(gathered.large().next(), None);
         assert_eq!(titles(&gathered.take()), ["a."]);
     }
 
@@ -307,5 +388,88 @@ mod tests {
         assert_eq!(read.take_rows().count(), 0);
         assert_eq!(titles(&read.take()), ["a."]);
         assert_eq!(read.take_rows().collect::<Vec<_>>(), [(name("a."), None)]);
+    }
+
+    /// Queues an operation on `a.` that needs `signatures` at each of these labels.
+    fn enqueue(gathered: &mut Gathered, position: u64, labels: &[&str], signatures: u32) {
+        let names = labels.iter().map(|label| (name(&format!("{label}.a.")), Some(signatures)));
+        gathered.enqueue(&name("a."), position, names.collect());
+    }
+
+    #[test]
+    fn a_version_takes_a_prefix_of_a_titles_operations_and_never_splits_those_that_share_a_name() {
+        let mut gathered = Gathered::new(ROOM);
+        for (position, labels) in [(1, ["b", "c"]), (2, ["d", "e"]), (3, ["f", "g"]), (4, ["d", "h"])] {
+            enqueue(&mut gathered, position, &labels, 10);
+        }
+        assert_eq!(gathered.take().names, ["b.a.", "c.a."].map(name).into());
+        assert_eq!((gathered.since(&name("a.")), gathered.backlog(&name("a."))), (Some(2), 50));
+        assert_eq!(gathered.take().names.len(), 5);
+        assert!(gathered.is_empty());
+        assert_eq!(gathered.take_name_rows().count(), 0, "no row was ever written");
+    }
+
+    #[test]
+    fn a_long_queue_does_not_displace_another_titles_small_change() {
+        let mut gathered = Gathered::new(ROOM);
+        (0..1000).for_each(|at| enqueue(&mut gathered, at, &[&format!("n{at}")], 1));
+        gathered.enqueue(&name("b."), 1000, vec![(name("b."), Some(8))]);
+        let taken = gathered.take();
+        assert_eq!(titles(&taken), ["a.", "b."]);
+        assert_eq!(taken.names.len(), 2 + ROOM.oldest);
+    }
+
+    #[test]
+    fn queues_are_the_same_after_loading_their_rows_before_and_after_the_upgrade() {
+        for seed in 0..100 {
+            let mut rng = ChaCha20Rng::seed_from_u64(seed);
+            let mut random = |below: u64| rng.next_u64() % below;
+            let mut gathered = Gathered::new(Room { small: 4, oldest: 12 });
+            let (mut title_rows, mut name_rows) = (BTreeMap::new(), BTreeMap::new());
+            let mut position = 0;
+            for commit in 0..30 {
+                for _ in 0..random(4) {
+                    // An expiry has the position of the next operation.
+                    position += random(2);
+                    let title = name(&format!("t{}.", random(2)));
+                    let names: BTreeMap<Name, u32> = (0..=random(3))
+                        .map(|_| (name(&format!("n{}.{title}", random(20))), random(5) as u32))
+                        .collect();
+                    if commit < 6 {
+                        gathered.add(&title, position, names.into_iter().map(|(name, count)| (name, count + 1)));
+                    } else {
+                        let names = names.into_iter().map(|(name, count)| (name, (count > 0).then_some(count)));
+                        gathered.enqueue(&title, position, names.collect());
+                    }
+                }
+                if random(3) == 0 {
+                    let mut taken = gathered.take();
+                    gathered.take_title(&name("t0."), &mut taken);
+                }
+                let changed = [gathered.take_rows().collect::<Vec<_>>(), gathered.take_name_rows().collect()];
+                for (stored, changed) in [&mut title_rows, &mut name_rows].into_iter().zip(changed) {
+                    for (key, value) in changed {
+                        match value {
+                            Some(value) => _ = stored.insert(key, value),
+                            None => assert!(stored.remove(&key).is_some(), "seed {seed}"),
+                        }
+                    }
+                }
+                let mut loaded = Gathered::new(gathered.room);
+                title_rows.iter().for_each(|(title, row)| loaded.load(title.clone(), row).unwrap());
+                for title in ["t0.", "t1."].map(name) {
+                    let rows = name_rows.iter().filter(|(name, _)| name.is_within(&title));
+                    let rows: Vec<_> = rows.map(|(name, row)| (name.clone(), row.as_slice())).collect();
+                    if !rows.is_empty() {
+                        loaded.load_names(&title, rows).unwrap();
+                    }
+                }
+                assert_eq!(loaded.titles, gathered.titles, "seed {seed}, commit {commit}");
+                assert_eq!(
+                    (&loaded.by_size, &loaded.by_age, &loaded.large),
+                    (&gathered.by_size, &gathered.by_age, &gathered.large)
+                );
+            }
+        }
     }
 }

@@ -4,6 +4,10 @@
 //! that it ever had at a time. The zone's policy says how many places come free in an hour of agreed time. Each replica
 //! has an equal share of them for the operations that its blocks carry; what it leaves adds up for an hour.
 //!
+//! If a title's quota is a multiple of the default for open zones, that many of its places count as one
+//! ([`Directory::growth`](torrens_registry::directory::Directory::growth)). The registry or the operators granted that
+//! quota, and the title can fill it without waiting for hours.
+//!
 //! What holds:
 //!
 //! * The state grows no faster than the policy lets it, whoever asks. Changes that need no more room are never held up.

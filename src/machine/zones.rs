@@ -6,8 +6,8 @@
 //! additions and deletions, including RRSIG times, are fixed when it starts. A zone's first version contains the whole
 //! zone, and one change from a primary is published in one version.
 //!
-//! If a title needs more signatures than fit in a version, they are made in the background before a version publishes
-//! the change ([`ahead`]).
+//! If a change needs more signatures than fit in a version, they are made in the background before a version publishes
+//! it ([`ahead`]).
 //!
 //! A version with ZONEMD (RFC 8976) takes one more step. The digest covers all other signatures, so it is fixed in the
 //! commit that finalizes the last of them. Its signers are assigned when the version starts, and know the message as
@@ -24,6 +24,8 @@ mod ahead;
 mod bulk;
 mod foreseen;
 mod stored;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,16 +38,17 @@ use self::bulk::Growing;
 use self::foreseen::Foreseen;
 pub use self::stored::signed_key;
 use self::stored::{
-    difference_key, digest_key, gathered_key, heartbeat_key, plan_key, start_key, version_key, whole_key,
+    difference_key, digest_key, gathered_key, heartbeat_key, plan_key, queued_key, start_key, version_key, whole_key,
 };
 use super::gathered::{Gathered, Room};
 use super::genesis::GenesisZone;
-use crate::limits::{DNSKEY_TTL, MAX_NAMES_WAITING, MAX_RENEWALS_PER_VERSION};
+use crate::limits::{DNSKEY_TTL, MAX_NAMES_WAITING, MAX_RENEWALS_PER_VERSION, SWEEP_NAMES};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
+use torrens_registry::directory::rules::WITH_LARGE_TITLES;
 use torrens_registry::protocol::progress::Progress;
 use torrens_registry::signing::heartbeat::{self, Heartbeat};
 use torrens_registry::signing::policy::{Policy, expiring_within};
@@ -79,6 +82,8 @@ pub struct ZoneMachine {
     whole_changed: bool,
     /// What owners changed.
     gathered: Gathered,
+    /// Whether a title's changes are published in batches, as from [`WITH_LARGE_TITLES`].
+    in_batches: bool,
     /// Position of the first operation on a title that no published version shows.
     unshown: OrdMap<Name, u64>,
     ahead: Option<Ahead>,
@@ -153,7 +158,8 @@ impl ZoneMachine {
             serial: zone.serial().wrapping_sub(1),
             whole: BTreeSet::new(),
             whole_changed: false,
-            gathered: Gathered::new(room_by(&policy)),
+            gathered: Gathered::new(room_by(&policy, false)),
+            in_batches: false,
             unshown: OrdMap::new(),
             ahead: None,
             version: None,
@@ -162,13 +168,22 @@ impl ZoneMachine {
         }
     }
 
+    /// Follows protocol version `rules` from now on. Changes no row.
+    pub(super) fn activate(&mut self, rules: u16) {
+        self.in_batches = rules >= WITH_LARGE_TITLES;
+        self.gathered.set_room(room_by(&self.policy, self.in_batches));
+    }
+
     /// From now on the zone is kept by this policy, and its next version, which is due, shows it. None is being signed.
     pub(super) fn keep_by(&mut self, policy: Policy, now: Timestamp) -> Vec<Row> {
         self.policy = policy;
         self.dnskey.ttl = DNSKEY_TTL;
         self.dnskey = policy.published(self.dnskey.clone());
         self.renewals = Renewals::of(policy, &self.published, now);
-        self.gathered.set_room(room_by(&policy));
+        self.gathered.set_room(room_by(&policy, self.in_batches));
+        if !self.in_batches {
+            self.gathered.rewrite_title_rows();
+        }
         self.gather_whole([self.apex.clone()]);
         let had = std::mem::replace(&mut self.heartbeat, policy.heartbeat.and_then(|_| heartbeat::name(&self.apex)));
         if self.heartbeat.is_none() {
@@ -231,6 +246,11 @@ impl ZoneMachine {
         self.gathered.len()
     }
 
+    /// Whether `title` has few enough queued changes for the next step of its withdrawal or restoration.
+    pub(super) fn has_room_for_sweep(&self, title: &Name) -> bool {
+        self.gathered.backlog(title) < SWEEP_NAMES * (1 + self.policy.version_interval as usize)
+    }
+
     fn is_unchanged(&self) -> bool {
         self.whole.is_empty() && self.gathered.is_empty()
     }
@@ -280,16 +300,33 @@ impl ZoneMachine {
         if !self.unshown.contains_key(title) {
             self.unshown.insert(title.clone(), position);
         }
+        if self.in_batches {
+            let needed = names.into_iter().map(|(name, wanted)| {
+                let matters = !wanted.is_empty() || self.is_published_or_signing(&name);
+                let signatures = matters.then(|| self.signatures_at(&name, wanted));
+                (name, signatures)
+            });
+            let needed = needed.collect();
+            self.gathered.enqueue(title, position, needed);
+            return self.last_serial();
+        }
         let needed = names.into_iter().map(|(name, wanted)| (self.signatures_at(&name, wanted), name));
         let names: Vec<(Name, u32)> = needed.map(|(needed, name)| (name, needed)).collect();
         if self.gathered.add(title, position, names) > MAX_NAMES_WAITING {
-            let signing = self.version.iter().flat_map(|version| &version.plan.puts).map(|put| &put.name);
-            let signing: BTreeSet<&Name> = signing.collect();
-            let is_shown = |name: &Name| self.published.get(name).is_some() || signing.contains(name);
-            let is_wanted = |name: &Name| !directory.rrsets_at(&self.apex, name).is_empty();
-            self.gathered.retain(title, |name| is_shown(name) || is_wanted(name));
+            let mut obsolete = self.gathered.names(title);
+            obsolete
+                .retain(|name| !self.is_published_or_signing(name) && directory.rrsets_at(&self.apex, name).is_empty());
+            self.gathered.discard(title, obsolete);
         }
         self.last_serial()
+    }
+
+    /// Whether the published version or the one being signed has records at `name`, which is not the apex.
+    fn is_published_or_signing(&self, name: &Name) -> bool {
+        let puts = self.version.as_ref().map_or(&[][..], |version| &version.plan.puts);
+        // The puts are sorted, except that the apex's digest is appended.
+        let puts = puts.split_last().filter(|(last, _)| last.name == self.apex).map_or(puts, |(_, rest)| rest);
+        self.published.get(name).is_some() || puts.binary_search_by(|put| put.name.cmp(name)).is_ok()
     }
 
     /// Signatures that a changed name needs: of each RRset that is not published so, and of its NSEC record if it has
@@ -372,6 +409,11 @@ impl ZoneMachine {
         rows.extend(gathered.map(|(title, value)| Row {
             table: Table::Meta,
             key: [&gathered_key(&self.apex), title.as_wire()].concat(),
+            value,
+        }));
+        rows.extend(self.gathered.take_name_rows().map(|(name, value)| Row {
+            table: Table::Meta,
+            key: [&queued_key(&self.apex), name.as_wire()].concat(),
             value,
         }));
         rows
@@ -633,8 +675,8 @@ impl Version {
 }
 
 /// What gathers while the policy lets no version start rides in the next one.
-fn room_by(policy: &Policy) -> Room {
-    Room::of(1 + policy.version_interval as usize)
+fn room_by(policy: &Policy, in_batches: bool) -> Room {
+    Room::of(1 + policy.version_interval as usize, in_batches)
 }
 
 fn unsigned(apex: &Name, key_tag: u16, policy: Policy, name: &Name, rrset: &Rrset, started: Timestamp) -> ToBeSigned {

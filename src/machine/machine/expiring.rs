@@ -10,6 +10,19 @@ use torrens_registry::directory::apply::Revocation;
 use torrens_registry::protocol::progress::Progress;
 
 impl Machine {
+    /// Withdraws or restores the next names of one large title in each zone.
+    ///
+    /// No timer is needed. Every step queues a name, and signing that name takes further commits.
+    pub(super) fn sweep_titles(&mut self, executed: &mut Executed) {
+        for (apex, zone) in &mut self.zones {
+            let next = self.directory.sweeping(apex).find(|title| zone.has_room_for_sweep(title));
+            let Some(title) = next.cloned() else { continue };
+            let dirty = self.directory.sweep(&title, &mut executed.rows);
+            let _ = zone.gather(&self.directory, &title, self.progress.position + 1, dirty);
+            executed.changed = true;
+        }
+    }
+
     /// Ends what is to be ended by now, of each zone as much as of every other one.
     pub(super) fn end_titles(&mut self, executed: &mut Executed) {
         let Progress { agreed_time: now, position, .. } = self.progress;

@@ -67,6 +67,7 @@ use torrens_core::mutants::{Mutant, planted};
 use torrens_core::rows::{Row, Table};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::primary::{Changes, ContentError, Update};
+use torrens_registry::directory::rules::OLDEST;
 use torrens_zone::name::Name;
 
 /// What a replica says that it has transferred.
@@ -128,6 +129,8 @@ pub(super) struct Taken {
 /// The versions of one zone that are being voted on. Agreed state.
 pub struct Ballot {
     apex: Name,
+    /// The active protocol version.
+    rules: u16,
     /// Versions taken so far.
     taken: u64,
     /// Serial that the primary gave to what the zone has now.
@@ -143,7 +146,12 @@ pub struct Ballot {
 impl Ballot {
     pub fn new(zone: &GenesisZone) -> Self {
         let (votes, parts) = Default::default();
-        Self { apex: zone.apex.clone(), taken: 0, serial: zone.serial(), votes, chosen: None, parts }
+        Self { apex: zone.apex.clone(), rules: OLDEST, taken: 0, serial: zone.serial(), votes, chosen: None, parts }
+    }
+
+    /// Validates changes under protocol version `rules` from now on.
+    pub(super) fn activate(&mut self, rules: u16) {
+        self.rules = rules;
     }
 
     /// How many versions were taken from the primary.
@@ -174,7 +182,8 @@ impl Ballot {
 
     /// What the changes make of the zone, if the rules take it.
     pub fn judge(&self, directory: &Directory, changes: &Changes) -> Result<Update, ContentError> {
-        directory.judge_changes(&self.apex, changes, directory.policies().reserved(&self.apex).as_ref())
+        let reserved = directory.policies().reserved(&self.apex);
+        directory.judge_changes_under(&self.apex, changes, reserved.as_ref(), self.rules)
     }
 
     /// A vote as it is ordered.

@@ -1,14 +1,13 @@
-//! Signatures of a large change, made before the version that shows it.
+//! Signs a large batch of changes in the background, before the version that publishes it.
 //!
-//! A version is published when its last signature is there. So a title that needs more than one has room for is no part
-//! of any until most of its signatures are made: a few at a time, of one title after the other, beside the versions.
-//! Neither do these wait for them, nor does one begin for their sake. How many are under way follows from the order
-//! alone, and so does how much of all replicas' time they take: while somebody's large changes are signed, everybody
-//! else's small ones are hardly later.
+//! A batch that needs more signatures than a version has room for ([`crate::gathered`]) is signed a few RRsets at a time,
+//! one batch after another. Versions neither wait for these signatures nor start because of them, so other titles' small
+//! changes are hardly delayed. More signatures are requested at a time for a title with a long backlog, which lets it load
+//! thousands of hosts in minutes.
 //!
-//! A signature is of an RRset, not of a version: all hold later, but those of the NSEC records at the title's edges, if
-//! its neighbours changed, and of what its owner has changed meanwhile. When all are made, what is missing still is
-//! found out. If the next version has room for it, it shows the title; else that is made ahead, too.
+//! A signature covers an RRset, not a version, so it stays usable unless the RRset changes meanwhile. When all are final,
+//! the missing ones are determined again. If they fit in a version, the next one publishes the batch; otherwise they are
+//! signed in the background too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::stored::{version_key, within};
 use super::{AHEAD, ZoneMachine, unsigned};
-use crate::limits::{MAX_GENESIS, MAX_META_ROW, MAX_PASSES_AHEAD, SIGNATURES_AHEAD};
+use crate::limits::{
+    BACKLOG_PER_SIGNATURE_AHEAD, MAX_GENESIS, MAX_META_ROW, MAX_PASSES_AHEAD, MAX_SIGNATURES_AHEAD, SIGNATURES_AHEAD,
+};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table, TableRows};
@@ -116,7 +117,7 @@ impl ZoneMachine {
     pub(super) fn sign_ahead(&mut self, directory: &Directory, now: Timestamp, scheduler: &mut Scheduler) -> Vec<Row> {
         let mut rows = Vec::new();
         if self.ahead.is_none()
-            && let Some(title) = self.gathered.oldest_large().cloned()
+            && let Some(title) = self.next_large().cloned()
         {
             let rrsets = self.missing(directory, &title, now);
             let ahead = Ahead::new(Work { title, started: now, passes: 1, rrsets });
@@ -125,7 +126,9 @@ impl ZoneMachine {
         }
         let Some(mut ahead) = self.ahead.take() else { return rows };
         let under_way = ahead.waiting.len();
-        while ahead.waiting.len() < SIGNATURES_AHEAD
+        let backlog = if self.in_batches { self.gathered.backlog(&ahead.work.title) } else { 0 };
+        let width = (backlog / BACKLOG_PER_SIGNATURE_AHEAD).clamp(SIGNATURES_AHEAD, MAX_SIGNATURES_AHEAD);
+        while ahead.waiting.len() < width
             && let Some(next) = ahead.next()
         {
             let (name, rrset) = &ahead.work.rrsets[next as usize];
@@ -137,6 +140,14 @@ impl ZoneMachine {
         }
         self.ahead = Some(ahead);
         rows
+    }
+
+    /// The title with the oldest large batch. One that the current version already serves yields to the next.
+    fn next_large(&self) -> Option<&Name> {
+        let served = self.version.as_ref().filter(|_| self.in_batches).map_or(&[][..], |version| &version.plan.titles);
+        let mut large = self.gathered.large();
+        let oldest = large.next()?;
+        Some(large.next().filter(|_| served.iter().any(|(title, _)| title == oldest)).unwrap_or(oldest))
     }
 
     /// The title that the next version can show with signatures that were made ahead; or else the row that says what is
@@ -157,7 +168,7 @@ impl ZoneMachine {
         (None, Some(work_row(&self.apex, &ahead.work)))
     }
 
-    /// What is to be signed for a title as it is now, and was not signed ahead.
+    /// The RRsets of the title's first batch that still need a signature.
     fn missing(&self, directory: &Directory, title: &Name, now: Timestamp) -> Vec<(Name, Rrset)> {
         let plan = self.plan(directory, self.gathered.names(title), &BTreeSet::new(), None, false, now);
         let puts = plan.puts.into_iter().filter(|put| put.needs_signature && put.name.is_within(title));

@@ -50,12 +50,28 @@ impl ZoneMachine {
             self.gathered.load(title.clone(), row)?;
             self.unshown.insert(title.clone(), self.gathered.since(&title)?);
         }
+        self.load_queues(meta)?;
         if let Some(plan) = meta.get(&plan_key(&self.apex)) {
             let mut plan: Plan = codec::decode(plan, MAX_GENESIS).ok()?;
             if let Some(digest) = meta.get(&digest_key(&self.apex)) {
                 plan.puts.push(codec::decode(digest, MAX_META_ROW).ok()?);
             }
             self.load_version(plan, version, begun)?;
+        }
+        Some(())
+    }
+
+    fn load_queues(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
+        let prefix = queued_key(&self.apex);
+        let mut titles = BTreeMap::<Name, Vec<(Name, &[u8])>>::new();
+        for (key, row) in meta.range(prefix.clone()..) {
+            let Some(name) = key.strip_prefix(&prefix[..]) else { break };
+            let name = Name::from_wire(name).ok()?;
+            titles.entry(name.suffix(self.apex.label_count() + 1)?).or_default().push((name, row));
+        }
+        for (title, rows) in titles {
+            self.gathered.load_names(&title, rows)?;
+            self.unshown.insert(title.clone(), self.gathered.since(&title)?);
         }
         Some(())
     }
@@ -123,6 +139,11 @@ pub(super) fn whole_key(apex: &Name) -> Vec<u8> {
 /// Before the name of a title.
 pub(super) fn gathered_key(apex: &Name) -> Vec<u8> {
     [b"gathered/", apex.as_wire()].concat()
+}
+
+/// Precedes a queued name.
+pub(super) fn queued_key(apex: &Name) -> Vec<u8> {
+    [b"queued/", apex.as_wire()].concat()
 }
 
 /// Of the digest of the version that is being signed.
