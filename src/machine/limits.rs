@@ -132,14 +132,20 @@ pub const SMALL_CHANGE: u32 = 8;
 /// Signatures for what has waited longest, large or small, beside these: where four replicas share two cores they take
 /// 8 ms, a quarter of what a version takes without them.
 pub const SIGNATURES_FOR_OLDEST: usize = 16;
+/// The same from protocol version 15, shared with further changes of the titles in the version: 64 new hosts.
+pub const BATCH_SIGNATURES: usize = 128;
 /// Signatures of large changes that are under way at a time, in each zone. A share is ordered some eight rounds after
 /// it was asked for, so this is one signature a round: an eighth more than a round takes without it.
 pub const SIGNATURES_AHEAD: usize = 8;
+/// From protocol version 15, one signature is under way for each so many that the title is waiting for, if that is more.
+pub const BACKLOG_PER_SIGNATURE_AHEAD: usize = 64;
+/// The upper bound on that number: as much work as the batches in one version.
+pub const MAX_SIGNATURES_AHEAD: usize = BATCH_SIGNATURES;
 /// How often it is found out what a title still needs signed ahead, before a version takes it as it is: its owner has
 /// changed most of it each time.
 pub const MAX_PASSES_AHEAD: u32 = 4;
 /// Names of one title that wait for a version, before those at which nothing is left to show are let go: twice as many
-/// as there can be at a time, old and new.
+/// as there can be at a time, old and new. From protocol version 15, such names are dropped at once.
 pub const MAX_NAMES_WAITING: usize = 4 * MAX_RRSETS_PER_TITLE;
 
 // --- Time-stamps ---

@@ -181,7 +181,8 @@ impl Machine {
         let damaged = |error: &dyn std::fmt::Display| DamagedState(format!("genesis: {error}"));
         let files = genesis.zones.iter().map(|zone| zone.to_file()).collect();
         let (mut directory, mut rows) =
-            Directory::genesis(files, genesis.registry, genesis.created).map_err(|error| damaged(&error))?;
+            Directory::genesis_under(files, genesis.registry, genesis.created, genesis.rules)
+                .map_err(|error| damaged(&error))?;
         for zone in genesis.zones.iter().filter(|zone| zone.policy.source == ZoneSource::Primary) {
             rows.extend(directory.leave_to_primary(&zone.apex));
         }
@@ -193,6 +194,7 @@ impl Machine {
         }
         rows.extend(directory.begin_terms(genesis.created));
         let mut machine = Self::with(genesis, directory)?;
+        machine.activate(genesis.rules);
         machine.progress.agreed_time = genesis.created;
         rows.push(order::first_cursor(genesis.created));
         for (apex, zone) in &mut machine.zones {
@@ -278,6 +280,7 @@ impl Machine {
         if let Some(row) = meta.get(RULES_ROW) {
             machine.rules.go_over_to(codec::decode(row, MAX_META_ROW).map_err(|_| missing("rules"))?);
         }
+        machine.activate(machine.rules.in_force());
         machine.outcomes = Outcomes::load(&table(Table::Outcome)).ok_or_else(|| missing("outcomes"))?;
         machine.certificates = Certificates::load(&table(Table::Certificate)).ok_or_else(|| missing("certificates"))?;
         machine.authorizations =
@@ -313,6 +316,12 @@ impl Machine {
             loaded.ok_or_else(|| missing("zone transfer votes"))?;
         }
         Ok(Some(machine))
+    }
+
+    /// Passes the active protocol version to the parts that keep a copy.
+    fn activate(&mut self, rules: u16) {
+        self.zones.values_mut().for_each(|zone| zone.activate(rules));
+        self.ballots.values_mut().for_each(|ballot| ballot.activate(rules));
     }
 
     pub fn progress(&self) -> Progress {
@@ -499,6 +508,7 @@ impl Machine {
         let Held { height, agreed_time, coin, alive, blocks, .. } = held;
         self.progress = Progress { height, agreed_time, round: held.round, ..self.progress };
         self.end_titles(executed);
+        self.sweep_titles(executed);
         let moment = Moment { coin, reached: last.agreed_time };
         for block in blocks {
             self.execute_block(block, &moment, executed);
@@ -522,6 +532,7 @@ impl Machine {
         }
         if let Some(rules) = executed.upgraded.take() {
             self.rules.go_over_to(rules);
+            self.activate(rules);
             self.admitted.forget_all();
             executed.rows.push(Row::put(Table::Meta, RULES_ROW, codec::encode(&rules)));
             executed.unknown_rules = Some(rules).filter(|rules| *rules > self.known_rules);
