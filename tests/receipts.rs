@@ -101,6 +101,31 @@ fn every_outcome_and_every_history_is_proven_by_a_file() {
     verify(&bed, "restarted", &[]).ok();
 }
 
+#[test]
+fn a_receipt_for_a_large_title_covers_only_the_selected_names() {
+    let mut bed = Testbed::start(&[]);
+    bed.key("alice");
+    bed.run(&format!("title register {ALICE} --key alice.key")).ok();
+    // Glue needs no signatures.
+    let mut records: Vec<String> = (0..600).map(|host| format!("host{host}.sub 300 A 192.0.2.1")).collect();
+    records.push("sub 300 NS host0.sub.alice.names.example.".into());
+    let records: Vec<&str> = records.iter().map(String::as_str).collect();
+    bed.run_with(&format!("title set {ALICE} --key alice.key"), &records).ok();
+    bed.run(&format!("title prove {ALICE} --at host7.sub --at www --out selected")).ok();
+    bed.run(&format!("title prove {ALICE} --history --out history")).ok();
+    bed.run(&format!("title prove {ALICE} --at bob.names.example. --out none")).wrong("outside the title");
+    bed.stop();
+
+    let said = verify(&bed, "selected", &[]).ok();
+    assert!(said.contains("host7.sub.alice.names.example. 300 IN A 192.0.2.1") && !said.contains("host8"), "{said}");
+    assert!(said.contains("no records at www.alice.names.example."), "{said}");
+    assert!(fs::metadata(bed.file("selected")).unwrap().len() < 8000);
+    assert!(verify(&bed, "history", &[]).ok().contains("601 more RRsets"));
+
+    bed.start_again();
+    assert!(bed.run(&format!("title prove {ALICE} --at host599.sub --out restarted")).ok().contains("192.0.2.1"));
+}
+
 fn forgeries_are_refused(bed: &Testbed) {
     let history = fs::read_to_string(bed.file("history")).unwrap();
     // The rows of the second part, one to a line.

@@ -9,8 +9,9 @@ use super::cluster::{CLUSTER_FILE, trust_file};
 use super::output::{Failure, Report, date};
 use super::title::{card, history_lines};
 use crate::limits::MAX_RECEIPT;
-use torrens_client::receipt::{Fact, NotShown, Proven, verify_copy};
-use torrens_client::report::{HistoryLine, TitleReport, asked_for};
+use torrens_client::receipt::records::{ProvenRecords, verify_any};
+use torrens_client::receipt::{Fact, NotShown, Proven};
+use torrens_client::report::{HistoryLine, TitleReport, asked_for, lines};
 use torrens_client::{Cluster, input};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::SignedOperation;
@@ -61,13 +62,13 @@ impl Args {
         let bytes = input::read_up_to(&self.file, MAX_RECEIPT as u64)?;
         let text = input::text(&self.file, bytes)?;
         let file = self.file.display();
-        let proven = match verify_copy(&text, &cluster) {
+        let proven = match verify_any(&text, &cluster) {
             Ok(proven) => proven,
             Err(error) => return Ok(Report::refused("unproven", &format!("cannot verify {file}: {error}"))),
         };
-        let mut report = report(&proven, &cluster);
+        let mut report = report_with_records(&proven, &cluster);
         if let Some([Moment(from, _), Moment(_, to)]) = self.not_transferred.as_deref() {
-            match proven.not_transferred(*from, *to) {
+            match proven.title.not_transferred(*from, *to) {
                 Ok(()) => {}
                 Err(why @ NotShown::Backwards { .. }) => {
                     return Err(Failure::Usage(format!("--not-transferred: {why}")));
@@ -94,10 +95,16 @@ pub fn report(proven: &Proven, cluster: &Cluster) -> Report {
     let (what, mut json, not) = describe(fact);
     let is_held = matches!(fact, Fact::Title(_) | Fact::History(..));
     let end = if is_held && !tells_end { ", or the registration's expiry" } else { "" };
+    let records = match fact {
+        Fact::Title(title) | Fact::History(title, _) if title.records.is_split() => {
+            ", or the records at other names than those selected with `torrens title prove --at`"
+        }
+        _ => "",
+    };
     let (time, fingerprint) = (date(head.agreed_time), cluster.fingerprint());
     let text = format!(
         "{what}\nProven as of consensus time {time}, height {}: signed by a quorum of cluster {fingerprint}.\nNot \
-         proven: {not}{end}.\n",
+         proven: {not}{end}{records}.\n",
         head.height
     );
     json["result"] = "proven".into();
@@ -105,6 +112,22 @@ pub fn report(proven: &Proven, cluster: &Cluster) -> Report {
     json["agreed_time"] = head.agreed_time.0.into();
     json["network"] = head.network.to_string().into();
     Report::accepted(text, json)
+}
+
+/// Like [`report`], preceded by the records at each selected name.
+pub(super) fn report_with_records(proven: &ProvenRecords, cluster: &Cluster) -> Report {
+    let mut report = report(&proven.title, cluster);
+    let mut text = String::new();
+    for (name, rrsets) in &proven.names {
+        let records: Vec<String> = rrsets.iter().flat_map(|rrset| lines(name, rrset)).collect();
+        text += &match records.is_empty() {
+            true => format!("The title has no records at {name}\n\n"),
+            false => format!("All records of the title at {name}\n  {}\n\n", records.join("\n  ")),
+        };
+        report.json["names"][name.to_string()] = records.into();
+    }
+    report.text.insert_str(0, &text);
+    report
 }
 
 /// In words and for programs, and what it leaves open.

@@ -17,6 +17,7 @@
 //! callers that need current information must check its consensus time.
 
 mod ask;
+pub mod records;
 
 use super::Cluster;
 use crate::limits;
@@ -25,6 +26,7 @@ use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::text::{layout, normalize, without_whitespace};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::layout::read_title;
 use torrens_registry::directory::operation::SignedOperation;
 use torrens_registry::directory::title::{Event, HistoryEntry, Title};
 use torrens_registry::protocol::head::{Head, SignedHead};
@@ -50,6 +52,7 @@ pub enum Fact {
         operation: Option<Box<SignedOperation>>,
         outcome: Box<Outcome>,
     },
+    /// The records of a large title are counted, but only those at names that the receipt proves are present.
     Title(Box<Title>),
     /// Nobody held it.
     Free(Name),
@@ -62,7 +65,7 @@ pub enum Fact {
 pub enum Unproven {
     #[error("not a valid receipt ({0})")]
     Unreadable(String),
-    #[error("the receipt has format version {0}, but this release supports up to {VERSION}: upgrade torrens")]
+    #[error("cannot read a receipt of format version {0}: upgrade torrens")]
     Version(u32),
     #[error("the receipt is not in canonical form: it was modified after it was issued")]
     Rewritten,
@@ -162,14 +165,11 @@ pub fn verify_copy(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
     }
 }
 
-/// What this file proves to somebody who trusts `cluster`.
+/// What this file proves to a verifier who trusts `cluster`. For a receipt with selected records, use [`records::verify`].
 pub fn verify(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
-    let unreadable = |error: serde_json::Error| Unproven::Unreadable(error.to_string());
-    let version = serde_json::from_str::<serde_json::Value>(text).map_err(unreadable)?["torrens-receipt"].as_u64();
-    match version.and_then(|version| u32::try_from(version).ok()) {
-        Some(1..=VERSION) => {}
-        Some(later) => return Err(Unproven::Version(later)),
-        None => return Err(Unproven::Unreadable("missing or invalid `torrens-receipt` field".into())),
+    match format_version(text)? {
+        1..=VERSION => {}
+        other => return Err(Unproven::Version(other)),
     }
     let receipt: Receipt = serde_json::from_str(text).map_err(unreadable)?;
     if receipt.to_text() != text {
@@ -198,6 +198,16 @@ pub fn verify(text: &str, cluster: &Cluster) -> Result<Proven, Unproven> {
         return Err(Unproven::TooMuch);
     }
     Ok(Proven { head, tells_end: receipt.version > 1, fact })
+}
+
+fn format_version(text: &str) -> Result<u32, Unproven> {
+    let version = serde_json::from_str::<serde_json::Value>(text).map_err(unreadable)?["torrens-receipt"].as_u64();
+    let version = version.and_then(|version| u32::try_from(version).ok());
+    version.ok_or_else(|| Unproven::Unreadable("missing or invalid `torrens-receipt` field".into()))
+}
+
+fn unreadable(error: impl std::fmt::Display) -> Unproven {
+    Unproven::Unreadable(error.to_string())
 }
 
 /// Whether anybody can hold this name: of one beneath another nothing is proven by its absence.
@@ -266,7 +276,7 @@ fn title(receipt: &Receipt, head: &Head, name: &Name) -> Result<Option<Title>, U
     let protection = rows(receipt, head, 1, None, PROTECTION)?.first();
     let end = if receipt.version == 1 { None } else { rows(receipt, head, 2, None, END)?.first() };
     let Some(Bytes(row)) = row else { return Ok(None) };
-    let mut title: Title = codec::decode(row, limits::MAX_TITLE_ROW).map_err(|_| Unproven::LaterRelease(WHAT))?;
+    let mut title = read_title(row).map_err(|_| Unproven::LaterRelease(WHAT))?;
     if title.name != *name {
         return Err(Unproven::NotUnderRoot(WHAT));
     }

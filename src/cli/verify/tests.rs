@@ -1,11 +1,13 @@
 //! Receipts of a small state, as a replica makes them and as others may change them.
 
+mod records;
+
 use std::collections::BTreeMap;
 
 use super::*;
 use torrens_client::cluster::tests::cluster_of;
 use torrens_client::head::tests::{head, signed};
-use torrens_client::receipt::{Unproven, verify};
+use torrens_client::receipt::{Unproven, verify, verify_copy};
 use torrens_client::report::receipt::{Bytes, Part, Receipt, Subject};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;

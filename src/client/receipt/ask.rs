@@ -1,6 +1,6 @@
 //! Where receipts come from: any replica, since none has to be believed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,18 +9,35 @@ use axum::http::StatusCode;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Fact, Proven, Unproven, verify};
+use super::records::{self, ProvenRecords};
+use super::{Fact, Proven, Unproven, unreadable, verify};
 use crate::limits;
 use crate::read::escaped;
-use crate::report::receipt::{Receipt, Subject};
+use crate::report::receipt::{Receipt, RecordsReceipt, Subject};
 use crate::submit::Refused;
 use crate::transport::{Backoff, Transport};
 use crate::{Agreed, Client, Cluster, NotConfirmed};
+use torrens_zone::name::Name;
 
 impl Client {
     /// A receipt, checked; of a title, as f + 1 replicas have it. One replica is asked after the other, since any one
     /// will do and a long history is long.
     pub async fn receipt(&self, subject: &Subject) -> Result<(Receipt, Proven), NotConfirmed> {
+        self.ask_for_receipt(subject, subject.clone()).await
+    }
+
+    /// Like [`Self::receipt`], for a title and its records at `names`, which must be within it. A replica proves at most
+    /// [`MAX_RECEIPT_NAMES`](limits::MAX_RECEIPT_NAMES) names at a time.
+    pub async fn records_receipt(
+        &self,
+        title: &Name,
+        names: &BTreeSet<Name>,
+    ) -> Result<(RecordsReceipt, ProvenRecords), NotConfirmed> {
+        self.ask_for_receipt(&Subject::Title(title.clone()), Selection { title: title.clone(), names: names.clone() })
+            .await
+    }
+
+    async fn ask_for_receipt<W: Wanted>(&self, subject: &Subject, wanted: W) -> Result<W::Found, NotConfirmed> {
         let known = match subject {
             Subject::Operation(_) => Known::default(),
             Subject::Title(name) | Subject::History(name) => {
@@ -42,7 +59,7 @@ impl Client {
                         transport: self.transport.clone(),
                         cluster: Arc::clone(&self.cluster),
                         host: replica.api.clone(),
-                        subject: subject.clone(),
+                        wanted: wanted.clone(),
                         known,
                         within: self.timeout,
                     };
@@ -82,12 +99,78 @@ enum Problem {
     Lie { what: String, text: Bytes },
 }
 
+/// A kind of receipt.
+trait Wanted: Clone + Send + Sync + 'static {
+    type Found: Send + 'static;
+
+    fn path(&self) -> String;
+
+    /// Verifies a reply, and that it is the receipt that was requested.
+    fn verify(&self, text: &str, cluster: &Cluster) -> Result<Self::Found, Unproven>;
+
+    fn proven(found: &Self::Found) -> &Proven;
+}
+
+impl Wanted for Subject {
+    type Found = (Receipt, Proven);
+
+    fn path(&self) -> String {
+        match self {
+            Self::Operation(digest) => format!("/v1/operations/{digest}/receipt"),
+            Self::Title(name) => format!("/v1/titles/{}/receipt", escaped(name)),
+            Self::History(name) => format!("/v1/titles/{}/history/receipt", escaped(name)),
+        }
+    }
+
+    fn verify(&self, text: &str, cluster: &Cluster) -> Result<Self::Found, Unproven> {
+        let proven = verify(text, cluster)?;
+        let receipt: Receipt = serde_json::from_str(text).map_err(unreadable)?;
+        if receipt.subject != *self {
+            return Err(unreadable("it is for a different name or operation"));
+        }
+        Ok((receipt, proven))
+    }
+
+    fn proven((_, proven): &Self::Found) -> &Proven {
+        proven
+    }
+}
+
+/// Some owner names of a title.
+#[derive(Clone)]
+struct Selection {
+    title: Name,
+    names: BTreeSet<Name>,
+}
+
+impl Wanted for Selection {
+    type Found = (RecordsReceipt, ProvenRecords);
+
+    fn path(&self) -> String {
+        let query: Vec<String> = self.names.iter().map(|name| format!("at={}", escaped(name))).collect();
+        format!("/v1/titles/{}/records/receipt?{}", escaped(&self.title), query.join("&"))
+    }
+
+    fn verify(&self, text: &str, cluster: &Cluster) -> Result<Self::Found, Unproven> {
+        let proven = records::verify(text, cluster)?;
+        let receipt: RecordsReceipt = serde_json::from_str(text).map_err(unreadable)?;
+        if receipt.title.subject != Subject::Title(self.title.clone()) || !proven.names.keys().eq(&self.names) {
+            return Err(unreadable("it is for different names"));
+        }
+        Ok((receipt, proven))
+    }
+
+    fn proven((_, proven): &Self::Found) -> &Proven {
+        &proven.title
+    }
+}
+
 /// Asks one replica.
-struct Question {
+struct Question<W> {
     transport: Transport,
     cluster: Arc<Cluster>,
     host: String,
-    subject: Subject,
+    wanted: W,
     known: Known,
     within: Duration,
 }
@@ -114,14 +197,10 @@ impl Known {
     }
 }
 
-impl Question {
+impl<W: Wanted> Question<W> {
     /// Asks until the replica has one, or says why it never will.
-    async fn ask(self) -> Result<(Receipt, Proven), Problem> {
-        let path = match &self.subject {
-            Subject::Operation(digest) => format!("/v1/operations/{digest}/receipt"),
-            Subject::Title(name) => format!("/v1/titles/{}/receipt", escaped(name)),
-            Subject::History(name) => format!("/v1/titles/{}/history/receipt", escaped(name)),
-        };
+    async fn ask(self) -> Result<W::Found, Problem> {
+        let path = self.wanted.path();
         let mut backoff = Backoff::new();
         loop {
             match self.transport.get(&self.host, &path, limits::MAX_RECEIPT, self.within).await {
@@ -144,14 +223,9 @@ impl Question {
     }
 
     /// None if it is of a state before one that was seen.
-    fn judge(&self, text: &[u8]) -> Result<Option<(Receipt, Proven)>, Unproven> {
-        let text = std::str::from_utf8(text).map_err(|error| Unproven::Unreadable(error.to_string()))?;
-        let proven = verify(text, &self.cluster)?;
-        let receipt: Receipt = serde_json::from_str(text).map_err(|error| Unproven::Unreadable(error.to_string()))?;
-        if receipt.subject != self.subject {
-            return Err(Unproven::Unreadable("it is for a different name or operation".into()));
-        }
-        Ok((!self.known.is_before(&proven)).then_some((receipt, proven)))
+    fn judge(&self, text: &[u8]) -> Result<Option<W::Found>, Unproven> {
+        let found = self.wanted.verify(std::str::from_utf8(text).map_err(unreadable)?, &self.cluster)?;
+        Ok((!self.known.is_before(W::proven(&found))).then_some(found))
     }
 }
 
@@ -164,7 +238,6 @@ mod tests {
     use torrens_core::time::Timestamp;
     use torrens_registry::directory::rrsets::Rrsets;
     use torrens_registry::directory::title::Title;
-    use torrens_zone::name::Name;
 
     #[test]
     fn who_gave_a_name_back_is_not_shown_as_its_owner_by_an_old_receipt() {

@@ -32,6 +32,9 @@
 //!
 //! Version 1 has no part for a title's end. Operations, of which it says all, are still told in it.
 //!
+//! The row of a large title has no records ([`torrens_registry::directory::layout`]). A [`RecordsReceipt`] adds those of
+//! selected owner names, with one more proof for each.
+//!
 //! A file has one form: that of [`Receipt::to_text`]. Any replica makes the same one of the same head, today and after
 //! restarts. What it is of must be in the state still: refusals are there for
 //! [`OUTCOME_KEPT_MS`](crate::limits::OUTCOME_KEPT_MS) at least, what was accepted is in its title's history for ever.
@@ -44,12 +47,15 @@ use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::merkle::{PAGE_ROWS, Proof};
 use torrens_core::rows::Table;
+use torrens_registry::directory::layout::records_key;
 use torrens_registry::directory::state::{history_key, title_key};
 use torrens_registry::protocol::head::SignedHead;
 use torrens_zone::name::Name;
 
 /// The version of the format.
 pub const VERSION: u32 = 2;
+/// The format version of a [`RecordsReceipt`].
+pub const RECORDS_VERSION: u32 = 3;
 
 /// What a receipt is of.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -80,6 +86,27 @@ pub struct Receipt {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Bytes>,
     pub parts: Vec<Part>,
+}
+
+/// A receipt for a title and for its records at some owner names.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RecordsReceipt {
+    #[serde(rename = "torrens-receipt")]
+    pub version: u32,
+    /// Its subject is [`Subject::Title`].
+    pub title: Receipt,
+    /// In canonical order, each name once.
+    pub names: Vec<NamePart>,
+}
+
+/// The row of one owner name, or the proof that there is none.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NamePart {
+    #[serde(with = "as_text")]
+    pub name: Name,
+    pub part: Part,
 }
 
 /// What is under one place of the state.
@@ -135,6 +162,23 @@ impl Receipt {
             operation: None,
             parts,
         }
+    }
+
+    /// The file.
+    pub fn to_text(&self) -> String {
+        serde_json::to_string_pretty(self).expect("receipts always encode") + "\n"
+    }
+}
+
+impl RecordsReceipt {
+    pub fn new(title: Receipt, names: impl IntoIterator<Item = (Name, Part)>) -> Self {
+        let names = names.into_iter().map(|(name, part)| NamePart { name, part }).collect();
+        Self { version: RECORDS_VERSION, title, names }
+    }
+
+    /// Where the row of an owner name is in the state.
+    pub fn key(title: &Name, name: &Name) -> (Table, Vec<u8>) {
+        (Table::Title, records_key(title, name))
     }
 
     /// The file.

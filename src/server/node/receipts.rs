@@ -14,20 +14,31 @@ use super::api::Api;
 use super::core::Input;
 use crate::http::{NoReceipt, Unreadable};
 use crate::limits::{HEAD_PATIENCE_MS, MAX_RECEIPT, MAX_RECEIPT_KEYS, MAX_RECEIPT_ROWS, RECEIPT_PAUSE_MS};
-use torrens_client::report::receipt::{Part, Receipt, Subject};
+use torrens_client::report::receipt::{Part, Receipt, RecordsReceipt, Subject};
 use torrens_core::crypto::merkle::{PAGE_ROWS, Proof};
 use torrens_core::rows::Table;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_store::rocks::RocksReader;
 use torrens_store::{Read, StoreError};
+use torrens_zone::name::Name;
 
 type Key = (Table, Vec<u8>);
 
 impl Api {
     pub(super) async fn receipt_of(&self, client: IpAddr, subject: Subject) -> Result<String, NoReceipt> {
+        self.receipt_with(client, subject, Vec::new()).await
+    }
+
+    /// If there are `names`, the subject is their title and the result is a [`RecordsReceipt`].
+    pub(super) async fn receipt_with(
+        &self,
+        client: IpAddr,
+        subject: Subject,
+        names: Vec<Name>,
+    ) -> Result<String, NoReceipt> {
         let until = Instant::now() + Duration::from_millis(HEAD_PATIENCE_MS);
         loop {
-            if let Some(receipt) = self.look_for_receipt(client, &subject).await? {
+            if let Some(receipt) = self.look_for_receipt(client, &subject, &names).await? {
                 return Ok(receipt);
             }
             if Instant::now() >= until {
@@ -38,7 +49,12 @@ impl Api {
     }
 
     /// None if the newest signed head is not of what is there now.
-    async fn look_for_receipt(&self, client: IpAddr, subject: &Subject) -> Result<Option<String>, NoReceipt> {
+    async fn look_for_receipt(
+        &self,
+        client: IpAddr,
+        subject: &Subject,
+        names: &[Name],
+    ) -> Result<Option<String>, NoReceipt> {
         let snapshot = self.snapshot();
         let last = match subject {
             Subject::Operation(digest) if snapshot.outcomes.get(digest).is_none() => {
@@ -47,7 +63,10 @@ impl Api {
             Subject::Operation(_) => None,
             Subject::Title(name) | Subject::History(name) => snapshot.directory.title(name).map(|title| title.sequence),
         };
-        let keys = subject.keys(last);
+        let mut keys = subject.keys(last);
+        if let Subject::Title(title) = subject {
+            keys.extend(names.iter().map(|name| RecordsReceipt::key(title, name)));
+        }
         if keys.len() > MAX_RECEIPT_KEYS {
             return Err(NoReceipt::TooLong);
         }
@@ -58,8 +77,8 @@ impl Api {
         let Ok(Some((signed, proofs))) = answer.await else { return Ok(None) };
         let busy = NoReceipt::Unreadable(Unreadable::Busy);
         let turn = self.history_reads.take(client).await.ok_or(busy)?;
-        let (reader, subject) = (self.reader.load_full(), subject.clone());
-        let made = turn.work(move || receipt(&reader, subject, &keys, &signed, &proofs)).await;
+        let (reader, subject, names) = (self.reader.load_full(), subject.clone(), names.to_vec());
+        let made = turn.work(move || receipt(&reader, subject, names, &keys, &signed, &proofs)).await;
         let damaged = NoReceipt::Unreadable(Unreadable::Damaged);
         made.ok_or(damaged)?.unwrap_or_else(|error| {
             tracing::error!(%error, "cannot read the data for a receipt");
@@ -73,6 +92,7 @@ impl Api {
 fn receipt(
     reader: &RocksReader,
     subject: Subject,
+    names: Vec<Name>,
     keys: &[Key],
     signed: &SignedHead,
     proofs: &[Proof],
@@ -90,7 +110,12 @@ fn receipt(
         }
         parts.push(part);
     }
-    let text = Receipt::new(subject, signed, parts).to_text();
+    let of_names = parts.split_off(parts.len().saturating_sub(names.len()));
+    let receipt = Receipt::new(subject, signed, parts);
+    let text = match names.is_empty() {
+        true => receipt.to_text(),
+        false => RecordsReceipt::new(receipt, names.into_iter().zip(of_names)).to_text(),
+    };
     Ok(if text.len() > MAX_RECEIPT { Err(NoReceipt::TooLong) } else { Ok(Some(text)) })
 }
 
