@@ -89,6 +89,8 @@ pub const MAX_WAITING_REPORTED: usize = 8;
 pub const MAX_EVENT_ITEMS: usize = 8;
 /// Bytes of a receipt: a title's whole history, if it has no more than `MAX_RECEIPT_KEYS` pages.
 pub const MAX_RECEIPT: usize = 8 * 1024 * 1024;
+/// Owner names whose records one receipt proves. They are all in the request line.
+pub const MAX_RECEIPT_NAMES: usize = 16;
 /// Bytes of the proof of one place: 64 for each row in its bucket, of which there are some 60 in a state of a million
 /// rows. Whoever looks for names or operations that fall into one bucket has to have 32,000 of them there before it has
 /// no proofs.

@@ -137,6 +137,7 @@ class Api(unittest.TestCase):
         # Success on these needs threshold encryption or a Byzantine replica.
         expected = PATHS.keys() - {"/v1/sealed", "/v1/evidence/{culprit}/{round}"}
         special = {"/v1/names": "/v1/names?start=py", "/v1/zones/{name}": f"/v1/zones/{ZONE}"}
+        special["/v1/titles/{name}/records/receipt"] = "/v1/titles/{name}/records/receipt?at={name}"
         for route in sorted(it for it in expected if "get" in PATHS[it]):
             path = special.get(route, route).format(name=TITLE, key="A" * 43, **outcome)
             self.eventually(path, lambda: self.request(path)[0] == 200)

@@ -79,7 +79,7 @@ pub fn card(title: &TitleReport) -> String {
     let _ = writeln!(text, "  operations  {}, latest {head}", sequence + 1);
     if title.expiry.is_some_and(|expiry| expiry.published_until.is_none()) {
         text += "\nPublished: nothing, until the name is renewed\n";
-    } else if records.is_empty() {
+    } else if records.is_empty() && title.omitted == 0 {
         text += "\nPublished: only the owner's KEY record\n";
     } else {
         text += "\nPublished, in addition to the owner's KEY record:\n";

@@ -1,5 +1,6 @@
 //! The endpoints.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +43,7 @@ pub fn router<B: Backend>(backend: Arc<B>, rates: impl Into<Arc<Rates>>, reads: 
         .route("/v1/titles/{name}/receipt", get(title_receipt::<B>))
         .route("/v1/titles/{name}/history", get(history::<B>))
         .route("/v1/titles/{name}/history/receipt", get(history_receipt::<B>))
+        .route("/v1/titles/{name}/records/receipt", get(records_receipt::<B>))
         .route("/v1/certificates/{position}", get(certificate::<B>))
         .route("/v1/acme-accounts/{key}", get(acme_account::<B>))
         .route("/v1/head", get(head::<B>))
@@ -253,6 +255,24 @@ async fn history_receipt<B: Backend>(
     receipt(state, source, limits::COST_OF_HISTORY_RECEIPT, Subject::History(parse_name(&name)?)).await
 }
 
+async fn records_receipt<B: Backend>(
+    State(shared): State<Shared<B>>,
+    Extension(Source(client)): Extension<Source>,
+    Path(title): Path<String>,
+    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let title = parse_name(&title)?;
+    let pairs = query.map(|Query(pairs)| pairs).unwrap_or_default();
+    let names = pairs.iter().filter(|(key, _)| key == "at").map(|(_, name)| parse_name(name));
+    let names = names.collect::<Result<BTreeSet<Name>, Problem>>()?;
+    if !(1..=limits::MAX_RECEIPT_NAMES).contains(&names.len()) || !names.iter().all(|name| name.is_within(&title)) {
+        let detail = format!("specify at=NAME for 1 to {} names within {title}", limits::MAX_RECEIPT_NAMES);
+        return Err(Problem::bad_request("bad-query", detail));
+    }
+    shared.rates.take(client, 1 + names.len() as u32 / 3)?;
+    receipt_response(shared.backend.records_receipt(client, title, names.into_iter().collect()).await)
+}
+
 /// `cost`: in submissions.
 async fn receipt<B: Backend>(
     State(shared): State<Shared<B>>,
@@ -261,7 +281,11 @@ async fn receipt<B: Backend>(
     subject: Subject,
 ) -> Result<Response, Problem> {
     shared.rates.take(client, cost)?;
-    match shared.backend.receipt(client, subject).await {
+    receipt_response(shared.backend.receipt(client, subject).await)
+}
+
+fn receipt_response(receipt: Result<String, NoReceipt>) -> Result<Response, Problem> {
+    match receipt {
         Ok(text) => Ok(([(header::CONTENT_TYPE, "application/json")], text).into_response()),
         Err(NoReceipt::UnknownOperation) => Err(Problem::new(
             StatusCode::NOT_FOUND,

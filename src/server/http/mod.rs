@@ -11,6 +11,7 @@
 //! GET  /v1/titles/{name}/waiting             Answer<[WaitingReport]>: admitted by this replica, not yet ordered
 //! GET  /v1/titles/{name}/history             Answer<HistoryReport>: the latest entries; ?before=SEQUENCE for older ones
 //! GET  /v1/titles/{name}/history/receipt     a receipt for the title and its whole history
+//! GET  /v1/titles/{name}/records/receipt     a receipt for the title and its records at each ?at=NAME
 //! GET  /v1/certificates/{position}           Answer<CertificateReport>
 //! GET  /v1/acme-accounts/{key}               Answer<String>: thumbprint of the account whose key has this thumbprint
 //! GET  /v1/head                              HeadReport: the latest signed state root
@@ -121,6 +122,16 @@ pub trait Backend: Send + Sync + 'static {
     /// A receipt of the state at the newest signed head, in its text form. Waits a moment if what it is of changed
     /// since, and for the client's turn at the disk.
     fn receipt(&self, _client: IpAddr, _subject: Subject) -> impl Future<Output = Result<String, NoReceipt>> + Send {
+        async { Err(NoReceipt::NotSigned) }
+    }
+
+    /// Like [`Self::receipt`], for a title and its records at `names`, which are sorted, distinct and within it.
+    fn records_receipt(
+        &self,
+        _client: IpAddr,
+        _title: Name,
+        _names: Vec<Name>,
+    ) -> impl Future<Output = Result<String, NoReceipt>> + Send {
         async { Err(NoReceipt::NotSigned) }
     }
 

@@ -300,6 +300,10 @@ impl Backend for Api {
         self.receipt_of(client, subject).await
     }
 
+    async fn records_receipt(&self, client: IpAddr, title: Name, names: Vec<Name>) -> Result<String, NoReceipt> {
+        self.receipt_with(client, Subject::Title(title), names).await
+    }
+
     fn certificate(&self, position: u64) -> Answer<Option<CertificateReport>> {
         self.answer(|snapshot| {
             let der = snapshot.certificates.issued(position)?;
