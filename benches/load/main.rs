@@ -6,6 +6,7 @@
 mod abuse;
 mod certificates;
 mod flood;
+mod large_title;
 mod orders;
 mod titles;
 mod wildcard;
@@ -58,6 +59,7 @@ struct Cli {
 enum Command {
     Certificates(certificates::Args),
     Titles(titles::Args),
+    LargeTitle(large_title::Args),
     Abuse(abuse::Args),
     Flood(flood::Args),
     Orders(orders::Args),
@@ -69,6 +71,7 @@ impl Command {
         match self {
             Self::Certificates(args) => args.run().await,
             Self::Titles(args) => args.run().await,
+            Self::LargeTitle(args) => args.run().await,
             Self::Abuse(args) => args.run().await,
             Self::Flood(args) => args.run().await,
             Self::Orders(args) => args.run().await,
