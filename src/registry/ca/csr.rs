@@ -3,6 +3,8 @@
 //! Deviations: what the certificate says comes from state. Of subject, attributes and extensions nothing is taken, and
 //! they are not looked at but where a request has to agree with an order ([`names`]).
 
+mod ecdsa;
+
 use std::collections::BTreeSet;
 
 use ring::signature::{
@@ -10,6 +12,7 @@ use ring::signature::{
     RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, UnparsedPublicKey,
     VerificationAlgorithm,
 };
+use sha2::{Digest as _, Sha512};
 use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::der::oid::AssociatedOid;
 use x509_cert::der::{Decode, Reader, SliceReader};
@@ -19,8 +22,10 @@ use x509_cert::request::{CertReq, ExtensionReq};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use super::certificate::{from_pem, signed_parts};
-use super::public_key::{BadKey, KeyType, check_public_key};
+use super::public_key::{BadKey, KeyType, P256, P384, check_public_key};
 use crate::limits::MAX_CSR;
+
+const ECDSA_SHA512: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.4");
 
 /// All that is taken from a certification request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -66,14 +71,29 @@ impl CertificateRequest {
         let (info, algorithm, signature) = signed_parts(bytes).map_err(|_| CsrError::Malformed)?;
         let spki = public_key_of(info).map_err(|_| CsrError::Malformed)?;
         let key_type = check_public_key(spki)?.key_type();
-        let verification = verification(key_type, algorithm.oid).ok_or(CsrError::Algorithm)?;
         let key = SubjectPublicKeyInfoRef::from_der(spki).map_err(|_| CsrError::Malformed)?;
-        let signature = signature.as_bytes().ok_or(CsrError::Malformed)?;
-        UnparsedPublicKey::new(verification, key.subject_public_key.raw_bytes())
-            .verify(info, signature)
-            .map_err(|_| CsrError::Signature)?;
-        Ok(Self { spki_der: spki.to_vec() })
+        let (key, signature) = (key.subject_public_key.raw_bytes(), signature.as_bytes().ok_or(CsrError::Malformed)?);
+        let is_valid = match (key_type, algorithm.oid) {
+            (KeyType::P256, ECDSA_SHA512) => ecdsa::verify(&P256, key, &Sha512::digest(info), signature),
+            (KeyType::P384, ECDSA_SHA512) => ecdsa::verify(&P384, key, &Sha512::digest(info), signature),
+            (_, oid) => {
+                let verification = verification(key_type, oid).ok_or(CsrError::Algorithm)?;
+                UnparsedPublicKey::new(verification, key).verify(info, signature).is_ok()
+            }
+        };
+        if is_valid { Ok(Self { spki_der: spki.to_vec() }) } else { Err(CsrError::Signature) }
     }
+}
+
+/// Whether a DER request is signed with ECDSA and SHA-512, which ACME orders may use from protocol version 15 on.
+pub(super) fn is_ecdsa_sha512(bytes: &[u8]) -> bool {
+    signed_parts(bytes).is_ok_and(|(_, algorithm, _)| algorithm.oid == ECDSA_SHA512)
+}
+
+/// The SubjectPublicKeyInfo in a DER request. Neither the key nor the signature is checked.
+#[doc(hidden)]
+pub fn unverified_key(bytes: &[u8]) -> Option<&[u8]> {
+    signed_parts(bytes).and_then(|(info, ..)| public_key_of(info)).ok()
 }
 
 /// All that a request in DER is for: the names in its subjectAltName, and its common name, in lower case. None if any
@@ -164,6 +184,17 @@ mod tests {
                 assert!(CertificateRequest::from_der(&changed).is_err(), "byte {at}");
             }
             assert_eq!(CertificateRequest::from_der(&csr[..at]), Err(CsrError::Malformed));
+        }
+    }
+
+    #[test]
+    fn ecdsa_with_sha512_is_verified_on_both_curves() {
+        for file in ["csr-p256-sha512", "csr-p384-sha512"] {
+            let mut csr = golden(file);
+            assert!(is_ecdsa_sha512(&csr) && !is_ecdsa_sha512(&golden("csr")));
+            assert_eq!(CertificateRequest::from_der(&csr).unwrap().spki_der, unverified_key(&csr).unwrap());
+            *csr.last_mut().unwrap() ^= 1;
+            assert_eq!(CertificateRequest::from_der(&csr), Err(CsrError::Signature));
         }
     }
 

@@ -28,8 +28,7 @@ pub fn text(issuer: &Name, uri: &str) -> String {
     format!("{}; accounturi={uri}; policy=wildcard", issuer.to_host())
 }
 
-/// What the holder of a title lets accounts order for, as its records say. They are read once for each version of the
-/// title: it may have tens of kilobytes of them, and any stranger can have them asked as often as he likes.
+/// The accounts that some of a title's records authorize, and for which names.
 pub struct Consents {
     /// By thumbprint.
     of_account: BTreeMap<String, Vec<Consent>>,

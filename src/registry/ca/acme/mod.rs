@@ -8,7 +8,7 @@
 //! Any replica can therefore continue an exchange that another began, and creating a million accounts or orders stores
 //! nothing.
 //!
-//! Four requests go through consensus exactly as the client signed them. Every replica verifies them, so a Byzantine
+//! These requests go through consensus exactly as the client signed them. Every replica verifies them, so a Byzantine
 //! replica cannot cause an action that no client requested.
 //!
 //! | Request | RFC 8555 | Requires | Stores |
@@ -17,6 +17,9 @@
 //! | finalization ([`Finalization`]) | §7.4 | the owner's authorization, or completed challenges | a certificate |
 //! | revocation ([`Revocation`]) | §7.6 | the ordering account or the certificate's key | a CRL entry |
 //! | key change ([`KeyChange`]) | §7.3.5 | a valid certificate that the account ordered | the key, permanently |
+//! | deactivation | §7.3.6, §7.5.2 | an account that is authorized for some name | a permanent mark for an account; one for under an hour for an authorization |
+//!
+//! Replicated state is public, so contacts are not part of it. The replica that receives them keeps them.
 //!
 //! # Validation reads only replicated state
 //!
@@ -32,27 +35,11 @@
 //! result. Each has a different view of the network, an on-path attacker could obtain certificates, and n connections
 //! per unauthenticated request would amplify denial-of-service attacks.
 //!
-//! # Deviations from RFC 8555
+//! `docs/rfcs.md` lists the deviations from RFC 8555.
 //!
-//! - §7.3: contacts are not stored, and no mail is sent. §7.3.6: accounts cannot be deactivated; the owner removes the
-//!   account from the record instead.
-//! - §7.3.5: the keyChange URL is valid for an hour, like any request; clients fetch the directory first. An account's
-//!   new key is stored permanently, and its old keys cannot be used by any account again.
-//! - The order's URL also contains the certificate lifetime (draft-ietf-acme-profiles). The order's names are checked
-//!   against the CSR, but the CSR has no lifetime. An attacker who impersonates a replica can therefore make a client
-//!   request the other profile.
-//! - §7.1.2.1: accounts have no orders list.
-//! - §7.1.4: a valid challenge has no `validated` time. §7.5.2: authorizations cannot be deactivated; they expire with
-//!   their orders.
-//! - §7.1.6, §8.2: a failed challenge is temporarily invalid on the replica that checked it, and pending on the others.
-//!   The client can retry on each.
-//! - §8.1: tokens are derived from URLs, so a client can predict those of its later orders. A leftover record may thus
-//!   satisfy a future challenge. Transferring the title deletes such records.
-//! - §8.4: the record must be in the title itself; CNAME records are not followed.
-//! - §7.6: a certificate can be revoked by the account that ordered it, by an account currently authorized for all its
-//!   names, or with its key. The title's owner can also revoke it with an operation.
-//! - §6.5: a nonce is single-use per replica, not per cluster. Security does not depend on nonces: an ordered request
-//!   executes once because its digest is remembered.
+//! The order's URL also contains the certificate's profile (draft-ietf-acme-profiles). The order's names are checked
+//! against the CSR, but the CSR has no profile. An attacker who impersonates a replica can therefore make a client
+//! request another one.
 //!
 //! Before protocol version 12 there are no challenges or key changes. An unauthorized order is refused, and the error
 //! gives the command that the owner must run.
@@ -60,6 +47,8 @@
 pub mod account;
 pub mod authorization;
 pub mod consent;
+#[doc(hidden)]
+pub mod deactivation;
 mod json;
 mod jws;
 pub mod key_change;

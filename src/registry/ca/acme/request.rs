@@ -6,7 +6,7 @@ use super::account::Account;
 use super::json::strings;
 pub use super::jws::{NotSigned, SignedRequest};
 use super::order::Order;
-use crate::ca::csr::{CertificateRequest, CsrError, names};
+use crate::ca::csr::{CertificateRequest, CsrError, is_ecdsa_sha512, names};
 use crate::limits::MAX_FINALIZATION;
 
 /// What a finalized order begins with, where other operations have the digest of a network.
@@ -21,6 +21,7 @@ pub struct Finalization {
     order: Order,
     /// SubjectPublicKeyInfo, DER.
     public_key: Vec<u8>,
+    is_ecdsa_sha512: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -72,7 +73,7 @@ impl Finalization {
             return Err(NotFinalized::Names);
         }
         let CertificateRequest { spki_der } = CertificateRequest::from_der(&csr)?;
-        Ok(Self { account, key: request.key, order, public_key: spki_der })
+        Ok(Self { account, key: request.key, order, public_key: spki_der, is_ecdsa_sha512: is_ecdsa_sha512(&csr) })
     }
 
     pub fn account(&self) -> &Account {
@@ -90,6 +91,12 @@ impl Finalization {
 
     pub fn public_key(&self) -> &[u8] {
         &self.public_key
+    }
+
+    /// Whether the CSR is signed with ECDSA and SHA-512.
+    #[doc(hidden)]
+    pub fn is_ecdsa_sha512(&self) -> bool {
+        self.is_ecdsa_sha512
     }
 }
 
@@ -163,11 +170,16 @@ pub mod tests {
 
         /// As a client finalizes an order, at whichever replica.
         pub fn finalize(&self, order: &Order, nonce: &str) -> SignedRequest {
+            let label = order.names[0].to_string().replace(".names.example.", "").replace('*', "_");
+            self.finalize_with(order, nonce, &format!("csr-{label}"))
+        }
+
+        /// Like [`Self::finalize`], with the CSR in this golden file.
+        pub fn finalize_with(&self, order: &Order, nonce: &str, csr: &str) -> SignedRequest {
             let base = "https://ca.example/acme";
             let url = format!("{base}/order/{}/finalize", order.id());
             let kid = format!("{base}/acct/{}", self.account.id());
-            let label = order.names[0].to_string().replace(".names.example.", "").replace('*', "_");
-            let csr = BASE64URL_NOPAD.encode(&golden(&format!("csr-{label}")));
+            let csr = BASE64URL_NOPAD.encode(&golden(csr));
             let protected = format!(r#"{{"alg":"EdDSA","kid":"{kid}","nonce":"{nonce}","url":"{url}"}}"#);
             self.sign(&protected, &format!(r#"{{"csr":"{csr}"}}"#))
         }

@@ -37,6 +37,12 @@ impl Account {
         let (kind, key) = FORMATS.iter().find_map(read)?;
         Some(Self { kind, key }).filter(Self::is_sound)
     }
+
+    /// The account whose key is this DER SubjectPublicKeyInfo.
+    #[doc(hidden)]
+    pub fn of_public_key_info(der: &[u8]) -> Option<Self> {
+        public_key_info(der).map(|(kind, key)| Self { kind, key }).filter(Self::is_sound)
+    }
 }
 
 /// What is in a SEQUENCE.
