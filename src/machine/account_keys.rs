@@ -1,23 +1,30 @@
-//! ACME accounts that have another key than the one in their URL (RFC 8555 §7.3.5; [`torrens_registry::ca::acme::KeyChange`]).
+//! ACME accounts that have changed their key (RFC 8555 §7.3.5) or are deactivated (§7.3.6).
 //!
-//! An account without a row here is the key in its URL. So a row must never go: the old key would be good again. No key
-//! comes back either, or a request that was ordered before could be ordered once more: each that an account ever got
-//! has a row. Strangers make none, since only an account with a valid certificate gets another key, and the title that
-//! it is for speaks for so many in a month ([`MAX_KEY_CHANGES_PER_TITLE`]): that is less than its owner's own
-//! operations leave in its history.
+//! An account without a row here is valid and uses the key in its URL. Rows are therefore never deleted, and no key can
+//! be used twice. Only an account that is authorized for a title can create a row, and each title's quota limits how
+//! many are created in 30 days.
 
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
+use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{KEY_CHANGE_PERIOD_MS, MAX_KEY_CHANGES_PER_TITLE, MAX_META_ROW};
+use crate::limits::{CERTIFICATES_PER_KEY_CHANGE, KEY_CHANGE_PERIOD_MS, MAX_META_ROW};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::Account;
+use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_zone::name::Name;
+
+/// The key prefix of a deactivation's row, which the account's thumbprint follows. Thumbprints contain no slash.
+const DEACTIVATED_ROW: &str = "deactivated/";
+
+/// The limit on a title's key changes and deactivations in [`KEY_CHANGE_PERIOD_MS`].
+pub(crate) fn limit(quota: Quota) -> usize {
+    quota.certificates as usize / CERTIFICATES_PER_KEY_CHANGE
+}
 
 /// What is known of a key.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,8 +39,9 @@ enum Entry {
 #[derive(Clone, Default)]
 pub struct AccountKeys {
     entries: OrdMap<String, Arc<Entry>>,
-    /// Changes, each with the thumbprint of the new key.
-    of_title: OrdSet<(Name, Timestamp, String)>,
+    deactivated: OrdSet<String>,
+    /// The times of each title's key changes and deactivations, in ascending order.
+    of_title: OrdMap<Name, Vector<Timestamp>>,
 }
 
 /// Whose a key is.
@@ -75,23 +83,39 @@ impl AccountKeys {
         }
     }
 
-    /// Whether `key` signs for the account; none stands for that in its URL.
-    pub(super) fn check(&self, account: &Account, key: Option<&Account>) -> Result<(), Refusal> {
-        if self.of(account) == Some(key.unwrap_or(account)) { Ok(()) } else { Err(Refusal::NotAccountKey) }
+    /// Whether the account with this key in its URL is deactivated.
+    #[doc(hidden)]
+    pub fn is_deactivated(&self, account: &Account) -> bool {
+        self.deactivated.contains(&account.thumbprint())
     }
 
-    /// Whether certificates of a title may speak for one more change.
-    pub(super) fn check_room(&self, title: &Name, now: Timestamp) -> Result<(), Refusal> {
-        let since = Timestamp(now.0.saturating_sub(KEY_CHANGE_PERIOD_MS));
-        let lately = self.of_title.range((title.clone(), since, String::new())..).take_while(|(of, ..)| of == title);
-        let lately: Vec<Timestamp> = lately.take(MAX_KEY_CHANGES_PER_TITLE).map(|(_, at, _)| *at).collect();
-        match lately[..] {
-            [first, ..] if lately.len() == MAX_KEY_CHANGES_PER_TITLE => {
-                let until = Timestamp(first.0.saturating_add(KEY_CHANGE_PERIOD_MS));
-                Err(Refusal::TooManyKeyChanges { title: title.clone(), until })
-            }
+    /// Checks that the account is valid and that `key` is its current key. `None` stands for the key in its URL.
+    pub(super) fn check(&self, account: &Account, key: Option<&Account>) -> Result<(), Refusal> {
+        let is_current = self.of(account) == Some(key.unwrap_or(account));
+        if is_current && !self.is_deactivated(account) { Ok(()) } else { Err(Refusal::NotAccountKey) }
+    }
+
+    /// Checks that the title's accounts may have another key change or deactivation.
+    pub(super) fn check_room(&self, title: &Name, quota: Quota, now: Timestamp) -> Result<(), Refusal> {
+        let times = self.of_title.get(title);
+        let oldest_counted = times.and_then(|times| times.get(times.len().checked_sub(limit(quota))?));
+        match oldest_counted.map(|at| Timestamp(at.0.saturating_add(KEY_CHANGE_PERIOD_MS))) {
+            Some(until) if now <= until => Err(Refusal::TooManyKeyChanges { title: title.clone(), until }),
             _ => Ok(()),
         }
+    }
+
+    /// Deactivates an account permanently, and counts that against `title`.
+    pub(super) fn deactivate(&mut self, account: &Account, title: &Name, at: Timestamp) -> Row {
+        let thumbprint = account.thumbprint();
+        let key = format!("{DEACTIVATED_ROW}{thumbprint}");
+        self.deactivated.insert(thumbprint);
+        self.count(title, at);
+        Row::put(Table::AccountKey, key.as_bytes(), codec::encode(&(title, at)))
+    }
+
+    fn count(&mut self, title: &Name, at: Timestamp) {
+        self.of_title.entry(title.clone()).or_default().insert_ord(at);
     }
 
     /// Gives an account a key that nobody has or had.
@@ -108,7 +132,7 @@ impl AccountKeys {
 
     fn put(&mut self, key: String, entry: Entry) {
         if let Entry::Later { title, at, .. } = &entry {
-            self.of_title.insert((title.clone(), *at, key.clone()));
+            self.count(title, *at);
         }
         self.entries.insert(key, Arc::new(entry));
     }
@@ -116,7 +140,14 @@ impl AccountKeys {
     pub(super) fn load(rows: &TableRows) -> Option<Self> {
         let mut keys = Self::default();
         for (key, value) in rows {
-            keys.put(String::from_utf8(key.clone()).ok()?, codec::decode(value, MAX_META_ROW).ok()?);
+            let key = std::str::from_utf8(key).ok()?;
+            if let Some(account) = key.strip_prefix(DEACTIVATED_ROW) {
+                let (title, at) = codec::decode(value, MAX_META_ROW).ok()?;
+                keys.deactivated.insert(account.to_owned());
+                keys.count(&title, at);
+            } else {
+                keys.put(key.to_owned(), codec::decode(value, MAX_META_ROW).ok()?);
+            }
         }
         Some(keys)
     }
@@ -127,6 +158,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+    use crate::limits::MAX_KEY_CHANGES_PER_TITLE;
     use torrens_registry::ca::acme::request::tests::Client;
 
     #[test]
@@ -158,13 +190,27 @@ mod tests {
         let (account, title) = (Client::new(1).account, Name::parse("alice.example.", None).unwrap());
         let mut keys = AccountKeys::default();
         for at in 0..MAX_KEY_CHANGES_PER_TITLE as u64 {
-            assert_eq!(keys.check_room(&title, Timestamp(at)), Ok(()));
+            assert_eq!(keys.check_room(&title, Quota::MINIMUM, Timestamp(at)), Ok(()));
             let _ = keys.change(&account, &Client::new(2 + at as u8).account, &title, Timestamp(1 + at));
         }
         let until = Timestamp(1 + KEY_CHANGE_PERIOD_MS);
         let refusal = Refusal::TooManyKeyChanges { title: title.clone(), until };
-        assert_eq!(keys.check_room(&title, until), Err(refusal));
-        assert_eq!(keys.check_room(&title, Timestamp(until.0 + 1)), Ok(()));
-        assert_eq!(keys.check_room(&Name::parse("bob.example.", None).unwrap(), until), Ok(()));
+        assert_eq!(keys.check_room(&title, Quota::MINIMUM, until), Err(refusal));
+        assert_eq!(keys.check_room(&title, Quota::MINIMUM, Timestamp(until.0 + 1)), Ok(()));
+        assert_eq!(keys.check_room(&Name::parse("bob.example.", None).unwrap(), Quota::MINIMUM, until), Ok(()));
+        assert_eq!(keys.check_room(&title, Quota::OPEN, until), Ok(()));
+    }
+
+    #[test]
+    fn deactivations_survive_a_restart_and_count_against_the_title() {
+        let (title, mut keys) = (Name::parse("alice.example.", None).unwrap(), AccountKeys::default());
+        let accounts = (0..MAX_KEY_CHANGES_PER_TITLE as u8).map(|seed| Client::new(seed).account);
+        let rows = accounts.map(|account| keys.deactivate(&account, &title, Timestamp(7)));
+        let rows = rows.map(|row| (row.key, row.value.unwrap())).collect();
+        for keys in [keys, AccountKeys::load(&rows).unwrap()] {
+            let checked = [0, 99].map(|seed| keys.check(&Client::new(seed).account, None));
+            assert_eq!(checked, [Err(Refusal::NotAccountKey), Ok(())]);
+            assert!(keys.check_room(&title, Quota::MINIMUM, Timestamp(8)).is_err());
+        }
     }
 }

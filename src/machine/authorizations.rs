@@ -4,110 +4,212 @@
 //! must be stored in the replicated state. Only a client that can change a title's records can create an authorization,
 //! and their number per title is limited. An authorization ends when its order expires, within an hour, or when the
 //! title is transferred.
+//!
+//! A deactivated authorization (RFC 8555 §7.5.2) leaves a marker until its order expires. Markers count against the
+//! same limit.
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::limits::{MAX_AUTHORIZATIONS_FORGOTTEN, MAX_AUTHORIZATIONS_PER_TITLE, MAX_META_ROW};
+use crate::limits::{AUTHORIZATIONS_PER_CERTIFICATE, MAX_AUTHORIZATIONS_FORGOTTEN, MAX_META_ROW};
+use crate::tally::Tally;
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
-use torrens_registry::ca::acme::authorization::Challenge;
+use torrens_registry::ca::acme::authorization::{Authorization, Challenge};
+use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::protocol::outcome::last_time;
 use torrens_zone::name::Name;
 
 /// Title, name, and thumbprint of the account.
 type Place = (Name, Name, String);
 
+/// The key prefix of a marker's row. Other rows have a bare digest as their key.
+const DEACTIVATED_ROW: &[u8] = b"deactivated/";
+
+#[derive(Clone, Copy)]
+struct Validation {
+    until: Timestamp,
+    challenge: Challenge,
+    /// Stored from protocol version 15 on.
+    time: Option<Timestamp>,
+}
+
 /// Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Authorizations {
-    valid: OrdMap<Place, (Timestamp, Challenge)>,
+    valid: OrdMap<Place, Validation>,
     by_time: OrdSet<(Timestamp, Place)>,
+    /// The title of each marker, by expiry time and [`marker`].
+    deactivated: OrdMap<(Timestamp, Digest), Name>,
+    /// Validations and markers, by title and by title and expiry time.
+    counts: Tally<Name>,
+    expiries: Tally<(Name, Timestamp)>,
 }
 
 fn key((title, name, account): &Place) -> Digest {
     hash("torrens v1 ACME authorization", &[title.as_wire(), name.as_wire(), account.as_bytes()])
 }
 
+fn marker(authorization: &Authorization, account: &str) -> (Timestamp, Digest) {
+    let parts = [&codec::encode(authorization), account.as_bytes()];
+    (authorization.until, hash("torrens v1 deactivated ACME authorization", &parts))
+}
+
+/// The limit on a title's authorizations.
+pub(crate) fn limit(quota: Quota) -> usize {
+    quota.certificates as usize * AUTHORIZATIONS_PER_CERTIFICATE
+}
+
 impl Authorizations {
-    /// By which challenge the account may order for a name of this title, in orders that end at `until` or before.
+    /// The challenge that authorizes the account for a name of this title, in orders that expire at `until` or before.
     pub fn get(&self, title: &Name, name: &Name, account: &str, until: Timestamp) -> Option<Challenge> {
         let place = (title.clone(), name.clone(), account.to_owned());
-        self.valid.get(&place).filter(|(last, _)| until <= *last).map(|(_, challenge)| *challenge)
+        self.valid.get(&place).filter(|valid| until <= valid.until).map(|valid| valid.challenge)
     }
 
-    fn of_title(&self, title: &Name) -> impl Iterator<Item = (&Place, Timestamp)> {
-        let first = (title.clone(), Name::root(), String::new());
-        let own = self.valid.range(first..).take_while(move |((of, ..), _)| of == title);
-        own.map(|(place, (until, _))| (place, *until))
+    /// When that challenge was validated.
+    pub(crate) fn validated(&self, title: &Name, name: &Name, account: &str) -> Option<Timestamp> {
+        self.valid.get(&(title.clone(), name.clone(), account.to_owned()))?.time
     }
 
-    /// Whether the title may have one more.
-    pub(super) fn check_room(&self, title: &Name) -> Result<(), Refusal> {
-        let until = self.of_title(title).map(|(_, until)| until).take(MAX_AUTHORIZATIONS_PER_TITLE);
-        let (count, first) =
-            until.fold((0, Timestamp(u64::MAX)), |(count, first), until| (count + 1, first.min(until)));
-        if count < MAX_AUTHORIZATIONS_PER_TITLE {
+    /// Whether the account with this thumbprint has deactivated the authorization.
+    #[doc(hidden)]
+    pub fn is_deactivated(&self, authorization: &Authorization, account: &str) -> bool {
+        self.deactivated.contains_key(&marker(authorization, account))
+    }
+
+    /// The account's thumbprint and the name of every authorization.
+    pub(crate) fn holders(&self) -> impl Iterator<Item = (&String, &Name)> {
+        self.valid.keys().map(|(_, name, account)| (account, name))
+    }
+
+    /// Checks that the title may have another authorization.
+    pub(super) fn check_room(&self, title: &Name, quota: Quota) -> Result<(), Refusal> {
+        if self.counts.count(title) < limit(quota) {
             return Ok(());
         }
-        Err(Refusal::TooManyAuthorizations { title: title.clone(), until: first })
+        let until = self.expiries.first_from((title.clone(), Timestamp(0))).map_or(Timestamp(0), |(_, until)| *until);
+        Err(Refusal::TooManyAuthorizations { title: title.clone(), until })
     }
 
-    /// The account met this challenge for a name of the title.
-    pub(super) fn add(&mut self, title: &Name, name: &Name, account: String, met: (Timestamp, Challenge)) -> Row {
-        let place = (title.clone(), name.clone(), account);
-        // Orders that end later stay as they are.
-        let (until, challenge) = self.valid.get(&place).copied().filter(|before| met.0 <= before.0).unwrap_or(met);
-        let row = Row::put(Table::Authorization, key(&place).0, codec::encode(&(&place, until, challenge)));
-        self.put(place, until, challenge);
+    /// Records that the account completed a challenge for a name of the title. An authorization that expires later is
+    /// kept.
+    pub(super) fn add(
+        &mut self,
+        place: Place,
+        (until, challenge): (Timestamp, Challenge),
+        time: Option<Timestamp>,
+    ) -> Row {
+        let later = self.valid.get(&place).copied().filter(|before| until <= before.until);
+        let valid = later.unwrap_or(Validation { until, challenge, time });
+        let mut value = codec::encode(&(&place, valid.until, valid.challenge));
+        value.extend(valid.time.iter().flat_map(codec::encode));
+        let row = Row::put(Table::Authorization, key(&place).0, value);
+        self.insert(place, valid);
         row
     }
 
-    fn put(&mut self, place: Place, until: Timestamp, challenge: Challenge) {
-        if let Some((before, _)) = self.valid.insert(place.clone(), (until, challenge)) {
-            self.by_time.remove(&(before, place.clone()));
+    /// Marks an authorization as deactivated, and removes the validation that it created, if any.
+    pub(super) fn deactivate(&mut self, title: &Name, authorization: &Authorization, account: String) -> Vec<Row> {
+        let marker = marker(authorization, &account);
+        let mut rows = vec![Row::put(Table::Authorization, marker_key(marker.1), codec::encode(&(marker, title)))];
+        self.insert_marker(marker, title.clone());
+        let place = (title.clone(), authorization.name.clone(), account);
+        if self.valid.get(&place).is_some_and(|valid| valid.until == authorization.until) {
+            rows.push(self.remove(&place));
         }
-        self.by_time.insert((until, place));
+        rows
     }
 
-    fn remove(&mut self, until: Timestamp, place: Place) -> Row {
-        let row = Row::delete(Table::Authorization, key(&place).0);
-        self.valid.remove(&place);
-        self.by_time.remove(&(until, place));
-        row
+    fn insert(&mut self, place: Place, valid: Validation) {
+        self.forget(&place);
+        self.count(&place.0, valid.until);
+        self.by_time.insert((valid.until, place.clone()));
+        self.valid.insert(place, valid);
     }
 
-    /// The title has another owner, or none.
+    fn insert_marker(&mut self, marker: (Timestamp, Digest), title: Name) {
+        self.count(&title, marker.0);
+        self.deactivated.insert(marker, title);
+    }
+
+    fn remove(&mut self, place: &Place) -> Row {
+        self.forget(place);
+        Row::delete(Table::Authorization, key(place).0)
+    }
+
+    fn forget(&mut self, place: &Place) {
+        if let Some(Validation { until, .. }) = self.valid.remove(place) {
+            self.by_time.remove(&(until, place.clone()));
+            self.uncount(&place.0, until);
+        }
+    }
+
+    fn count(&mut self, title: &Name, until: Timestamp) {
+        self.counts.add(title);
+        self.expiries.add(&(title.clone(), until));
+    }
+
+    fn uncount(&mut self, title: &Name, until: Timestamp) {
+        self.counts.remove(title);
+        self.expiries.remove(&(title.clone(), until));
+    }
+
+    /// Removes the title's validations, when it is transferred or ends.
     pub(super) fn end(&mut self, title: &Name) -> Vec<Row> {
-        let ended: Vec<_> = self.of_title(title).map(|(place, until)| (until, place.clone())).collect();
-        ended.into_iter().map(|(until, place)| self.remove(until, place)).collect()
+        let from_first = self.valid.range((title.clone(), Name::root(), String::new())..).map(|(place, _)| place);
+        let ended: Vec<Place> = from_first.take_while(|(of, ..)| of == title).cloned().collect();
+        ended.iter().map(|place| self.remove(place)).collect()
     }
 
-    /// Forgets those that are over at `now`, some at a time.
+    /// Removes what has expired at `now`, a bounded number per commit.
     pub(super) fn expire(&mut self, now: Timestamp) -> Vec<Row> {
         let mut rows = Vec::new();
         while rows.len() < MAX_AUTHORIZATIONS_FORGOTTEN
-            && let Some((until, place)) = self.by_time.get_min().filter(|(until, _)| *until < now).cloned()
+            && let Some((_, place)) = self.by_time.get_min().filter(|(until, _)| *until < now).cloned()
         {
-            rows.push(self.remove(until, place));
+            rows.push(self.remove(&place));
+        }
+        // An order can still execute shortly after it expires, and its markers must outlast that.
+        while rows.len() < MAX_AUTHORIZATIONS_FORGOTTEN
+            && let Some((marker, title)) =
+                self.deactivated.get_min().filter(|((until, _), _)| last_time(*until) < now).cloned()
+        {
+            self.deactivated.remove(&marker);
+            self.uncount(&title, marker.0);
+            rows.push(Row::delete(Table::Authorization, marker_key(marker.1)));
         }
         rows
     }
 
     pub(super) fn load(rows: &TableRows) -> Option<Self> {
         let mut authorizations = Self::default();
-        for (_, value) in rows {
-            let (place, until, challenge) = codec::decode::<(Place, Timestamp, Challenge)>(value, MAX_META_ROW).ok()?;
-            authorizations.put(place, until, challenge);
+        for (key, value) in rows {
+            if key.len() > size_of::<Digest>() {
+                let (marker, title) = codec::decode(value, MAX_META_ROW).ok()?;
+                authorizations.insert_marker(marker, title);
+            } else if let Ok((place, until, challenge)) = codec::decode(value, MAX_META_ROW) {
+                authorizations.insert(place, Validation { until, challenge, time: None });
+            } else {
+                let (place, until, challenge, time) = codec::decode(value, MAX_META_ROW).ok()?;
+                authorizations.insert(place, Validation { until, challenge, time: Some(time) });
+            }
         }
         Some(authorizations)
     }
 }
 
+fn marker_key(digest: Digest) -> Vec<u8> {
+    [DEACTIVATED_ROW, &digest.0].concat()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::MAX_AUTHORIZATIONS_PER_TITLE;
+    use torrens_registry::ca::acme::authorization::tests::authorization;
 
     fn name(text: &str) -> Name {
         Name::parse(text, None).unwrap()
@@ -117,8 +219,9 @@ mod tests {
     fn one_is_for_its_name_and_account_until_its_order_ends_or_the_title_changes_hands() {
         let (alice, bob) = (name("alice.example."), name("bob.example."));
         let mut all = Authorizations::default();
-        let mut add =
-            |title: &Name, until: u64| all.add(title, title, "one".into(), (Timestamp(until), Challenge::Dns));
+        let mut add = |title: &Name, until: u64| {
+            all.add((title.clone(), title.clone(), "one".into()), (Timestamp(until), Challenge::Dns), None)
+        };
         let rows = [add(&alice, 5), add(&bob, 9), add(&alice, 7), add(&alice, 6)];
         let stored = [1, 3]
             .into_iter()
@@ -142,10 +245,29 @@ mod tests {
     fn a_title_has_so_many() {
         let (alice, mut all) = (name("alice.example."), Authorizations::default());
         for at in 0..MAX_AUTHORIZATIONS_PER_TITLE as u64 {
-            assert_eq!(all.check_room(&alice), Ok(()));
-            let _ = all.add(&alice, &alice, at.to_string(), (Timestamp(7 + at), Challenge::Dns));
+            assert_eq!(all.check_room(&alice, Quota::MINIMUM), Ok(()));
+            let _ = all.add((alice.clone(), alice.clone(), at.to_string()), (Timestamp(7 + at), Challenge::Dns), None);
         }
         let refusal = Refusal::TooManyAuthorizations { title: alice.clone(), until: Timestamp(7) };
-        assert_eq!((all.check_room(&alice), all.check_room(&name("bob.example."))), (Err(refusal), Ok(())));
+        assert_eq!(all.check_room(&alice, Quota::MINIMUM), Err(refusal));
+        assert_eq!(all.check_room(&name("bob.example."), Quota::MINIMUM), Ok(()));
+        assert_eq!(all.check_room(&alice, Quota::OPEN), Ok(()));
+    }
+
+    #[test]
+    fn validation_times_and_deactivations_survive_a_restart() {
+        let (alice, mut all) = (name("alice.example."), Authorizations::default());
+        let (authorization, time) = (authorization("alice.example."), Some(Timestamp(3)));
+        let until = authorization.until;
+        let [_, kept] = ["one", "other"]
+            .map(|account| all.add((alice.clone(), alice.clone(), account.into()), (until, Challenge::Dns), time));
+        let marker = all.deactivate(&alice, &authorization, "one".into()).remove(0);
+        let rows = [kept, marker].into_iter().map(|row| (row.key, row.value.unwrap())).collect();
+        for mut all in [all, Authorizations::load(&rows).unwrap()] {
+            assert_eq!(["one", "other"].map(|account| all.is_deactivated(&authorization, account)), [true, false]);
+            assert_eq!(["one", "other"].map(|account| all.validated(&alice, &alice, account)), [None, time]);
+            assert_eq!((all.expire(last_time(until)).len(), all.counts.count(&alice)), (1, 1));
+            assert_eq!((all.expire(last_time(until).later_by(1)).len(), all.counts.count(&alice)), (1, 0));
+        }
     }
 }

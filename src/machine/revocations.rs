@@ -72,6 +72,10 @@ impl Revocations {
         self.by_serial.get(serial).map(|revoked| &**revoked)
     }
 
+    pub(super) fn serials(&self) -> impl Iterator<Item = &Serial> {
+        self.by_serial.keys()
+    }
+
     /// The list, DER, if there was one ever.
     pub fn list(&self) -> Option<&Arc<[u8]>> {
         Some(&self.signed).filter(|list| !list.is_empty())
@@ -109,9 +113,9 @@ impl Revocations {
         Some(Timestamp(begun.0.saturating_add(interval)))
     }
 
-    /// Has the next list signed, which is due.
+    /// Starts signing the next CRL, which is due.
     pub(super) fn begin_list(&mut self, now: Timestamp, authority: &Authority, scheduler: &mut Scheduler) -> Vec<Row> {
-        let mut rows = self.forget();
+        let mut rows = Vec::new();
         (self.state.begun, self.state.is_stale) = (now, false);
         // As certificates do, it begins a while ago, for clients whose clocks are late.
         let first = now.seconds().saturating_sub(CERTIFICATE_BACKDATE_S);
@@ -139,7 +143,9 @@ impl Revocations {
                 *of_title.entry(&revoked.title).or_default() += 1;
             }
             let fits = |most: &usize| of_title.values().map(|count| count.min(most)).sum::<usize>() <= MAX_CRL_ENTRIES;
-            most = (1..).take_while(fits).last().unwrap_or(1);
+            // The largest allowance that fits, found bit by bit.
+            let bits = (0..=MAX_CRL_ENTRIES.ilog2()).rev().map(|bit| 1usize << bit);
+            most = bits.fold(0, |most, bit| Some(most | bit).filter(fits).unwrap_or(most)).max(1);
             of_title.clear();
         }
         let newest = self.by_expiry.iter().rev().filter_map(|(_, serial)| {
@@ -151,17 +157,18 @@ impl Revocations {
         newest.take(MAX_CRL_ENTRIES).collect()
     }
 
-    /// What was on a list after it had expired is told to nobody any more.
-    fn forget(&mut self) -> Vec<Row> {
-        let mut rows = Vec::new();
+    /// Removes the entries that a CRL has listed after their expiry, and returns their serial numbers.
+    pub(super) fn forget(&mut self, rows: &mut Vec<Row>) -> Vec<Serial> {
+        let mut serials = Vec::new();
         while let Some(&(expires, serial)) = self.by_expiry.get_min()
             && expires < self.state.begun
         {
             self.by_expiry.remove(&(expires, serial));
             self.by_serial.remove(&serial);
             rows.push(Row::delete(Table::Revoked, serial));
+            serials.push(serial);
         }
-        rows
+        serials
     }
 
     /// Takes the signature of `task`, if the list waits for it.

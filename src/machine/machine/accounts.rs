@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
-use super::orders::{texts, title_of};
+use super::consents::texts;
+use super::orders::{not_allowed, title_of};
 use super::{Executed, Machine, Moment};
 use crate::account_keys::Holder;
+use crate::limits::MAX_CHALLENGE_ALIASES;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -13,9 +15,12 @@ use torrens_registry::ca::acme::authorization::ChallengeRecord;
 use torrens_registry::ca::acme::{Account, Authorization, ChallengeResponse, KeyChange};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rrsets::Entry;
+use torrens_registry::directory::rules::{WITH_ACME_ACCOUNTS, WITH_CHALLENGE_ALIASES, WITH_CHALLENGES};
 use torrens_registry::directory::title::Title;
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 
 impl Machine {
     pub(super) fn execute_response(
@@ -29,9 +34,9 @@ impl Machine {
         let until = response.authorization.until;
         self.execute_once((digest, until), carrier, moment, executed, |machine, executed| {
             let title = Arc::clone(machine.check_response(response, machine.progress.agreed_time)?);
-            let (name, account) = (&response.authorization.name, response.account.thumbprint());
-            let added = machine.authorizations.add(&title.name, name, account, (until, response.challenge));
-            executed.rows.push(added);
+            let place = (title.name.clone(), response.authorization.name.clone(), response.account.thumbprint());
+            let time = (machine.rules.in_force() >= WITH_ACME_ACCOUNTS).then_some(machine.progress.agreed_time);
+            executed.rows.push(machine.authorizations.add(place, (until, response.challenge), time));
             Ok(machine.accept(&title.name))
         })
     }
@@ -45,10 +50,14 @@ impl Machine {
         if authorization.network != self.network {
             return Err(Refusal::WrongNetwork);
         }
-        let title = check_challenge(&self.directory, authorization, record, account)?;
-        // One that is there already takes the place of its own.
-        if self.authorizations.get(&title.name, &authorization.name, &account.thumbprint(), Timestamp(0)).is_none() {
-            self.authorizations.check_room(&title.name)?;
+        let (rules, thumbprint) = (self.rules.in_force(), account.thumbprint());
+        let title = check_challenge_under(rules, &self.directory, authorization, record, account)?;
+        if self.authorizations.is_deactivated(authorization, &thumbprint) {
+            return Err(not_allowed(title, &authorization.name, account));
+        }
+        // Replacing an authorization for the same name and account needs no capacity.
+        if self.authorizations.get(&title.name, &authorization.name, &thumbprint, Timestamp(0)).is_none() {
+            self.authorizations.check_room(&title.name, self.directory.quota(&title.name, now, rules))?;
         }
         Ok(title)
     }
@@ -80,13 +89,14 @@ impl Machine {
         }
         let is_free = self.account_keys.holder(new) == Holder::Itself
             && new != account
+            && !self.account_keys.is_deactivated(new)
             && !self.certificates.has_ordered(&new.thumbprint());
         if !is_free {
             return Err(Refusal::AccountKeyInUse);
         }
         let title = self.certificates.title_of_account(&account.thumbprint(), &self.revocations);
         let title = title.ok_or(Refusal::AccountWithoutCertificate)?;
-        self.account_keys.check_room(title, now)?;
+        self.account_keys.check_room(title, self.directory.quota(title, now, self.rules.in_force()), now)?;
         Ok(title)
     }
 
@@ -98,13 +108,24 @@ impl Machine {
     }
 }
 
-fn check_validity(valid_until: Timestamp, now: Timestamp) -> Result<(), Refusal> {
+pub(super) fn check_validity(valid_until: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     if valid_until < now { Err(Refusal::Expired { valid_until, now }) } else { Ok(()) }
 }
 
-/// The title whose records meet a challenge of this authorization: they have this one. Nobody is asked for it over the
-/// network.
+/// The authorization's title, if it contains the challenge record itself. No CNAME is followed.
 pub fn check_challenge<'d>(
+    directory: &'d Directory,
+    authorization: &Authorization,
+    record: &ChallengeRecord,
+    account: &Account,
+) -> Result<&'d Arc<Title>, Refusal> {
+    check_challenge_under(WITH_CHALLENGES, directory, authorization, record, account)
+}
+
+/// The authorization's title, if the challenge record is in place according to protocol version `rules`.
+#[doc(hidden)]
+pub fn check_challenge_under<'d>(
+    rules: u16,
     directory: &'d Directory,
     authorization: &Authorization,
     record: &ChallengeRecord,
@@ -113,9 +134,19 @@ pub fn check_challenge<'d>(
     let name = &authorization.name;
     let title = title_of(directory, name).ok_or_else(|| Refusal::NoSuchTitle { name: name.clone() })?;
     title.check_published()?;
-    if texts(title, &record.name).iter().any(|text| *text == record.text.as_bytes()) {
+    let aliases = if rules >= WITH_CHALLENGE_ALIASES { MAX_CHALLENGE_ALIASES } else { 0 };
+    let chain = std::iter::successors(Some(title.records.at(&record.name)), |entries| follow_alias(directory, entries));
+    if chain.take(1 + aliases).flat_map(texts).any(|text| text == record.text.as_bytes()) {
         return Ok(title);
     }
     let ChallengeRecord { name: at, text } = record.clone();
     Err(Refusal::ChallengeNotMet { at, text, title: title.name.clone(), account: account.uri(&title.zone) })
+}
+
+/// The RRsets at the target of the CNAME among `entries`, if the target is in a published title of this cluster.
+fn follow_alias<'d>(directory: &'d Directory, entries: &[Entry]) -> Option<&'d [Entry]> {
+    let (_, alias) = entries.iter().find(|((_, rtype), _)| *rtype == Rtype::CNAME)?;
+    let target = Name::from_wire(alias.rdatas().first()?).ok()?;
+    let title = title_of(directory, &target).filter(|title| title.check_published().is_ok())?;
+    Some(title.records.at(&target))
 }

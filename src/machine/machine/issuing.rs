@@ -3,11 +3,14 @@
 use super::{Executed, Machine};
 use crate::limits::{CERTIFICATE_DAYS, CERTIFICATE_VALIDITY_S};
 use torrens_core::crypto::coin::CoinValue;
+use torrens_core::rows::Row;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::{self, Issuable};
 use torrens_registry::directory::apply::CertificateRequest;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{WITH_LONG_LIVES, WITH_UNPROVEN_SHARES, WITH_WHOLE_WEEKS};
+use torrens_registry::directory::rules::{
+    WITH_CERTIFICATE_QUEUE, WITH_LONG_LIVES, WITH_QUOTAS, WITH_UNPROVEN_SHARES, WITH_WHOLE_WEEKS,
+};
 use torrens_registry::protocol::uses_of;
 use torrens_registry::signing::KeyId;
 use torrens_zone::name::Name;
@@ -25,8 +28,17 @@ impl Machine {
     pub(super) fn certificate(&self, request: &ca::Request, coin: &CoinValue) -> Result<Issuable, Refusal> {
         let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
         let rules = self.rules.in_force();
-        self.certificates.check((request.title, request.names), now, &self.revocations, rules)?;
-        self.certificates.check_room(request.title, rules)?;
+        let (title, quota) = (request.title, self.directory.quota(request.title, now, rules));
+        if rules >= WITH_QUOTAS {
+            self.certificates.check_quota(title, request.names, quota, now)?;
+        } else {
+            self.certificates.check_fixed_limits((title, request.names), now, &self.revocations, rules)?;
+        }
+        if rules >= WITH_CERTIFICATE_QUEUE {
+            self.certificates.check_queue(title, quota, 0)?;
+        } else {
+            self.certificates.check_fixed_queue(title, rules)?;
+        }
         let place = ca::Place { coin: &coin.0, position, agreed_time: now };
         let usual = (rules >= WITH_WHOLE_WEEKS).then_some(CERTIFICATE_DAYS);
         let request = ca::Request { days: request.days.or(usual), ..*request };
@@ -34,7 +46,7 @@ impl Machine {
         issued.map_err(|error| Refusal::NotIssued { reason: error.frozen_text() })
     }
 
-    /// Opens the task that signs it.
+    /// Queues a certificate for signing. Before [`WITH_CERTIFICATE_QUEUE`], its signing task opens at once.
     pub(super) fn have_signed(&mut self, issuable: Issuable, title: Name, executed: &mut Executed) {
         let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
         let expires = if self.rules.in_force() >= WITH_LONG_LIVES {
@@ -43,6 +55,10 @@ impl Machine {
             Timestamp(now.0.saturating_add(1000 * CERTIFICATE_VALIDITY_S))
         };
         let to_be_signed = issuable.into_tbs();
+        if self.rules.in_force() >= WITH_CERTIFICATE_QUEUE {
+            executed.rows.push(self.certificates.enqueue(position, title, expires, to_be_signed));
+            return;
+        }
         let task = if self.rules.in_force() >= WITH_UNPROVEN_SHARES {
             self.scheduler.open_unproven(to_be_signed.clone())
         } else {
@@ -50,5 +66,12 @@ impl Machine {
         };
         let task = task.expect("the scheduler was made with the authority's key");
         executed.rows.push(self.certificates.wait(position, title, expires, task, to_be_signed));
+    }
+
+    /// Opens signing tasks for the certificates at the head of the queue.
+    pub(super) fn sign_queued(&mut self) -> Vec<Row> {
+        self.certificates.start_signing(|to_be_signed| {
+            self.scheduler.open_unproven(to_be_signed).expect("the scheduler was made with the authority's key")
+        })
     }
 }

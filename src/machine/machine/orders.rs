@@ -3,24 +3,27 @@
 
 use std::sync::Arc;
 
-use super::{Executed, Machine, Moment};
+use super::{Executed, Machine, Moment, consents};
 use crate::authorizations::Authorizations;
+use crate::certificates::PendingOrder;
+use crate::limits::MAX_WAITING_CERTIFICATES_PER_TITLE;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
-use torrens_registry::ca::acme::consent::{self, Consents};
 use torrens_registry::ca::acme::{Account, Finalization};
 use torrens_registry::ca::{self, Issuable};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::decide::check_certificate;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rrsets::Rrsets;
-use torrens_registry::directory::rules::{WITH_ACME, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES};
+use torrens_registry::directory::rules::{
+    WITH_ACME, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES,
+    WITH_SHA512_REQUESTS,
+};
 use torrens_registry::directory::title::Title;
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
+use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_zone::name::Name;
-use torrens_zone::rrset::Rtype;
 
 impl Machine {
     pub(super) fn execute_order(
@@ -43,7 +46,11 @@ impl Machine {
             return Err(Refusal::OrderFinalized);
         }
         self.account_keys.check(finalization.account(), finalization.key())?;
-        self.check_account(finalization.account(), &order.names, (now, order.until))
+        let (account, thumbprint) = (finalization.account(), finalization.account().thumbprint());
+        let title = self.check_account(account, &order.names, (now, order.until))?;
+        let is_deactivated =
+            |name: &&Name| self.authorizations.is_deactivated(&order.authorization(self.network, name), &thumbprint);
+        order.names.iter().find(is_deactivated).map_or(Ok(title), |name| Err(not_allowed(title, name, account)))
     }
 
     /// The title that these names are of, if the account may order for all of them at `now`, in an order that ends at
@@ -67,10 +74,26 @@ impl Machine {
         Ok(title)
     }
 
-    /// How many certificates of a title wait for their signature.
+    /// Checks that the order would be accepted after the `pending` ones, which this replica has already admitted. If
+    /// only those are in the way, the error is [`AdmissionError::Busy`], and a retry gets the final answer.
     #[doc(hidden)]
-    pub fn certificates_waiting(&self, title: &Name) -> usize {
-        self.certificates.waiting_of(title)
+    pub fn admit_order<'a>(
+        &self,
+        finalization: &Finalization,
+        pending: impl Iterator<Item = &'a PendingOrder>,
+    ) -> Result<PendingOrder, AdmissionError> {
+        let (now, rules) = (self.progress.agreed_time, self.rules.in_force());
+        let title = &self.would_finalize(finalization, now)?.name;
+        let order = self.certificates.pending_order(title, finalization.order());
+        let ahead: Vec<_> = pending.filter(|other| other.title == *title).collect();
+        if rules >= WITH_CERTIFICATE_QUEUE {
+            let fits = self.certificates.fits_after(&order, &ahead, self.directory.quota(title, now, rules));
+            return if fits { Ok(order) } else { Err(AdmissionError::Busy) };
+        }
+        if ahead.len() + self.certificates.waiting_of(title) >= MAX_WAITING_CERTIFICATES_PER_TITLE {
+            return Err(Refusal::CertificatesOfTitleWait { title: title.clone() }.into());
+        }
+        Ok(order)
     }
 
     /// What is to be signed for an order that the account may have finalized.
@@ -93,8 +116,8 @@ impl Machine {
         let issuable = self.ordered(finalization, &title, coin)?;
         self.have_signed(issuable, title.name.clone(), executed);
         let account = finalization.account().thumbprint();
-        let order = finalization.order().digest();
-        executed.rows.push(self.certificates.note_order(order, account, self.progress.position + 1));
+        let (position, rules) = (self.progress.position + 1, self.rules.in_force());
+        executed.rows.push(self.certificates.note_order(finalization.order(), account, position, rules));
         Ok(Accepted { certificate: true, ..self.accept(&title.name) })
     }
 }
@@ -103,6 +126,7 @@ impl Machine {
 #[doc(hidden)]
 pub fn since_rules(finalization: &Finalization) -> u16 {
     match (finalization.key(), finalization.order().days) {
+        _ if finalization.is_ecdsa_sha512() => WITH_SHA512_REQUESTS,
         _ if finalization.order().uses.is_some() => WITH_ONE_SIDED_CERTIFICATES,
         (Some(_), _) => WITH_CHALLENGES,
         (None, Some(_)) => WITH_LONG_LIVES,
@@ -110,9 +134,8 @@ pub fn since_rules(finalization: &Finalization) -> u16 {
     }
 }
 
-/// The title that these names are of, and a refusal for each that the account may not order for: its owner does not let
-/// it, and it has met no challenge for an order that ends at `until`. Each is looked for when it is asked for:
-/// strangers have long names.
+/// The title of the first name, and a refusal for each name that the account is not authorized for: by neither a
+/// consent record, nor a challenge that covers an order expiring at `until`. The refusals are computed lazily.
 pub fn judge_account<'d>(
     (directory, authorizations): (&'d Directory, &Authorizations),
     account: &Account,
@@ -122,8 +145,7 @@ pub fn judge_account<'d>(
     let first = names.first().ok_or(Refusal::WrongNumberOfNames { names: 0 })?;
     let title = title_of(directory, first).ok_or_else(|| Refusal::NoSuchTitle { name: first.clone() })?;
     title.check_published()?;
-    let consents = title.records.once(|records| Consents::read(consent_texts(records)));
-    let places = consents.of(account, (&title.zone, &title.name), now);
+    let places = consents::for_names(title, names).of(account, (&title.zone, &title.name), now);
     let thumbprint = account.thumbprint();
     let may_order = move |name: &Name| {
         title_of(directory, name).is_some_and(|other| other.name == title.name)
@@ -141,27 +163,4 @@ pub fn not_allowed(title: &Title, name: &Name, account: &Account) -> Refusal {
 pub(super) fn title_of<'d>(directory: &'d Directory, name: &Name) -> Option<&'d Arc<Title>> {
     let covered = if name.is_wildcard() { name.parent()? } else { name.clone() };
     directory.title_in(&directory.zone_of_title(&covered)?.apex, &covered)
-}
-
-/// The texts of the TXT records at a name of the title: each one's strings together (RFC 7208 §3.3 does it likewise).
-pub(super) fn texts(title: &Title, at: &Name) -> Vec<Vec<u8>> {
-    let of_type = title.records.at(at).iter().filter(|((_, rtype), _)| *rtype == Rtype::TXT);
-    of_type.flat_map(|(_, rrset)| rrset.rdatas()).map(|rdata| joined(rdata)).collect()
-}
-
-/// Those of all records that let accounts order, wherever they stand in the title.
-fn consent_texts(records: &Rrsets) -> impl Iterator<Item = (Name, Vec<u8>)> {
-    let is_consent = |at: &Name, rtype: Rtype| rtype == Rtype::TXT && consent::is_place(at);
-    let of_consent = records.iter().filter(move |((at, rtype), _)| is_consent(at, *rtype));
-    of_consent.flat_map(|((at, _), rrset)| rrset.rdatas().iter().map(move |rdata| (at.clone(), joined(rdata))))
-}
-
-fn joined(mut rdata: &[u8]) -> Vec<u8> {
-    let mut text = Vec::new();
-    while let Some((&length, rest)) = rdata.split_first() {
-        let (string, rest) = rest.split_at_checked(length.into()).unwrap_or((rest, &[]));
-        text.extend_from_slice(string);
-        rdata = rest;
-    }
-    text
 }

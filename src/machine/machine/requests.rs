@@ -8,10 +8,11 @@ use super::{Executed, Machine, Moment};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::deactivation::{Deactivation, Target};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::quota::change::{SignedChange, VerifiedChange};
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{Rules, WITH_QUOTAS};
+use torrens_registry::directory::rules::{Rules, WITH_ACME_ACCOUNTS, WITH_QUOTAS};
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_registry::protocol::refusal::AdmissionError;
 
@@ -20,16 +21,23 @@ use torrens_registry::protocol::refusal::AdmissionError;
 #[non_exhaustive]
 pub enum Request {
     Quota(VerifiedChange),
+    Deactivation(Deactivation),
 }
 
 impl Request {
     /// The first protocol version that has the request with this prefix, or `None` if the prefix is not a request's.
     pub fn since_rules(bytes: &[u8]) -> Option<u16> {
+        if Deactivation::is_meant(bytes) {
+            return Some(WITH_ACME_ACCOUNTS);
+        }
         SignedChange::is_meant(bytes).then_some(WITH_QUOTAS)
     }
 
     /// Decodes a request and verifies its signatures.
     pub fn read(bytes: &[u8], rules: &Rules, directory: &Directory) -> Result<Self, AdmissionError> {
+        if Deactivation::is_meant(bytes) {
+            return Ok(Self::Deactivation(Deactivation::read(bytes)?));
+        }
         VerifiedChange::read(bytes, rules, directory).map(Self::Quota)
     }
 
@@ -37,6 +45,10 @@ impl Request {
     pub fn valid_until(&self) -> Option<Timestamp> {
         match self {
             Self::Quota(change) => change.valid_until(),
+            Self::Deactivation(request) => match &request.target {
+                Target::Authorization(authorization) => Some(authorization.until),
+                Target::Account { .. } => None,
+            },
         }
     }
 }
@@ -47,6 +59,7 @@ impl Machine {
     pub fn check_request(&self, request: &Request, now: Timestamp) -> Result<(), Refusal> {
         match request {
             Request::Quota(change) => self.directory.check_quota_change(change, now),
+            Request::Deactivation(request) => self.check_deactivation(request, now).map(drop),
         }
     }
 
@@ -57,6 +70,10 @@ impl Machine {
             Request::Quota(change) => {
                 executed.rows.push(self.directory.change_quota(change, now));
                 self.accept(change.name())
+            }
+            Request::Deactivation(request) => {
+                let title = self.deactivate(request, executed);
+                self.accept(&title)
             }
         }
     }

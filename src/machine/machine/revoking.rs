@@ -30,7 +30,12 @@ impl Machine {
         if self.next_list_due().is_none_or(|due| due > now) {
             return Vec::new();
         }
-        self.revocations.begin_list(now, &self.authority, &mut self.scheduler)
+        let mut rows = Vec::new();
+        for serial in self.revocations.forget(&mut rows) {
+            self.certificates.set_revoked(&serial, false);
+        }
+        rows.extend(self.revocations.begin_list(now, &self.authority, &mut self.scheduler));
+        rows
     }
 
     /// Whether the holder of `title` may revoke what he asks to.
@@ -77,6 +82,7 @@ impl Machine {
     ) {
         let revoked = Revoked { title: title.clone(), at: self.progress.agreed_time, reason, expires };
         self.revocations.revoke(serial, revoked, &mut executed.rows);
+        self.certificates.set_revoked(&serial, true);
     }
 
     /// What a client asks for by ACME. Such a request has no end: its outcome is remembered for a while, and afterwards

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use imbl::OrdMap;
 
 use super::Machine;
+use super::orders::title_of;
 use crate::account_keys::AccountKeys;
 use crate::authorizations::Authorizations;
 use crate::certificates::Certificates;
@@ -43,6 +44,14 @@ pub struct Snapshot {
     /// Sealed operations still to be opened, and commits that wait for that.
     pub unopened: usize,
     pub held: usize,
+}
+
+impl Snapshot {
+    /// When the account with this thumbprint completed a challenge for `name`, if that is recorded.
+    #[doc(hidden)]
+    pub fn validated(&self, account: &str, name: &Name) -> Option<Timestamp> {
+        self.authorizations.validated(&title_of(&self.directory, name)?.name, name, account)
+    }
 }
 
 impl Machine {

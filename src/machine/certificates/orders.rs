@@ -1,0 +1,151 @@
+//! Which ACME order and account each certificate belongs to.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+
+use super::Certificates;
+use crate::limits::{MAX_CERTIFICATE_ROW, MAX_CERTIFICATES_WITH_REVOKED};
+use crate::revocations::Revocations;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::Uses;
+use torrens_registry::ca::acme::Order;
+use torrens_registry::ca::certificate::subject;
+use torrens_registry::directory::rules::WITH_ACME_ACCOUNTS;
+use torrens_zone::name::Name;
+
+/// Follows the thumbprint of an account that a previous owner of the title authorized. This is consensus state.
+const FORMER: &str = " of a former owner";
+
+/// The parts of an order's URL that its certificate does not contain.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Details {
+    until: Timestamp,
+    number: [u8; 16],
+    days: Option<u8>,
+    uses: Option<u8>,
+}
+
+#[derive(Clone)]
+struct Finalized {
+    order: Digest,
+    account: Arc<str>,
+    /// Stored from [`WITH_ACME_ACCOUNTS`] on.
+    details: Option<Details>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Orders {
+    positions: OrdMap<Digest, u64>,
+    by_position: OrdMap<u64, Finalized>,
+    of_account: OrdSet<(Arc<str>, u64)>,
+}
+
+impl Orders {
+    fn put(&mut self, position: u64, finalized: Finalized) -> Row {
+        let mut value = codec::encode(&(position, &*finalized.account));
+        value.extend(finalized.details.iter().flat_map(codec::encode));
+        let row = Row::put(Table::Certificate, finalized.order.0, value);
+        self.insert(position, finalized);
+        row
+    }
+
+    fn insert(&mut self, position: u64, mut finalized: Finalized) {
+        let _ = self.remove(position);
+        // All of an account's certificates share one copy of its thumbprint.
+        let next = self.of_account.range((Arc::clone(&finalized.account), 0)..).next();
+        if let Some((shared, _)) = next.filter(|(account, _)| *account == finalized.account) {
+            finalized.account = Arc::clone(shared);
+        }
+        self.positions.insert(finalized.order, position);
+        self.of_account.insert((Arc::clone(&finalized.account), position));
+        self.by_position.insert(position, finalized);
+    }
+
+    pub fn remove(&mut self, position: u64) -> Option<Row> {
+        let Finalized { order, account, .. } = self.by_position.remove(&position)?;
+        self.positions.remove(&order);
+        self.of_account.remove(&(account, position));
+        Some(Row::delete(Table::Certificate, order.0))
+    }
+
+    pub fn load(&mut self, order: Digest, value: &[u8]) -> Option<()> {
+        let (position, account, details) = match codec::decode::<(u64, String)>(value, MAX_CERTIFICATE_ROW) {
+            Ok((position, account)) => (position, account, None),
+            Err(_) => {
+                let (position, account, details) = codec::decode(value, MAX_CERTIFICATE_ROW).ok()?;
+                (position, account, Some(details))
+            }
+        };
+        self.insert(position, Finalized { order, account: account.into(), details });
+        Some(())
+    }
+
+    /// The positions of the account's certificates below `before`, newest first.
+    fn of_account(&self, account: &str, before: u64) -> impl Iterator<Item = u64> {
+        let account: Arc<str> = account.into();
+        self.of_account.range((Arc::clone(&account), 0)..(account, before)).rev().map(|(_, position)| *position)
+    }
+}
+
+impl Certificates {
+    /// The position at which this order was finalized, if it was.
+    pub fn of_order(&self, order: &Digest) -> Option<u64> {
+        self.orders.positions.get(order).copied()
+    }
+
+    /// The thumbprint of the ACME account that ordered the certificate at `position`, or `None` if the owner did.
+    pub fn account(&self, position: u64) -> Option<&str> {
+        self.orders.by_position.get(&position).map(|finalized| &*finalized.account)
+    }
+
+    /// Whether any stored certificate was ordered by the account with this thumbprint.
+    #[doc(hidden)]
+    pub fn has_ordered(&self, account: &str) -> bool {
+        self.orders.of_account(account, u64::MAX).next().is_some()
+    }
+
+    /// The account's finalized orders at positions below `before`, newest first. The order is `None` if its certificate
+    /// is not signed yet, or predates protocol version 15.
+    #[doc(hidden)]
+    pub fn orders_of(&self, account: &str, before: u64) -> impl Iterator<Item = (u64, Option<Order>)> {
+        self.orders.of_account(account, before).map(|position| (position, self.order(position)))
+    }
+
+    fn order(&self, position: u64) -> Option<Order> {
+        let Details { until, number, days, uses } = self.orders.by_position.get(&position)?.details?;
+        let (names, _) = subject(self.issued(position)?)?;
+        Some(Order { names, until, number, days, uses: uses.and_then(Uses::of_code) })
+    }
+
+    /// Records that `account` finalized `order` at `position`.
+    pub(crate) fn note_order(&mut self, order: &Order, account: String, position: u64, rules: u16) -> Row {
+        let &Order { until, number, days, uses, .. } = order;
+        let details = Details { until, number, days, uses: uses.map(|uses| uses as u8) };
+        let details = (rules >= WITH_ACME_ACCOUNTS).then_some(details);
+        self.orders.put(position, Finalized { order: order.digest(), account: account.into(), details })
+    }
+
+    /// The title of the newest unrevoked certificate that the account ordered.
+    pub(crate) fn title_of_account(&self, account: &str, revocations: &Revocations) -> Option<&Name> {
+        let mut ordered = self.orders.of_account(account, u64::MAX).take(MAX_CERTIFICATES_WITH_REVOKED);
+        let position = ordered.find(|position| self.is_unrevoked(*position, revocations))?;
+        self.by_position.get(&position).map(|certificate| &certificate.title)
+    }
+
+    /// Detaches the title's certificates from the accounts that ordered them, when the title gets a new owner.
+    pub(crate) fn pass_on(&mut self, title: &Name) -> Vec<Row> {
+        let positions: Vec<u64> = self.of_title(title).map(|(position, ..)| position).collect();
+        let detach = |position| {
+            let finalized = self.orders.by_position.get(&position)?;
+            let account = format!("{}{FORMER}", finalized.account.trim_end_matches(FORMER)).into();
+            let finalized = Finalized { account, ..finalized.clone() };
+            Some(self.orders.put(position, finalized))
+        };
+        positions.into_iter().filter_map(detach).collect()
+    }
+}

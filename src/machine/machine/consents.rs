@@ -1,0 +1,48 @@
+//! Looks up the TXT records that authorize ACME accounts ([`consent`]).
+
+use std::collections::BTreeSet;
+
+use torrens_registry::ca::acme::account::thumbprint_of_uri;
+use torrens_registry::ca::acme::consent::{self, Consents, Record};
+use torrens_registry::directory::rrsets::Entry;
+use torrens_registry::directory::title::Title;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+
+/// The title's consent records that can apply to `names`: those of the names and their ancestors.
+pub(super) fn for_names(title: &Title, names: &[Name]) -> Consents {
+    // The walk from the title down stops where the title has no more records, so a long name costs no more than a short
+    // one.
+    let has_records = |name: &Name| title.records.names_from(name).next().is_some_and(|(next, _)| next.is_within(name));
+    let mut ancestors = BTreeSet::new();
+    for name in names.iter().filter(|name| name.is_within(&title.name)) {
+        let from_title = (title.name.label_count()..).map_while(|labels| name.suffix(labels));
+        ancestors.extend(from_title.take_while(has_records));
+    }
+    let places = ancestors.iter().filter_map(consent::place);
+    Consents::read(places.flat_map(|at| texts(title.records.at(&at)).map(move |text| (at.clone(), text))))
+}
+
+/// The account's thumbprint and the authorized name of every consent record. This scans the title.
+pub(super) fn all(title: &Title) -> impl Iterator<Item = (String, Name)> {
+    let places = title.records.names().filter(|(at, _)| consent::is_place(at));
+    places.flat_map(|(at, entries)| {
+        texts(entries).filter_map(move |text| Some((thumbprint_of_uri(Record::read(&text)?.account)?, at.parent()?)))
+    })
+}
+
+/// The TXT records among a name's RRsets, each with its strings concatenated (as in RFC 7208 §3.3).
+pub(super) fn texts(entries: &[Entry]) -> impl Iterator<Item = Vec<u8>> {
+    let of_type = entries.iter().filter(|((_, rtype), _)| *rtype == Rtype::TXT);
+    of_type.flat_map(|(_, rrset)| rrset.rdatas()).map(|rdata| joined(rdata))
+}
+
+fn joined(mut rdata: &[u8]) -> Vec<u8> {
+    let mut text = Vec::new();
+    while let Some((&length, rest)) = rdata.split_first() {
+        let (string, rest) = rest.split_at_checked(length.into()).unwrap_or((rest, &[]));
+        text.extend_from_slice(string);
+        rdata = rest;
+    }
+    text
+}

@@ -1,0 +1,121 @@
+//! Deactivation of ACME accounts and authorizations (RFC 8555 §7.3.6, §7.5.2).
+
+use std::collections::BTreeMap;
+
+use super::accounts::check_validity;
+use super::orders::{not_allowed, title_of};
+use super::{Executed, Machine, Snapshot, consents};
+use crate::account_keys::AccountKeys;
+use crate::authorizations::Authorizations;
+use crate::certificates::Certificates;
+use crate::revocations::Revocations;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::Account;
+use torrens_registry::ca::acme::deactivation::{Deactivation, Target, cluster_tag};
+use torrens_registry::directory::Directory;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::name::Name;
+
+/// The state that decides an account's deactivation, borrowed from a [`Machine`] or a [`Snapshot`].
+struct Accounts<'a> {
+    directory: &'a Directory,
+    certificates: &'a Certificates,
+    revocations: &'a Revocations,
+    authorizations: &'a Authorizations,
+    account_keys: &'a AccountKeys,
+    rules: u16,
+}
+
+impl<'a> Accounts<'a> {
+    /// The title of `name`, if the account is authorized for the name or has a certificate in the title, and the title
+    /// may have another deactivation. An expired title qualifies, because renewing it would restore the authorization.
+    fn title_to_charge(&self, account: &Account, name: &Name, now: Timestamp) -> Result<&'a Name, Refusal> {
+        let title = title_of(self.directory, name).ok_or_else(|| Refusal::NoSuchTitle { name: name.clone() })?;
+        let (thumbprint, consents) = (account.thumbprint(), consents::for_names(title, std::slice::from_ref(name)));
+        let is_authorized = consents.of(account, (&title.zone, &title.name), now).include(name)
+            || self.authorizations.get(&title.name, name, &thumbprint, now).is_some()
+            || self.certificates.title_of_account(&thumbprint, self.revocations) == Some(&title.name);
+        if !is_authorized {
+            return Err(not_allowed(title, name, account));
+        }
+        self.account_keys.check_room(&title.name, self.directory.quota(&title.name, now, self.rules), now)?;
+        Ok(&title.name)
+    }
+}
+
+impl Machine {
+    /// Checks a deactivation, and returns the title whose limits it counts against.
+    pub(super) fn check_deactivation(&self, request: &Deactivation, now: Timestamp) -> Result<&Name, Refusal> {
+        let Self { directory, certificates, revocations, authorizations, account_keys, .. } = self;
+        let (account, rules) = (&request.account, self.rules.in_force());
+        account_keys.check(account, request.key.as_ref())?;
+        match &request.target {
+            Target::Account { cluster, authorized_for } if *cluster == cluster_tag(&self.network) => {
+                let accounts = Accounts { directory, certificates, revocations, authorizations, account_keys, rules };
+                accounts.title_to_charge(account, authorized_for, now)
+            }
+            Target::Authorization(authorization) if authorization.network == self.network => {
+                check_validity(authorization.until, now)?;
+                let name = &authorization.name;
+                let title = self.check_account(account, std::slice::from_ref(name), (now, authorization.until))?;
+                if authorizations.is_deactivated(authorization, &account.thumbprint()) {
+                    return Err(not_allowed(title, name, account));
+                }
+                authorizations.check_room(&title.name, directory.quota(&title.name, now, rules))?;
+                Ok(&title.name)
+            }
+            _ => Err(Refusal::WrongNetwork),
+        }
+    }
+
+    /// Applies a deactivation, and returns the title whose limits it counts against.
+    pub(super) fn deactivate(&mut self, request: &Deactivation, executed: &mut Executed) -> Name {
+        let (account, now) = (&request.account, self.progress.agreed_time);
+        let title = self.check_deactivation(request, now).expect("the caller checked it in this state").clone();
+        match &request.target {
+            Target::Account { .. } => executed.rows.push(self.account_keys.deactivate(account, &title, now)),
+            Target::Authorization(authorization) => {
+                executed.rows.extend(self.authorizations.deactivate(&title, authorization, account.thumbprint()));
+            }
+        }
+        title
+    }
+}
+
+impl Snapshot {
+    /// The names in each account's consent records and challenge authorizations, by thumbprint. This scans all titles.
+    #[doc(hidden)]
+    pub fn names_by_account(&self) -> BTreeMap<String, Vec<Name>> {
+        let titles = self.directory.zones().keys().flat_map(|zone| self.directory.titles(zone));
+        let by_challenge = self.authorizations.holders().map(|(account, name)| (account.clone(), name.clone()));
+        let mut names = BTreeMap::<_, Vec<_>>::new();
+        for (account, name) in titles.flat_map(|title| consents::all(title)).chain(by_challenge) {
+            names.entry(account).or_default().push(name);
+        }
+        names
+    }
+
+    /// A name to submit with the account's deactivation: the title of its newest certificate, or one of `candidates`.
+    /// Returns `None` if the account is authorized for none of them.
+    #[doc(hidden)]
+    pub fn name_for_deactivation(
+        &self,
+        account: &Account,
+        candidates: &[Name],
+        now: Timestamp,
+    ) -> Result<Option<Name>, Refusal> {
+        let Self { directory, certificates, revocations, authorizations, account_keys, .. } = self;
+        let rules = self.rules.in_force();
+        let accounts = Accounts { directory, certificates, revocations, authorizations, account_keys, rules };
+        let mut result = Ok(None);
+        // Any owner can name any account, so a title that has reached its limit must not hide the others.
+        for name in certificates.title_of_account(&account.thumbprint(), revocations).into_iter().chain(candidates) {
+            match accounts.title_to_charge(account, name, now) {
+                Ok(_) => return Ok(Some(name.clone())),
+                Err(refusal @ Refusal::TooManyKeyChanges { .. }) => result = Err(refusal),
+                Err(_) => {}
+            }
+        }
+        result
+    }
+}
