@@ -4,7 +4,8 @@
 //! GET  /acme/directory                    the directory (§7.1.1)
 //! HEAD /acme/new-nonce                    (§7.2)
 //! POST /acme/new-account                  (§7.3)
-//! POST /acme/acct/{key}                   the account object
+//! POST /acme/acct/{key}                   read, update or deactivate the account
+//! POST /acme/acct/{key}/orders[/{before}] the account's orders (§7.1.2.1)
 //! POST /acme/key-change/{until}           account key rollover (§7.3.5)
 //! POST /acme/new-order                    (§7.4)
 //! POST /acme/order/{names}[/finalize]
@@ -16,29 +17,33 @@
 //! GET  /ca.crl                            the CRL in DER (RFC 5280 §5, RFC 2585 §3)
 //! ```
 //!
-//! [`torrens_registry::ca::acme`] contains the parts that need consensus, and lists the deviations from the RFC. This module
-//! contains what each replica answers locally. Its only state is the used nonces and the recently failed challenges,
-//! and every replica accepts nonces issued by any other, so a client can switch replicas at any step. A request is
+//! [`torrens_registry::ca::acme`] contains the parts that need consensus. This module contains what each replica answers
+//! locally. Every replica accepts nonces issued by any other, so a client can switch replicas at any step. A request is
 //! checked against the local state before it is submitted to consensus, so an unauthorized client causes no work at
-//! other replicas.
+//! other replicas. What it can make this replica store is bounded: used nonces, new accounts, unfinished orders and
+//! failed authorizations.
 //!
 //! Profiles (draft-ietf-acme-profiles-00) select a certificate's lifetime and whether it is for server or client
 //! authentication.
 //!
-//! Verifying a signature costs more than creating one, so junk requests would cost the server more than the attacker.
-//! Requests that do not lead to a certificate are therefore rate-limited per client prefix ([`Shares`]). A request over
-//! the limit is rejected after its first bytes, which costs the sender more than the server (`docs/benchmarks.md`).
-//! Over HTTPS, each rejection is also delayed.
+//! Requests are rate-limited per client prefix ([`Shares`]). Those of an authorized account cost a fraction of the
+//! others, so that a fleet behind one address fits in the limit.
 //!
 //! Requests are signed, but responses are protected only by the transport. Over plain HTTP, an on-path attacker can
 //! withhold a certificate from a client, or substitute one for a different key, but cannot have a certificate issued.
 
+mod account_index;
+mod account_store;
 mod accounts;
 mod authorizations;
-mod failures;
+mod consensus;
+mod contacts;
+mod identifiers;
 mod nonces;
 mod orders;
 mod problem;
+mod profiles;
+mod recent;
 mod renewal;
 mod request;
 mod revocation;
@@ -46,6 +51,7 @@ mod revocation;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,24 +62,29 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use rand_core::OsRng;
 use serde_json::json;
-use tokio::time::sleep;
 
-use self::failures::Failures;
+use self::account_index::AccountIndex;
+use self::account_store::AccountStore;
+use self::authorizations::Ended;
 pub use self::nonces::Nonces;
 use self::orders::find_order;
 use self::problem::Problem;
-use self::request::base;
+use self::recent::Recent;
+use self::request::{Signed, base};
 use super::api::{Unread, read_body};
-use super::rates::ComeLater;
 use super::serve::{Encrypted, Source};
 use super::{Backend, Rates};
-use crate::limits::{ACME_REFUSAL_DELAY, ACME_REQUEST, MAX_ACME_REQUEST, ORDER_VALIDITY_MS};
+use crate::limits::{
+    ACME_REQUEST, COST_OF_UNAUTHORIZED_ACME, MAX_ACME_REQUEST, MAX_FAILED_CHALLENGES, MAX_UNFINISHED_ORDERS,
+    ORDER_VALIDITY_MS,
+};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_machine::account_keys::AccountKeys;
+use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::acme::authorization::ChallengeRecord;
 use torrens_registry::ca::acme::key_change::KeyChangePlace;
-use torrens_registry::ca::acme::{Account, Authorization, Challenge};
+use torrens_registry::ca::acme::{Account, Authorization, Challenge, Order};
 use torrens_registry::ca::crl::Serial;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::{WITH_ACME, WITH_CHALLENGES};
@@ -115,6 +126,22 @@ pub trait Issuer: Backend {
     fn validity(&self, serial: &Serial) -> Option<Validity>;
     /// The list of revoked certificates, DER, if there is one.
     fn revocation_list(&self) -> Option<Arc<[u8]>>;
+    /// The whole replicated state. Without it, nothing can be deactivated at other replicas, and accounts list no
+    /// finalized orders.
+    #[doc(hidden)]
+    fn replicated_state(&self) -> Option<Arc<Snapshot>> {
+        None
+    }
+    /// Waits, for at most `wait`, until the operation at `position` has executed.
+    #[doc(hidden)]
+    fn when_executed(&self, _position: u64, _wait: Duration) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+    /// Where to store authorized accounts. Without it, they are kept only in memory.
+    #[doc(hidden)]
+    fn account_directory(&self) -> Option<PathBuf> {
+        None
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -126,36 +153,32 @@ pub struct Validity {
     pub revoked: Option<Timestamp>,
 }
 
-/// How much one network of clients may ask.
+/// The rate limits per client prefix.
 pub struct Shares {
-    /// For what anybody may read.
+    /// For CRL downloads.
     pub reads: Rates,
-    /// By signed requests of which no certificate comes.
+    /// For signed requests and renewal information.
     pub requests: Arc<Rates>,
-}
-
-/// What a signed request begins with, over plain HTTP.
-pub(super) const REQUEST_BEGINS: &[u8; 11] = b"POST /acme/";
-
-/// The answer to one that is refused by these bytes.
-pub(super) fn too_much(later: ComeLater) -> String {
-    let (seconds, body) = (later.0, Problem::too_much(later).document().to_string());
-    format!(
-        "HTTP/1.1 429 Too Many Requests\r\ncontent-type: application/problem+json\r\nretry-after: {seconds}\r\n\
-         cache-control: no-store\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
-        body.len()
-    )
 }
 
 /// The endpoints over a replica.
 pub fn router<B: Issuer>(backend: Arc<B>, shares: Shares, nonces: Nonces) -> Router {
-    let server = Arc::new(Server { backend, shares, nonces, failures: Failures::default() });
+    let server = Arc::new(Server {
+        accounts: AccountStore::new(backend.account_directory()),
+        index: AccountIndex::default(),
+        orders: Recent::new(MAX_UNFINISHED_ORDERS),
+        finalizing: Recent::new(MAX_UNFINISHED_ORDERS),
+        ended: Recent::new(MAX_FAILED_CHALLENGES),
+        backend,
+        shares,
+        nonces,
+    });
     Router::new()
-        .route("/acme/directory", get(directory::<B>))
-        .route("/acme/new-nonce", get(new_nonce::<B>).head(new_nonce::<B>))
+        .route("/acme/directory", get(directory::<B>).post(answer::<B>))
+        .route("/acme/new-nonce", get(new_nonce::<B>).post(answer::<B>))
         .route("/acme/renewal-info/{certificate}", get(renewal::information::<B>))
         .route("/ca.crl", get(revocation::list::<B>))
-        .route("/acme/{*path}", post(answer::<B>))
+        .route("/acme/{*path}", post(answer::<B>).fallback(answer::<B>))
         .with_state(server)
 }
 
@@ -163,7 +186,14 @@ struct Server<B> {
     backend: Arc<B>,
     shares: Shares,
     nonces: Nonces,
-    failures: Failures,
+    accounts: AccountStore,
+    index: AccountIndex,
+    /// Orders created at this replica, by the account's thumbprint, expiry time and number.
+    orders: Recent<(String, Timestamp, [u8; 16]), Order>,
+    /// The digests of finalizations that were reported as `processing` before they executed, by account and order.
+    finalizing: Recent<(String, Digest), Digest>,
+    /// Authorizations that failed, or were deactivated while pending.
+    ended: Recent<Digest, Ended>,
 }
 
 async fn directory<B: Issuer>(
@@ -171,38 +201,17 @@ async fn directory<B: Issuer>(
     Extension(encrypted): Extension<Encrypted>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let base = base(&headers, encrypted)?;
-    let (rules, now) = server.backend.state();
-    if rules < WITH_ACME {
-        let detail = format!("ACME orders require protocol version {WITH_ACME}, but the cluster runs version {rules}");
-        return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "serverInternal", detail));
-    }
-    let profiles: BTreeMap<_, _> = server.profiles().map(|profile| (profile.name, profile.description)).collect();
-    let key_change = if rules < WITH_CHALLENGES {
-        format!("{base}/key-change")
-    } else {
-        let until = Timestamp(now.0.saturating_add(ORDER_VALIDITY_MS));
-        format!("{base}/key-change/{}", KeyChangePlace { network: server.backend.network(), until }.id())
-    };
-    let directory = json!({
-        "newNonce": format!("{base}/new-nonce"),
-        "newAccount": format!("{base}/new-account"),
-        "newOrder": format!("{base}/new-order"),
-        "revokeCert": format!("{base}/revoke-cert"),
-        "keyChange": key_change,
-        "renewalInfo": format!("{base}/renewal-info"),
-        "meta": {
-            "caaIdentities": server.backend.issues_for(),
-            "externalAccountRequired": false,
-            "profiles": profiles,
-        },
-    });
-    Ok(axum::Json(directory).into_response())
+    server.directory(&base(&headers, encrypted)?)
 }
 
-async fn new_nonce<B: Issuer>(State(server): State<Arc<Server<B>>>, method: Method) -> Response {
+async fn new_nonce<B: Issuer>(
+    State(server): State<Arc<Server<B>>>,
+    Extension(encrypted): Extension<Encrypted>,
+    method: Method,
+    headers: HeaderMap,
+) -> Response {
     let status = if method == Method::HEAD { StatusCode::OK } else { StatusCode::NO_CONTENT };
-    server.with_nonce(status.into_response())
+    server.with_headers(status.into_response(), base(&headers, encrypted).ok())
 }
 
 async fn answer<B: Issuer>(
@@ -211,71 +220,120 @@ async fn answer<B: Issuer>(
     Extension(encrypted): Extension<Encrypted>,
     request: Request,
 ) -> Response {
-    let index = base(request.headers(), encrypted).ok();
-    let index = index.and_then(|base| HeaderValue::from_str(&format!("<{base}/directory>;rel=\"index\"")).ok());
-    let answered = match server.shares.requests.take(client, 1) {
-        Ok(()) => server.answer(request, client, encrypted).await,
-        Err(later) => Err(Problem::too_much(later)),
+    let base = base(request.headers(), encrypted).ok();
+    let response = if request.method() == Method::POST {
+        server.answer(request, client, encrypted).await.into_response()
+    } else {
+        let problem =
+            Problem::new(StatusCode::METHOD_NOT_ALLOWED, "malformed", "use POST, or POST-as-GET (RFC 8555 §6.3)");
+        ([(header::ALLOW, "POST")], problem).into_response()
     };
-    let mut response = server.with_nonce(answered.into_response());
-    response.headers_mut().extend(index.map(|index| (header::LINK, index)));
-    if response.status() == StatusCode::TOO_MANY_REQUESTS {
-        // Whoever goes on all the same has to connect anew each time: that is most of what it costs either side. A new
-        // handshake would cost us as much again, and his neighbours their share of these: there he has to wait.
-        if encrypted.0 {
-            sleep(ACME_REFUSAL_DELAY).await;
-        } else {
-            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
-        }
-    }
-    response
+    server.with_headers(response, base)
 }
 
 impl<B: Issuer> Server<B> {
-    fn with_nonce(&self, mut response: Response) -> Response {
+    /// Adds a fresh nonce and the link to the directory.
+    fn with_headers(&self, mut response: Response, base: Option<String>) -> Response {
+        let position = self.backend.replicated_state().map_or(0, |state| state.progress.position);
+        let nonce = self.nonces.fresh(self.backend.state().1, (&self.backend.network(), position), &mut OsRng);
         let headers = response.headers_mut();
-        if let Ok(nonce) = HeaderValue::from_str(&self.nonces.fresh(self.backend.state().1, &mut OsRng)) {
+        if let Ok(nonce) = HeaderValue::from_str(&nonce) {
             headers.insert("replay-nonce", nonce);
+        }
+        if let Some(Ok(index)) = base.map(|base| HeaderValue::from_str(&format!("<{base}/directory>;rel=\"index\""))) {
+            headers.append(header::LINK, index);
         }
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         response
     }
 
+    fn directory(&self, base: &str) -> Result<Response, Problem> {
+        let (rules, now) = self.backend.state();
+        if rules < WITH_ACME {
+            let detail =
+                format!("ACME orders require protocol version {WITH_ACME}, but the cluster runs version {rules}");
+            return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "serverInternal", detail));
+        }
+        let profiles: BTreeMap<_, _> = self.profiles().map(|profile| (profile.name, profile.description)).collect();
+        let key_change = if rules < WITH_CHALLENGES {
+            format!("{base}/key-change")
+        } else {
+            let until = Timestamp(now.0.saturating_add(ORDER_VALIDITY_MS));
+            format!("{base}/key-change/{}", KeyChangePlace { network: self.backend.network(), until }.id())
+        };
+        let directory = json!({
+            "newNonce": format!("{base}/new-nonce"),
+            "newAccount": format!("{base}/new-account"),
+            "newOrder": format!("{base}/new-order"),
+            "revokeCert": format!("{base}/revoke-cert"),
+            "keyChange": key_change,
+            "renewalInfo": format!("{base}/renewal-info"),
+            "meta": {
+                "caaIdentities": self.backend.issues_for(),
+                "externalAccountRequired": false,
+                "profiles": profiles,
+            },
+        });
+        Ok(axum::Json(directory).into_response())
+    }
+
+    /// Authenticates a request, charges it to the client prefix, and answers it.
     async fn answer(&self, request: Request, client: IpAddr, encrypted: Encrypted) -> Result<Response, Problem> {
-        let (base, uri) = (base(request.headers(), encrypted)?, request.uri().clone());
-        let body = read_body(request, MAX_ACME_REQUEST).await.map_err(|unread| match unread {
-            Unread::TooLong(_) => {
-                Problem::malformed(format!("the request exceeds the limit of {MAX_ACME_REQUEST} bytes"))
-            }
-            Unread::TooSlow | Unread::Broken => Problem::malformed("the request body is incomplete"),
-        })?;
-        // Orders for many names take as much more to answer. What is only announced counts for nothing: it would be his
-        // neighbours' share.
-        self.shares.requests.take(client, body.len() as u32 / ACME_REQUEST).map_err(Problem::too_much)?;
-        let signed = self.check(&body, &base, &uri)?;
-        let path = uri.path().trim_start_matches("/acme/").to_owned();
+        let charge = |requests: u32| {
+            self.shares.requests.take(client, requests * COST_OF_UNAUTHORIZED_ACME).map_err(Problem::too_many_requests)
+        };
+        charge(1)?;
+        let (head, body) = request.into_parts();
+        let base = base(&head.headers, encrypted)?;
+        let body =
+            read_body(Request::from_parts(head.clone(), body), MAX_ACME_REQUEST).await.map_err(
+                |unread| match unread {
+                    Unread::TooLong(_) => {
+                        Problem::malformed(format!("the request exceeds the limit of {MAX_ACME_REQUEST} bytes"))
+                    }
+                    Unread::TooSlow | Unread::Broken => Problem::malformed("the request body is incomplete"),
+                },
+            )?;
+        // Orders for many names take longer to answer.
+        let extra = body.len() as u32 / ACME_REQUEST;
+        charge(extra)?;
+        let signed = self.check(&body, &base, &head).await?;
+        let response = self.dispatch(&signed, head.uri.path().trim_start_matches("/acme/")).await;
+        if self.accounts.cached(&signed.account).is_some_and(|record| record.is_authorized)
+            || self.has_ordered(&signed.account)
+        {
+            self.shares.requests.give_back(client, (1 + extra) * (COST_OF_UNAUTHORIZED_ACME - 1));
+        }
+        response
+    }
+
+    async fn dispatch(&self, signed: &Signed, path: &str) -> Result<Response, Problem> {
         match path.split('/').collect::<Vec<_>>()[..] {
-            ["new-account"] => self.new_account(&signed),
-            ["revoke-cert"] => self.revoke(&signed).await,
+            ["directory"] => self.directory(&signed.base),
+            ["new-nonce"] => Ok(StatusCode::NO_CONTENT.into_response()),
+            ["new-account"] => self.new_account(signed).await,
+            ["revoke-cert"] => self.revoke(signed).await,
             ["key-change"] => Err(Problem::malformed(
                 "an account is identified by its key: register the new key, and authorize it with `torrens title \
                  allow-acme`",
             )),
-            ["key-change", _] => self.change_key(&signed).await,
-            ["acct", id] if id == signed.account.id() => self.account(&signed),
-            ["acct", _] => {
+            ["key-change", _] => self.change_key(signed).await,
+            ["acct", id, ..] if id != signed.account.id() => {
                 Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "this account belongs to another client"))
             }
-            ["new-order"] => self.new_order(&signed),
-            ["order", id] => Ok(self.describe(&signed, &find_order(id)?, None)),
-            ["order", id, "finalize"] => self.finalize(&signed, &find_order(id)?, client).await,
+            ["acct", _] => self.account(signed).await,
+            ["acct", _, "orders"] => self.list_orders(signed, None),
+            ["acct", _, "orders", before] => self.list_orders(signed, Some(before)),
+            ["new-order"] => self.new_order(signed).await,
+            ["order", id] => self.order(signed, &find_order(id)?),
+            ["order", id, "finalize"] => self.finalize(signed, &find_order(id)?).await,
             ["authz", id] => match self.find_authorization(id) {
-                Some(authorization) => self.authorization(&signed, &authorization),
-                None => self.authorization_of_name(&signed, id, false),
+                Some(authorization) => self.authorization(signed, &authorization).await,
+                None => self.authorization_of_name(signed, id, false),
             },
-            ["authz", name, "wildcard"] => self.authorization_of_name(&signed, name, true),
+            ["authz", name, "wildcard"] => self.authorization_of_name(signed, name, true),
             ["challenge", id, kind] => match self.find_authorization(id) {
-                Some(authorization) => self.respond(&signed, &authorization, kind).await,
+                Some(authorization) => self.respond(signed, &authorization, kind).await,
                 None => Err(Problem::not_found("no such challenge")),
             },
             ["cert", position] => self.certificate(position).await,

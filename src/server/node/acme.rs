@@ -1,5 +1,6 @@
 //! What ACME clients are told of this replica's state: [`crate::http::acme`].
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::http::acme::{Issuer, Validity};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_machine::account_keys::AccountKeys;
-use torrens_machine::machine::{Snapshot, check_challenge, judge_account, not_allowed};
+use torrens_machine::machine::{Snapshot, check_challenge_under, judge_account, not_allowed};
 use torrens_registry::ca::acme::authorization::ChallengeRecord;
 use torrens_registry::ca::acme::{Account, Authorization, Challenge};
 use torrens_registry::ca::certificate::begins;
@@ -71,7 +72,10 @@ impl Issuer for Api {
         wait: Duration,
     ) -> Result<(), Refusal> {
         let judge = |snapshot: &Snapshot| match record {
-            Some(record) => check_challenge(&snapshot.directory, authorization, record, account).map(drop),
+            Some(record) => {
+                check_challenge_under(snapshot.rules.in_force(), &snapshot.directory, authorization, record, account)
+                    .map(drop)
+            }
             None => {
                 let Authorization { name, until, .. } = authorization;
                 unauthorized(snapshot, account, std::slice::from_ref(name), *until)?.map_or(Ok(()), Err)
@@ -119,6 +123,18 @@ impl Issuer for Api {
 
     fn revocation_list(&self) -> Option<Arc<[u8]>> {
         self.snapshot().revocations.list().cloned()
+    }
+
+    fn replicated_state(&self) -> Option<Arc<Snapshot>> {
+        Some(self.snapshot())
+    }
+
+    async fn when_executed(&self, position: u64, wait: Duration) {
+        self.wait_until(wait, |snapshot| snapshot.progress.position >= position).await;
+    }
+
+    fn account_directory(&self) -> Option<PathBuf> {
+        Some(self.data.join("acme-accounts"))
     }
 
     fn issues_for(&self) -> Vec<String> {

@@ -1,50 +1,69 @@
-//! Authorizations and their challenges (RFC 8555 §7.5). Both are what their URLs say; how they stand follows from the
-//! state.
+//! Authorizations and their challenges (RFC 8555 §7.5). Their URLs contain their parameters, and their status follows
+//! from the state.
 //!
-//! A challenge is looked at here before anything is ordered: whoever has no record in the title costs nobody else
-//! anything.
+//! A challenge is checked locally before it is submitted, so a client without a record in the title causes no work at
+//! other replicas. A failure is therefore known only to the replica that checked it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{HeaderValue, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 
-use super::failures::Failure;
-use super::orders::parse_host;
+use super::consensus::Submitted;
+use super::identifiers::parse_host;
 use super::problem::Problem;
 use super::request::Signed;
 use super::{Issuer, Server};
-use crate::http::Until;
-use crate::limits::{ACME_RECORD_WAIT_MS, ACME_WAIT_MS, ORDER_VALIDITY_MS};
-use torrens_client::report::OperationResult;
+use crate::limits::{ACME_RECORD_WAIT_MS, ORDER_VALIDITY_MS};
+use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::time::Timestamp;
-use torrens_registry::ca::acme::{Authorization, Challenge, ChallengeResponse};
+use torrens_registry::ca::acme::deactivation::Deactivation;
+use torrens_registry::ca::acme::{Account, Authorization, Challenge, ChallengeResponse};
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_ACME_ACCOUNTS;
 use torrens_zone::name::Name;
 
-/// That which the owner's standing word meets ([`torrens_registry::ca::acme::consent`]).
+/// The challenge that a consent record satisfies ([`torrens_registry::ca::acme::consent`]).
 const PERSISTENT: &str = "dns-persist-01";
 
-/// How an authorization stands.
-enum Standing {
-    Valid,
-    Pending(Refusal),
-    /// Its client said that a challenge was met, and it was not.
-    Failed(Arc<Failure>),
-    /// Its order has ended.
-    Over,
+/// Why an authorization can no longer become valid.
+#[derive(Clone)]
+pub enum Ended {
+    /// The challenge of this type failed.
+    Failed(&'static str, Arc<Problem>),
+    Deactivated,
 }
 
-impl Standing {
-    fn name(&self) -> &'static str {
+impl Ended {
+    /// The error of the authorization's order.
+    pub fn problem(&self) -> Problem {
         match self {
-            Self::Valid => "valid",
-            Self::Pending(_) => "pending",
-            Self::Failed(_) | Self::Over => "invalid",
+            Self::Failed(_, problem) => Problem::clone(problem),
+            Self::Deactivated => {
+                Problem::new(StatusCode::FORBIDDEN, "unauthorized", "an authorization was deactivated")
+            }
         }
     }
+}
+
+enum Status {
+    Valid,
+    Pending(Refusal),
+    Ended(Ended),
+    Expired,
+}
+
+#[derive(Deserialize)]
+struct Update {
+    status: Option<String>,
+}
+
+/// Each account has its own status for an authorization's URL.
+fn key(account: &Account, authorization: &Authorization) -> Digest {
+    hash("torrens ACME authorization status", &[account.thumbprint().as_bytes(), authorization.id().as_bytes()])
 }
 
 impl<B: Issuer> Server<B> {
@@ -52,43 +71,104 @@ impl<B: Issuer> Server<B> {
         Authorization::of_id(id).filter(|authorization| authorization.network == self.backend.network())
     }
 
-    fn standing(&self, signed: &Signed, authorization: &Authorization) -> Result<Standing, Problem> {
-        let Authorization { name, until, .. } = authorization;
-        if *until < self.backend.state().1 {
-            return Ok(Standing::Over);
+    pub fn ended(&self, account: &Account, authorization: &Authorization) -> Option<Ended> {
+        let state = self.backend.replicated_state();
+        if state.is_some_and(|state| state.authorizations.is_deactivated(authorization, &account.thumbprint())) {
+            return Some(Ended::Deactivated);
         }
-        let refusal = self.backend.unauthorized(&signed.account, std::slice::from_ref(name), *until)?;
-        Ok(refusal.map_or(Standing::Valid, |refusal| {
-            let failure = self.failures.find(&signed.account, authorization);
-            failure.map_or(Standing::Pending(refusal), Standing::Failed)
-        }))
+        self.ended.get(&key(account, authorization))
     }
 
-    pub fn authorization(&self, signed: &Signed, authorization: &Authorization) -> Result<Response, Problem> {
-        let standing = self.standing(signed, authorization)?;
-        let challenge = |kind: &str| self.challenge(signed, authorization, kind, standing.name());
-        let kinds = Challenge::ALL.map(Challenge::kind).into_iter().chain([PERSISTENT]);
-        let mut document = match &standing {
-            Standing::Valid => {
-                let met = self.backend.challenge_met(&signed.account, authorization);
-                json!({ "challenges": [challenge(met.map_or(PERSISTENT, Challenge::kind))] })
-            }
-            // Who asks for anything but the authorization gives it up, having found no way to meet a challenge.
-            Standing::Pending(refusal) if !signed.request.payload.is_empty() => return Err(refusal.clone().into()),
-            Standing::Pending(refusal) => {
-                json!({ "challenges": kinds.map(challenge).collect::<Vec<_>>(), "detail": refusal.to_string() })
-            }
-            Standing::Failed(failure) => json!({ "challenges": [failed(challenge(failure.kind), failure)] }),
-            Standing::Over => json!({ "challenges": kinds.map(challenge).collect::<Vec<_>>() }),
+    fn authorization_status(&self, account: &Account, authorization: &Authorization) -> Result<Status, Problem> {
+        let Authorization { name, until, .. } = authorization;
+        if let Some(ended) = self.ended(account, authorization) {
+            return Ok(Status::Ended(ended));
+        }
+        if *until < self.backend.state().1 {
+            return Ok(Status::Expired);
+        }
+        Ok(self
+            .backend
+            .unauthorized(account, std::slice::from_ref(name), *until)?
+            .map_or(Status::Valid, Status::Pending))
+    }
+
+    /// Returns or deactivates (§7.5.2) an authorization.
+    pub async fn authorization(&self, signed: &Signed, authorization: &Authorization) -> Result<Response, Problem> {
+        let mut status = self.authorization_status(&signed.account, authorization)?;
+        if !signed.request.payload.is_empty() {
+            self.deactivate_authorization(signed, authorization, &status).await?;
+            status = Status::Ended(Ended::Deactivated);
+        }
+        let offered = Challenge::ALL.map(Challenge::kind).into_iter().chain([PERSISTENT]).collect();
+        let (name, kinds) = match &status {
+            Status::Valid => ("valid", vec![self.validated_by(&signed.account, authorization)]),
+            Status::Pending(_) => ("pending", offered),
+            Status::Ended(Ended::Failed(kind, _)) => ("invalid", vec![*kind]),
+            Status::Ended(Ended::Deactivated) => ("deactivated", offered),
+            Status::Expired => ("expired", offered),
         };
-        document["status"] = standing.name().into();
+        let challenges: Vec<_> =
+            kinds.into_iter().map(|kind| self.challenge(signed, authorization, kind, &status)).collect();
+        let mut document = json!({ "status": name, "challenges": challenges });
+        if let Status::Pending(refusal) = status {
+            document["detail"] = refusal.to_string().into();
+        }
         describe(&mut document, &authorization.name, authorization.until);
         Ok(axum::Json(document).into_response())
     }
 
-    fn challenge(&self, signed: &Signed, authorization: &Authorization, kind: &str, status: &str) -> Value {
+    async fn deactivate_authorization(
+        &self,
+        signed: &Signed,
+        authorization: &Authorization,
+        status: &Status,
+    ) -> Result<(), Problem> {
+        if signed.payload::<Update>()?.status.as_deref() != Some("deactivated") {
+            return Err(Problem::malformed("an authorization's status can only be changed to \"deactivated\""));
+        }
+        match status {
+            Status::Ended(Ended::Deactivated) => Ok(()),
+            Status::Ended(Ended::Failed(..)) | Status::Expired => {
+                Err(Problem::malformed("only a pending or valid authorization can be deactivated"))
+            }
+            // It grants nothing at any replica, so there is nothing to replicate.
+            Status::Pending(_) => {
+                self.ended.insert(key(&signed.account, authorization), Ended::Deactivated);
+                Ok(())
+            }
+            Status::Valid if self.backend.state().0 < WITH_ACME_ACCOUNTS => Err(Problem::malformed(format!(
+                "deactivating a valid authorization requires protocol version {WITH_ACME_ACCOUNTS}"
+            ))),
+            Status::Valid => {
+                let request = Deactivation::to_bytes(&signed.request, None);
+                self.execute(request, "the deactivation is not committed yet: it is safe to retry").await
+            }
+        }
+    }
+
+    /// The type of the challenge that made an authorization valid.
+    fn validated_by(&self, account: &Account, authorization: &Authorization) -> &'static str {
+        self.backend.challenge_met(account, authorization).map_or(PERSISTENT, Challenge::kind)
+    }
+
+    fn challenge(&self, signed: &Signed, authorization: &Authorization, kind: &str, status: &Status) -> Value {
         let url = format!("{}/challenge/{}/{kind}", signed.base, authorization.id());
-        let mut document = json!({ "type": kind, "url": url, "status": status, "token": authorization.token() });
+        let mut document = json!({ "type": kind, "url": url, "status": "invalid", "token": authorization.token() });
+        match status {
+            Status::Valid => {
+                let state = self.backend.replicated_state().filter(|_| kind != PERSISTENT);
+                let recorded =
+                    state.and_then(|state| state.validated(&signed.account.thumbprint(), &authorization.name));
+                // A consent record is checked when the order is created.
+                let created = Timestamp(authorization.until.0.saturating_sub(ORDER_VALIDITY_MS));
+                document["status"] = "valid".into();
+                document["validated"] = recorded.unwrap_or(created).to_string().into();
+            }
+            Status::Pending(_) => document["status"] = "pending".into(),
+            Status::Ended(Ended::Failed(failed, problem)) if *failed == kind => document["error"] = problem.document(),
+            Status::Ended(_) | Status::Expired => {}
+        }
         if kind == PERSISTENT {
             // It has no use for the token, but there are clients that read no challenge without one.
             document["accounturi"] = format!("{}/acct/{}", signed.base, signed.account.thumbprint()).into();
@@ -99,7 +179,7 @@ impl<B: Issuer> Server<B> {
         document
     }
 
-    /// A challenge as it is, or after its client said that it is met (§7.5.1): if it is not, that is how it is.
+    /// Returns a challenge, after validating it if the request has a payload (§7.5.1).
     pub async fn respond(
         &self,
         signed: &Signed,
@@ -111,53 +191,51 @@ impl<B: Issuer> Server<B> {
             return Err(Problem::not_found("no such challenge"));
         }
         let kind = challenge.map_or(PERSISTENT, Challenge::kind);
-        let describe = |status| self.challenge(signed, authorization, kind, status);
-        let document = match self.standing(signed, authorization)? {
-            Standing::Pending(_) | Standing::Failed(_) if !signed.request.payload.is_empty() => {
-                match self.meet(signed, authorization, challenge).await {
-                    Ok(status) => describe(status),
-                    Err(problem) if problem.is_ours() => return Err(problem),
-                    Err(problem) => {
-                        let failure = Failure { kind, error: problem.document() };
-                        failed(describe("invalid"), &self.failures.note(&signed.account, authorization, failure))
-                    }
-                }
-            }
-            Standing::Failed(failure) if failure.kind == kind => failed(describe("invalid"), &failure),
-            standing => describe(standing.name()),
-        };
+        let (account, is_response) = (&signed.account, !signed.request.payload.is_empty());
+        if is_response {
+            signed.payload::<Map<String, Value>>()?;
+        }
+        if is_response && matches!(self.authorization_status(account, authorization)?, Status::Pending(_)) {
+            self.validate(signed, authorization, challenge).await?;
+        }
+        let status = self.authorization_status(account, authorization)?;
+        let mut document = self.challenge(signed, authorization, kind, &status);
+        if is_response && matches!(status, Status::Pending(_)) {
+            document["status"] = "processing".into();
+        }
         let mut response = axum::Json(document).into_response();
         let up = HeaderValue::from_str(&format!("<{}/authz/{}>;rel=\"up\"", signed.base, authorization.id()));
         response.headers_mut().extend(up.ok().map(|up| (header::LINK, up)));
         Ok(response)
     }
 
-    /// Has it remembered that a challenge is met, if it is: that of the standing word is, as long as that stands.
-    async fn meet(
+    /// Looks for the challenge's record, and stores the result. `None` stands for [`PERSISTENT`], whose success needs no
+    /// storing. An error leaves the authorization pending.
+    async fn validate(
         &self,
         signed: &Signed,
         authorization: &Authorization,
         challenge: Option<Challenge>,
-    ) -> Result<&'static str, Problem> {
+    ) -> Result<(), Problem> {
         let record = challenge.map(|challenge| {
             let record = challenge.record(authorization, &signed.account_url, signed.key());
             record.ok_or_else(|| Problem::malformed("the name is too long for a challenge record"))
         });
         let (record, wait) = (record.transpose()?, Duration::from_millis(ACME_RECORD_WAIT_MS));
-        self.backend.when_met(&signed.account, authorization, record.as_ref(), wait).await?;
-        if record.is_none() {
-            return Ok("valid");
+        if let Err(refusal) = self.backend.when_met(&signed.account, authorization, record.as_ref(), wait).await {
+            let failed = Ended::Failed(challenge.map_or(PERSISTENT, Challenge::kind), Arc::new(refusal.into()));
+            self.ended.insert(key(&signed.account, authorization), failed);
+            return Ok(());
         }
-        let digest = self.backend.submit(ChallengeResponse::to_bytes(&signed.request)).await?;
-        let outcome = self.backend.outcome(digest, Duration::from_millis(ACME_WAIT_MS), Until::Ordered).await;
-        match outcome.map(|outcome| outcome.result) {
-            Some(OperationResult::Accepted { .. }) => Ok("valid"),
-            Some(OperationResult::Refused { code, message }) => Err(Problem::of_code(&code, message)),
-            None => Ok("processing"),
+        if record.is_none()
+            || matches!(self.submit(ChallengeResponse::to_bytes(&signed.request), &[]).await?, Submitted::Accepted)
+        {
+            self.accounts.note_authorized(&signed.account).await;
         }
+        Ok(())
     }
 
-    /// One by earlier rules, which make no order before its owner has agreed: there is never anything to prove.
+    /// An authorization before protocol version 12, where an order exists only if its account is already authorized.
     pub fn authorization_of_name(&self, signed: &Signed, host: &str, is_wildcard: bool) -> Result<Response, Problem> {
         let name = parse_host(&if is_wildcard { format!("*.{host}") } else { host.to_owned() })?;
         let until = Timestamp(self.backend.state().1.0.saturating_add(ORDER_VALIDITY_MS));
@@ -171,17 +249,13 @@ impl<B: Issuer> Server<B> {
                 "type": PERSISTENT,
                 "url": url,
                 "status": "valid",
+                "validated": self.backend.state().1.to_string(),
                 "issuer-domain-names": self.backend.issues_for(),
             }],
         });
         describe(&mut document, &name, until);
         Ok(axum::Json(document).into_response())
     }
-}
-
-fn failed(mut challenge: Value, failure: &Failure) -> Value {
-    challenge["error"] = failure.error.clone();
-    challenge
 }
 
 /// Adds what it is for, and until when.

@@ -3,8 +3,13 @@
 //! nonce is rejected.
 //!
 //! ```text
-//! nonce = issuing replica, u8 ‖ issue time in ms, u64 ‖ 16 random bytes ‖ an 8-byte MAC over these for each replica
+//! nonce = issuing replica, u8 ‖ issue time in ms, u64 ‖ cluster tag, 4 bytes ‖ position, u48 ‖ 6 random bytes
+//!         ‖ an 8-byte MAC over these for each replica
 //! ```
+//!
+//! The position is that of the last operation that the issuer had executed. Another replica catches up to it before it
+//! answers, so a client that switches replicas does not see an object return to an earlier state. Earlier releases fill
+//! the tag and the position with random bytes.
 //!
 //! The nonce is encoded in base64url. Each pair of replicas derives a MAC key from their link keys, whose public halves
 //! are in the genesis. MACs are used because every response carries a nonce, and a signature would double the cost of
@@ -34,12 +39,15 @@ use zeroize::Zeroizing;
 
 use crate::limits::{ACME_NONCE_VALIDITY_MS, MAX_USED_NONCES};
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::deactivation::{CLUSTER_TAG_OFFSET, cluster_tag};
 
 /// Bytes before the MACs, and of each.
 const TOLD: usize = 1 + 8 + 16;
 const MAC: usize = 8;
+const _: () = assert!(CLUSTER_TAG_OFFSET == 1 + 8);
 
 pub struct Nonces {
     me: ReplicaId,
@@ -73,6 +81,14 @@ pub struct Nonce {
     by: ReplicaId,
 }
 
+impl Nonce {
+    /// The position that the issuer had reached, unless it runs an earlier release.
+    pub(super) fn position(&self, network: &Digest) -> Option<u64> {
+        let position = self.number.strip_prefix(&cluster_tag(network))?;
+        Some(position.iter().take(6).fold(0, |position, byte| position << 8 | u64::from(*byte)))
+    }
+}
+
 impl Used {
     fn counts(&self, nonce: &Nonce) -> bool {
         nonce.given > self.forgotten && !self.nonces.contains(nonce)
@@ -91,11 +107,19 @@ impl Nonces {
         Self { me, replicas: replicas.collect() }
     }
 
-    pub(super) fn fresh(&self, now: Timestamp, rng: &mut impl CryptoRngCore) -> String {
+    pub(super) fn fresh(
+        &self,
+        now: Timestamp,
+        (network, position): (&Digest, u64),
+        rng: &mut impl CryptoRngCore,
+    ) -> String {
         let mut nonce = vec![self.me.0];
         nonce.extend(now.0.to_be_bytes());
+        nonce.extend(cluster_tag(network));
+        nonce.extend(&position.to_be_bytes()[2..]);
+        let random = nonce.len();
         nonce.resize(TOLD, 0);
-        rng.fill_bytes(&mut nonce[9..]);
+        rng.fill_bytes(&mut nonce[random..]);
         let macs: Vec<u8> = self.replicas.iter().flat_map(|replica| replica.mac(&nonce)).collect();
         nonce.extend(macs);
         BASE64URL_NOPAD.encode(&nonce)
@@ -115,6 +139,10 @@ impl Nonces {
         let used = &giver.used;
         let counts = || used.lock().expect("never poisoned: nothing panics while it is held").counts(&nonce);
         (is_of_this_hour && is_ours && counts()).then_some(nonce)
+    }
+
+    pub(super) fn is_foreign(&self, nonce: &Nonce) -> bool {
+        nonce.by != self.me
     }
 
     /// Whether it still was not used. From now on it was.
@@ -139,6 +167,8 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_800_000_000_000);
 
+    const STATE: (&Digest, u64) = (&Digest([1; 32]), 70_000);
+
     fn replicas() -> [Nonces; 2] {
         let key = |id: u8| SecretKey::from_seed(&[id; 32]);
         let links = [key(0).public(), key(1).public()];
@@ -153,16 +183,24 @@ mod tests {
     #[test]
     fn a_nonce_counts_once_at_each_replica_whichever_gave_it() {
         let [first, second] = replicas();
-        let nonce = first.fresh(NOW, &mut OsRng);
+        let nonce = first.fresh(NOW, STATE, &mut OsRng);
         assert_eq!([&second, &first, &first, &second].map(|at| take(at, &nonce, NOW)), [true, true, false, false]);
-        let twice = second.find(&first.fresh(NOW, &mut OsRng), NOW).unwrap();
+        let twice = second.find(&first.fresh(NOW, STATE, &mut OsRng), NOW).unwrap();
         assert_eq!([second.take(twice), second.take(twice)], [true, false], "two requests at a time");
+    }
+
+    #[test]
+    fn a_nonce_carries_the_position_of_its_issuer() {
+        let [first, second] = replicas();
+        let nonce = second.find(&first.fresh(NOW, STATE, &mut OsRng), NOW).unwrap();
+        assert!(second.is_foreign(&nonce) && !first.is_foreign(&nonce));
+        assert_eq!((nonce.position(STATE.0), nonce.position(&Digest::ZERO)), (Some(STATE.1), None));
     }
 
     #[test]
     fn what_no_replica_gave_within_the_hour_does_not_count() {
         let [first, second] = replicas();
-        let nonce = first.fresh(NOW, &mut OsRng);
+        let nonce = first.fresh(NOW, STATE, &mut OsRng);
         let bytes = BASE64URL_NOPAD.decode(nonce.as_bytes()).unwrap();
         // The first MAC is the first replica's own business.
         for at in (0..TOLD).chain(TOLD + MAC..TOLD + 2 * MAC) {
@@ -175,7 +213,7 @@ mod tests {
         );
         let links = [1, 1].map(|id| SecretKey::from_seed(&[id; 32]).public());
         let stranger = Nonces::new(ReplicaId(0), &SecretKey::from_seed(&[2; 32]), &links);
-        assert!(second.find(&stranger.fresh(NOW, &mut OsRng), NOW).is_none());
+        assert!(second.find(&stranger.fresh(NOW, STATE, &mut OsRng), NOW).is_none());
         let at = |seconds: u64| second.find(&nonce, Timestamp(seconds * 1000)).is_some();
         let seconds = NOW.seconds();
         assert_eq!(
@@ -188,14 +226,17 @@ mod tests {
     fn what_is_remembered_has_a_bound_and_what_is_forgotten_does_not_count() {
         let [first, second] = replicas();
         let later = |ms: u64| Timestamp(NOW.0 + ms);
-        let [used, unused, last] = [0, 0, 2].map(|ms| first.fresh(later(ms), &mut OsRng));
+        let [used, unused, last] = [0, 0, 2].map(|ms| first.fresh(later(ms), STATE, &mut OsRng));
         assert!(take(&second, &used, NOW));
         for number in 0..MAX_USED_NONCES as u128 {
             assert!(second.take(Nonce { given: later(1), number: number.to_be_bytes(), by: ReplicaId(0) }));
         }
         assert!(!take(&second, &used, NOW) && !take(&second, &unused, NOW), "as old as what is forgotten");
         assert!(take(&second, &last, NOW));
-        assert!(take(&second, &second.fresh(NOW, &mut OsRng), NOW), "another replica's are counted by themselves");
+        assert!(
+            take(&second, &second.fresh(NOW, STATE, &mut OsRng), NOW),
+            "another replica's are counted by themselves"
+        );
         assert!(second.replicas[0].used.lock().unwrap().nonces.len() <= MAX_USED_NONCES);
     }
 }

@@ -1,81 +1,73 @@
-//! Orders and certificates (RFC 8555 §7.4), and of what kinds they are (draft-ietf-acme-profiles-00).
+//! Orders and certificates (RFC 8555 §7.4). An order's URL contains its parameters, and its status follows from the state.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use data_encoding::BASE64URL_NOPAD;
 use rand_core::{OsRng, RngCore};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::consensus::Submitted;
+use super::identifiers::{Identifier, check_labels};
 use super::problem::Problem;
+use super::profiles::PROFILES;
 use super::request::Signed;
 use super::{Issuer, Server};
-use crate::http::Until;
 use crate::limits::{
-    ACME_RECORD_WAIT_MS, ACME_REQUESTS, ACME_REQUESTS_PER_CHALLENGE, ACME_WAIT_MS, MAX_CERTIFICATE_DAYS, MAX_SANS,
-    ORDER_VALIDITY_MS,
+    ACME_RECORD_WAIT_MS, ACME_SIGNATURE_WAIT, MAX_ORDER_RETRY_AFTER_S, MAX_SANS, ORDER_VALIDITY_MS, ORDERS_PER_PAGE,
+    QUEUED_PER_RETRY_SECOND,
 };
-use torrens_client::report::OperationResult;
 use torrens_core::time::Timestamp;
-use torrens_registry::ca::Uses;
-use torrens_registry::ca::acme::{Finalization, Order};
-use torrens_registry::ca::authorize::Hostname;
+use torrens_registry::ca::acme::{Account, Finalization, Order};
 use torrens_registry::ca::certificate::to_pem;
-use torrens_registry::directory::rules::{WITH_CHALLENGES, WITH_ONE_SIDED_CERTIFICATES};
+use torrens_registry::ca::csr;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_CHALLENGES;
 use torrens_zone::name::Name;
 
-/// What certificates a client can order.
-pub struct Profile {
-    pub name: &'static str,
-    /// How long they hold, if not as long as usual.
-    days: Option<u8>,
-    /// What they are for, if not for servers and clients.
-    uses: Option<Uses>,
-    /// For whoever has to choose.
-    pub description: &'static str,
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct NewOrder {
+    identifiers: Vec<Identifier>,
+    not_before: Option<Value>,
+    not_after: Option<Value>,
+    profile: Option<String>,
 }
 
-/// The first is that of clients which name none. The last are called as Let's Encrypt calls such.
-const PROFILES: [Profile; 4] = [
-    Profile {
-        name: "shortlived",
-        days: None,
-        uses: None,
-        description: "Valid for at most 7 days: for automated renewal",
-    },
-    Profile {
-        name: "longlived",
-        days: Some(MAX_CERTIFICATE_DAYS),
-        uses: None,
-        description: "Valid for 47 days: for printers and other devices whose certificates are installed manually",
-    },
-    Profile {
-        name: "tlsserver",
-        days: None,
-        uses: Some(Uses::Servers),
-        description: "Like shortlived, for server authentication only: a stolen key cannot authenticate as a client",
-    },
-    Profile {
-        name: "tlsclient",
-        days: None,
-        uses: Some(Uses::Clients),
-        description: "Like shortlived, for client authentication only: a stolen key cannot impersonate a server",
-    },
-];
+#[derive(Deserialize)]
+struct Finalize {
+    csr: String,
+}
+
+/// The states of §7.1.6. A position is that of the executed finalization.
+enum Status {
+    Pending,
+    Ready,
+    Processing(Option<u64>),
+    Valid(u64),
+    Invalid(Problem),
+}
+
+impl Status {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Pending => "pending",
+            Self::Ready => "ready",
+            Self::Processing(_) => "processing",
+            Self::Valid(_) => "valid",
+            Self::Invalid(_) => "invalid",
+        }
+    }
+}
+
+fn not_ready(detail: impl Into<String>) -> Problem {
+    Problem::new(StatusCode::FORBIDDEN, "orderNotReady", detail)
+}
 
 impl<B: Issuer> Server<B> {
-    /// Those that this network has.
-    pub fn profiles(&self) -> impl Iterator<Item = &'static Profile> {
-        let (has_long_lives, rules) = (self.backend.has_long_lives(), self.backend.state().0);
-        let has_one_sided = rules >= WITH_ONE_SIDED_CERTIFICATES;
-        PROFILES.iter().filter(move |profile| {
-            (profile.days.is_none() || has_long_lives) && (profile.uses.is_none() || has_one_sided)
-        })
-    }
-
-    pub fn new_order(&self, signed: &Signed) -> Result<Response, Problem> {
+    pub async fn new_order(&self, signed: &Signed) -> Result<Response, Problem> {
         let wanted: NewOrder = signed.payload()?;
         if wanted.not_before.is_some() || wanted.not_after.is_some() {
             return Err(Problem::malformed(
@@ -104,27 +96,61 @@ impl<B: Issuer> Server<B> {
         let mut number = [0; 16];
         OsRng.fill_bytes(&mut number);
         let order = Order { names, until, number, days: profile.days, uses: profile.uses };
-        let mut response = self.describe(signed, &order, Some(if missing.is_none() { "ready" } else { "pending" }));
+        if missing.is_none() {
+            self.accounts.note_authorized(&signed.account).await;
+        }
+        self.orders.insert((signed.account.thumbprint(), until, number), order.clone());
+        let mut response =
+            self.describe(signed, &order, if missing.is_none() { Status::Ready } else { Status::Pending });
         *response.status_mut() = StatusCode::CREATED;
         Ok(response)
     }
 
-    /// `status`: if that is known better than from the state.
-    pub fn describe(&self, signed: &Signed, order: &Order, status: Option<&'static str>) -> Response {
-        let position = self.backend.finalized(&order.digest());
-        let issued = position.filter(|position| self.backend.certificate(*position).body.is_some());
-        let (rules, now) = self.backend.state();
-        let is_over = order.until < now;
-        let status = status.unwrap_or_else(|| match (position, issued) {
-            (_, Some(_)) => "valid",
-            (Some(_), None) => "processing",
-            (None, _) if is_over => "invalid",
-            (None, _) => match self.backend.unauthorized(&signed.account, &order.names, order.until) {
-                Ok(None) => "ready",
-                Ok(Some(_)) => "pending",
-                Err(_) => "invalid",
-            },
-        });
+    pub fn order(&self, signed: &Signed, order: &Order) -> Result<Response, Problem> {
+        self.check_owner(&signed.account, order)?;
+        Ok(self.describe(signed, order, self.status(&signed.account, order)))
+    }
+
+    /// An order belongs to the account that finalized it. Until then, each account sees its own status for the URL.
+    fn check_owner(&self, account: &Account, order: &Order) -> Result<(), Problem> {
+        let Some(state) = self.backend.replicated_state() else { return Ok(()) };
+        let owner =
+            state.certificates.of_order(&order.digest()).and_then(|position| state.certificates.account(position));
+        if owner.is_some_and(|owner| owner != account.thumbprint()) {
+            return Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "this order belongs to another account"));
+        }
+        Ok(())
+    }
+
+    fn status(&self, account: &Account, order: &Order) -> Status {
+        if let Some(position) = self.backend.finalized(&order.digest()) {
+            let is_issued = self.backend.certificate(position).body.is_some();
+            return if is_issued { Status::Valid(position) } else { Status::Processing(Some(position)) };
+        }
+        if order.until < self.backend.state().1 {
+            return Status::Invalid(Problem::malformed("the order has expired"));
+        }
+        if let Some(request) = self.finalizing.get(&(account.thumbprint(), order.digest())) {
+            return match self.refusal_of(&request) {
+                None | Some(Refusal::OrderFinalized) => Status::Processing(None),
+                Some(refusal) => Status::Invalid(self.refused(refusal, &order.names)),
+            };
+        }
+        let network = self.backend.network();
+        if let Some(ended) =
+            order.names.iter().find_map(|name| self.ended(account, &order.authorization(network, name)))
+        {
+            return Status::Invalid(ended.problem());
+        }
+        match self.backend.unauthorized(account, &order.names, order.until) {
+            Ok(None) => Status::Ready,
+            Ok(Some(_)) => Status::Pending,
+            Err(refusal) => Status::Invalid(refusal.into()),
+        }
+    }
+
+    fn describe(&self, signed: &Signed, order: &Order, status: Status) -> Response {
+        let rules = self.backend.state().0;
         let (base, url) = (&signed.base, format!("{}/order/{}", signed.base, order.id()));
         let identifier = |name: &Name| json!({ "type": "dns", "value": name.to_host() });
         let authorization = |name: &Name| match name.to_host().strip_prefix("*.") {
@@ -135,7 +161,7 @@ impl<B: Issuer> Server<B> {
             None => format!("{base}/authz/{}", name.to_host()),
         };
         let mut document = json!({
-            "status": status,
+            "status": status.name(),
             "expires": order.until.to_string(),
             "identifiers": order.names.iter().map(identifier).collect::<Vec<_>>(),
             "authorizations": order.names.iter().map(authorization).collect::<Vec<_>>(),
@@ -144,68 +170,102 @@ impl<B: Issuer> Server<B> {
         if let Some(profile) = PROFILES.iter().find(|it| (it.days, it.uses) == (order.days, order.uses)) {
             document["profile"] = profile.name.into();
         }
-        if let Some(position) = issued {
-            document["certificate"] = format!("{base}/cert/{position}").into();
+        let mut retry_after = None;
+        match status {
+            Status::Valid(position) => document["certificate"] = format!("{base}/cert/{position}").into(),
+            Status::Invalid(problem) => document["error"] = problem.document(),
+            Status::Processing(position) => {
+                let state = self.backend.replicated_state().zip(position);
+                let backlog = state.map_or(0, |(state, position)| state.certificates.backlog(position));
+                retry_after = Some((1 + backlog / QUEUED_PER_RETRY_SECOND).min(MAX_ORDER_RETRY_AFTER_S));
+            }
+            Status::Pending | Status::Ready => {}
         }
         let mut response = axum::Json(document).into_response();
         let headers = response.headers_mut();
         headers.extend(HeaderValue::from_str(&url).map(|url| (header::LOCATION, url)));
-        if status == "processing" {
-            headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-        }
+        headers.extend(retry_after.map(|seconds| (header::RETRY_AFTER, HeaderValue::from(seconds))));
         response
     }
 
-    pub async fn finalize(&self, signed: &Signed, order: &Order, client: IpAddr) -> Result<Response, Problem> {
-        // Whoever knows how can write an order's URL himself.
+    /// Queues the certificate. The response waits briefly for the signature, which saves most clients a poll.
+    pub async fn finalize(&self, signed: &Signed, order: &Order) -> Result<Response, Problem> {
+        // A client can construct an order's URL without newOrder.
         order.names.iter().try_for_each(check_labels)?;
-        if self.backend.finalized(&order.digest()).is_none() {
-            if order.until < self.backend.state().1 {
-                let detail = "the order has expired: create a new one";
-                return Err(Problem::new(StatusCode::FORBIDDEN, "orderNotReady", detail));
-            }
-            if self.backend.unauthorized(&signed.account, &order.names, order.until)?.is_some() {
-                self.when_authorized(signed, order).await?;
-            }
-            let digest = self.backend.submit(Finalization::to_bytes(&signed.request)).await?;
-            let outcome = self.backend.outcome(digest, Duration::from_millis(ACME_WAIT_MS), Until::Visible).await;
-            match outcome.map(|outcome| outcome.result) {
-                // One request alone finalizes an order, however many ask for it.
-                Some(OperationResult::Accepted { .. }) => {
-                    self.shares.requests.give_back(client, self.requests_for(signed, order));
-                }
-                // If another replica was asked too, the order may have been finalized all the same.
-                _ if self.backend.finalized(&order.digest()).is_some() => {}
-                Some(OperationResult::Refused { code, message }) => return Err(Problem::of_code(&code, message)),
-                // It is under way: clients that hear `ready` would take that for a failure.
-                None => return Ok(self.describe(signed, order, Some("processing"))),
-            }
+        self.check_owner(&signed.account, order)?;
+        match self.status(&signed.account, order) {
+            Status::Ready => {}
+            Status::Pending => self.when_authorized(signed, order).await?,
+            Status::Invalid(problem) => return Err(not_ready(format!("the order is invalid: {}", problem.detail()))),
+            status => return Err(not_ready(format!("the order is already {}: fetch it from its URL", status.name()))),
         }
-        Ok(self.describe(signed, order, None))
+        self.check_certificate_key(signed).await?;
+        match self.submit(Finalization::to_bytes(&signed.request), &order.names).await {
+            Ok(Submitted::Accepted) => {}
+            Ok(Submitted::Pending(request)) => {
+                self.finalizing.insert((signed.account.thumbprint(), order.digest()), request)
+            }
+            // A concurrent request, possibly at another replica, finalized the order first.
+            Err(_) if self.backend.finalized(&order.digest()).is_some() => {}
+            Err(problem) => return Err(problem),
+        }
+        if let Some(position) = self.backend.finalized(&order.digest()) {
+            self.backend.when_issued(position, ACME_SIGNATURE_WAIT).await;
+        }
+        self.order(signed, order)
     }
 
-    /// How many a client needs to have this order finalized.
-    fn requests_for(&self, signed: &Signed, order: &Order) -> u32 {
-        let has_challenge = |name: &&Name| {
-            let authorization = order.authorization(self.backend.network(), name);
-            self.backend.challenge_met(&signed.account, &authorization).is_some()
-        };
-        let challenges = order.names.iter().filter(has_challenge).count() as u32;
-        ACME_REQUESTS + order.names.len() as u32 + ACME_REQUESTS_PER_CHALLENGE * challenges
+    /// Rejects a CSR for an account's key (§11.1).
+    async fn check_certificate_key(&self, signed: &Signed) -> Result<(), Problem> {
+        let der = BASE64URL_NOPAD.decode(signed.payload::<Finalize>()?.csr.as_bytes());
+        let der = der.map_err(|_| Problem::malformed("the CSR must be in base64url without padding"))?;
+        if let Some(key) = csr::unverified_key(&der).and_then(Account::of_public_key_info)
+            && (key == *signed.key() || self.known_account(&key).await.is_some())
+        {
+            let detail = "the CSR contains the key of an ACME account: generate a separate key for the certificate";
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "badCSR", detail));
+        }
+        Ok(())
     }
 
-    /// Another replica may have told the client that it met the challenges, and this one be a little behind.
+    /// Waits briefly, because this replica may be behind the one that validated the challenges.
     async fn when_authorized(&self, signed: &Signed, order: &Order) -> Result<(), Problem> {
         for name in &order.names {
             let authorization = order.authorization(self.backend.network(), name);
             let wait = Duration::from_millis(ACME_RECORD_WAIT_MS);
             let met = self.backend.when_met(&signed.account, &authorization, None, wait).await;
-            met.map_err(|refusal| Problem::new(StatusCode::FORBIDDEN, "orderNotReady", refusal.to_string()))?;
+            met.map_err(|refusal| not_ready(refusal.to_string()))?;
         }
         Ok(())
     }
 
-    /// Another replica may have named it to the client, and this one be a little behind.
+    /// A page of the account's orders (§7.1.2.1). The first page starts with the unfinished ones that were created at
+    /// this replica. Those with a certificate follow, newest first, from position `before` down.
+    pub fn list_orders(&self, signed: &Signed, before: Option<&str>) -> Result<Response, Problem> {
+        let (account, mut orders) = (signed.account.thumbprint(), Vec::new());
+        let before: Option<u64> = before.map(str::parse).transpose().map_err(|_| Problem::not_found("no such page"))?;
+        if before.is_none() {
+            let unexpired =
+                (account.clone(), self.backend.state().1, [0; 16])..(account.clone(), Timestamp(u64::MAX), [0; 16]);
+            orders = self.orders.last(unexpired, ORDERS_PER_PAGE);
+            orders
+                .retain(|order| !matches!(self.status(&signed.account, order), Status::Valid(_) | Status::Invalid(_)));
+        }
+        let state = self.backend.replicated_state();
+        let finalized =
+            state.iter().flat_map(|state| state.certificates.orders_of(&account, before.unwrap_or(u64::MAX)));
+        let finalized: Vec<_> = finalized.take(ORDERS_PER_PAGE).collect();
+        let next = finalized.get(ORDERS_PER_PAGE - 1).and_then(|(position, _)| {
+            HeaderValue::from_str(&format!("<{}/orders/{position}>;rel=\"next\"", signed.url_of(&signed.account))).ok()
+        });
+        orders.extend(finalized.into_iter().filter_map(|(_, order)| order));
+        let urls: Vec<String> = orders.iter().map(|order| format!("{}/order/{}", signed.base, order.id())).collect();
+        let mut response = axum::Json(json!({ "orders": urls })).into_response();
+        response.headers_mut().extend(next.map(|next| (header::LINK, next)));
+        Ok(response)
+    }
+
+    /// Waits briefly, because this replica may be behind the one that returned the URL.
     pub async fn certificate(&self, position: &str) -> Result<Response, Problem> {
         let unknown = || Problem::not_found("the certificate does not exist or has not been issued yet");
         let position = position.parse().map_err(|_| unknown())?;
@@ -218,51 +278,4 @@ impl<B: Issuer> Server<B> {
 
 pub fn find_order(id: &str) -> Result<Order, Problem> {
     Order::of_id(id).ok_or_else(|| Problem::not_found("no such order"))
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct NewOrder {
-    identifiers: Vec<Identifier>,
-    not_before: Option<Value>,
-    not_after: Option<Value>,
-    profile: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Identifier {
-    #[serde(rename = "type")]
-    kind: String,
-    value: String,
-}
-
-impl Identifier {
-    fn name(&self) -> Result<Name, Problem> {
-        if self.kind != "dns" {
-            let detail = format!("only dns identifiers are supported, not {}", self.kind.escape_default());
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "unsupportedIdentifier", detail));
-        }
-        parse_host(&self.value)
-    }
-}
-
-/// A name as certificates have it, without a last dot.
-pub fn parse_host(text: &str) -> Result<Name, Problem> {
-    let wrong = |why: String| {
-        let detail = format!("{}: {why}", text.escape_default());
-        Problem::new(StatusCode::BAD_REQUEST, "rejectedIdentifier", detail)
-    };
-    if text.ends_with('.') || text.contains('\\') {
-        return Err(wrong("write the name without a trailing dot or escapes".into()));
-    }
-    let name = Name::parse(text, None).map_err(|error| wrong(error.to_string()))?;
-    Hostname::of(&name).map_err(|error| wrong(error.to_string()))?;
-    check_labels(&name)?;
-    Ok(name)
-}
-
-fn check_labels(name: &Name) -> Result<(), Problem> {
-    let Some(label) = name.false_a_label() else { return Ok(()) };
-    let detail = format!("{}: {label} starts with xn-- but is not valid Punycode", name.to_host());
-    Err(Problem::new(StatusCode::BAD_REQUEST, "rejectedIdentifier", detail))
 }

@@ -5,38 +5,56 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
 use crate::http::rates::ComeLater;
+use crate::limits::{ACME_BURST_S, ACME_RATE, COST_OF_UNAUTHORIZED_ACME};
+use torrens_registry::ca::acme::NotFinalized;
 use torrens_registry::ca::acme::account::ALGORITHMS;
 use torrens_registry::ca::acme::revocation::NotRevoked;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::protocol::refusal::AdmissionError;
 
 /// Why there is no answer (§6.7): what clients act upon, and words for people.
+#[derive(Clone)]
 pub struct Problem {
     status: StatusCode,
     kind: &'static str,
     detail: String,
     /// The account that stands in the way.
     location: Option<HeaderValue>,
-    /// Seconds until the client's network may ask again.
+    /// The value of Retry-After, in seconds.
     later: Option<u64>,
 }
 
 impl Problem {
     pub fn new(status: StatusCode, kind: &'static str, detail: impl Into<String>) -> Self {
-        Self { status, kind, detail: detail.into(), location: None, later: None }
+        let later = [StatusCode::TOO_MANY_REQUESTS, StatusCode::SERVICE_UNAVAILABLE].contains(&status).then_some(1);
+        Self { status, kind, detail: detail.into(), location: None, later }
     }
 
-    /// If a key is taken, it is by the account with this URL (§7.3.5).
-    pub fn with_holder(self, url: Option<String>) -> Self {
-        let url = url.filter(|_| self.status == StatusCode::CONFLICT);
-        let location = url.and_then(|url| HeaderValue::from_str(&url).ok());
-        Self { location, ..self }
+    pub fn with_location(self, url: &str) -> Self {
+        Self { location: HeaderValue::from_str(url).ok(), ..self }
     }
 
-    /// The client's network has asked for more than its share (§6.6).
-    pub fn too_much(ComeLater(seconds): ComeLater) -> Self {
-        let detail = format!("rate limit exceeded for your client prefix: retry in {seconds} s");
+    /// A limit was reached, and the request may succeed after this many seconds (§6.6).
+    pub fn rate_limited(detail: String, seconds: u64) -> Self {
         Self { later: Some(seconds), ..Self::new(StatusCode::TOO_MANY_REQUESTS, "rateLimited", detail) }
+    }
+
+    /// The client prefix exceeded `limit`.
+    pub fn over_rate(limit: &str, ComeLater(seconds): ComeLater) -> Self {
+        let detail = format!(
+            "your client prefix exceeded the limit of {limit}: retry in {seconds} s. The replica's operator can lift the \
+             limit with `[http] exempt`"
+        );
+        Self::rate_limited(detail, seconds)
+    }
+
+    pub fn too_many_requests(later: ComeLater) -> Self {
+        let limit = format!(
+            "{ACME_RATE} ACME requests per second, or {} from accounts that are not authorized, averaged over \
+             {ACME_BURST_S} s",
+            ACME_RATE / COST_OF_UNAUTHORIZED_ACME
+        );
+        Self::over_rate(&limit, later)
     }
 
     pub fn malformed(detail: impl Into<String>) -> Self {
@@ -47,9 +65,8 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, "malformed", detail)
     }
 
-    /// Whether it is no fault of the request: the same may do a little later.
-    pub fn is_ours(&self) -> bool {
-        self.status == StatusCode::SERVICE_UNAVAILABLE
+    pub fn detail(&self) -> &str {
+        &self.detail
     }
 
     /// RFC 7807.
@@ -88,7 +105,7 @@ impl Problem {
             "no-such-title" | "outside-zones" | "is-zone" | "certificate-name" | "not-issued" => {
                 (StatusCode::FORBIDDEN, "rejectedIdentifier")
             }
-            "bad-certificate-key" | "wrong-number-of-names" => (StatusCode::FORBIDDEN, "badCSR"),
+            "bad-certificate-key" | "wrong-number-of-names" => (StatusCode::BAD_REQUEST, "badCSR"),
             "order-finalized" => (StatusCode::FORBIDDEN, "orderNotReady"),
             "challenge-not-met" => (StatusCode::FORBIDDEN, "incorrectResponse"),
             "account-key-in-use" => (StatusCode::CONFLICT, "malformed"),
@@ -109,7 +126,10 @@ impl From<AdmissionError> for Problem {
     fn from(error: AdmissionError) -> Self {
         let detail = error.to_string();
         match error {
-            AdmissionError::NotFinalized(_) => Self::new(StatusCode::FORBIDDEN, "badCSR", detail),
+            AdmissionError::NotFinalized(NotFinalized::Names | NotFinalized::Csr(_)) => {
+                Self::new(StatusCode::BAD_REQUEST, "badCSR", detail)
+            }
+            AdmissionError::NotFinalized(_) | AdmissionError::ValidTooLong => Self::malformed(detail),
             AdmissionError::NotRevoked(NotRevoked::Reason) => {
                 Self::new(StatusCode::BAD_REQUEST, "badRevocationReason", detail)
             }

@@ -24,7 +24,7 @@ pub async fn information<B: Issuer>(
     Extension(Source(client)): Extension<Source>,
     Path(certificate): Path<String>,
 ) -> Result<Response, Problem> {
-    server.shares.reads.take(client, 1).map_err(Problem::too_much)?;
+    server.shares.requests.take(client, 1).map_err(Problem::too_many_requests)?;
     let unknown = || Problem::not_found("no valid certificate from this CA has that identifier");
     let serial = serial_in(&certificate).ok_or_else(unknown)?;
     let (start, end) = window(server.backend.validity(&serial).ok_or_else(unknown)?);

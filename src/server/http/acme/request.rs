@@ -1,13 +1,15 @@
 //! What clients send: signed requests (RFC 8555 §6.2).
 
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode, header};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::problem::Problem;
 use super::{Issuer, Server};
 use crate::http::serve::Encrypted;
-use torrens_registry::ca::acme::account::Jwk;
+use crate::limits::ACME_CATCH_UP_WAIT;
+use torrens_registry::ca::acme::account::{ALGORITHMS, Jwk};
 use torrens_registry::ca::acme::{Account, SignedRequest, revocation};
 use torrens_registry::directory::refusal::Refusal;
 
@@ -65,6 +67,8 @@ pub struct Signed {
     pub account_url: String,
     /// What our own URLs begin with.
     pub base: String,
+    /// Whether another replica issued the nonce.
+    pub has_foreign_nonce: bool,
 }
 
 impl Signed {
@@ -83,28 +87,48 @@ impl Signed {
     }
 }
 
-fn bad_nonce() -> Problem {
+pub fn bad_nonce() -> Problem {
     let detail =
         "the nonce was already used, or was not issued by a replica in the last hour: retry with the new nonce";
     Problem::new(StatusCode::BAD_REQUEST, "badNonce", detail)
 }
 
 impl<B: Issuer> Server<B> {
-    pub fn check(&self, body: &[u8], base: &str, uri: &Uri) -> Result<Signed, Problem> {
+    /// Authenticates a request.
+    pub async fn check(&self, body: &[u8], base: &str, head: &Parts) -> Result<Signed, Problem> {
         let mut request =
             SignedRequest::from_json(body).ok_or_else(|| Problem::malformed("the request is not a flattened JWS"))?;
+        let (uri, content_type) = (&head.uri, head.headers.get(header::CONTENT_TYPE));
+        let media_type = content_type.and_then(|value| value.to_str().ok()?.split(';').next());
+        if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/jose+json")) {
+            let detail = "the Content-Type must be application/jose+json";
+            return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "malformed", detail));
+        }
         let header: Header = serde_json::from_slice(&request.protected)
             .map_err(|error| Problem::malformed(format!("invalid protected header: {error}")))?;
         if header.crit.is_some() {
             return Err(Problem::malformed("the protected header contains `crit`, but no extensions are supported"));
         }
-        // Whoever passes requests on may speak HTTPS where we do not.
+        if !ALGORITHMS.contains(&header.alg.as_str()) {
+            let detail = format!("unsupported signature algorithm: use one of {}", ALGORITHMS.join(", "));
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "badSignatureAlgorithm", detail));
+        }
+        if !header.nonce.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+            return Err(Problem::malformed("the nonce is not in base64url"));
+        }
+        // A proxy may terminate TLS, so the scheme is not compared.
         let without_scheme = |url: &str| url.split_once("://").map(|(_, rest)| rest.to_owned());
-        let asked = format!("{}{}", base.trim_end_matches("/acme"), uri.path());
+        let asked = format!("{}{}", base.trim_end_matches("/acme"), uri.path_and_query().map_or("", |it| it.as_str()));
         if without_scheme(&header.url) != without_scheme(&asked) {
             return Err(Problem::new(StatusCode::FORBIDDEN, "unauthorized", "the request is signed for another URL"));
         }
         let account = header.account(uri.path())?;
+        // The nonce is checked first and consumed last, so that a replayed request costs no signature verification.
+        let nonce = self.nonces.find(&header.nonce, self.backend.state().1).ok_or_else(bad_nonce)?;
+        let has_foreign_nonce = self.nonces.is_foreign(&nonce);
+        if let Some(position) = nonce.position(&self.backend.network()).filter(|_| has_foreign_nonce) {
+            self.backend.when_executed(position, ACME_CATCH_UP_WAIT).await;
+        }
         let keys = self.backend.account_keys();
         if header.kid.is_some() {
             let key = keys.of(&account).ok_or_else(|| {
@@ -118,8 +142,6 @@ impl<B: Issuer> Server<B> {
             let detail = format!("this key type requires the algorithm {}", key.algorithm());
             return Err(Problem::new(StatusCode::BAD_REQUEST, "badSignatureAlgorithm", detail));
         }
-        // Looked at first and used up last, so that a request which is sent again and again costs no signature's check.
-        let nonce = self.nonces.find(&header.nonce, self.backend.state().1).ok_or_else(bad_nonce)?;
         if !request.is_signed_by(key) {
             return Err(match &request.key {
                 Some(_) => Refusal::NotAccountKey.into(),
@@ -129,7 +151,10 @@ impl<B: Issuer> Server<B> {
         if !self.nonces.take(nonce) {
             return Err(bad_nonce());
         }
+        if header.kid.is_some() {
+            self.check_active(&account)?;
+        }
         let account_url = header.kid.unwrap_or_default();
-        Ok(Signed { request, account, account_url, base: base.to_owned() })
+        Ok(Signed { request, account, account_url, base: base.to_owned(), has_foreign_nonce })
     }
 }
