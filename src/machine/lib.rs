@@ -27,5 +27,6 @@ pub mod primary;
 pub mod revocations;
 pub mod rsa;
 pub mod sealed;
+mod tally;
 pub mod time_stamps;
 pub mod zones;

@@ -35,6 +35,18 @@ pub const FEW_CERTIFICATES: usize = 8;
 pub const NEXT_OF_FEW_CERTIFICATES_MS: u64 = 3_600_000;
 /// Of these, for one set of names: whoever may order for one host takes no others' places.
 pub const MAX_CERTIFICATES_OF_NAMES: usize = 16;
+/// Unsigned certificates in the cluster, from protocol version 15 on: several whole fleets, and about 100 MB.
+pub const MAX_QUEUED_CERTIFICATES: usize = 65_536;
+/// Unsigned certificates below which a title may use the reserved half of that queue.
+pub const FEW_QUEUED_CERTIFICATES: usize = 64;
+/// Current challenge authorizations that a title may have for each certificate in its quota.
+pub const AUTHORIZATIONS_PER_CERTIFICATE: usize = 4;
+/// Certificates in a title's quota for each key change or account deactivation that it may have in 30 days.
+pub const CERTIFICATES_PER_KEY_CHANGE: usize = 2;
+const _: () = assert!(MAX_CERTIFICATES_PER_TITLE * AUTHORIZATIONS_PER_CERTIFICATE == MAX_AUTHORIZATIONS_PER_TITLE);
+const _: () = assert!(MAX_CERTIFICATES_PER_TITLE / CERTIFICATES_PER_KEY_CHANGE == MAX_KEY_CHANGES_PER_TITLE);
+/// CNAME records followed from the name of a challenge record.
+pub const MAX_CHALLENGE_ALIASES: usize = 8;
 
 // --- Key ceremony ---
 

@@ -25,7 +25,10 @@
 //! Every ordered byte string has a defined result; no input causes a panic.
 
 mod accounts;
+mod consents;
+mod deactivating;
 mod expiring;
+mod explaining;
 mod issuing;
 mod operations;
 mod orders;
@@ -83,6 +86,8 @@ use torrens_zone::name::Name;
 use torrens_zone::signed::SignedZone;
 
 pub use self::accounts::check_challenge;
+#[doc(hidden)]
+pub use self::accounts::check_challenge_under;
 #[doc(hidden)]
 pub use self::orders::since_rules;
 pub use self::orders::{judge_account, not_allowed};
@@ -289,6 +294,7 @@ impl Machine {
             AccountKeys::load(&table(Table::AccountKey)).ok_or_else(|| missing("ACME account keys"))?;
         machine.revocations =
             Revocations::load(&table(Table::Revoked)).ok_or_else(|| missing("revoked certificates"))?;
+        machine.certificates.load_revocations(&machine.revocations);
         machine.time_stamps = TimeStamps::load(&table(Table::TimeStamp)).ok_or_else(|| missing("time-stamps"))?;
         machine.inceptions =
             Inceptions::load(&table(Table::Inception)).ok_or_else(|| missing("latest SIG(0) inception times"))?;
@@ -516,6 +522,7 @@ impl Machine {
         self.take_from_primaries(executed);
         self.publish_versions(executed);
         self.start_versions(executed);
+        executed.rows.extend(self.sign_queued());
         executed.rows.extend(self.list_revoked());
         executed.rows.extend(self.time_stamps.sign(self.progress, &self.authority, &mut self.scheduler));
         let step = self.scheduler.step(last.round, &coin.0, alive);

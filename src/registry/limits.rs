@@ -4,10 +4,10 @@ pub use torrens_zone::limits::*;
 
 // --- Certificates and ACME ---
 
-/// Certificates that wait for their signature, in all: replicas far from each other sign eight a second and more, so
+/// Before protocol version 15: certificates that wait for their signature, in all. Replicas far from each other sign eight a second and more, so
 /// that the last one is there while its owner's client still waits.
 pub const MAX_WAITING_CERTIFICATES: usize = 128;
-/// Certificates of one title that wait for their signature: of every kind of key one, and one to spare.
+/// Before protocol version 15: certificates of one title that wait for their signature.
 pub const MAX_WAITING_CERTIFICATES_PER_TITLE: usize = 4;
 /// By rules before version 13: seconds that it is valid from agreed time on.
 pub const CERTIFICATE_VALIDITY_S: u64 = 6 * 24 * 3600;
@@ -55,10 +55,12 @@ pub const MAX_AUTHORIZATION: usize = 256 + 64;
 pub const MAX_CHALLENGE_RESPONSE: usize = 4096;
 /// Bytes of a request to change an account's key: three RSA keys of 4096 bits, two of them in base64 three times over.
 pub const MAX_KEY_CHANGE: usize = 16 * 1024;
-/// Names of one title that accounts may order for by a challenge at a time: those of eight large orders.
+/// Bytes of a request that deactivates an account or authorization: two URLs with an RSA key in them, and a signature.
+pub const MAX_DEACTIVATION: usize = 8 * 1024;
+/// Current challenge authorizations per title at the smallest quota, and before protocol version 15.
 pub const MAX_AUTHORIZATIONS_PER_TITLE: usize = 8 * MAX_SANS;
-/// Keys of accounts that one title's certificates speak for in so many milliseconds, 30 days: each is remembered for
-/// ever, in at most 1.2 KB.
+/// ACME key changes per title in 30 days at the smallest quota, and before protocol version 15. Each is stored
+/// permanently, in at most 1.2 KB.
 pub const MAX_KEY_CHANGES_PER_TITLE: usize = 32;
 /// Seconds that a list may be gone by: whoever keeps the newest one from a client can do it for so long. Two days, so
 /// that operators have a weekend to start enough replicas again.

@@ -83,9 +83,7 @@ pub use torrens_machine::primary::local_transfers::NotVotedFor;
 use torrens_machine::sealed::Ticket;
 use torrens_registry::protocol::refusal::AdmissionError;
 
-use crate::limits::{
-    COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_UNUSED_NONCES, MAX_WAITING_CERTIFICATES_PER_TITLE, REPROPOSE_ROUNDS,
-};
+use crate::limits::{COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_UNUSED_NONCES, REPROPOSE_ROUNDS};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::SealingSecret;
 use torrens_core::crypto::digest::Digest;
@@ -98,7 +96,6 @@ use torrens_order::{self as order, Commit, Order, OrderPublic, VerifiedBlock, Ve
 use torrens_registry::ca::acme::Finalization;
 use torrens_registry::ca::time_stamp;
 use torrens_registry::directory::operation::{Operation, SignedOperation, VerifiedOperation};
-use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::signing::{Assignment, KeyId, ShareEntry, Signer};
 use torrens_store::{Batch, OwnRecord};
 use torrens_zone::master::ZoneFile;
@@ -160,8 +157,8 @@ pub struct Replica {
     allowances: Allowances,
     /// The highest complete round at the last tick.
     round_at_tick: Option<u64>,
-    /// Orders of ACME accounts that wait here, by the title that they are for.
-    orders: BTreeMap<Digest, Name>,
+    /// Orders of ACME accounts that are in the pool.
+    orders: BTreeMap<Digest, certificates::PendingOrder>,
     /// The network has gone over to rules that this release does not know.
     is_outdated: bool,
 }
@@ -245,17 +242,12 @@ impl Replica {
         }
     }
 
-    /// Whether the order would be finalized, and its certificate signed before too many others of its title. What is
-    /// refused once it is ordered, its carrier answers for.
+    /// Admits an ACME order that will be accepted after those already in the pool, because a proposer is charged for
+    /// refusals. The state machine queues the certificates round-robin between titles.
     fn take_place_in_line(&mut self, digest: Digest, finalization: &Finalization) -> Result<(), AdmissionError> {
-        let now = self.machine.progress().agreed_time;
-        let title = self.machine.would_finalize(finalization, now)?.name.clone();
         self.orders.retain(|digest, _| self.pool.contains(digest));
-        let here = self.orders.values().filter(|other| **other == title).count();
-        if here + self.machine.certificates_waiting(&title) >= MAX_WAITING_CERTIFICATES_PER_TITLE {
-            return Err(Refusal::CertificatesOfTitleWait { title }.into());
-        }
-        self.orders.insert(digest, title);
+        let order = self.machine.admit_order(finalization, self.orders.values())?;
+        self.orders.insert(digest, order);
         Ok(())
     }
 

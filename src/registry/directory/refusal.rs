@@ -6,10 +6,7 @@ use super::policy::PolicyError;
 use super::protection::ProtectionFault;
 use super::terms::TermsFault;
 use super::update::UpdateFault;
-use crate::limits::{
-    MAX_ANNOUNCED_TERMS, MAX_AUTHORIZATIONS_PER_TITLE, MAX_KEY_CHANGES_PER_TITLE, MAX_OPERATION, MAX_PROTECTION_DELAY,
-    MAX_SANS, MAX_SPKI, MAX_TERMS_AHEAD, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE,
-};
+use crate::limits::{MAX_ANNOUNCED_TERMS, MAX_OPERATION, MAX_PROTECTION_DELAY, MAX_SANS, MAX_SPKI, MAX_TERMS_AHEAD};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
@@ -100,12 +97,9 @@ pub enum Refusal {
     NotAnOperation,
     #[error("{name} is in zone {zone}, whose names are managed on the registry's primary server: contact the registry")]
     NamesOfRegistry { name: Name, zone: Name },
-    #[error(
-        "{MAX_WAITING_CERTIFICATES_PER_TITLE} certificates for {title} are already being signed: retry when they have \
-         been issued"
-    )]
+    #[error("too many certificates for {title} are waiting to be signed: retry when some have been issued")]
     CertificatesOfTitleWait { title: Name },
-    #[error("the signing queue is full ({MAX_WAITING_CERTIFICATES} certificates): retry in a minute")]
+    #[error("the signing queue is full: retry in a minute")]
     CertificatesWait,
     #[error(
         "ACME account {account} is not authorized for {name}: authorize it with `torrens title allow-acme {title} \
@@ -223,12 +217,9 @@ pub enum Refusal {
          challenges, with `torrens title allow-acme {title} --key KEY --account {account}`"
     )]
     ChallengeNotMet { at: Name, text: String, title: Name, account: String },
-    #[error(
-        "{title} has reached its limit of {MAX_AUTHORIZATIONS_PER_TITLE} valid ACME authorizations: finalize the \
-         orders, or retry after {until}"
-    )]
+    #[error("{title} has reached its limit of valid ACME authorizations: retry after {until}")]
     TooManyAuthorizations { title: Name, until: Timestamp },
-    #[error("the ACME account's key has changed: sign with the current key")]
+    #[error("the ACME account is deactivated, or its key has changed: sign with the current key of a valid account")]
     NotAccountKey,
     #[error("this key is or was used by an ACME account: generate a new key")]
     AccountKeyInUse,
@@ -238,8 +229,8 @@ pub enum Refusal {
     )]
     AccountWithoutCertificate,
     #[error(
-        "ACME accounts with certificates for {title} have reached the limit of {MAX_KEY_CHANGES_PER_TITLE} key \
-         changes per month: retry after {until}, or register the new key as a separate account"
+        "the ACME accounts of {title} have reached their limit of key changes and deactivations: retry after {until}, \
+         or ask the owner to replace the account"
     )]
     TooManyKeyChanges { title: Name, until: Timestamp },
     #[error(

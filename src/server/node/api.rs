@@ -426,7 +426,9 @@ fn report(snapshot: &Snapshot, digest: Digest) -> Option<OutcomeReport> {
                 certificate,
             }
         }
-        Err(refusal) => OperationResult::Refused { code: refusal.code().into(), message: refusal.to_string() },
+        Err(refusal) => {
+            OperationResult::Refused { code: refusal.code().into(), message: snapshot.explain(refusal, &[]) }
+        }
     };
     let visible = is_visible(snapshot, outcome);
     Some(OutcomeReport { digest, position, height, agreed_time: time, result, visible })

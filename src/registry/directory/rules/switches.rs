@@ -56,7 +56,7 @@ switches! {
     15 WITH_QUOTAS                       "zone policy and the registry set a title's record and certificate quotas";
     15 WITH_LARGE_TITLES                 "a large title's records are stored in one row per owner name";
     15 WITH_CERTIFICATE_QUEUE            "certificates queue for signing, in round-robin order between titles";
-    15 WITH_ACME_ACCOUNTS                "ACME accounts have contacts, and they and authorizations can be deactivated";
+    15 WITH_ACME_ACCOUNTS                "ACME accounts list their orders; accounts and authorizations can be deactivated";
     15 WITH_CHALLENGE_ALIASES            "DNS challenges follow CNAME records within the cluster's zones";
     15 WITH_SHA512_REQUESTS              "a CSR can be signed with ECDSA and SHA-512";
     15 WITH_COST_BUDGET                  "each proposer has one budget of execution cost";
