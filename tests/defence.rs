@@ -171,7 +171,7 @@ fn ten_thousand_slow_connections_harm_nobody_and_take_no_memory() {
     steps.next("end");
 }
 
-/// The status of the answer to an order that nobody signed, and whether the replica hung up with it; 0 if nobody is there.
+/// The status of the answer to an order that nobody signed, and whether it has Retry-After; 0 if nobody is there.
 fn junk_order(from: Ipv4Addr, api: SocketAddr) -> (u16, bool) {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.bind(&SocketAddr::new(IpAddr::V4(from), 0).into()).unwrap();
@@ -185,12 +185,12 @@ fn junk_order(from: Ipv4Addr, api: SocketAddr) -> (u16, bool) {
     let mut reader = BufReader::new(stream);
     while !answer.ends_with("\r\n\r\n") && reader.read_line(&mut answer).unwrap() > 0 {}
     let status = answer.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, answer.contains("\r\nretry-after: ") && answer.contains("\r\nconnection: close\r\n"))
+    (status, answer.contains("\r\nretry-after: "))
 }
 
 /// Within its share it has its answers, and each is cheap: `cargo bench --bench load -- orders`.
 #[test]
-fn a_network_that_floods_with_orders_pays_for_each_connection_and_others_order() {
+fn a_client_prefix_that_floods_with_orders_is_limited_and_others_order() {
     let bed = Testbed::start(&[]);
     let _replica = reconfigured(&bed, |text| text.replace("127.0.0.0/8", "127.0.0.1/32"));
     let api = SocketAddr::from((Ipv4Addr::LOCALHOST, bed.http(1)));
@@ -199,7 +199,7 @@ fn a_network_that_floods_with_orders_pays_for_each_connection_and_others_order()
         other => Err(format!("{other:?}")),
     });
     let flood = Ipv4Addr::new(127, 9, 0, 1);
-    let first_refused = (0..2000).map(|_| junk_order(flood, api)).find(|answer| *answer != (400, false));
+    let first_refused = (0..20_000).map(|_| junk_order(flood, api)).find(|answer| *answer != (400, false));
     assert_eq!(first_refused, Some((429, true)));
     let client = AcmeClient::new(1, &format!("http://{api}/acme/directory"));
     client.order(&["nobody.names.example"]).refused(403, "rejectedIdentifier");

@@ -36,3 +36,10 @@ pub const BENCH_TICK: Duration = Duration::from_millis(1);
 pub const BENCH_RECOVERY_COMMITS: u64 = 1000;
 #[deprecated = "the benchmark defines this value privately"]
 pub const BENCH_RECOVERY_PAUSE: Duration = Duration::from_millis(20);
+
+#[deprecated = "ACME rejections are no longer delayed"]
+pub const ACME_REFUSAL_DELAY: Duration = Duration::from_secs(10);
+#[deprecated = "issuance no longer refunds requests; see `COST_OF_UNAUTHORIZED_ACME`"]
+pub const ACME_REQUESTS: u32 = 8;
+#[deprecated = "issuance no longer refunds requests; see `COST_OF_UNAUTHORIZED_ACME`"]
+pub const ACME_REQUESTS_PER_CHALLENGE: u32 = 3;

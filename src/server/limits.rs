@@ -16,8 +16,32 @@ pub const MAX_ACME_REQUEST: usize = MAX_FINALIZATION * 4 / 3 + 4096;
 pub const MAX_USED_NONCES: usize = 16 * 1024;
 /// Milliseconds for which a nonce counts, and by which the clocks of replicas may differ: an order takes less.
 pub const ACME_NONCE_VALIDITY_MS: u64 = 3_600_000;
-/// Challenges of which a replica remembers that they were not met, in some 2 KB each: clients ask within seconds.
-pub const MAX_FAILED_CHALLENGES: usize = 512;
+/// Failed or deactivated pending authorizations that a replica remembers, in up to 2 KB each.
+pub const MAX_FAILED_CHALLENGES: usize = 4096;
+/// Recent orders that a replica remembers for accounts' order lists: 1 MB, or 40 MB with the longest names.
+pub const MAX_UNFINISHED_ORDERS: usize = 4096;
+/// Finalized orders per page of that list, and unfinished ones on its first page.
+pub const ORDERS_PER_PAGE: usize = 100;
+/// ACME accounts that a replica keeps in memory: 5 MB, or 50 MB with the longest contacts.
+pub const MAX_CACHED_ACME_ACCOUNTS: usize = 16 * 1024;
+/// Authorized ACME accounts that a replica keeps on disk, in one small file each.
+pub const MAX_STORED_ACME_ACCOUNTS: usize = 64 * 1024;
+/// Contacts per account.
+pub const MAX_ACME_CONTACTS: usize = 10;
+/// Bytes per contact: `mailto:` and the longest email address.
+pub const MAX_ACME_CONTACT: usize = 7 + 254;
+/// After scanning all titles for authorized accounts, a replica rests this many times as long as the scan took.
+pub const ACCOUNT_SCAN_REST: u32 = 9;
+/// How long `finalize` waits for the signature before it answers `processing`.
+pub const ACME_SIGNATURE_WAIT: Duration = Duration::from_secs(5);
+/// How long a replica waits to catch up with the one that issued a request's nonce.
+pub const ACME_CATCH_UP_WAIT: Duration = Duration::from_secs(2);
+/// The pause before a replica resubmits an ACME request that found a queue full.
+pub const ACME_RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Unsigned certificates of a title that add one second to the Retry-After of its `processing` orders.
+pub const QUEUED_PER_RETRY_SECOND: usize = 200;
+/// The highest such Retry-After, in seconds. Some clients wait only 30 s in total.
+pub const MAX_ORDER_RETRY_AFTER_S: usize = 10;
 /// Milliseconds for which an order stands: as long as any operation, less what its way into the order may take.
 pub const ORDER_VALIDITY_MS: u64 = 50 * 60 * 1000;
 
@@ -137,28 +161,23 @@ pub const MAX_READS_WAITING: usize = 16;
 /// Operations taken in last that a replica can tell of while they are not ordered: a second of its greatest load, some
 /// 200 KiB.
 pub const MAX_TAKEN_IN: usize = 1024;
-/// Milliseconds that an ACME client waits for its certificate within one request: afterwards it asks again, by itself.
-pub const ACME_WAIT_MS: u64 = 15_000;
+/// Milliseconds that an ACME request waits for admission and execution. With the other waits, a response takes less
+/// than the 15 s after which lego gives up.
+pub const ACME_WAIT_MS: u64 = 9_000;
 /// Milliseconds that a replica waits for the record which is to meet a challenge, or for word that one was met, before
 /// anything is ordered: the client may have been told by others that it is there.
 pub const ACME_RECORD_WAIT_MS: u64 = 5000;
 /// Seconds after which ACME clients ask again whether a certificate is to be renewed (RFC 9773 §4.3.2 has six hours):
 /// one that is revoked is to be replaced soon.
 pub const RENEWAL_CHECK_S: u64 = 2 * 3600;
-/// Renewal information and lists of revoked certificates a second for one network of clients.
+/// CRL downloads per second for one client prefix.
 pub const ACME_READ_RATE: u32 = 20;
-/// Signed requests by ACME a second of one network of clients of which no certificate comes. Checking a signature takes
-/// longer than making one, so whoever sends junk gets refusals for most of it, which cost us less.
-pub const ACME_RATE: u32 = 2;
-/// Seconds' worth of them that may come at once: fifty certificates are under way then.
-pub const ACME_BURST_S: u64 = 200;
-/// How long a refusal of one too many is held back on an encrypted connection: as many as there can be get a hundred a
-/// second, which takes a hundredth of a core. No client waits less for an answer.
-pub const ACME_REFUSAL_DELAY: Duration = Duration::from_secs(10);
-/// Requests that a certificate takes, beside one for each of its names, and how many more for a challenge: what is given
-/// back for it.
-pub const ACME_REQUESTS: u32 = 8;
-pub const ACME_REQUESTS_PER_CHALLENGE: u32 = 3;
+/// ACME requests per second for one client prefix, by authorized accounts: more than a cluster can issue for.
+pub const ACME_RATE: u32 = 1000;
+/// What any other signed request counts as. Fifty per second take about 1% of a core.
+pub const COST_OF_UNAUTHORIZED_ACME: u32 = 20;
+/// The burst, as time at the full rate: enough for a thousand new accounts to complete their first challenge at once.
+pub const ACME_BURST_S: u64 = 100;
 /// Bytes of one request, as these are counted: longer ones count as several.
 pub const ACME_REQUEST: u32 = 4096;
 /// Bytes of the rows in one, which take a third more as text.

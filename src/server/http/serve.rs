@@ -30,13 +30,13 @@ use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use rustls::server::CertificateType;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::{Rates, acme};
+use super::Rates;
 use crate::limits;
 use torrens_core::throttle::Limit;
 use torrens_dns::connections::{Activity, Places, serve_counted};
@@ -101,7 +101,7 @@ impl Source {
 pub struct Entry {
     /// One costs the replica a signature, and its client nothing.
     pub handshakes: Rates,
-    /// Of [`acme::Shares`].
+    /// Unused: the ACME router applies [`super::acme::Shares`] itself.
     pub acme: Arc<Rates>,
     /// What comes from there is whose they say.
     pub proxies: Vec<Subnet>,
@@ -127,7 +127,7 @@ pub(crate) async fn serve_on(listeners: TcpListeners, router: Router, tls: Tls, 
         let (router, tls, entry) = (router.clone(), tls.clone(), Arc::clone(&entry));
         async move {
             let within = Duration::from_secs(limits::HTTP_HEAD_TIMEOUT_S);
-            let mut first = [0; acme::REQUEST_BEGINS.len()];
+            let mut first = [0];
             let Ok(Ok(1..)) = timeout(within, stream.peek(&mut first)).await else { return };
             if first[0] == TLS_HANDSHAKE {
                 if entry.handshakes.take(client, 1).is_ok() {
@@ -137,36 +137,12 @@ pub(crate) async fn serve_on(listeners: TcpListeners, router: Router, tls: Tls, 
                         Err(_) => {}
                     }
                 }
-            } else if first == *acme::REQUEST_BEGINS
-                && !entry.proxies.iter().any(|network| network.contains(client))
-                && let Err(later) = entry.acme.check(client)
-            {
-                refuse(stream, &acme::too_much(later)).await;
             } else {
                 exchange(stream, (client, Encrypted(false)), &activity, &entry, router).await;
             }
         }
     })
     .await;
-}
-
-/// Says so, whatever it was that the client asked for, and ends the connection: at once if all of the request is here,
-/// since waiting for the client to hang up would cost half as much again.
-async fn refuse(mut stream: TcpStream, answer: &str) {
-    let mut request = [0; 4096];
-    let Ok(read) = stream.read(&mut request).await else { return };
-    // Who does not wait for the answer has none.
-    if stream.write_all(answer.as_bytes()).await.is_ok() && !is_whole(&request[..read]) {
-        let _ = Impatient::new(stream).shutdown().await;
-    }
-}
-
-/// Whether a request begins and ends with these bytes (RFC 9112 §6.2).
-fn is_whole(request: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(request).to_ascii_lowercase();
-    let Some((head, body)) = text.split_once("\r\n\r\n") else { return false };
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
-    length.and_then(|length| length.trim().parse().ok()) == Some(body.len())
 }
 
 /// Requests and answers on one connection, until either side ends it.
@@ -273,17 +249,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Impatient<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_request_is_whole_when_all_of_its_body_is_there() {
-        let request = |length: &str| format!("POST / HTTP/1.1\r\nHost: x\r\nContent-{length}\r\n\r\n{{}}");
-        let lengths = ["Length: 2", "length:2", "Length: 3", "Length: 1", "Length: -", "Type: text"];
-        assert_eq!(
-            lengths.map(|length| is_whole(request(length).as_bytes())),
-            [true, true, false, false, false, false]
-        );
-        assert!(!is_whole(b"POST / HTTP/1.1\r\nContent-Length: 0\r\n"));
-    }
 
     #[test]
     fn a_request_is_whose_the_last_proxy_says_and_strangers_words_count_for_nothing() {
