@@ -1,5 +1,10 @@
 //! Stock ACME clients, as Debian has them, get certificates from an authority that nobody holds.
 
+mod accounts;
+mod client;
+mod differential;
+mod fleet;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::{Command, Stdio};
@@ -301,9 +306,10 @@ fn who_asks_for_too_much_through_a_proxy_keeps_nobody_else_from_a_certificate() 
     let _balancer = balancer(&clients.bed, port);
 
     steps.next("a flood");
-    // Four hundred at each replica, and some more meanwhile.
+    // Each request counts as 13, so each replica accepts about 400.
+    fs::write(clients.bed.path("junk"), "x".repeat(50_000)).unwrap();
     let flood = format!(
-        "--silent --noproxy * --interface 127.9.0.1 --output answer --write-out %{{http_code}}\\n --data {{}} \
+        "--silent --noproxy * --interface 127.9.0.1 --output answer --write-out %{{http_code}}\\n --data @junk \
          http://127.0.0.1:{port}/acme/new-order?[1-2400]"
     );
     let statuses = clients.run("curl", &flood).ok();
@@ -350,7 +356,7 @@ fn caddy_renews_while_one_of_four_hosts_is_down_and_one_lies() {
     let first = caddy();
     eventually("a refusal in Caddy's log", || {
         let said = fs::read_to_string(&log).unwrap();
-        if said.contains("allow-acme") { Ok(()) } else { Err(said) }
+        if said.contains("no solvers available") { Ok(()) } else { Err(said) }
     });
     clients.allow_key("caddy/acme", "*.key");
     first.stop();

@@ -33,6 +33,15 @@ fn ready_order(client: &AcmeClient, names: &[&str]) -> Value {
     })
 }
 
+fn issue(client: &AcmeClient, order: &Value, payload: &str) {
+    let finalize = order["finalize"].as_str().unwrap();
+    client.post(finalize, payload).ok();
+    eventually("a valid order", || {
+        let order = client.post(finalize.trim_end_matches("/finalize"), "").ok();
+        if order["status"] == "valid" { Ok(()) } else { Err(order.to_string()) }
+    });
+}
+
 /// What uacme runs to have a record set and taken away again.
 fn hook(owner: &Owner) -> String {
     let (port, key) = (owner.port, owner.file("nsupdate.key"));
@@ -99,7 +108,7 @@ fn stock_clients_meet_challenges_with_the_tools_they_have_while_one_replica_is_d
     check(&owner, &format!("two.{NAME}"), &format!("uacme/two.{NAME}/cert.pem"));
     for replica in [0, 2, 3] {
         let run = uacme("stolen", replica, &format!("issue three.{NAME}"));
-        assert!(run.code != 0 && run.err.contains("has changed to another key"), "{run:?}");
+        assert!(run.code != 0 && run.err.contains("no account associated"), "{run:?}");
     }
     steps.next("end");
 }
@@ -116,9 +125,10 @@ fn a_challenge_is_met_by_a_record_of_the_owners_and_by_nothing_else() {
     let wildcard = format!("*.{NAME}");
     let order = client.order(&[NAME, &wildcard]).ok();
     assert_eq!(order["status"], "pending");
-    let authorization =
-        |client: &AcmeClient, at: usize| client.post(order["authorizations"][at].as_str().unwrap(), "").ok();
-    let first = authorization(&client, 0);
+    let fetch = |client: &AcmeClient, order: &Value, at: usize| {
+        client.post(order["authorizations"][at].as_str().unwrap(), "").ok()
+    };
+    let first = fetch(&client, &order, 0);
     assert_eq!(first["status"], "pending");
     let kinds = [0, 1, 2, 3].map(|at| first["challenges"][at]["type"].as_str().unwrap_or_default());
     assert_eq!(kinds, ["dns-01", "dns-account-01", "dns-persist-01", ""]);
@@ -130,11 +140,21 @@ fn a_challenge_is_met_by_a_record_of_the_owners_and_by_nothing_else() {
     let challenge = first["challenges"][0]["url"].as_str().unwrap();
     let failed = client.post(challenge, "{}").ok();
     assert_eq!((&failed["status"], &failed["error"]["type"]), (&json!("invalid"), &json!(INCORRECT)));
-    let invalid = authorization(&client, 0);
+    let invalid = fetch(&client, &order, 0);
     assert_eq!((&invalid["status"], &invalid["challenges"]), (&json!("invalid"), &json!([failed])));
     let refusal = failed["error"]["detail"].as_str().unwrap();
-    let text = refusal.split_once(" contains ").unwrap().1.split(':').next().unwrap();
-    bed.run_with(&format!("title set {NAME} --key alice.key"), &[&format!("_acme-challenge 60 TXT {text}")]).ok();
+    let set = |record: &str| bed.run_with(&format!("title set {NAME} --key alice.key"), &[record]).ok();
+    assert!(refusal.contains(&client.record(&first)), "{refusal}");
+    set(&format!("_acme-challenge 60 TXT {}", client.record(&first)));
+    assert_eq!(client.post(challenge, "{}").ok()["status"], "invalid", "a failure is final");
+    let failed_order = client.post(order["finalize"].as_str().unwrap().trim_end_matches("/finalize"), "").ok();
+    assert_eq!((&failed_order["status"], &failed_order["error"]["type"]), (&json!("invalid"), &json!(INCORRECT)));
+
+    let order = client.order(&[NAME, &wildcard]).ok();
+    let authorization = |client: &AcmeClient, at: usize| fetch(client, &order, at);
+    let first = authorization(&client, 0);
+    let challenge = first["challenges"][0]["url"].as_str().unwrap();
+    set(&format!("_acme-challenge 60 TXT {}", client.record(&first)));
     let answer = client.post(challenge, "{}");
     assert!(answer.header("link").is_some_and(|link| link.ends_with("rel=\"up\"")), "{answer:?}");
     assert_eq!(answer.ok()["status"], "valid");
@@ -170,8 +190,7 @@ fn an_account_gets_another_key_and_the_old_one_is_good_for_nothing() {
     Run::of(Command::new("openssl").args(make.split(' ')).current_dir(bed.dir())).ok();
     let csr = BASE64URL_NOPAD.encode(&fs::read(bed.path("csr")).unwrap());
     let finalize = format!(r#"{{"csr":"{csr}"}}"#);
-    let order = ready_order(&client, &[NAME]);
-    assert_eq!(client.post(order["finalize"].as_str().unwrap(), &finalize).ok()["status"], "valid");
+    issue(&client, &ready_order(&client, &[NAME]), &finalize);
 
     let mut stranger = AcmeClient::new(2, &directory(&bed, 0));
     let taken = stranger.change_key(1);
@@ -203,7 +222,7 @@ fn an_account_gets_another_key_and_the_old_one_is_good_for_nothing() {
     });
     allow(3, "").ok();
     ready_order(&client, &[NAME]);
-    assert_eq!(client.post(order["finalize"].as_str().unwrap(), &finalize).ok()["status"], "valid");
+    issue(&client, &order, &finalize);
 }
 
 #[test]

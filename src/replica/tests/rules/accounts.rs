@@ -6,10 +6,13 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::authorization::ChallengeRecord;
+use torrens_registry::ca::acme::deactivation::Deactivation;
+use torrens_registry::ca::acme::deactivation::tests::{deactivate_account, deactivate_authorization};
 use torrens_registry::ca::acme::key_change::KeyChangePlace;
 use torrens_registry::ca::acme::request::tests::{Client, order};
 use torrens_registry::ca::acme::{Authorization, ChallengeResponse, Finalization, KeyChange, Order, SignedRequest};
-use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_registry::directory::operation::{Action, RecordChange, SignedOperation};
+use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
 /// An order for one name beneath the zone, which ends in ten minutes.
@@ -94,9 +97,86 @@ pub(super) fn accounts(log: &mut Writer) {
     log.order_bytes(requests.iter().map(Finalization::to_bytes).collect());
     let on = by_new_key(&second, &second.change_key_of(&client.account, &third, &second, place));
     log.order_bytes(vec![KeyChange::to_bytes(&on)]);
+    since_version_15(log, &bob());
     // What is left is over in an hour.
     log.time += 61 * MINUTE;
     log.settle();
+}
+
+/// Orders these requests in one block, and returns `accepted` or the refusal's code for each.
+fn results<const N: usize>(log: &mut Writer, requests: [Vec<u8>; N]) -> [&'static str; N] {
+    log.order_bytes(requests.to_vec());
+    let outcomes = log.reader.machine.snapshot().outcomes;
+    requests.map(|bytes| match outcomes.get(&SignedOperation::digest_of_bytes(&bytes)).map(|outcome| &outcome.result) {
+        Some(Ok(_)) => "accepted",
+        Some(Err(refusal)) => refusal.code(),
+        None => "ignored",
+    })
+}
+
+fn set(log: &mut Writer, title: &str, owner: &SecretKey, lines: &[&str]) {
+    let operation = log.next(title, records(title, lines)).sign(owner);
+    assert_eq!(results(log, [operation.to_bytes()]), ["accepted"]);
+}
+
+/// Challenge aliases, CSRs signed with SHA-512, and deactivations. `owner` owns alice.
+fn since_version_15(log: &mut Writer, owner: &SecretKey) {
+    let ([client, stranger, new], network) = ([24, 25, 26].map(Client::new), log.fixture.genesis.network());
+    let order = Order { number: [9; 16], ..order_for(log, "alice") };
+    let response = response(log, &client, &order, "dns-01");
+    let record = ChallengeResponse::read(&ChallengeResponse::to_bytes(&response)).unwrap().record;
+    let register = log.next("aliases", Action::Register).sign(owner);
+    log.order(vec![register]);
+    set(log, "alice", owner, &["_acme-challenge CNAME first.aliases.names.example."]);
+    set(log, "aliases", owner, &["first CNAME second", "second CNAME first"]);
+    assert!(!would_accept(log, &ChallengeResponse::to_bytes(&response), log.time), "a loop");
+    set(log, "aliases", owner, &["second CNAME last", &format!("last TXT \"{}\"", record.text)]);
+    let sha512 = Finalization::to_bytes(&client.finalize_with(&order, "1", "csr-p384-sha512"));
+    assert_eq!(results(log, [ChallengeResponse::to_bytes(&response), sha512]), ["accepted"; 2]);
+
+    let uri = client.account.uri(&log.fixture.genesis.zones[0].apex);
+    set(log, "alice", owner, &[&format!("_validation-persist.www TXT \"names.example; accounturi={uri}\"")]);
+    let [abandoned, other] = [10, 11].map(|number| Order { number: [number; 16], ..order_for(log, "www.alice") });
+    let (www, aliases) = (&other.names[0], &Name::parse("aliases.names.example.", None).unwrap());
+    let of_order = |client: &Client, network: Digest, order: &Order| {
+        Deactivation::to_bytes(&deactivate_authorization(client, &order.authorization(network, www)), None)
+    };
+    let requests = [
+        of_order(&stranger, network, &other),
+        of_order(&client, Digest::ZERO, &other),
+        of_order(&client, network, &abandoned),
+        finalize(&client, &abandoned),
+        finalize(&client, &other),
+    ];
+    assert_eq!(
+        results(log, requests),
+        ["account-not-allowed", "wrong-network", "accepted", "account-not-allowed", "accepted"]
+    );
+
+    let of_account = |client: &Client, network: Digest, name| {
+        Deactivation::to_bytes(&deactivate_account(client, &network), Some(name))
+    };
+    let place = KeyChangePlace { network, until: order.until };
+    let requests = [
+        of_account(&stranger, network, www),
+        of_account(&client, Digest::ZERO, www),
+        of_account(&client, network, aliases),
+        of_account(&client, network, www),
+        of_account(&client, network, &order.names[0]),
+        finalize(&client, &Order { number: [12; 16], ..other.clone() }),
+        KeyChange::to_bytes(&client.change_key(&new, &client, place)),
+    ];
+    let expected = ["account-not-allowed", "wrong-network", "account-not-allowed", "accepted"];
+    assert_eq!(results(log, requests)[..], [&expected[..], &["not-account-key"; 3]].concat());
+    let delete = RecordChange::Delete { name: record.name, rtype: Rtype::CNAME };
+    let delete = log.next("alice", Action::Set { changes: vec![delete] }).sign(owner);
+    log.order(vec![delete]);
+    log.settle();
+}
+
+#[test]
+fn aliases_sha512_and_deactivations_are_accepted_only_as_signed() {
+    since_version_15(&mut with_title(), &alice());
 }
 
 fn would_accept(log: &Writer, bytes: &[u8], time: u64) -> bool {

@@ -10,7 +10,7 @@ use torrens_registry::ca::Uses;
 use torrens_registry::ca::acme::request::tests::{Client, order as acme_order};
 use torrens_registry::ca::acme::{Finalization, Order, Revocation};
 use torrens_registry::ca::crl::Serial;
-use torrens_registry::directory::operation::{Action, Side};
+use torrens_registry::directory::operation::{Action, Operation, Side, SignedOperation};
 use torrens_registry::directory::protection::{KeySet, Protection};
 use torrens_zone::name::Name;
 
@@ -208,4 +208,37 @@ pub(super) fn sold(log: &mut Writer) {
     ask(log, 1, &bob());
     log.time += 60 * MINUTE;
     ask(log, 2, &bob());
+    queue(log);
+}
+
+/// One title requests more certificates than are signed at a time, and then another title requests one.
+fn queue(log: &mut Writer) {
+    const BURST: usize = 2 * limits::MAX_UNPROVEN_CERTIFICATES_AT_ONCE + 1;
+    let registrations = ["large", "small"].map(|title| log.next(title, Action::Register).sign(&alice()));
+    log.order(registrations.into());
+    let (mut next, mut operations) = (log.next("large", Action::Register), Vec::new());
+    for host in 0..BURST {
+        let action = certify(&spki(), &[&format!("h{host}.large")]);
+        let signed = Operation { action, ..next.clone() }.sign(&alice());
+        (next.sequence, next.previous) = (next.sequence + 1, SignedOperation::digest_of_bytes(&signed.to_bytes()));
+        operations.push(signed);
+    }
+    operations.push(log.next("small", certify(&spki(), &["small"])).sign(&alice()));
+    log.order(operations);
+    let issued = |log: &Writer| {
+        let certificates = log.reader.machine.snapshot().certificates;
+        let titles = ["large", "small"].map(|title| Name::parse(title, Some(&apex(TITLES))).unwrap());
+        titles.map(|title| certificates.of_title(&title).filter(|(.., is_signed)| *is_signed).count())
+    };
+    log.order(Vec::new());
+    assert_eq!(issued(log), [limits::MAX_UNPROVEN_CERTIFICATES_AT_ONCE - 1, 1]);
+    log.settle();
+    assert_eq!(issued(log), [BURST, 1]);
+}
+
+#[test]
+fn a_title_does_not_wait_behind_the_burst_of_another() {
+    let mut log = Writer::new();
+    log.settle();
+    queue(&mut log);
 }
