@@ -4,6 +4,8 @@ use std::process::Command;
 
 use data_encoding::BASE64URL_NOPAD;
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use torrens::ca::acme::Account;
 use torrens::crypto::ed25519::SecretKey;
 
 use super::process::Run;
@@ -98,6 +100,13 @@ impl AcmeClient {
     pub fn order(&self, names: &[&str]) -> Answer {
         let names: Vec<Value> = names.iter().map(|name| json!({ "type": "dns", "value": name })).collect();
         self.post(&self.url("newOrder"), &json!({ "identifiers": names }).to_string())
+    }
+
+    /// The text of the TXT record that satisfies an authorization's first challenge.
+    pub fn record(&self, authorization: &Value) -> String {
+        let token = authorization["challenges"][0]["token"].as_str().unwrap();
+        let thumbprint = Account::of_url(&self.account).unwrap().thumbprint();
+        BASE64URL_NOPAD.encode(&Sha256::digest(format!("{token}.{thumbprint}")))
     }
 
     /// Asks for another key for its account, which the client has from then on if that is granted.

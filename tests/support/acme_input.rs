@@ -2,8 +2,10 @@
 //! and for its corpus. A signed request that was changed is refused before the last is looked at, so that is read by
 //! itself.
 
+use torrens::ca::acme::deactivation::Deactivation;
 use torrens::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation, SignedRequest};
 use torrens::ca::csr::{self, CertificateRequest};
+use torrens::zone::name::Name;
 
 pub fn acme_request(bytes: &[u8]) {
     let read = |bytes: &[u8]| {
@@ -11,6 +13,7 @@ pub fn acme_request(bytes: &[u8]) {
         let _ = Revocation::read(bytes);
         let _ = ChallengeResponse::read(bytes);
         let _ = KeyChange::read(bytes);
+        let _ = Deactivation::read(bytes);
     };
     read(bytes);
     let _ = CertificateRequest::parse(bytes);
@@ -20,5 +23,7 @@ pub fn acme_request(bytes: &[u8]) {
         read(&Revocation::to_bytes(&request));
         read(&ChallengeResponse::to_bytes(&request));
         read(&KeyChange::to_bytes(&request));
+        read(&Deactivation::to_bytes(&request, None));
+        read(&Deactivation::to_bytes(&request, Some(&Name::root())));
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::limits;
 use torrens_registry::directory::rules::{
-    WITH_BEACONS, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_FREE_RENEWALS, WITH_LONG_LIVES, WITH_PROTECTION,
-    WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
+    WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_FREE_RENEWALS, WITH_LONG_LIVES,
+    WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -100,6 +100,11 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_terms = of_terms.iter().filter(|_| rules >= WITH_TERMS);
     let of_beacons = values![BEACON_INTERVAL_MS BEACON_KEPT_MS];
     let of_beacons = of_beacons.iter().filter(|_| rules >= WITH_BEACONS);
+    let of_queue = values![
+        AUTHORIZATIONS_PER_CERTIFICATE CERTIFICATES_PER_KEY_CHANGE FEW_QUEUED_CERTIFICATES MAX_CHALLENGE_ALIASES
+        MAX_DEACTIVATION MAX_QUEUED_CERTIFICATES MAX_UNPROVEN_CERTIFICATES_AT_ONCE
+    ];
+    let of_queue = of_queue.iter().filter(|_| rules >= WITH_CERTIFICATE_QUEUE);
     values
         .iter()
         .chain(of_revocation)
@@ -112,6 +117,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_beacons)
         .chain(of_challenges)
         .chain(of_renewals)
+        .chain(of_queue)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()
 }
