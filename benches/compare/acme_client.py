@@ -21,7 +21,7 @@ class Finalize(josepy.JSONObjectWithFields):
 class Client:
     """One account that orders certificates for hosts under `name`. `authorize(name, account_url)` runs first."""
 
-    def __init__(self, url, name, ca_file=True, authorize=None):
+    def __init__(self, url, name, ca_file=True, authorize=None, poll_seconds=POLL_SECONDS):
         warnings.simplefilter("ignore", DeprecationWarning)
         self.key = josepy.JWKEC(key=ec.generate_private_key(ec.SECP256R1()))
         network = client.ClientNetwork(self.key, alg=josepy.ES256, verify_ssl=ca_file)
@@ -31,7 +31,12 @@ class Client:
         account = self.acme.new_account(messages.NewRegistration.from_data(terms_of_service_agreed=True))
         if authorize:
             authorize(name, account.uri)
-        self.name = name
+        self.name, self.poll_seconds = name, poll_seconds
+
+    def reconnect(self):
+        """Gives a forked process its own connection and nonces."""
+        self.acme.net.session.close()
+        self.acme.net._nonces.clear()
 
     def order(self, host):
         """Returns an order that is ready to be finalized, and its CSR."""
@@ -44,7 +49,7 @@ class Client:
                 challenge = next(one for one in authorization.body.challenges if one.chall.typ == "http-01")
                 self.acme.answer_challenge(challenge, challenge.chall.response(self.key))
             while authorization.body.status == messages.STATUS_PENDING:
-                time.sleep(POLL_SECONDS)
+                time.sleep(self.poll_seconds)
                 authorization, _ = self.acme.poll(authorization)
         return order, csr
 
@@ -56,7 +61,7 @@ class Client:
         while state["status"] != "valid":
             if state["status"] == "invalid":
                 raise ValueError(f"the order failed: {state.get('error')}")
-            time.sleep(POLL_SECONDS)
+            time.sleep(self.poll_seconds)
             state = self.acme._post_as_get(order.uri).json()
         chain = self.acme._post_as_get(state["certificate"]).content
         seconds = time.monotonic() - started

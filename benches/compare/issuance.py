@@ -14,20 +14,24 @@ import time
 from processes import HOST, TIMEOUT_SECONDS, Failure, Server, progress, require_free, run, testbed
 
 TOOLS = {"pebble": "pebble", "openssl": "openssl"}
-# Torrens allows certificates for 64 hosts per title.
-MAX_PER_CLIENT = 60
 
 
 def measure(options, directory):
     levels = sorted({1, options.acme_clients})
     results = {str(level): {} for level in levels}
 
-    def measure_server(server, url, **settings):
+    def measure_server(server, url, settings):
         for level in levels:
             progress(f"acme: {server.name}, {level} concurrent")
-            each = min(MAX_PER_CLIENT, math.ceil(options.certificates / level))
+            each = math.ceil(options.certificates / level)
             results[str(level)][server.name] = load(server, level, each, url, settings)
 
+    on_each_server(options, directory, measure_server)
+    return results
+
+
+def on_each_server(options, directory, measure_server):
+    """Runs Torrens and then Pebble. `measure_server` gets the server, its directory URL and arguments for `Client`."""
     key = directory / "owner.key"
     run(options.torrens, "key", "generate", "--out", key)
     with testbed(options, directory) as (server, cluster):
@@ -37,13 +41,12 @@ def measure(options, directory):
             run(options.torrens, "title", "register", name, *common)
             run(options.torrens, "title", "allow-acme", name, "--account", account, *common)
 
-        measure_server(server, f"http://{HOST}:{options.port_base + 4}/acme/directory", authorize=authorize)
+        measure_server(server, f"http://{HOST}:{options.port_base + 4}/acme/directory", {"authorize": authorize})
 
     port = options.port_base + 92
     with pebble(directory, port) as server:
         server.wait_until(lambda: accepts_connections(port))
-        measure_server(server, f"https://{HOST}:{port}/dir", ca_file=str(directory / "pebble.pem"))
-    return results
+        measure_server(server, f"https://{HOST}:{port}/dir", {"ca_file": str(directory / "pebble.pem")})
 
 
 def pebble(directory, port):

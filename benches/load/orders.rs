@@ -21,7 +21,7 @@ use torrens::client::Cluster;
 use torrens::crypto::ed25519::SecretKey;
 use torrens::limits::{BENCH_PORT_BASE, MAX_SANS};
 
-/// Compare the CPU cost of junk ACME orders for the attacker and for the replicas
+/// Measure the CPU time that junk ACME orders take, within and over the rate limit
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "\
 The attacker uses one thread and one connection, and sends as fast as it gets replies. It owns one name, uses keys that
