@@ -17,6 +17,7 @@ import signal
 import tempfile
 from pathlib import Path
 
+import fleet_orders
 import issuance
 import queries
 import report
@@ -32,7 +33,7 @@ examples:
 Debian packages: bind9 bind9-utils bind9-dnsutils knot nsd dnsperf pebble openssl python3-acme
 """
 
-SUBJECTS = {"queries": queries, "updates": updates, "acme": issuance}
+SUBJECTS = {"queries": queries, "updates": updates, "acme": issuance, "fleet-orders": fleet_orders}
 
 
 def positive(text):
@@ -60,12 +61,9 @@ def parse_arguments():
     number("--names", 100_000, "names in the zone that is queried")
     number("--concurrent-updates", 64, "concurrency of the second update measurement")
     number("--acme-clients", 16, "concurrency of the second ACME measurement")
-    number(
-        "--certificates",
-        128,
-        f"certificates per ACME measurement, at most {issuance.MAX_PER_CLIENT} per client; "
-        "above about 150 in total, Torrens rate-limits the pending orders",
-    )
+    number("--certificates", 128, "certificates per ACME measurement")
+    number("--fleet-orders", 1000, "ACME orders for one title")
+    number("--fleet-clients", 50, "concurrency of those orders")
     number("--port-base", 25300, "first of the 100 ports to use")
     parser.add_argument("--dir", type=Path, help="parent of the temporary directory; its disk affects the update rate")
     parser.add_argument(
@@ -86,7 +84,7 @@ def check_tools(subjects):
     os.environ["PATH"] += os.pathsep + "/usr/sbin"
     tools = {tool: package for name in subjects for tool, package in SUBJECTS[name].TOOLS.items()}
     missing = {package for tool, package in tools.items() if not shutil.which(tool)}
-    if "acme" in subjects and not importlib.util.find_spec("acme"):
+    if "pebble" in tools and not importlib.util.find_spec("acme"):
         missing.add("python3-acme (and run this with /usr/bin/python3)")
     if missing:
         raise Failure(f"install these Debian packages: {', '.join(sorted(missing))}")

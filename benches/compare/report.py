@@ -12,6 +12,7 @@ TABLES = {
     "queries": ("Signed UDP queries", "Answer"),
     "updates": ("Updates", "Concurrent updates"),
     "acme": ("ACME certificates", "Concurrent clients"),
+    "fleet-orders": ("ACME orders for one title", "Orders"),
 }
 
 
@@ -70,6 +71,9 @@ def table(heading, cases):
                 row["Latency, p50"] = duration(1000 * result["p50_ms"])
             if "failed" in result:
                 row["Lost or failed"] = str(result["failed"])
+            if other := result.get("other_title"):
+                row["Another title, p50"] = duration(1000 * other["p50_ms"])
+                row["Another title, max"] = duration(1000 * other["max_ms"])
             rows.append(row)
     alignment = ["---", "---"] + ["--:"] * (len(rows[0]) - 2)
     return "\n".join(f"| {' | '.join(cells)} |" for cells in [rows[0], alignment, *(row.values() for row in rows)])
