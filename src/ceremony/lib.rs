@@ -43,6 +43,8 @@ pub mod addresses;
 pub mod agreements;
 pub mod authority;
 pub mod card;
+#[doc(hidden)]
+pub mod hosts;
 pub mod keys;
 #[doc(hidden)]
 pub mod limits;

@@ -17,3 +17,5 @@ pub const MAX_PLANNED_ZONES: usize = 256;
 pub const SHARE_TRIALS: u32 = 5;
 /// Digits in the name of a member, so that it cannot hold what looks like a fingerprint.
 pub const MAX_NAME_DIGITS: usize = 6;
+/// TTL in seconds of the records that authorize replicas to order certificates. Replicas do not read them over DNS.
+pub const REPLICA_CONSENT_TTL: u32 = 300;
