@@ -1,12 +1,10 @@
-//! The certificate that encrypted transports show: from files, taken again when they change.
+//! The certificates that encrypted transports present: from configured files, or supplied by the replica.
 //!
-//! The files are looked at every [`CERTIFICATE_CHECK_SECONDS`] seconds. A signal would need a hook in whatever renews a
-//! certificate, and the right to send it; a look costs two system calls, and nothing has to know of this process. What
-//! cannot be used (a chain and a key that do not belong together, as when one of two files is replaced) is logged once,
-//! and the certificate before it stays. Connections go on with the certificate that they began with.
+//! Configured files are checked for changes every [`CERTIFICATE_CHECK_SECONDS`] seconds, so a renewal job needs no hook.
+//! Unusable files, such as a new key with the old chain, are logged once and the previous certificate stays in use.
+//! Open connections keep the certificate that they started with.
 //!
-//! Before there are usable files, handshakes are refused and the replica runs all the same: its own authority can issue
-//! the certificate only once replicas run.
+//! Without a certificate, handshakes fail but the replica runs, because the cluster's CA needs running replicas.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -15,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::ArcSwap;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -50,7 +48,8 @@ pub enum CertificateError {
 }
 
 impl CertificateFiles {
-    fn load(&self, provider: &CryptoProvider) -> Result<CertifiedKey, CertificateError> {
+    #[doc(hidden)]
+    pub fn load(&self, provider: &CryptoProvider) -> Result<CertifiedKey, CertificateError> {
         let chain = self.load_chain()?;
         let key = read(&self.key, true)?;
         let key = private_key(&key)
@@ -110,33 +109,60 @@ fn stamp(path: &Path) -> Stamp {
     Some([file.ino() as i64, file.size() as i64, file.mtime(), file.mtime_nsec(), file.ctime_nsec()])
 }
 
-/// The certificate of this moment, shared by all encrypted transports.
+/// A certificate, and the server names (SNI) that select it.
+#[doc(hidden)]
+pub struct Named {
+    pub hosts: Vec<String>,
+    pub key: Arc<CertifiedKey>,
+}
+
+/// The current certificates, shared by all encrypted transports.
 pub struct Certificates {
-    files: CertificateFiles,
+    files: Option<CertificateFiles>,
     provider: Arc<CryptoProvider>,
-    current: ArcSwapOption<CertifiedKey>,
+    current: ArcSwap<Vec<Named>>,
     seen: Mutex<[Stamp; 2]>,
 }
 
 impl Certificates {
-    /// Loads the files, if they are there and sound.
+    /// Loads the files, if they exist and are valid.
     pub fn new(files: CertificateFiles, provider: Arc<CryptoProvider>) -> Self {
-        let certificates = Self { files, provider, current: ArcSwapOption::empty(), seen: Mutex::default() };
-        if let Err(error) = certificates.reload() {
+        let certificates = Self { files: Some(files.clone()), ..Self::without_files(provider) };
+        if let Err(error) = certificates.reload(&files) {
             tracing::error!(%error, "cannot load the TLS certificate; handshakes will fail until it is available");
         }
         certificates
     }
 
-    /// The chain and key in use, if any are loaded.
+    /// Has no certificates until [`Self::replace`] is called.
     #[doc(hidden)]
-    pub fn current(&self) -> Option<Arc<CertifiedKey>> {
-        self.current.load_full()
+    pub fn without_files(provider: Arc<CryptoProvider>) -> Self {
+        Self { files: None, provider, current: ArcSwap::default(), seen: Mutex::default() }
     }
 
-    /// Looks at the files from time to time, until dropped.
+    /// Replaces all certificates. The first is the default.
+    #[doc(hidden)]
+    pub fn replace(&self, certificates: Vec<Named>) {
+        self.current.store(Arc::new(certificates));
+    }
+
+    /// The default chain and key, if any are loaded.
+    #[doc(hidden)]
+    pub fn current(&self) -> Option<Arc<CertifiedKey>> {
+        self.select(None)
+    }
+
+    /// Falls back to the default, because many DNS clients know a server only by its address.
+    fn select(&self, server_name: Option<&str>) -> Option<Arc<CertifiedKey>> {
+        let all = self.current.load();
+        let covers =
+            |it: &&Named| server_name.is_some_and(|name| it.hosts.iter().any(|it| it.eq_ignore_ascii_case(name)));
+        all.iter().find(covers).or(all.first()).map(|named| Arc::clone(&named.key))
+    }
+
+    /// Reloads the files when they change, until dropped.
     pub async fn watch(self: Arc<Self>) {
-        loop {
+        while self.files.is_some() {
             tokio::time::sleep(Duration::from_secs(CERTIFICATE_CHECK_SECONDS)).await;
             let certificates = Arc::clone(&self);
             // Disks can be slow.
@@ -145,30 +171,28 @@ impl Certificates {
     }
 
     fn reload_if_changed(&self) {
-        if *self.seen() == self.stamps() {
-            return;
-        }
-        match self.reload() {
-            Ok(()) => tracing::info!(chain = %self.files.chain.display(), "reloaded the TLS certificate"),
+        let Some(files) = self.files.as_ref().filter(|files| *self.seen() != stamps(files)) else { return };
+        match self.reload(files) {
+            Ok(()) => tracing::info!(chain = %files.chain.display(), "reloaded the TLS certificate"),
             Err(error) => tracing::error!(%error, "cannot reload the TLS certificate; keeping the previous one"),
         }
     }
 
-    fn reload(&self) -> Result<(), CertificateError> {
-        // Before the files are read: a change meanwhile is seen the next time.
-        *self.seen() = self.stamps();
-        let key = self.files.load(&self.provider)?;
-        self.current.store(Some(Arc::new(key)));
+    fn reload(&self, files: &CertificateFiles) -> Result<(), CertificateError> {
+        // Recorded before reading, so that the next check notices a concurrent change.
+        *self.seen() = stamps(files);
+        let key = Arc::new(files.load(&self.provider)?);
+        self.replace(vec![Named { hosts: Vec::new(), key }]);
         Ok(())
-    }
-
-    fn stamps(&self) -> [Stamp; 2] {
-        [stamp(&self.files.chain), stamp(&self.files.key)]
     }
 
     fn seen(&self) -> std::sync::MutexGuard<'_, [Stamp; 2]> {
         self.seen.lock().expect("never poisoned: nothing panics while it is held")
     }
+}
+
+fn stamps(files: &CertificateFiles) -> [Stamp; 2] {
+    [stamp(&files.chain), stamp(&files.key)]
 }
 
 impl std::fmt::Debug for Certificates {
@@ -178,9 +202,8 @@ impl std::fmt::Debug for Certificates {
 }
 
 impl ResolvesServerCert for Certificates {
-    /// One certificate, whatever name the client asks for: most resolvers know a server by its address.
-    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.current.load_full()
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        self.select(hello.server_name())
     }
 }
 
@@ -219,7 +242,7 @@ mod tests {
     use crate::tls::provider;
 
     fn shown(certificates: &Certificates) -> Option<Vec<u8>> {
-        certificates.current.load_full().map(|key| key.cert[0].to_vec())
+        certificates.current().map(|key| key.cert[0].to_vec())
     }
 
     #[test]
@@ -236,7 +259,7 @@ mod tests {
         let other = CertificateFiles { chain: folder.path().join("2.pem"), key: folder.path().join("2.key") };
         make(&other, "two.example");
         fs::rename(&other.key, &files.key).unwrap();
-        assert!(matches!(certificates.reload(), Err(CertificateError::Pair { .. })));
+        assert!(matches!(certificates.reload(&files), Err(CertificateError::Pair { .. })));
         assert_eq!(shown(&certificates).unwrap(), first);
         fs::rename(&other.chain, &files.chain).unwrap();
         certificates.reload_if_changed();
