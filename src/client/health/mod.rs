@@ -137,7 +137,8 @@ impl Client {
         checks
     }
 
-    /// Validates the CA chain, and the CRL and TSA certificate that each of `replicas` serves.
+    /// Validates the CA chain, and the CRL and TSA certificate that each of `replicas` serves. Adds what each reports
+    /// about its TLS certificate.
     #[doc(hidden)]
     pub async fn pki_checks(&self, replicas: ReplicaSet) -> Vec<Check> {
         let mut tasks = JoinSet::new();
@@ -145,7 +146,9 @@ impl Client {
             let (api, cluster) = (self.endpoint(id), self.cluster.clone());
             tasks.spawn(async move {
                 let health = api.health().await;
-                (id, pki::served(&api, &cluster, health.as_ref()).await)
+                let mut checks = pki::served(&api, &cluster, health.as_ref()).await;
+                checks.extend(health.ok().map(|health| reported::tls(&health, local_time())));
+                (id, checks)
             });
         }
         [pki::chain(&self.cluster, local_time()), merge(tasks.join_all().await)].concat()

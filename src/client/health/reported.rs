@@ -80,16 +80,26 @@ fn system_clock(health: &HealthReport) -> Check {
     }
 }
 
-fn tls(health: &HealthReport, now: Timestamp) -> Check {
-    let subject =
-        Subject::new("TLS certificate", "renew the certificate named in replica.toml; the replica reloads it");
-    match health.tls_certificate {
-        Some(lifetime) => {
+pub(super) fn tls(health: &HealthReport, now: Timestamp) -> Check {
+    let subject = Subject::new("TLS certificate", "see TorrensTlsRenewalFailing in the runbook, and the replica's log");
+    let problem = health.tls_problem.as_deref().map(sanitized);
+    match (health.tls_certificate, problem) {
+        (Some(lifetime), problem) => {
             let length = lifetime.not_after.seconds().saturating_sub(lifetime.not_before.seconds());
-            subject.lifetime(lifetime, length / TLS_LEAD_DIVISOR, now)
+            let check = subject.lifetime(lifetime, length / TLS_LEAD_DIVISOR, now);
+            let Some(problem) = problem else { return check };
+            Check {
+                level: check.level.max(Level::Warning),
+                detail: format!("{}, but {problem}", check.detail),
+                ..check
+            }
         }
-        None if health.tls_configured => subject.result(Level::Failed, "could not be loaded"),
-        None => subject.result(Level::Skipped, "is not configured"),
+        (None, Some(problem)) => {
+            let level = if health.tls_configured { Level::Failed } else { Level::Skipped };
+            subject.result(level, format!("cannot be obtained: {problem}"))
+        }
+        (None, None) if health.tls_configured => subject.result(Level::Failed, "could not be loaded"),
+        (None, None) => subject.result(Level::Skipped, "is not configured"),
     }
 }
 

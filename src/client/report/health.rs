@@ -21,9 +21,12 @@ pub struct HealthReport {
     pub signing_stalled_seconds: u64,
     /// The cluster renews its CRL only while it has unexpired certificates.
     pub crl_required: bool,
+    /// Whether the replica should have a TLS certificate.
     pub tls_configured: bool,
-    /// The certificate in use for DoT, DoH, DoQ and HTTPS, if one is loaded.
+    /// The certificate in use for DoT, DoH, DoQ and HTTPS, if one is loaded. Of several, the first to expire.
     pub tls_certificate: Option<Lifetime>,
+    /// Why the replica cannot obtain, renew or store a certificate from the cluster's CA.
+    pub tls_problem: Option<String>,
     /// One entry for each zone that comes from a hidden primary.
     pub primaries: Vec<PrimaryHealth>,
 }
