@@ -74,17 +74,45 @@ impl<'de> Visitor<'de> for OneOrMany {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Addresses, E> {
-        let address: SocketAddr = text.parse().map_err(|error| E::custom(format!("{error}: expected {EXPECTED}")))?;
-        Ok(address.into())
+        Ok(parse(text, EXPECTED)?.into())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Addresses, A::Error> {
         let mut addresses = Vec::new();
-        while let Some(address) = list.next_element()? {
+        while let Some(Entry(address)) = list.next_element()? {
             addresses.push(address);
         }
         Addresses::new(addresses).ok_or_else(|| de::Error::custom("the list must have at least one address"))
     }
+}
+
+/// One address in a list. A visitor parses it, so that an error has the entry's own line.
+struct Entry(SocketAddr);
+
+const EXPECTED_ENTRY: &str = "IP:PORT, such as 192.0.2.1:53 or [2001:db8::1]:53";
+
+impl<'de> Deserialize<'de> for Entry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_str(One)
+    }
+}
+
+struct One;
+
+impl Visitor<'_> for One {
+    type Value = Entry;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(EXPECTED_ENTRY)
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Entry, E> {
+        parse(text, EXPECTED_ENTRY).map(Entry)
+    }
+}
+
+fn parse<E: de::Error>(text: &str, expected: &str) -> Result<SocketAddr, E> {
+    text.parse().map_err(|error| E::custom(format!("{error} in `{}`: expected {expected}", text.escape_debug())))
 }
 
 /// The `[listen]` table.
