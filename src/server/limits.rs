@@ -190,6 +190,21 @@ pub const COST_OF_HISTORY_RECEIPT: u32 = 10;
 /// Milliseconds between two looks whether what a receipt is asked for is under a signed head.
 pub const RECEIPT_PAUSE_MS: u64 = 100;
 
+// --- The replica's TLS certificates ---
+
+/// Entries in `tls_names`. A replica typically has two: its own name and a shared one.
+pub const MAX_TLS_NAMES: usize = 16;
+/// How often the replica compares its certificates with the replicated state, which is in memory.
+pub const TLS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Delay before the first retry of an order. It doubles with each attempt.
+pub const TLS_FIRST_RETRY: Duration = Duration::from_secs(2);
+/// Longest delay between attempts. The last third of a seven-day certificate allows over 300 of them.
+pub const TLS_LAST_RETRY: Duration = Duration::from_secs(600);
+/// Time after which an order without a result is reported as a problem.
+pub const TLS_SLOW_ORDER: Duration = Duration::from_secs(60);
+/// Lifetime of a testbed's certificates for localhost. Apple's TLS clients reject longer ones.
+pub const LOCALHOST_CERTIFICATE_DAYS: u64 = 825;
+
 // --- Process ---
 
 /// Threads that answer DNS over UDP: more than any machine we run on has cores.

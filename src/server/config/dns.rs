@@ -8,12 +8,14 @@ use toml::Spanned;
 
 use super::listen::{Addresses, EncryptedListen};
 use super::secondaries::{self, WrittenAccess, WrittenNotified};
-use crate::limits::DEFAULT_RATE_LIMIT;
+use crate::limits::{DEFAULT_RATE_LIMIT, MAX_TLS_NAMES};
+use torrens_ceremony::hosts::parse_host;
 use torrens_client::files::file::Fault;
 use torrens_zone::access::Subnet;
+use torrens_zone::name::Name;
 
-/// The encrypted DNS transports, each with its first listen address, and the certificate for the replica's host name.
-/// With a certificate, the API port serves HTTPS too.
+/// A configured TLS certificate, and the first listen address of each encrypted DNS transport. The API port serves
+/// HTTPS with the same certificate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct EncryptedDns {
     pub tls: Option<SocketAddr>,
@@ -45,6 +47,7 @@ pub(super) struct Dns {
     pub quic: Option<Spanned<Addresses>>,
     pub certificate: Option<Spanned<PathBuf>>,
     pub key: Option<Spanned<PathBuf>>,
+    pub tls_names: Option<Vec<Spanned<String>>>,
 }
 
 fn one_worker() -> Spanned<usize> {
@@ -71,6 +74,7 @@ impl Default for Dns {
             quic: None,
             certificate: None,
             key: None,
+            tls_names: None,
         }
     }
 }
@@ -100,6 +104,8 @@ pub(super) struct DnsToWrite<'a> {
     pub certificate: Option<&'a Path>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<&'a Path>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_names: Option<Vec<String>>,
 }
 
 impl Dns {
@@ -113,14 +119,31 @@ impl Dns {
         EncryptedListen { tls, https, quic }
     }
 
-    /// Resolves file names against `folder`.
+    pub fn tls_names(&self) -> Result<Option<Vec<Name>>, Fault> {
+        let Some(written) = &self.tls_names else { return Ok(None) };
+        let mut names = Vec::new();
+        for entry in written {
+            let invalid = |what: String| (entry.span(), format!("`tls_names`: {what}"));
+            let name = parse_host(entry.get_ref()).map_err(|error| invalid(error.to_string()))?;
+            if names.contains(&name) {
+                return Err(invalid(format!("{} is listed twice", name.to_host())));
+            }
+            if names.len() == MAX_TLS_NAMES {
+                return Err(invalid(format!("the list may have at most {MAX_TLS_NAMES} names")));
+            }
+            names.push(name);
+        }
+        Ok(Some(names))
+    }
+
+    /// The configured certificate, if there is one. Resolves file names against `folder`.
     pub fn encrypted(&self, folder: &Path) -> Result<Option<EncryptedDns>, Fault> {
         let address = |listener: &Option<Spanned<Addresses>>| listener.as_ref().map(|list| list.get_ref().first());
         let listeners = [&self.tls, &self.https, &self.quic];
         let spans = listeners.into_iter().flatten().map(Spanned::span);
         let spans = spans.chain([&self.certificate, &self.key].into_iter().flatten().map(Spanned::span));
         match (spans.min_by_key(|span| span.start), &self.certificate, &self.key) {
-            (None, ..) => Ok(None),
+            (None, ..) | (_, None, None) => Ok(None),
             (Some(_), Some(certificate), Some(key)) => {
                 let (certificate, key) = (folder.join(certificate.get_ref()), folder.join(key.get_ref()));
                 let [tls, https, quic] = listeners.map(address);

@@ -32,7 +32,9 @@
 //! tls = "[::]:853"       # enables DNS over TLS
 //! https = "[::]:443"     # enables DNS over HTTPS
 //! quic = "[::]:853"      # enables DNS over QUIC
-//! certificate = "chain.pem"  # leaf certificate first; reloaded on change
+//! tls_names = ["dns0.ca.names.example", "ca.names.example"]  # names to get certificates for from the cluster's CA;
+//!                        # default: the replica's host name in cluster.toml
+//! certificate = "chain.pem"  # used instead of those; leaf certificate first; reloaded on change
 //! key = "tls.key"
 //!
 //! [http]                 # optional
@@ -69,6 +71,7 @@ use torrens_client::files::file;
 use torrens_client::files::file::Fault;
 use torrens_core::committee::ReplicaId;
 use torrens_zone::access::Subnet;
+use torrens_zone::name::Name;
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -100,13 +103,15 @@ pub struct ReplicaConfig {
     pub primaries: Vec<Primary>,
 }
 
-/// All of `replica.toml`: a [`ReplicaConfig`], and the complete address lists of its listen settings.
+/// All of `replica.toml`: a [`ReplicaConfig`], the complete address lists of its listen settings, and later additions.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[doc(hidden)]
 pub struct ReplicaFile {
     pub config: ReplicaConfig,
     pub listen: ListenTable,
     pub encrypted: EncryptedListen,
+    /// The names to order certificates for. `None` means the replica's host name in `cluster.toml`.
+    pub tls_names: Option<Vec<Name>>,
 }
 
 /// The first address of each setting in `[listen]`.
@@ -201,7 +206,7 @@ impl From<ReplicaConfig> for ReplicaFile {
         let listen = ListenTable { dns: dns.into(), http: http.into(), peers: peers.into() };
         let encrypted = config.dns_encrypted.as_ref().map_or([None; 3], |dns| [dns.tls, dns.https, dns.quic]);
         let [tls, https, quic] = encrypted.map(|address| address.map(Addresses::from));
-        Self { config, listen, encrypted: EncryptedListen { tls, https, quic } }
+        Self { config, listen, encrypted: EncryptedListen { tls, https, quic }, tls_names: None }
     }
 }
 
@@ -236,6 +241,7 @@ impl ReplicaFile {
                 quic: self.encrypted.quic.as_ref(),
                 certificate: encrypted.map(|encrypted| &*encrypted.certificate),
                 key: encrypted.map(|encrypted| &*encrypted.key),
+                tls_names: self.tls_names.as_ref().map(|names| names.iter().map(Name::to_host).collect()),
             },
             http: &config.http,
             primary: config.primaries.iter().map(WrittenPrimary::from).collect(),
@@ -306,7 +312,7 @@ impl Written {
             http: self.http,
             primaries,
         };
-        Ok(ReplicaFile { config, listen, encrypted: self.dns.encrypted_listen() })
+        Ok(ReplicaFile { config, listen, encrypted: self.dns.encrypted_listen(), tls_names: self.dns.tls_names()? })
     }
 }
 
@@ -473,6 +479,19 @@ key = "replica0.example."
     }
 
     #[test]
+    fn encrypted_listeners_need_no_certificate_files() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, copy) = (directory.path().join("replica.toml"), directory.path().join("copy.toml"));
+        let files = &SOUND[SOUND.find("certificate").unwrap()..SOUND.find("transfers").unwrap()];
+        fs::write(&path, SOUND.replace(files, "tls_names = [\"a.names.example\"]\n")).unwrap();
+        let file = ReplicaFile::read(&path).unwrap();
+        assert!(file.config.dns_encrypted.is_none() && file.encrypted.quic.is_some());
+        assert_eq!(file.tls_names, Some(vec![Name::parse("a.names.example.", None).unwrap()]));
+        file.write(&copy).unwrap();
+        assert_eq!(ReplicaFile::read(&copy).unwrap(), file);
+    }
+
+    #[test]
     fn what_is_wrong_is_said_with_file_and_line() {
         for (from, to, expected) in [
             ("id = 0", "id = ", "replica.toml:1: "),
@@ -481,7 +500,7 @@ key = "replica0.example."
             ("id = 0", "", "replica.toml:1: missing field `id`"),
             ("log = \"debug\"", "log = \"loud\"", "replica.toml:3: unknown variant `loud`"),
             ("log = \"debug\"", "lag = \"debug\"", "replica.toml:3: unknown field `lag`"),
-            ("127.0.0.1:5304", "127.0.0.1", "replica.toml:7: invalid socket address syntax"),
+            ("127.0.0.1:5304", "127.0.0.1", "replica.toml:7: invalid socket address syntax in `127.0.0.1`"),
             (
                 "127.0.0.1:5304",
                 "127.0.0.1:5305",
@@ -490,7 +509,11 @@ key = "replica0.example."
             ("127.0.0.1:5304", "[::]:5300", "replica.toml:7: [::]:5300 in `listen.http` overlaps 127.0.0.1:5300"),
             ("\"127.0.0.1:5300\"", "[]", "replica.toml:6: the list must have at least one address"),
             ("\"127.0.0.1:5300\"", "53", "replica.toml:6: invalid type: integer"),
-            ("\"127.0.0.1:5300\"", "[\n\"[::1]:53\",\n\"::1\"]", "replica.toml:8: invalid socket address syntax"),
+            (
+                "\"127.0.0.1:5300\"",
+                "[\n\"[::1]:53\",\n\"::1\"]",
+                "replica.toml:8: invalid socket address syntax in `::1`: expected IP:PORT",
+            ),
             ("\"127.0.0.1:5300\"", "[\"[::1]:53\", \"[::1]:53\"]", "replica.toml:6: [::1]:53 in `listen.dns` overlaps"),
             ("1 = ", "0 = ", "replica.toml:11: replica-0 is this replica and cannot"),
             ("1 = ", "01 = ", "replica.toml:11: invalid replica ID `01`"),
@@ -526,6 +549,12 @@ key = "replica0.example."
             ("192.0.2.9\"", "192.0.2\"", "replica.toml:22: expected an IP address, a CIDR prefix or {"),
             ("\"[::1]:53", "\"[::1]", "replica.toml:23: expected IP:PORT or {"),
             ("tsig_keys = \"tsig.keys\"", "", "replica.toml:22: key `k.example` requires a key file: set `tsig_keys`"),
+            (
+                "workers = 2",
+                "tls_names = [\"*.a.example\"]",
+                "replica.toml:16: `tls_names`: *.a.example is not a valid",
+            ),
+            ("workers = 2", "tls_names = [\"a.b\", \"A.b.\"]", "replica.toml:16: `tls_names`: a.b is listed twice"),
             ("catalog.example.", "catalog..", "replica.toml:25: invalid domain name `catalog..`"),
             ("198.51.100.0/24", "198.51.100.0/33", "replica.toml:26: \"198.51.100.0/33\" has a prefix length over 32"),
             ("127.0.0.0/8", "localhost", "replica.toml:30: \"localhost\" is not an IP address or prefix"),

@@ -26,6 +26,7 @@ use rand_core::OsRng;
 use zeroize::Zeroizing;
 
 use super::clock;
+use super::tls::testbed::Https;
 use crate::config::http::Http;
 use crate::config::replica::{Listen, LogLevel};
 use crate::config::secondaries::Secondaries;
@@ -95,8 +96,14 @@ pub fn cluster_file(directory: &Path) -> PathBuf {
 impl Deal {
     /// Deals everything. `progress` is told what is under way.
     pub fn run(self, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
+        self.run_with(None, progress)
+    }
+
+    /// Like [`Self::run`], with a testbed's TLS settings.
+    #[doc(hidden)]
+    pub fn run_with(self, https: Option<&Https>, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
         self.refuse_traces()?;
-        let Self { directory, committee, zones, port_base, primes } = self;
+        let Self { directory, committee, mut zones, port_base, primes } = self;
         let mut rng = OsRng;
         let [signing, root_key] = deal_rsa(&committee, 2, primes, progress)?.try_into().expect("as many as asked for");
         progress("generating consensus, DNSSEC and replica keys");
@@ -106,6 +113,9 @@ impl Deal {
         let (sealing, sealing_shares) = sealing::deal(&committee, &mut rng);
         let identities: Vec<SecretKey> = committee.ids().map(|_| SecretKey::generate(&mut rng)).collect();
         let links: Vec<SecretKey> = committee.ids().map(|_| SecretKey::generate(&mut rng)).collect();
+        if let Some(https) = https {
+            https.publish(&mut zones, &links.iter().map(SecretKey::public).collect::<Vec<_>>())?;
+        }
         let registry = SecretKey::generate(&mut rng);
         let mut zone_shares: Vec<BTreeMap<Name, Zeroizing<Vec<u8>>>> =
             committee.ids().map(|_| BTreeMap::new()).collect();
@@ -167,6 +177,7 @@ impl Deal {
                 zone_shares: zones,
             };
             write_replica(&directory, &committee, port_base, &bundle, network, &genesis_bytes)?;
+            https.map_or(Ok(()), |https| https.configure(&replica_home(&directory, id)))?;
             write_clients_file(&replica_home(&directory, id), &cluster)?;
         }
         write_clients_file(&directory, &cluster)

@@ -9,9 +9,9 @@ use axum::{Json, Router};
 
 use super::api::Api;
 use super::clock;
+use super::tls::Tls;
 use crate::http::Backend;
 use torrens_client::report::health::HealthReport;
-use torrens_dns::certificates::Certificates;
 use torrens_machine::genesis::Genesis;
 use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::directory::rules::WITH_REVOCATION;
@@ -22,11 +22,11 @@ pub struct Credentials {
     pub root: Option<Lifetime>,
     pub issuing: Option<Lifetime>,
     pub root_crl: Option<Lifetime>,
-    tls: Option<Arc<Certificates>>,
+    tls: Arc<Tls>,
 }
 
 impl Credentials {
-    pub fn new(genesis: &Genesis, tls: Option<Arc<Certificates>>) -> Self {
+    pub(super) fn new(genesis: &Genesis, tls: Arc<Tls>) -> Self {
         let (root, issuing) = (genesis.root.as_ref(), Lifetime::of_certificate(&genesis.authority.certificate));
         Self {
             root: root.map_or(issuing, |root| Lifetime::of_certificate(&root.certificate)),
@@ -41,13 +41,14 @@ impl Api {
     pub(super) fn health(&self) -> HealthReport {
         let snapshot = self.snapshot();
         let stalls = self.jobs.monitor().report(Instant::now());
-        let tls = self.credentials.tls.as_ref();
+        let tls = self.credentials.tls.status();
         HealthReport {
             not_ready: self.ready().err(),
             clock_rejected_seconds: clock::rejected_jump().as_secs(),
             crl_required: snapshot.certificates.count() > 0 && snapshot.rules.in_force() >= WITH_REVOCATION,
-            tls_configured: tls.is_some(),
-            tls_certificate: tls.and_then(|tls| Lifetime::of_certificate(tls.current()?.cert.first()?)),
+            tls_configured: tls.configured,
+            tls_certificate: tls.certificate,
+            tls_problem: tls.problem,
             ..stalls
         }
     }

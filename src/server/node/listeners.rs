@@ -31,7 +31,7 @@ pub struct Streams {
 
 impl Listeners {
     pub fn bind(file: &ReplicaFile) -> anyhow::Result<Self> {
-        let ReplicaFile { config, listen, encrypted } = file;
+        let ReplicaFile { config, listen, encrypted, .. } = file;
         let udp = bind_each(&listen.dns, "DNS", |binding| udp::bind_workers(binding, config.dns_workers))?;
         let quic = encrypted.quic.as_ref().map(|addresses| bind_each(addresses, "DNS over QUIC", bind_udp));
         let streams = Streams {

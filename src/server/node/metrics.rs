@@ -216,8 +216,13 @@ fn certificates(registry: &mut Registry, api: &Api, snapshot: &Snapshot, health:
     );
     registry.register(
         "tls_certificate_loaded",
-        "1 if the configured TLS certificate is loaded",
+        "1 if the replica has a TLS certificate; absent if it needs none",
         Gauges::plain(health.tls_configured.then_some(u64::from(health.tls_certificate.is_some()))),
+    );
+    registry.register(
+        "tls_renewal_failing",
+        "1 if the replica cannot obtain, renew or store a TLS certificate that it needs",
+        Gauges::plain(u64::from(health.tls_configured && health.tls_problem.is_some())),
     );
     registry.register(
         "crl_required",

@@ -9,6 +9,7 @@
 //! | DNS streams (separate tokio runtime) | TCP, TLS, HTTPS, QUIC | the published view |
 //! | state, blocks (OS threads) | serve state sync and old blocks to peers, round-robin | short input queues, peer links |
 //! | HTTP (tokio) | the API | the published view and snapshot, admission |
+//! | TLS renewal (tokio) | orders the replica's own certificates | the published snapshot, admission |
 //! | service manager (tokio) | reports readiness and status to the service manager | the API, the core's progress |
 //!
 //! The core is the only writer. Readers see a [`View`](torrens_zone::view::View) and a
@@ -48,6 +49,8 @@ mod state_service;
 mod taken_in;
 pub mod takeover;
 mod time_stamps;
+#[doc(hidden)]
+pub mod tls;
 pub mod together;
 mod transports;
 mod turns;

@@ -41,6 +41,7 @@ use super::service_manager::ServiceManager;
 use super::state_service::StateService;
 use super::taken_in::TakenIn;
 use super::takeover::{Restart, Started};
+use super::tls::Tls;
 use super::transports::Transports;
 use super::turns::Turns;
 use super::updates::Updates;
@@ -176,6 +177,7 @@ async fn serve(
     let settings = Arc::new(settings);
     let SecretBundle { link, .. } = &secrets;
     let link_key = SecretKey::from_seed(&link.seed());
+    let account_key = SecretKey::from_seed(&link.seed());
     let owners = Arc::new(server_config_for_owners(&link_key));
     let nonces = http::acme::Nonces::new(config.id, link, &genesis.links);
     #[cfg(debug_assertions)]
@@ -208,8 +210,11 @@ async fn serve(
     let listeners = listeners?;
     // Readers are answered as soon as there is something to answer with.
     let udp = dns::udp::UdpServer::serve(listeners.udp, &dns)?;
-    let transports = Transports::start(config, listeners.streams, &dns)?;
-    let others = transports.https()?;
+    let cluster = Cluster::load(&cluster_file(home)).ok().filter(|cluster| cluster.network == network);
+    let fingerprint = cluster.as_ref().map(Cluster::fingerprint);
+    let tls = Arc::new(Tls::load(home, file, &genesis, cluster.as_ref()));
+    let transports = Transports::start(config, listeners.streams, &dns, Arc::clone(&tls.certificates))?;
+    let others = Some(transports.https()?);
     let rates = |limit, rate| http::Rates::new(rate, config.http.exempt.clone()).counted_as(limit);
     let acme_requests = Arc::new(rates(Limit::AcmeRequestRate, NonZeroU32::new(ACME_RATE)).with_burst(ACME_BURST_S));
     // The API says how far the replica is until it opens.
@@ -226,7 +231,7 @@ async fn serve(
         };
         served.spawn(http::serve_on(listeners.http.listen()?, router, http::Tls { owners, others }, entry));
     }
-    tracing::info!(replica = %config.id, %network, dns = %listen.dns, "starting");
+    tracing::info!(replica = %config.id, cluster = fingerprint.as_deref(), dns = %listen.dns, "starting");
     let manager = ServiceManager::of_environment();
     let telling = manager.clone().map(|manager| manager.while_starting(Arc::clone(&jobs)));
     let starting = start(Arc::clone(&restart), store, Arc::clone(&view));
@@ -290,7 +295,6 @@ async fn serve(
 
     let notifying = secondaries::notify(&config.dns_secondaries, &listen.dns, &dns, &readers);
     let following = primaries::follow(&config.primaries, &genesis, &dns.settings, &inputs, &jobs)?;
-    let fingerprint = Cluster::load(&cluster_file(home)).ok().map(|cluster| cluster.fingerprint());
     let api = Api {
         me: config.id,
         network,
@@ -311,11 +315,11 @@ async fn serve(
         envelope_checks: Semaphore::new(MAX_ENVELOPE_CHECKS),
         envelopes: Mutex::default(),
         taken_in: TakenIn::default(),
-        credentials: Credentials::new(&genesis, transports.certificates.clone()),
+        credentials: Credentials::new(&genesis, Arc::clone(&tls)),
         latencies: Latencies::default(),
         time_stamps: Turns::new(Limit::TimestampQueue, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING),
         history_reads: Turns::new(Limit::HistoryQueue, MAX_HISTORY_READS, MAX_READS_WAITING),
-        live: Live::new(genesis.committee.clone(), genesis.created, config.listen.dns.to_string(), fingerprint),
+        live: Live::new(genesis.committee.clone(), genesis.created, config.listen.dns.to_string(), fingerprint.clone()),
     };
     let api = Arc::new(api);
     let (scrubs, stop_scrubbing) = mpsc::sync_channel::<()>(0);
@@ -343,7 +347,8 @@ async fn serve(
         .merge(http::time_stamps::router(Arc::clone(&api), rates(Limit::TimestampRate, config.http.submission_rate())))
         .merge(http::clients_file(std::fs::read_to_string(cluster_file(home)).ok()));
     opened.set(api.latencies.instrument(router)).expect("set once");
-    tracing::info!(replica = %config.id, %network, dns = %listen.dns, "running");
+    tracing::info!(replica = %config.id, cluster = fingerprint.as_deref(), dns = %listen.dns, "running");
+    let mut renewals = tls.renew(&api, account_key);
     drop(telling);
     let telling = manager.clone().map(|manager| manager.while_running(api, steps));
     let result = tokio::select! {
@@ -359,6 +364,7 @@ async fn serve(
         manager.stopping();
     }
     served.shutdown().await;
+    renewals.shutdown().await;
     // The core may have ended already.
     let _ = inputs.try_send(Input::Stop);
     drop(scrubs);

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use super::ceremony::{Deal, GENESIS_FILE, cluster_file, operator, ports, replica_home, root_share_file, write_trust};
 use super::clock;
 use super::join::Join;
+use super::tls::testbed::Https;
 use crate::config::{member, root_share};
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys, Plan};
@@ -23,8 +24,14 @@ use torrens_registry::directory::rules;
 
 /// As [`Deal::run`], with no process that sees all keys but the authorities', if there were a process for each.
 pub fn join_all(deal: Deal, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
+    join_all_with(deal, None, progress)
+}
+
+/// Like [`join_all`], with a testbed's TLS settings.
+#[doc(hidden)]
+pub fn join_all_with(deal: Deal, https: Option<&Https>, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<()> {
     deal.refuse_traces()?;
-    let Deal { directory, committee, zones, port_base, primes } = deal;
+    let Deal { directory, committee, mut zones, port_base, primes } = deal;
     let (mut members, mut keys) = (Vec::new(), Vec::new());
     for id in committee.ids() {
         let listen = ports(port_base, id)?;
@@ -39,6 +46,9 @@ pub fn join_all(deal: Deal, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<
         fs::create_dir_all(&home).with_context(|| format!("cannot create {}", home.display()))?;
         member::write(&home, &own, &members[id.index()])?;
         keys.push(Arc::new(own));
+    }
+    if let Some(https) = https {
+        https.publish(&mut zones, &members.iter().map(|card| card.link).collect::<Vec<_>>())?;
     }
     fs::create_dir_all(directory.join("keys"))?;
     fs::create_dir_all(directory.join("trust"))?;
@@ -66,8 +76,9 @@ pub fn join_all(deal: Deal, progress: &(dyn Fn(&str) + Sync)) -> anyhow::Result<
     });
     all_at_once(joining.collect(), progress)?;
 
-    // As operators do: no replica needs it.
     for id in plan.committee.ids() {
+        https.map_or(Ok(()), |https| https.configure(&replica_home(&directory, id)))?;
+        // No replica needs its root key share.
         fs::rename(replica_home(&directory, id).join(root_share::FILE), root_share_file(&directory, id))?;
     }
     let first = replica_home(&directory, ReplicaId(0));

@@ -13,36 +13,34 @@ use tokio::runtime::{Builder, Runtime};
 use super::cookie_secrets;
 use super::listeners::Streams;
 use crate::config::ReplicaConfig;
-use torrens_dns::certificates::{CertificateFiles, Certificates};
+use torrens_dns::certificates::Certificates;
 use torrens_dns::{Server, https, quic, stream, tls};
 
 /// Running transports; dropped, they end with all that they serve.
 pub struct Transports {
     /// There until this is dropped.
     runtime: Option<Runtime>,
-    /// For the replica's host name, if the operator has some.
-    pub certificates: Option<Arc<Certificates>>,
+    certificates: Arc<Certificates>,
 }
 
 impl Transports {
-    /// Serves as configured, on what was bound for it.
-    pub fn start(config: &ReplicaConfig, listeners: Streams, server: &Server) -> anyhow::Result<Self> {
+    /// Serves the bound sockets.
+    pub fn start(
+        config: &ReplicaConfig,
+        listeners: Streams,
+        server: &Server,
+        certificates: Arc<Certificates>,
+    ) -> anyhow::Result<Self> {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(config.dns_workers).thread_name("dns-streams").enable_all().build()?;
-        let files = config
-            .dns_encrypted
-            .as_ref()
-            .map(|encrypted| CertificateFiles { chain: encrypted.certificate.clone(), key: encrypted.key.clone() });
-        let certificates = files.map(|files| Arc::new(Certificates::new(files, tls::provider())));
         let transports = Self { runtime: Some(runtime), certificates };
         transports.spawn(config, listeners, server)?;
         Ok(transports)
     }
 
-    /// What makes HTTPS of the API's connections, if there are certificates for it.
-    pub fn https(&self) -> anyhow::Result<Option<Arc<ServerConfig>>> {
-        let config = self.certificates.as_ref().map(|certificates| tls::server_config(certificates, &[b"http/1.1"]));
-        Ok(config.transpose()?.map(Arc::new))
+    /// The TLS configuration for API clients that expect an X.509 certificate.
+    pub fn https(&self) -> anyhow::Result<Arc<ServerConfig>> {
+        Ok(Arc::new(tls::server_config(&self.certificates, &[b"http/1.1"])?))
     }
 
     fn spawn(&self, config: &ReplicaConfig, listeners: Streams, server: &Server) -> anyhow::Result<()> {
@@ -52,7 +50,7 @@ impl Transports {
         if let Some(file) = &config.dns_cookie_secrets {
             runtime.spawn(cookie_secrets::watch(file.clone(), Arc::clone(&server.settings)));
         }
-        let Some(certificates) = self.certificates.clone() else { return Ok(()) };
+        let certificates = Arc::clone(&self.certificates);
         if let Some(listener) = listeners.tls {
             let acceptor = tls::acceptor(&certificates, &[tls::PROTOCOL])?;
             runtime.spawn(tls::serve_tls_on(listener.listen()?, acceptor, server.clone()));

@@ -1,0 +1,306 @@
+//! Orders and renews a replica's certificates.
+//!
+//! The replica signs an ACME finalization (RFC 8555 §7.4) with its link key and submits it to itself. Every replica
+//! checks that request and the owner's consent as it would for any ACME client. The link key also signs TLS 1.3
+//! handshakes and a 32-byte digest on the member's card; neither can be mistaken for a JWS signing input.
+//!
+//! Until a certificate is due, the task only reads the published state: it writes nothing and starts no round.
+
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use data_encoding::BASE64URL_NOPAD;
+use rand_core::{OsRng, RngCore};
+use serde_json::json;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep};
+use zeroize::Zeroizing;
+
+use super::x509::Key;
+use super::{Credential, Slot, Tls};
+use crate::http::Backend;
+use crate::limits::{ORDER_VALIDITY_MS, TLS_CHECK_INTERVAL, TLS_FIRST_RETRY, TLS_LAST_RETRY, TLS_SLOW_ORDER};
+use crate::node::api::Api;
+use crate::node::clock;
+use torrens_ceremony::hosts;
+use torrens_client::files::file;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::machine::{Snapshot, judge_account};
+use torrens_registry::ca::Uses;
+use torrens_registry::ca::acme::{Account, Finalization, Order, SignedRequest};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_ONE_SIDED_CERTIFICATES;
+use torrens_zone::name::Name;
+
+impl Tls {
+    /// Keeps the certificates current until the returned tasks are dropped.
+    pub fn renew(self: &Arc<Self>, api: &Arc<Api>, link: SecretKey) -> JoinSet<()> {
+        let (account, link) = (hosts::account(&link.public()), Arc::new(link));
+        let renewal = |(index, slot): (usize, &Slot)| Renewal {
+            tls: Arc::clone(self),
+            api: Arc::clone(api),
+            link: Arc::clone(&link),
+            account: account.clone(),
+            index,
+            slot: slot.clone(),
+            pending: None,
+            unsaved: None,
+            failure: None,
+            backoff: Backoff::default(),
+        };
+        self.slots().iter().enumerate().map(renewal).map(Renewal::run).collect()
+    }
+}
+
+/// The task that maintains one [`Slot`].
+struct Renewal {
+    tls: Arc<Tls>,
+    api: Arc<Api>,
+    link: Arc<SecretKey>,
+    account: Account,
+    index: usize,
+    slot: Slot,
+    pending: Option<Pending>,
+    /// The key and chain in use, until they are on the disk.
+    unsaved: Option<Zeroizing<String>>,
+    /// Why the last attempt failed.
+    failure: Option<String>,
+    backoff: Backoff,
+}
+
+impl Renewal {
+    async fn run(mut self) {
+        loop {
+            // A replica that is not ready may have an incomplete state, and cannot propose.
+            if self.api.ready().is_ok() {
+                self.step().await;
+            }
+            sleep(TLS_CHECK_INTERVAL).await;
+        }
+    }
+
+    async fn step(&mut self) {
+        let snapshot = self.api.snapshot();
+        let now = snapshot.progress.agreed_time.max(clock::now());
+        let (names, unauthorized) = self.authorized_names(&snapshot, now);
+        if let Err(error) = self.follow_order(&snapshot, &names, now) {
+            self.failure = Some(format!("{error:#}"));
+        }
+        let current = self.slot.credential.as_ref();
+        let revoked = current.and_then(|it| it.serial).is_some_and(|it| snapshot.revocations.get(&it).is_some());
+        let reason = reason_to_order(current, &names, revoked, now);
+        if revoked && names.is_empty() {
+            self.slot.credential = None;
+        }
+        let rules = snapshot.rules.in_force();
+        drop(snapshot);
+
+        self.slot.authorized = !names.is_empty();
+        if reason.is_none() && self.unsaved.is_none() {
+            (self.failure, self.backoff) = (None, Backoff::default());
+        } else if self.backoff.try_now(Instant::now()) {
+            let saved = self.save().await;
+            let ordered = match reason {
+                Some(reason) => self.order(names, reason, rules, now).await,
+                None => Ok(()),
+            };
+            if let Err(error) = ordered.and(saved) {
+                self.failure = Some(format!("{error:#}"));
+            }
+        }
+        let problem = self.failure.clone().or(unauthorized);
+        let is_new = problem != self.slot.problem;
+        self.slot.problem = problem;
+        self.tls.update(self.index, self.slot.clone());
+        if let Some(problem) = self.slot.problem.as_ref().filter(|_| is_new) {
+            self.tls.log_problem(problem);
+        }
+    }
+
+    /// The names that the replica may order, and why it may not order the first of the others.
+    fn authorized_names(&self, snapshot: &Snapshot, now: Timestamp) -> (Vec<Name>, Option<String>) {
+        let (mut names, mut problem) = (Vec::new(), None);
+        for name in &self.slot.names {
+            let state = (&snapshot.directory, &snapshot.authorizations);
+            let judged = judge_account(state, &self.account, std::slice::from_ref(name), (now, now));
+            let host = name.to_host();
+            let why = match judged.map_or_else(Some, |(_, mut refusals)| refusals.next()) {
+                None => {
+                    names.push(name.clone());
+                    continue;
+                }
+                Some(Refusal::AccountNotAllowed { .. }) => format!(
+                    "the owner of {host} has not run `torrens network allow-https {host} --replica {} --key FILE`",
+                    self.api.me.0
+                ),
+                Some(Refusal::NoSuchTitle { .. }) => format!("{host} is not in a registered title"),
+                Some(refusal) => refusal.to_string(),
+            };
+            problem.get_or_insert(why);
+        }
+        (names, problem)
+    }
+
+    /// Installs the certificate of the pending order, or drops an order that can no longer yield the right one.
+    fn follow_order(&mut self, snapshot: &Snapshot, names: &[Name], now: Timestamp) -> anyhow::Result<()> {
+        let Some(pending) = self.pending.take() else { return Ok(()) };
+        let position = snapshot.certificates.of_order(&pending.order.digest());
+        if let Some(leaf) = position.and_then(|position| snapshot.certificates.issued(position)) {
+            let (credential, text) = pending.key.certified([leaf, &self.api.authority[..]])?;
+            let (expires, is_due) = (credential.lifetime.not_after, credential.is_due(now));
+            tracing::info!(names = %list(&credential.names), %expires, "obtained a TLS certificate");
+            (self.slot.credential, self.unsaved) = (Some(credential), Some(text));
+            // Keeping the backoff stops a loop of orders when the CA or the title is about to expire.
+            anyhow::ensure!(!is_due, "the new certificate is already due, because it expires at {expires}");
+            (self.failure, self.backoff) = (None, Backoff::default());
+            return Ok(());
+        }
+        let outcome = pending.submitted.and_then(|digest| snapshot.outcomes.get(&digest));
+        if let Some(refusal) = outcome.as_ref().and_then(|outcome| outcome.result.as_ref().err()) {
+            anyhow::bail!("the cluster refused the order: {refusal}");
+        }
+        let is_slow = pending.submitted.is_some() && pending.created.elapsed() > TLS_SLOW_ORDER;
+        if position.is_some() || now <= pending.order.until && pending.order.names == names {
+            self.pending = Some(pending);
+        }
+        anyhow::ensure!(!is_slow, "the cluster has not completed the order; it may lack a quorum");
+        Ok(())
+    }
+
+    /// Submits the pending order or a new one. Reusing the order means that retries during an outage yield one
+    /// certificate, not one each.
+    async fn order(&mut self, names: Vec<Name>, reason: &str, rules: u16, now: Timestamp) -> anyhow::Result<()> {
+        let pending = match self.pending.take() {
+            Some(pending) => pending,
+            None => {
+                tracing::info!(names = %list(&names), reason, "ordering a TLS certificate");
+                Pending::new(&self.link, names, rules, now)?
+            }
+        };
+        let pending = self.pending.insert(pending);
+        if self.api.snapshot().certificates.of_order(&pending.order.digest()).is_none() {
+            let submitted = self.api.submit(pending.request.clone()).await;
+            pending.submitted = Some(submitted.context("the order was not admitted")?);
+        }
+        Ok(())
+    }
+
+    async fn save(&mut self) -> anyhow::Result<()> {
+        let Some(text) = self.unsaved.clone() else { return Ok(()) };
+        let path = self.slot.path.clone();
+        spawn_blocking(move || write(&path, &text)).await?.context("the new certificate is in use but not stored")?;
+        self.unsaved = None;
+        Ok(())
+    }
+}
+
+/// The key and the chain share one file, so that a crash cannot leave a mismatched pair.
+fn write(path: &Path, text: &str) -> anyhow::Result<()> {
+    if let Some(directory) = path.parent() {
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+        created.with_context(|| format!("cannot create {}", directory.display()))?;
+    }
+    Ok(file::replace(path, text.as_bytes(), 0o600)?)
+}
+
+fn list(names: &[Name]) -> String {
+    names.iter().map(Name::to_host).collect::<Vec<_>>().join(",")
+}
+
+/// Why the replica needs a new certificate for the `names` that it may order, if it does.
+fn reason_to_order(
+    current: Option<&Credential>,
+    names: &[Name],
+    revoked: bool,
+    now: Timestamp,
+) -> Option<&'static str> {
+    match current {
+        _ if names.is_empty() => None,
+        None => Some("missing"),
+        Some(_) if revoked => Some("revoked"),
+        Some(current) if current.names != names => Some("names changed"),
+        Some(current) => current.is_due(now).then_some("due"),
+    }
+}
+
+/// An order for a new key.
+struct Pending {
+    key: Key,
+    order: Order,
+    /// The signed finalization.
+    request: Vec<u8>,
+    /// The request's digest, once it was admitted.
+    submitted: Option<Digest>,
+    created: Instant,
+}
+
+impl Pending {
+    fn new(link: &SecretKey, names: Vec<Name>, rules: u16, now: Timestamp) -> anyhow::Result<Self> {
+        let mut number = [0; 16];
+        OsRng.fill_bytes(&mut number);
+        let uses = (rules >= WITH_ONE_SIDED_CERTIFICATES).then_some(Uses::Servers);
+        let order = Order { names, until: now.later_by(ORDER_VALIDITY_MS / 1000), number, days: None, uses };
+        let key = Key::generate()?;
+        // Replicas read only the paths of these URLs.
+        let kid = format!("https://replica.invalid/acme/acct/{}", hosts::account(&link.public()).id());
+        let url = format!("https://replica.invalid/acme/order/{}/finalize", order.id());
+        let csr = BASE64URL_NOPAD.encode(&key.request(&order.names)?);
+        let [protected, payload] = [json!({ "alg": "EdDSA", "kid": kid, "url": url }), json!({ "csr": csr })]
+            .map(|part| BASE64URL_NOPAD.encode(part.to_string().as_bytes()));
+        let signature = BASE64URL_NOPAD.encode(&link.sign(format!("{protected}.{payload}").as_bytes()).to_bytes());
+        let jws = json!({ "protected": protected, "payload": payload, "signature": signature }).to_string();
+        let request = SignedRequest::from_json(jws.as_bytes()).context("cannot encode the order")?;
+        Ok(Self { key, order, request: Finalization::to_bytes(&request), submitted: None, created: Instant::now() })
+    }
+}
+
+/// Allows one attempt at once, and later ones at doubling intervals.
+#[derive(Default)]
+struct Backoff {
+    last: Option<(Instant, Duration)>,
+}
+
+impl Backoff {
+    /// Whether an attempt is allowed at `now`. If so, counts it.
+    fn try_now(&mut self, now: Instant) -> bool {
+        let delay = match self.last {
+            None => TLS_FIRST_RETRY,
+            Some((last, delay)) if now >= last + delay => (delay * 2).min(TLS_LAST_RETRY),
+            Some(_) => return false,
+        };
+        self.last = Some((now, delay));
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retries_slow_down_to_the_longest_interval() {
+        let (mut backoff, start) = (Backoff::default(), Instant::now());
+        let attempts: Vec<u64> = (0..7200).filter(|&at| backoff.try_now(start + Duration::from_secs(at))).collect();
+        let gaps: Vec<u64> = attempts.windows(2).map(|pair| pair[1] - pair[0]).collect();
+        assert_eq!((attempts[0], &gaps[..3]), (0, &[2, 4, 8][..]));
+        assert_eq!(gaps.iter().max(), Some(&TLS_LAST_RETRY.as_secs()));
+    }
+
+    #[test]
+    fn the_order_is_a_valid_finalization_by_the_replicas_account() {
+        let link = SecretKey::from_seed(&[7; 32]);
+        let names = ["a.ca.names.example.", "ca.names.example."].map(|name| Name::parse(name, None).unwrap());
+        for (rules, uses) in [(12, None), (14, Some(Uses::Servers))] {
+            let pending = Pending::new(&link, names.to_vec(), rules, Timestamp(1_800_000_000_000)).unwrap();
+            let read = Finalization::read(&pending.request).unwrap();
+            assert_eq!((read.account(), read.order()), (&hosts::account(&link.public()), &pending.order));
+            assert_eq!((read.public_key(), read.order().uses), (&pending.key.public_key_info().unwrap()[..], uses));
+        }
+    }
+}
