@@ -18,7 +18,9 @@ use indicatif::{HumanBytes, ProgressBar};
 #[doc(hidden)]
 pub use self::verify::{Keys, Verified, verify};
 use super::ceremony::GENESIS_FILE;
+use super::tls;
 use crate::config::{ReplicaConfig, ReplicaFile};
+use torrens_machine::genesis::Genesis;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_replica::recovery::stored_progress;
 use torrens_store::rocks::{PinnedDatabase, RocksStore};
@@ -27,7 +29,8 @@ use torrens_store::{Local, Read, Store};
 const SECRETS_FILE: &str = "secrets.key";
 
 /// Files that the configuration does not name. The root key share belongs offline and is left out.
-const FILES: [&str; 4] = [SECRETS_FILE, GENESIS_FILE, "cluster.toml", "trust"];
+const FILES: [&str; 7] =
+    [SECRETS_FILE, GENESIS_FILE, "card", "cluster.toml", "trust", tls::DIRECTORY, tls::localhost::FILE];
 
 /// Summary of a new backup.
 pub struct Backup {
@@ -74,7 +77,7 @@ fn copy_all(
     out: &Path,
     bar: &ProgressBar,
 ) -> anyhow::Result<Backup> {
-    let total = database.bytes();
+    let (total, config) = (database.bytes(), file.config.clone());
     let mut bytes = total + copy_config(home, file, out)?;
     for name in FILES.iter().filter(|name| home.join(name).exists()) {
         bytes += copy(&home.join(name), &out.join(name)).with_context(|| format!("cannot copy {name}"))?;
@@ -86,6 +89,8 @@ fn copy_all(
     // Opening the copy replays its logs and checks that no durable write is missing.
     let mut store = RocksStore::open_any(&out.join("data"))?;
     ensure_state(&store)?;
+    // Otherwise rotation could replace the last good copy of the keys.
+    verify::keys(home, &config, &Genesis::from_bytes(&store.genesis()?)?)?;
     let height = stored_progress(&store)?.height;
     // Peers sync only from the newest signed checkpoint.
     let checkpoint = store.local(Local::Checkpoint)?.and_then(|bytes| SignedHead::from_bytes(&bytes));
@@ -142,7 +147,10 @@ fn copy(from: &Path, to: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        bytes += copy(&entry.path(), &to.join(entry.file_name()))?;
+        // The replica is about to rename such a file.
+        if entry.path().extension().is_none_or(|extension| extension != "part") {
+            bytes += copy(&entry.path(), &to.join(entry.file_name()))?;
+        }
     }
     fs::File::open(to)?.sync_all()?;
     Ok(bytes)

@@ -75,12 +75,13 @@ pub fn verify(backup: &Path, bar: &ProgressBar) -> anyhow::Result<Verified> {
     Ok(Verified { progress: machine.progress(), titles: machine.directory().title_count(), has_checksums, keys })
 }
 
-fn keys(backup: &Path, config: &ReplicaConfig, genesis: &Genesis) -> anyhow::Result<Keys> {
-    if !backup.join(SECRETS_FILE).exists() {
+/// Checks `secrets.key` in a backup or in a replica's directory.
+pub(super) fn keys(directory: &Path, config: &ReplicaConfig, genesis: &Genesis) -> anyhow::Result<Keys> {
+    if !directory.join(SECRETS_FILE).exists() {
         return Ok(Keys::Absent);
     }
     let is_locked = Cell::new(false);
-    let secrets = SecretBundle::of_replica(backup, None, &|| {
+    let secrets = SecretBundle::of_replica(directory, None, &|| {
         is_locked.set(true);
         Err("no passphrase".into())
     });
