@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::net::{TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Mutex;
@@ -13,17 +13,22 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::limits::{JOB_LOG_INTERVAL, TESTBED_POLL};
+use torrens_ceremony::hosts::parse_host;
 use torrens_client::Cluster;
 use torrens_client::probe::Probe;
 use torrens_client::report::jobs::Job;
 use torrens_core::committee::{Committee, ReplicaId};
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::signing::policy::Policy;
 use torrens_replica::recovery::stored_progress;
 use torrens_server::config;
 use torrens_server::config::replica::Listen;
 use torrens_server::config::zone::Source;
 use torrens_server::node::ceremony::{Deal, Primes, cluster_file, ports, zone_file_stem};
 use torrens_server::node::clock::{self, ConfirmedDate};
-use torrens_server::node::together::join_all;
+use torrens_server::node::tls::localhost;
+use torrens_server::node::tls::testbed::Https;
+use torrens_server::node::together::join_all_with;
 use torrens_store::rocks::{is_in_use, open_rows};
 use torrens_zone::master::{Checked, ZoneFile, parse_zone};
 use torrens_zone::name::Name;
@@ -42,9 +47,10 @@ Examples:
   torrens testbed --dir demo-9 --structure config/classes-9.toml
   torrens testbed --dir demo-fresh --policy config/policy.toml
 
-Replica i listens on 127.0.0.1: DNS on port P + 20·i, the HTTP API and metrics 4 ports higher, and peers 5 higher.
-Pass DIR/cluster.toml to other commands with --cluster. DIR/trust has the files for clients: a copy of cluster.toml, the
-root certificate ca.pem, a trust anchor for each zone, and unbound.conf for a validating resolver.")]
+Replica i listens on 127.0.0.1: DNS on port P + 20·i, DoT and DoQ 1 port higher, DoH 2 higher, the API (HTTP and HTTPS) 4
+higher, and peers 5 higher. Pass DIR/cluster.toml to other commands with --cluster. DIR/trust has the files for clients: a
+copy of cluster.toml, a trust anchor for each zone, unbound.conf for a validating resolver, and ca.pem. That file has the
+cluster's root certificate and a second root that covers only localhost, 127.0.0.1 and ::1.")]
 pub struct TestbedArgs {
     /// Directory for keys and databases; created if missing
     #[arg(long, value_name = "DIR")]
@@ -64,6 +70,13 @@ pub struct TestbedArgs {
     /// DNS port of replica 0 [default: 5300]
     #[arg(long, value_name = "P")]
     port_base: Option<u16>,
+    /// Shared host name of the replicas, in one of the zones. Each replica gets a certificate from the cluster's CA for
+    /// NAME and replica-I.NAME [default: cluster.names.example without --zone, otherwise none]
+    #[arg(long, value_name = "NAME", value_parser = parse_host)]
+    domain: Option<Name>,
+    /// Do not set up HTTPS, encrypted DNS or host names for the replicas
+    #[arg(long, conflicts_with = "domain")]
+    no_https: bool,
     /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days
     #[arg(long, value_name = "YYYY-MM-DD")]
     confirm_date: Option<ConfirmedDate>,
@@ -83,6 +96,7 @@ pub struct TestbedArgs {
 
 const DEFAULT_REPLICAS: usize = 4;
 const DEFAULT_PORT_BASE: u16 = 5300;
+const DEFAULT_DOMAIN: &str = "cluster.names.example";
 const DEFAULT_ZONE: &str = include_str!("../../zones/names.example.zone");
 
 impl TestbedArgs {
@@ -97,6 +111,9 @@ impl TestbedArgs {
             self.compare(&cluster, &progress)?;
             self.check_clock(&cluster)?;
             progress.tell(&format!("resuming from {}", self.dir.display()));
+        }
+        if !self.no_https {
+            localhost::provide(&self.dir, &cluster, clock::now())?;
         }
         write_unbound(&self.dir, &cluster)?;
         fs::write(self.dir.join("trust/delv.conf"), cluster.delv_conf())?;
@@ -129,20 +146,42 @@ impl TestbedArgs {
         let port_base = self.port_base.unwrap_or(DEFAULT_PORT_BASE);
         // Before the keys are made, which takes a while.
         for id in committee.ids() {
-            check_free(&ports(port_base, id)?, "choose other ports with --port-base P")?;
+            check_free(&ports(port_base, id)?, !self.no_https, "choose other ports with --port-base P")?;
         }
         let policies = self.policy.as_deref().map(config::policy::read).transpose()?.unwrap_or_default();
         if self.policy.is_none() {
             progress.tell("registration needs no proof of work here, unlike in clusters from `torrens network plan`; use --policy to change this");
         }
         let zones = policies.assign(zones)?;
+        let https = self.https(&zones)?;
         let deal = Deal { directory: self.dir.clone(), committee, zones, port_base, primes: self.primes() };
         fs::create_dir_all(&self.dir).with_context(|| format!("cannot create {}", self.dir.display()))?;
         #[cfg(debug_assertions)]
         if self.fixture_primes && !self.together {
-            return deal.run(&|what| progress.tell(what));
+            return deal.run_with(https.as_ref(), &|what| progress.tell(what));
         }
-        join_all(deal, &|what| progress.tell(what))
+        join_all_with(deal, https.as_ref(), &|what| progress.tell(what))
+    }
+
+    /// Only the built-in zone gets records for the replicas without --domain.
+    fn https(&self, zones: &[(ZoneFile, Policy)]) -> anyhow::Result<Option<Https>> {
+        if self.no_https {
+            return Ok(None);
+        }
+        let use_default = self.zones.is_empty() && zones.iter().all(|(_, policy)| policy.source == ZoneSource::Titles);
+        let default = use_default.then(|| parse_host(DEFAULT_DOMAIN)).transpose()?;
+        Https::new(self.domain.clone().or(default), zones).map(Some).context("--domain")
+    }
+
+    /// The lines for standard output once all replicas are ready.
+    fn announcement(&self, cluster: &Cluster) -> String {
+        let api = &cluster.replicas[0].api;
+        let mut text = format!("ready\nopen http://{api}/\n");
+        if let Some((_, port)) = api.rsplit_once(':').filter(|_| !self.no_https) {
+            let roots = self.dir.join("trust/ca.pem");
+            text += &format!("ACME https://localhost:{port}/acme/directory\ntrust {}\n", roots.display());
+        }
+        text
     }
 
     /// A network stays as it was made: whoever asks for another one is told so.
@@ -180,6 +219,9 @@ impl TestbedArgs {
                 ));
             }
         }
+        if self.domain.is_some() {
+            progress.warn("--domain applies only to a new cluster: use `torrens network allow-https` to add names");
+        }
         if self.policy.is_some() {
             progress.warn(
                 "--policy applies only to a new cluster: use `torrens network propose` to change an existing policy",
@@ -214,9 +256,8 @@ impl TestbedArgs {
                         }
                         if ready {
                             progress.done();
-                            // In one write: who waits for the first line may not read the second.
-                            let text = format!("ready\nopen http://{}/\n", cluster.replicas[0].api);
-                            std::io::stdout().write_all(text.as_bytes())?;
+                            // One write, because a reader may close the pipe after the first line.
+                            std::io::stdout().write_all(self.announcement(cluster).as_bytes())?;
                             std::io::stdout().flush()?;
                         }
                     }
@@ -260,12 +301,13 @@ fn no_includes(name: &str) -> Result<String, String> {
     Err(format!("{name}: the built-in zone cannot include files"))
 }
 
-/// Whether a replica could listen at all its ports; `remedy` is what to do otherwise.
-fn check_free(listen: &Listen, remedy: &str) -> anyhow::Result<()> {
-    let udp = UdpSocket::bind(listen.dns).map(drop).map_err(|error| (listen.dns, error));
-    let tcp =
-        [listen.dns, listen.http, listen.peers].map(|at| TcpListener::bind(at).map(drop).map_err(|error| (at, error)));
-    let taken = [udp].into_iter().chain(tcp).find_map(Result::err);
+/// Checks that a replica can bind its ports, including those for encrypted DNS if `encrypted`.
+fn check_free(listen: &Listen, encrypted: bool, remedy: &str) -> anyhow::Result<()> {
+    let more: &[SocketAddr] = if encrypted { &Https::listeners(listen.dns) } else { &[] };
+    let udp = [&listen.dns].into_iter().chain(more.first()).map(|at| (at, UdpSocket::bind(at).err()));
+    let tcp = [&listen.dns, &listen.http, &listen.peers].into_iter().chain(more);
+    let tcp = tcp.map(|at| (at, TcpListener::bind(at).err()));
+    let taken = udp.chain(tcp).find_map(|(at, error)| Some((at, error?)));
     taken.map_or(Ok(()), |(at, error)| Err(anyhow!("cannot listen on {at} ({error}): {remedy}")))
 }
 
@@ -299,7 +341,7 @@ impl Replicas {
             } else {
                 let remedy =
                     "stop the process that uses the port, or create a new cluster with another --dir and --port-base";
-                check_free(&ports(cluster.replicas[0].dns.port(), id)?, remedy)?;
+                check_free(&ports(cluster.replicas[0].dns.port(), id)?, false, remedy)?;
                 State::Ours(start_replica(args, id, &home)?)
             };
             replicas.0.push((id, home, state));

@@ -17,6 +17,8 @@ use super::{eventually, tail};
 /// longest.
 const READY_WITHIN: Duration = Duration::from_secs(180);
 
+const NO_HTTPS: &str = "--no-https";
+
 pub fn torrens() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_torrens"));
     command.env("RUST_BACKTRACE", "1").env_remove("TORRENS_LOG");
@@ -34,17 +36,25 @@ pub struct Testbed {
     pub folder: TempDir,
     /// From start to `ready`, the last time.
     pub ready_after: Duration,
+    /// The lines that the testbed printed after `ready`.
+    pub announced: Vec<String>,
 }
 
 impl Testbed {
-    /// Started, and ready.
+    /// Starts a testbed whose replicas order no certificates, so that all operations and records are the test's own.
     pub fn start(options: &[&str]) -> Self {
+        Self::start_with_https(&[options, &[NO_HTTPS]].concat())
+    }
+
+    /// Starts a testbed with HTTPS and encrypted DNS, as users get by default.
+    pub fn start_with_https(options: &[&str]) -> Self {
         let mut bed = Self {
             process: None,
             options: options.iter().map(|option| option.to_string()).collect(),
             ports: Ports::take(),
             folder: tempfile::tempdir().expect("a temporary folder"),
             ready_after: Duration::ZERO,
+            announced: Vec::new(),
         };
         bed.start_again();
         bed
@@ -69,6 +79,8 @@ impl Testbed {
             Err(_) => panic!("the testbed is not ready: {}", tail(&self.log())),
         }
         self.ready_after = started.elapsed();
+        let count = if self.options.iter().any(|option| option == NO_HTTPS) { 1 } else { 3 };
+        self.announced = (0..count).map(|_| said.recv_timeout(READY_WITHIN).expect("an announcement")).collect();
     }
 
     /// Asks the testbed to stop; none of its replicas is left.
