@@ -1,6 +1,7 @@
 //! `torrens network`: plan a network of several operators, read its plan, and join it; change the rules that it keeps
 //! to.
 
+mod https;
 mod terms;
 
 use std::fmt::Write;
@@ -52,6 +53,8 @@ pub enum Command {
     Propose(terms::ProposeArgs),
     /// Submit a policy change that the operators approved
     Change(terms::ChangeArgs),
+    /// Authorize replicas to obtain TLS certificates for their host names
+    AllowHttps(https::Args),
 }
 
 #[derive(Debug, clap::Args)]
@@ -188,6 +191,7 @@ impl Command {
             Self::Upgrade(args) => args.run().await,
             Self::Propose(args) => args.run().await,
             Self::Change(args) => args.run().await,
+            Self::AllowHttps(args) => args.run().await,
         }
     }
 }
@@ -226,7 +230,7 @@ impl PlanArgs {
             member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
             zone: zones,
         };
-        let (plan, text) = written.build().map_err(|error| self.locate(error))?;
+        let (plan, text) = written.build().and_then(https::authorize_members).map_err(|error| self.locate(error))?;
         let mut rollback = Rollback::default();
         if let Some(key) = new_key {
             let path = self.out.with_extension("registry.key");
@@ -421,6 +425,7 @@ fn report(plan: &Plan, notes: &str) -> Report {
         plan.zones.iter().map(zone).collect::<String>(),
         plan.registry,
     );
+    text += &https::summary(plan);
     if !notes.is_empty() {
         let _ = write!(text, "\n{notes}");
     }

@@ -24,7 +24,7 @@ impl Network {
     pub fn start(torrens: &Path, replicas: usize, port_base: u16) -> anyhow::Result<Self> {
         let folder = std::env::temp_dir().join(format!("torrens-bench-{}", std::process::id()));
         let mut command = Command::new(torrens);
-        command.arg("testbed").arg("--dir").arg(&folder);
+        command.arg("testbed").arg("--no-https").arg("--dir").arg(&folder);
         command.arg("--replicas").arg(replicas.to_string()).arg("--port-base").arg(port_base.to_string());
         #[cfg(debug_assertions)]
         command.arg("--fixture-primes");
