@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::cluster::{CLUSTER_FILE, absolute_name, file_or_default};
 use super::ds;
 use super::operation::local_time;
-use super::output::{Exit, Failure, Report, date, table};
+use super::output::{Exit, Failure, Report, table};
 use super::status::checks;
 use torrens_client::check::{Finding, Server, Verdict, replicas};
 use torrens_client::health::{Check, Level};
@@ -25,8 +25,16 @@ Examples:
   torrens check names.example. --trust cluster.toml --server 192.0.2.1:53
 
 Queries every replica for the zone's SOA, DNSKEY and heartbeat records and for its latest signed state root. Also checks
-the CA chain, the CRLs and the TSA certificate. Everything is validated against the cluster file and the local clock.
-Use --server to compare secondaries with the replicas.
+the CA chain, the CRLs and the TSA certificate. Everything is validated against the cluster file and the local clock,
+except the state of each replica's TLS certificate, which the replica reports. Use --server to compare secondaries with
+the replicas.
+
+Columns:
+  serial           SOA serial that the server serves
+  heartbeat age    time since the cluster signed the heartbeat record that the server serves
+  RRSIG left       time until the first of the checked signatures expires
+  signed height    commits covered by the replica's latest signed state root
+  claimed height   commits that the replica says it has executed; unverified
 
 Verdicts and exit codes (the worst verdict counts):
   0 healthy      serves the latest version with valid signatures and a current heartbeat
@@ -82,11 +90,11 @@ fn exit(verdict: Verdict) -> Exit {
 
 fn text(findings: &[Finding], now: Timestamp) -> String {
     let header =
-        ["server", "verdict", "serial", "heartbeat", "age", "height", "expires in", "state root", "reported", "reason"];
+        ["server", "verdict", "serial", "heartbeat age", "RRSIG left", "signed height", "claimed height", "reason"];
     table(header, findings.iter().map(|finding| row(finding, now)))
 }
 
-fn row(finding: &Finding, now: Timestamp) -> [String; 10] {
+fn row(finding: &Finding, now: Timestamp) -> [String; 8] {
     let Finding { server, verdict, why, shown, word, head } = finding;
     let dash = || "-".to_owned();
     let beat = shown.and_then(|shown| shown.heartbeat);
@@ -94,14 +102,22 @@ fn row(finding: &Finding, now: Timestamp) -> [String; 10] {
         server.label.clone(),
         verdict.as_str().to_owned(),
         shown.map_or_else(dash, |shown| shown.serial.to_string()),
-        beat.map_or_else(dash, |beat| date(beat.time)),
-        beat.map_or_else(dash, |beat| format!("{} s", age(beat.time, now))),
-        beat.map_or_else(dash, |beat| beat.height.to_string()),
-        shown.map_or_else(dash, |shown| format!("{} s", left(shown.expiration, now))),
-        head.map_or_else(dash, |signed| format!("height {}", signed.head.height)),
-        word.map_or_else(dash, |word| format!("height {}", word.height)),
+        beat.map_or_else(dash, |beat| span(age(beat.time, now))),
+        shown.map_or_else(dash, |shown| u64::try_from(left(shown.expiration, now)).map_or("expired".into(), span)),
+        head.map_or_else(dash, |signed| signed.head.height.to_string()),
+        word.map_or_else(dash, |word| word.height.to_string()),
         why.clone(),
     ]
+}
+
+/// A duration, rounded down to a unit that is easy to read.
+fn span(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds / 60),
+        7200..172_800 => format!("{} h", seconds / 3600),
+        _ => format!("{} days", seconds / 86_400),
+    }
 }
 
 fn age(time: Timestamp, now: Timestamp) -> u64 {
