@@ -45,8 +45,8 @@ pub enum Absence {
     )]
     Waiting(u64),
     #[error(
-        "this replica's first block since it rejoined is not ordered yet. Do not stop or restart another replica \
-         until it is"
+        "this replica has caught up and is rejoining consensus, which is complete when the cluster commits one of its \
+         new blocks. Do not stop or restart another replica until then"
     )]
     Returning,
 }
