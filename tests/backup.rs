@@ -37,6 +37,25 @@ fn a_replica_comes_back_from_a_backup_that_was_made_while_it_ran() {
 }
 
 #[test]
+fn a_backup_has_the_card_and_tls_keys_and_refuses_damaged_secrets() {
+    let bed = Testbed::start_with_https(&["--together"]);
+    let (home, certificate) = (bed.path("replica-1"), "tls/cluster.names.example.pem");
+    eventually("a stored certificate", || fs::metadata(home.join(certificate)).map_err(|error| error.to_string()));
+    let backup = |out: &str| Run::of(torrens().args(["backup", "--dir"]).arg(&home).args(["--out", &bed.file(out)]));
+    backup("good").ok();
+    for name in ["card", "localhost.pem", certificate] {
+        assert_eq!(fs::read(bed.file(&format!("good/{name}"))).unwrap(), fs::read(home.join(name)).unwrap(), "{name}");
+    }
+    Run::of(torrens().args(["backup", "--verify", &bed.file("good")])).ok();
+
+    let secrets = bed.text("replica-1/secrets.key");
+    let lines = secrets.lines().enumerate().filter(|(number, _)| *number != 2);
+    fs::write(home.join("secrets.key"), lines.map(|(_, line)| format!("{line}\n")).collect::<String>()).unwrap();
+    backup("bad").wrong("replica-1/secrets.key: damaged");
+    assert!(!fs::exists(bed.file("bad")).unwrap());
+}
+
+#[test]
 fn a_backup_keeps_every_address_of_a_listen_list() {
     let bed = Testbed::start(&[]);
     bed.key("alice");

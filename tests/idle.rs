@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::support::eventually;
 use crate::support::process::Run;
 use crate::support::testbed::Testbed;
+use crate::watching::expect_metric;
 use torrens::limits::SCRUB_PAUSE;
 
 /// Several times as long as any timer of links, retries, flushes and the database, and longer than the scrubber pauses.
@@ -43,7 +44,9 @@ fn stand_still(bed: &Testbed, duration: Duration) -> Result<(), String> {
 
 #[test]
 fn idle_replicas_make_no_rounds_and_write_nothing() {
-    let bed = Testbed::start(&[]);
+    let bed = Testbed::start_with_https(&[]);
+    expect_metric(&bed, "torrens_certificates_issued", |count| count == 4);
+    expect_metric(&bed, r#"torrens_crl_next_update_seconds{issuer="issuing"}"#, |time| time > 0);
     bed.key("alice");
     bed.run("title register alice.names.example. --key alice.key").ok();
     // When the scrubber first reads a new file, the file system notes the time (`relatime`): once for each file, and
