@@ -27,6 +27,7 @@ mod encrypted;
 mod first_light;
 mod freshness;
 mod hardware;
+mod https;
 mod idle;
 mod input_files;
 mod layers;
