@@ -274,6 +274,16 @@ tests:
         exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
   - interval: 1m
     input_series:
+      - series: 'torrens_tls_renewal_failing{job="torrens", instance="bad"}'
+        values: "1x60"
+      - series: 'torrens_tls_renewal_failing{job="torrens", instance="good"}'
+        values: "1x10 0x50"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensTlsRenewalFailing"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - series: 'torrens_primary_up{job="torrens", instance="bad", zone="example."}'
         values: "0x60"
       - series: 'torrens_primary_up{job="torrens", instance="good", zone="example."}'

@@ -141,14 +141,21 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
-          description: "Renew the certificate. The replica reloads it without a restart."
+          description: "Follow TorrensTlsRenewalFailing, or renew the certificate that replica.toml names."
       - alert: TorrensTlsCertificateMissing
         expr: torrens_tls_certificate_loaded == 0
         for: 10m
         labels: { severity: page }
         annotations:
           summary: "Replica {{ $labels.instance }} has no usable TLS certificate"
-          description: "Correct the file that the log names. The replica reloads it without a restart."
+          description: "Follow TorrensTlsRenewalFailing, or correct the file that the log names."
+      - alert: TorrensTlsRenewalFailing
+        expr: torrens_tls_renewal_failing == 1
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Replica {{ $labels.instance }} cannot obtain or renew a TLS certificate"
+          description: "`torrens status` and the replica's log give the reason."
       - alert: TorrensPrimaryUnreachable
         expr: torrens_primary_up == 0
         for: 15m
