@@ -158,7 +158,7 @@ mutants! {
     FalseHeadsForFree,
     /// Whoever asks for old blocks gets them, however often.
     OldBlocksForFree,
-    /// Refused operations cost who carries them nothing: a liar fills each block with them.
+    /// Refusals are stored without a quota: a Byzantine proposer fills the replicas' memory with them.
     RefusedForFree,
     /// What a zone has no room for is proposed all the same, again and again: its carrier pays each time.
     RoomUnasked,
@@ -212,8 +212,8 @@ mutants! {
     // --- versions of zones ---
     /// A version takes all that waits: whoever asks for most signatures decides how long everybody waits.
     VersionTakesAll,
-    /// All large operations of a block are executed, however many: whoever carries them decides how long a commit
-    /// takes.
+    /// No operation is deferred for its cost, or up to protocol version 14 for its size: a Byzantine proposer decides
+    /// how long a commit takes.
     LargeForFree,
     /// A version takes the smallest changes only: large ones wait as long as there are others.
     OldestPassedOver,

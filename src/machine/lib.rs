@@ -11,8 +11,12 @@ pub mod account_keys;
 mod admitted;
 pub mod authorities;
 pub mod authorizations;
+#[doc(hidden)]
+pub mod budget;
 mod carriers;
 pub mod certificates;
+#[doc(hidden)]
+pub mod cost;
 #[cfg(any(test, debug_assertions))]
 #[doc(hidden)]
 pub mod fixture;
@@ -24,6 +28,7 @@ pub mod limits;
 pub mod machine;
 pub mod payload;
 pub mod primary;
+mod pruning;
 pub mod revocations;
 pub mod rsa;
 pub mod sealed;

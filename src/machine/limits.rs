@@ -110,13 +110,11 @@ pub const MAX_CHECKED_ENVELOPES: usize = 64;
 pub const VAIN_OPERATION_MS: u64 = 250;
 /// How far ahead it may be with that: a block full of refused operations.
 pub const MAX_VAIN_MS: u64 = MAX_OPERATIONS_PER_BLOCK as u64 * VAIN_OPERATION_MS;
-/// Operations in one block of a replica beyond that which are looked at: a fifth of a millisecond in each round. Owners
-/// whose operations it carries are served more slowly, not given up.
+/// Up to protocol version 14: operations examined per block of a proposer that has exhausted its quota of refusals.
 pub const MAX_DOUBTFUL_OPERATIONS: usize = 4;
 /// Refused operations that an envelope in vain costs as much as: six milliseconds, and two outcomes.
 pub const COST_OF_VAIN_ENVELOPE: u64 = 32;
-/// Milliseconds of agreed time for which nothing sealed is taken of who carried an envelope that is none: correct
-/// replicas look at each before, and one among others costs everybody a check of all.
+/// In protocol version 14: how long an invalid ciphertext suspends its proposer's sealed operations.
 pub const FALSE_ENVELOPE_MS: u64 = 60_000;
 /// Commits between the one that executes an operation and one that carries it again, at most, if its carrier did not
 /// know of the first: several proposals after [`REPROPOSE_ROUNDS`].
@@ -125,6 +123,37 @@ pub const SAME_TIME_COMMITS: u64 = 256;
 pub const MAX_CREDITED: usize = 8 * MAX_OPERATIONS_PER_BLOCK;
 /// Bytes of a stored certificate with its to-be-signed part.
 pub const MAX_CERTIFICATE_ROW: usize = 16 * 1024;
+
+// --- Execution budget ---
+
+/// Debt from which a proposer's operations are deferred, in microseconds at the prices of `cost`. It bounds a burst.
+pub const BUDGET_LIMIT_US: u64 = 256_000;
+/// Debt that a correct proposer plans for: about 350 updates in flight. The rest is a margin for low estimates.
+pub const BUDGET_TARGET_US: u64 = 160_000;
+/// Debt that proposers may have in common before it is cancelled for all.
+pub const BUDGET_SLACK_US: u64 = 16_000;
+/// Debt that each round repays: about half of what an empty round costs a replica.
+pub const BUDGET_PER_ROUND_US: u64 = 400;
+/// Debt that a millisecond of consensus time repays if rounds are slow, divided among all proposers.
+pub const BUDGET_PER_MS_US: u64 = 250;
+/// Debt that each round repays for the only active proposer. It bounds how much slower the rounds are for a new client.
+pub const BUDGET_ALONE_PER_ROUND_US: u64 = 16_000;
+/// A proposer is active until both have passed since its last operation. They span a sequential client's pauses.
+pub const BUDGET_ACTIVE_ROUNDS: u64 = 32;
+pub const BUDGET_ACTIVE_MS: u64 = 500;
+/// Rounds after a deferral in which the proposer may still have successors of that operation in flight.
+pub const BUDGET_DEFERRAL_ROUNDS: u64 = 64;
+
+// --- Outcomes ---
+
+/// The latest record changes whose outcomes are never pruned: about 8 MB of memory.
+pub const CHANGE_OUTCOMES_KEPT: usize = 16_384;
+/// Age before which no outcome is pruned: twice a client's default timeout.
+pub const MIN_CHANGE_OUTCOME_MS: u64 = 60_000;
+/// Time between two prunings under steady load.
+pub const PRUNING_INTERVAL_MS: u64 = 1000;
+/// Outcomes after which a commit stops pruning: a few milliseconds of work.
+pub const MAX_OUTCOMES_PRUNED: usize = 1024;
 
 // --- Signing ---
 

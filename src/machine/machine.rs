@@ -10,7 +10,7 @@
 //! 3. Each block's payload is processed in commit order: nonce commitments, signature shares, sealed operations, then
 //!    operations. A share that completes a signature makes the signature final. An operation is decided and applied
 //!    once, at its first occurrence. One that grows a zone takes effect only if its proposer has quota left
-//!    ([`super::growth`]), and a proposer of many refused operations is throttled ([`super::carriers`]).
+//!    ([`super::growth`]), and operations beyond their proposer's budget are deferred ([`super::budget`]).
 //! 4. Zone versions from primaries take effect if they have enough votes and all their parts ([`super::primary`]).
 //! 5. Zone versions whose signatures are all final get their ZONEMD, if they need one, or are published atomically.
 //!    Scheduled policy changes take effect. Zones with pending changes, due renewals or a due heartbeat start their
@@ -30,6 +30,7 @@ mod deactivating;
 mod expiring;
 mod explaining;
 mod issuing;
+mod metering;
 mod operations;
 mod orders;
 mod requests;
@@ -45,13 +46,15 @@ use std::sync::Arc;
 use super::account_keys::AccountKeys;
 use super::admitted::Admitted;
 use super::authorizations::Authorizations;
-use super::carriers::{CARRIERS_ROW, Carriers};
+use super::budget::{BUDGET_ROW, Budget};
+use super::carriers::{CARRIERS_ROW, Carriers, legacy};
 use super::certificates::Certificates;
 use super::genesis::{Genesis, GenesisZone};
 use super::growth::Growth;
 use super::inceptions::Inceptions;
 use super::payload::Payload;
 use super::primary::{Ballot, Candidate, Part, Taken, Vote};
+use super::pruning::Pruning;
 use super::revocations::Revocations;
 use super::rsa::AuthorityKey;
 use super::sealed::Sealed;
@@ -72,9 +75,7 @@ use torrens_registry::ca;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::delays::{AllDelays, DELAYS_ROW};
 use torrens_registry::directory::primary::ZoneSource;
-use torrens_registry::directory::rules::{
-    self, RULES_ROW, Rules, WITH_BEACONS, WITH_FALSE_ENVELOPES_HELD_AGAINST, WITH_QUOTAS,
-};
+use torrens_registry::directory::rules::{self, RULES_ROW, Rules, WITH_BEACONS, WITH_QUOTAS};
 use torrens_registry::directory::state::ZONES_ROW;
 use torrens_registry::directory::terms::{AllTerms, TERMS_ROW};
 use torrens_registry::protocol::envelope::digest_of_bytes;
@@ -124,6 +125,10 @@ pub struct Machine {
     sealed: Sealed,
     backlog: Backlog,
     carriers: Carriers,
+    budget: Budget,
+    /// A running count of the names that operations changed. Only its differences matter, so it is not stored.
+    changed_names: usize,
+    pruning: Pruning,
     admitted: Admitted,
     /// Which operations were of use in whose blocks lately. For this replica's allowances: no state.
     credited: BTreeSet<(Digest, ReplicaId)>,
@@ -248,6 +253,9 @@ impl Machine {
             sealed: Sealed::new(genesis.sealing.clone()),
             backlog: Backlog::default(),
             carriers: Carriers::default(),
+            budget: Budget::default(),
+            changed_names: 0,
+            pruning: Pruning::default(),
             admitted: Admitted::default(),
             credited: BTreeSet::new(),
         })
@@ -308,6 +316,8 @@ impl Machine {
             .ok_or_else(|| missing("sealed operations"))?;
         machine.backlog = Backlog::load(&table(Table::Backlog)).ok_or_else(|| missing("pending commits"))?;
         machine.carriers = Carriers::load(meta.get(CARRIERS_ROW)).ok_or_else(|| missing("carriers"))?;
+        machine.budget = Budget::load(meta.get(BUDGET_ROW)).ok_or_else(|| missing("execution budgets"))?;
+        machine.pruning = Pruning::load(&meta).ok_or_else(|| missing("pruned outcomes"))?;
         let (versions, differences) = (table(Table::Version), table(Table::Difference));
         for (apex, zone) in &mut machine.zones {
             let published = zones.remove(apex).ok_or_else(|| missing("published zone"))?;
@@ -446,6 +456,7 @@ impl Machine {
     /// The next commit of the order. Executes it and those that waited, as far as nothing sealed stands before them.
     pub fn execute(&mut self, commit: &Commit) -> Executed {
         let mut executed = Executed::default();
+        self.meter_commit(commit);
         let held = self.take_in(commit, &mut executed);
         let is_first = self.backlog.is_empty() || planted(Mutant::SealedNotAwaited);
         if is_first && held.tickets().next().is_none() {
@@ -476,7 +487,7 @@ impl Machine {
                     }
                     executed.faults.extend(self.sealed.on_openings(author, openings));
                     // Others may have been given what is left out: they are not to wait for this author.
-                    let taken = self.sealed_taken_of(author, commit.agreed_time).min(sealed.len());
+                    let taken = self.meter_sealed(author, &sealed, commit.agreed_time);
                     let left = sealed.drain(taken..).map(|envelope| digest_of_bytes(&envelope));
                     executed.passed_over.extend(left);
                     counts.push(sealed.len());
@@ -488,8 +499,8 @@ impl Machine {
             }
         }
         let (tickets, misbehaviour) = self.sealed.on_envelopes(envelopes, |envelope| self.outcomes.knows(envelope));
-        if self.rules.in_force() >= WITH_FALSE_ENVELOPES_HELD_AGAINST {
-            misbehaviour.iter().for_each(|(author, _)| self.carriers.was_false(*author, commit.agreed_time));
+        for (author, _) in &misbehaviour {
+            legacy::on_invalid_ciphertext(&mut self.carriers, *author, commit.agreed_time, self.rules.in_force());
         }
         executed.faults.extend(misbehaviour);
         let mut tickets = tickets.into_iter();
@@ -498,15 +509,6 @@ impl Machine {
         }
         let Commit { height, round, agreed_time, coin, alive, .. } = *commit;
         Held { height, round, agreed_time, coin, alive, blocks }
-    }
-
-    /// How many envelopes are taken of one block of `author`, at most.
-    fn sealed_taken_of(&self, author: ReplicaId, now: Timestamp) -> usize {
-        match self.carriers.is_doubtful(author, now) {
-            _ if self.carriers.is_false(author, now) => 0,
-            true => usize::from(!self.sealed.waits_for(author)),
-            false => usize::MAX,
-        }
     }
 
     /// Executes a commit, now that the order has come to `last`.
@@ -529,6 +531,7 @@ impl Machine {
         executed.assignments.extend(step.assignments);
         self.note(step.events, executed);
         executed.rows.extend(self.outcomes.expire(agreed_time));
+        self.pruning.step(self.progress, &mut self.outcomes, &mut executed.rows);
         executed.rows.extend(self.certificates.expire(agreed_time));
         executed.rows.extend(self.authorizations.expire(agreed_time));
         executed.rows.extend(self.time_stamps.expire(agreed_time));
@@ -566,6 +569,7 @@ impl Machine {
             self.execute_sealed(ticket, author, moment, executed);
         }
         self.execute_operations(operations, author, moment, executed);
+        self.budget.level(&self.committee);
         self.count_votes(author, votes, parts, executed);
     }
 
@@ -680,6 +684,7 @@ impl Machine {
         executed.rows.extend(self.sealed.take_rows());
         executed.rows.extend(self.scheduler.take_rows());
         executed.rows.extend(self.carriers.take_row());
+        executed.rows.extend(self.budget().map(Budget::row));
         executed.rows.push(Row::put(Table::Meta, PROGRESS_ROW, codec::encode(&self.progress)));
     }
 }

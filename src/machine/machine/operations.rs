@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use super::{Executed, Machine, Moment, Request, since_rules};
-use crate::limits::{
-    COST_OF_VAIN_ENVELOPE, LARGE_OPERATION, MAX_CREDITED, MAX_DOUBTFUL_OPERATIONS, MAX_OPERATION, SAME_TIME_COMMITS,
-};
+use crate::carriers::legacy::{self, BlockLimits};
+use crate::limits::{MAX_CREDITED, SAME_TIME_COMMITS};
 use crate::sealed::Ticket;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_core::mutants::{Mutant, planted};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
 use torrens_registry::directory::apply::{Applied, Change};
@@ -38,6 +36,7 @@ impl Machine {
     ) {
         let (envelope, message) = self.sealed.take(ticket);
         executed.operations.push(envelope);
+        let meter = self.start_meter(executed);
         let now = self.progress.agreed_time;
         let rules = self.rules.in_force();
         let operation = operation_of(&message).ok_or(Refusal::NotAnOperation).and_then(|bytes| admit(bytes, rules));
@@ -47,14 +46,16 @@ impl Machine {
             }
             Err(refusal) => (Timestamp(0), Some(self.next_outcome(Err(refusal)))),
         };
-        if outcome.as_ref().is_some_and(|outcome| outcome.result.is_ok()) {
+        let is_accepted = outcome.as_ref().is_some_and(|outcome| outcome.result.is_ok());
+        if is_accepted {
             executed.carried(carrier).bytes_of_use += message.len();
         } else {
             executed.carried(carrier).in_vain += 1;
-            self.carriers.in_vain(carrier, COST_OF_VAIN_ENVELOPE, now);
+            self.carriers.in_vain(carrier, legacy::refusals_per_sealed(rules), now);
         }
-        // Of a doubtful carrier's, too: what was read is not read again.
+        // Stored even beyond the quota of refusals, so that no ciphertext is decrypted twice.
         self.outcomes.insert(envelope, valid_until, now, outcome, &mut executed.rows);
+        self.charge(carrier, operation_of(&message).unwrap_or_default(), is_accepted, meter, executed);
         executed.changed = true;
     }
 
@@ -66,8 +67,7 @@ impl Machine {
         moment: &Moment,
         executed: &mut Executed,
     ) {
-        let now = self.progress.agreed_time;
-        let (mut of_doubtful, mut of_large) = (0, 0);
+        let mut limits = BlockLimits::default();
         for bytes in operations {
             // Known by its bytes, before its signature is verified once more.
             let digest = SignedOperation::digest_of_bytes(&bytes);
@@ -80,22 +80,14 @@ impl Machine {
                 executed.operations.push(digest);
                 continue;
             }
-            // No correct replica proposes more at once, and whoever does would have everybody wait for it.
-            if bytes.len() >= LARGE_OPERATION && !planted(Mutant::LargeForFree) {
-                of_large += bytes.len();
-                if of_large > MAX_OPERATION {
-                    executed.passed_over.push(digest);
-                    continue;
-                }
+            if self.defers(author, bytes.len(), &mut limits) {
+                executed.passed_over.push(digest);
+                continue;
             }
-            if self.carriers.is_doubtful(author, now) {
-                of_doubtful += 1;
-                if of_doubtful > MAX_DOUBTFUL_OPERATIONS {
-                    executed.passed_over.push(digest);
-                    continue;
-                }
-            }
-            if self.execute_bytes(&bytes, digest, author, moment, executed) {
+            let meter = self.start_meter(executed);
+            let is_accepted = self.execute_bytes(&bytes, digest, author, moment, executed);
+            self.charge(author, &bytes, is_accepted, meter, executed);
+            if is_accepted {
                 self.credit(author, digest, bytes.len(), executed);
             } else {
                 executed.carried(author).in_vain += 1;
@@ -172,6 +164,10 @@ impl Machine {
             read.map(|(change, signer)| self.execute_terms(&change, (digest, signer), author, moment, executed))
         } else {
             match self.admitted.take(&digest).map_or_else(|| admit(bytes, rules), Ok) {
+                Ok(verified) if self.may_follow_deferred(author, verified.operation()) => {
+                    executed.passed_over.push(digest);
+                    return false;
+                }
                 Ok(verified) if self.has_room(author, &verified, now) => {
                     Some(self.execute_operation(&verified, author, moment, executed))
                 }
@@ -221,6 +217,10 @@ impl Machine {
         executed: &mut Executed,
     ) -> Option<Arc<Outcome>> {
         let (digest, valid_until) = (verified.digest(), verified.operation().valid_until);
+        if self.is_pruned(verified) {
+            executed.operations.push(digest);
+            return None;
+        }
         let others = if self.outcomes.knows(&digest) { 0 } else { verified.signers().len() as u64 - 1 };
         let outcome = self.execute_once((digest, valid_until), carrier, moment, executed, |machine, executed| {
             machine.judge(verified, carrier, &moment.coin, executed)
@@ -229,6 +229,12 @@ impl Machine {
             self.carriers.in_vain(carrier, others, self.progress.agreed_time);
         }
         outcome
+    }
+
+    /// Whether the operation is ignored because it may repeat one whose outcome was pruned.
+    #[doc(hidden)]
+    pub fn is_pruned(&self, verified: &VerifiedOperation) -> bool {
+        self.pruning.covers(verified.operation()) && !self.outcomes.knows(&verified.digest())
     }
 
     /// The same of anything that is known by its digest and valid until then.
@@ -295,6 +301,9 @@ impl Machine {
         if let Some((issuable, title)) = certificate {
             self.have_signed(issuable, title, executed);
         }
+        if self.is_metered() {
+            self.pruning.note(verified.digest(), verified.operation(), &self.directory);
+        }
         let title = applied.title.clone();
         Ok(Accepted { title, serial: self.gather(applied), certificate: has_certificate })
     }
@@ -313,6 +322,7 @@ impl Machine {
     /// Has what changed published. The serial of the first version that may show it.
     pub(super) fn gather(&mut self, applied: Applied) -> u32 {
         let position = self.progress.position + 1;
+        self.changed_names = self.changed_names.wrapping_add(applied.dirty.len());
         let zone = self.zones.get_mut(&applied.zone).expect("titles lie in zones of the genesis");
         zone.gather(&self.directory, &applied.title, position, applied.dirty)
     }

@@ -56,7 +56,7 @@ impl Machine {
         zones.map(of_zone).min().unwrap_or(now)
     }
 
-    /// Whether a replica that carried much in vain lately should look at what it proposes ([`crate::carriers`]).
+    /// Whether `carrier` has used half its quota of refusals, and should check what it proposes ([`crate::carriers`]).
     #[doc(hidden)]
     pub fn is_pressed(&self, carrier: ReplicaId, now: Timestamp) -> bool {
         self.carriers.is_pressed(carrier, now)

@@ -30,9 +30,9 @@
 //! | decrypt, verifying the combination instead of each share | 2.1 ms |
 //!
 //! The total is 6 ms per sealed operation on each replica, so
-//! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4. Full blocks from 4 replicas add 100 ms to a
-//! round on every replica, and one Byzantine replica can add 25 ms. Sealing is intended for registrations, not for
-//! every update. A ciphertext is validated only on admission or when it is ordered, and a replica that admitted it does
+//! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4, and the proposer pays for each from its budget
+//! before it is validated. Sealing is intended for registrations, not for every update.
+//! A ciphertext is validated only on admission or when it is ordered, and a replica that admitted it does
 //! not validate it again. Blocks that are never ordered cost nothing.
 //!
 //! Each proposer may have at most [`MAX_SEALED_WAITING`] open tickets and

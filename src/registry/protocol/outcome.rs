@@ -15,7 +15,8 @@
 //! operation has expired. If it contained no valid operation, the same bytes produce the same refusal.
 //!
 //! Refusals are free to provoke, and some are long. The last [`MAX_REFUSALS`] are stored in full for owners to read.
-//! For earlier ones only the digest is needed.
+//! For earlier ones only the digest is needed. Under load, the state machine also replaces the outcomes of old record
+//! changes with one sequence number per title (`torrens_machine::pruning`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -153,6 +154,16 @@ impl Outcomes {
             }
         }
         self.by_digest.insert(digest, known);
+    }
+
+    /// Removes an accepted operation early, and returns its title and expiry. The caller must prevent replays until then.
+    #[doc(hidden)]
+    pub fn remove_accepted(&mut self, digest: &Digest, rows: &mut Vec<Row>) -> Option<(Name, Timestamp)> {
+        let title = self.get(digest)?.result.as_ref().ok()?.title.clone();
+        let Known { expires, .. } = self.by_digest.remove(digest)?;
+        self.by_expiry.remove(&(expires, *digest));
+        rows.push(Row::delete(Table::Outcome, digest.0));
+        Some((title, expires))
     }
 
     /// Forgets what expired before `now`.

@@ -1,0 +1,100 @@
+//! The limits on proposers in protocol versions up to 14, which the [budget](crate::budget) replaces. Old logs depend
+//! on every detail here.
+//!
+//! - A block's large operations may total [`MAX_OPERATION`] bytes.
+//! - A proposer that has exhausted its quota of refusals has [`MAX_DOUBTFUL_OPERATIONS`] examined per block, and one
+//!   sealed operation at a time.
+//! - A refused sealed operation counts as [`COST_OF_VAIN_ENVELOPE`] refusals.
+//! - In version 14, an invalid ciphertext exhausts the quota, and suspends the proposer's sealed operations for
+//!   [`FALSE_ENVELOPE_MS`].
+
+use super::Carriers;
+use crate::limits::{
+    COST_OF_VAIN_ENVELOPE, FALSE_ENVELOPE_MS, LARGE_OPERATION, MAX_DOUBTFUL_OPERATIONS, MAX_OPERATION, MAX_VAIN_MS,
+    VAIN_OPERATION_MS,
+};
+use crate::sealed::Sealed;
+use torrens_core::committee::ReplicaId;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::{WITH_COST_BUDGET, WITH_FALSE_ENVELOPES_HELD_AGAINST};
+
+/// What one block has used so far.
+#[derive(Default)]
+pub(crate) struct BlockLimits {
+    large_bytes: usize,
+    while_throttled: usize,
+}
+
+impl BlockLimits {
+    /// Counts the block's next operation, and returns whether it is skipped.
+    pub fn defers(&mut self, bytes: usize, is_throttled: bool) -> bool {
+        if bytes >= LARGE_OPERATION && !planted(Mutant::LargeForFree) {
+            self.large_bytes += bytes;
+            if self.large_bytes > MAX_OPERATION {
+                return true;
+            }
+        }
+        self.while_throttled += usize::from(is_throttled);
+        is_throttled && self.while_throttled > MAX_DOUBTFUL_OPERATIONS
+    }
+}
+
+/// The most sealed operations that are taken from one block of `proposer`.
+pub(crate) fn sealed_per_block(carriers: &Carriers, sealed: &Sealed, proposer: ReplicaId, now: Timestamp) -> usize {
+    if is_suspended(carriers, proposer, now) {
+        0
+    } else if carriers.is_doubtful(proposer, now) {
+        usize::from(!sealed.waits_for(proposer))
+    } else {
+        usize::MAX
+    }
+}
+
+/// The number of refusals that a refused sealed operation counts as.
+pub(crate) fn refusals_per_sealed(version: u16) -> u64 {
+    if version < WITH_COST_BUDGET { COST_OF_VAIN_ENVELOPE } else { 1 }
+}
+
+/// Records that `proposer` had an invalid ciphertext ordered.
+pub(crate) fn on_invalid_ciphertext(carriers: &mut Carriers, proposer: ReplicaId, now: Timestamp, version: u16) {
+    if (WITH_FALSE_ENVELOPES_HELD_AGAINST..WITH_COST_BUDGET).contains(&version) {
+        carriers.until.insert(proposer, Timestamp(now.0.saturating_add(MAX_VAIN_MS + FALSE_ENVELOPE_MS)));
+        carriers.changed = true;
+    }
+}
+
+/// A suspension is stored as a debt that refusals alone cannot reach.
+fn is_suspended(carriers: &Carriers, proposer: ReplicaId, now: Timestamp) -> bool {
+    let most = now.0.saturating_add(MAX_VAIN_MS + VAIN_OPERATION_MS);
+    carriers.until.get(&proposer).is_some_and(|until| until.0 > most)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_ciphertext_suspends_sealed_operations_for_a_minute_in_version_14() {
+        let (proposer, now) = (ReplicaId(3), Timestamp(1_000_000));
+        let mut carriers = Carriers::default();
+        carriers.in_vain(proposer, 2 * MAX_VAIN_MS, now);
+        [13, 15].into_iter().for_each(|version| on_invalid_ciphertext(&mut carriers, proposer, now, version));
+        assert!(carriers.is_doubtful(proposer, now) && !is_suspended(&carriers, proposer, now));
+        on_invalid_ciphertext(&mut carriers, proposer, now, 14);
+        carriers.in_vain(proposer, 1, now);
+        let later = |ms: u64| Timestamp(now.0 + ms);
+        assert!(carriers.is_doubtful(proposer, now));
+        assert!(is_suspended(&carriers, proposer, later(FALSE_ENVELOPE_MS - 1000)));
+        assert!(carriers.is_doubtful(proposer, later(FALSE_ENVELOPE_MS - 1)));
+        assert!(!is_suspended(&carriers, proposer, later(60_000)));
+    }
+
+    #[test]
+    fn a_block_has_limits_on_large_and_on_throttled_operations() {
+        let mut limits = BlockLimits::default();
+        let deferred = [MAX_OPERATION, LARGE_OPERATION, LARGE_OPERATION - 1].map(|bytes| limits.defers(bytes, false));
+        assert_eq!(deferred, [false, true, false]);
+        assert_eq!((0..10).filter(|_| !limits.defers(100, true)).count(), MAX_DOUBTFUL_OPERATIONS);
+    }
+}

@@ -1,0 +1,183 @@
+//! Prices of execution, which proposers pay from their [budgets](crate::budget).
+//!
+//! A price approximates microseconds of one replica's CPU time. It depends only on the ordered bytes and on their
+//! effect, never on what a replica has cached. Where the algorithm is known only after decoding, the price is that of
+//! the slowest. Prices are part of the protocol version.
+
+use crate::limits::{MAX_REPLICAS, MAX_SIG0_KEYS};
+use torrens_core::rows::Row;
+use torrens_registry::ca::acme::{ChallengeResponse, Finalization, Revocation};
+use torrens_registry::ca::time_stamp;
+use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::update::SignedUpdate;
+
+/// Receiving, hashing and storing 1 KiB of a block.
+const BLOCK_KIB: u64 = 8;
+/// Deciding a request, and decoding and validating 1 KiB of it.
+const REQUEST: u64 = 40;
+const REQUEST_KIB: u64 = 80;
+/// Verifying one signature. The slowest algorithm in an ACME request is P-384; RSA-4096 is faster.
+const ED25519: u64 = 50;
+const P256: u64 = 150;
+const ACME_SIGNATURE: u64 = 700;
+/// Hashing and writing a row, and 1 KiB of it.
+const ROW: u64 = 10;
+const ROW_KIB: u64 = 6;
+/// A threshold signature of an RRset. Beyond the first few, a change is signed in the background at a bounded pace.
+const RRSIG: u64 = 120;
+const BACKGROUND_RRSIG: u64 = 30;
+const FOREGROUND_RRSIGS: u64 = 16;
+/// Building a certificate or timestamp and combining its shares. The shares are computed at low priority.
+const CA_SIGNATURE: u64 = 2000;
+/// Validating and decrypting a sealed operation takes 6 ms. The rest is for the rounds that later commits wait.
+pub const SEALED: u64 = 16_000;
+/// Rows that a typical request writes.
+const TYPICAL_ROWS: u64 = 4;
+
+/// All prices, for the test that freezes a protocol version.
+pub const PRICES: [u64; 13] = [
+    BLOCK_KIB,
+    REQUEST,
+    REQUEST_KIB,
+    ED25519,
+    P256,
+    ACME_SIGNATURE,
+    ROW,
+    ROW_KIB,
+    RRSIG,
+    BACKGROUND_RRSIG,
+    FOREGROUND_RRSIGS,
+    CA_SIGNATURE,
+    SEALED,
+];
+
+/// The start of the prefix of every request that is not an owner's operation.
+const REQUEST_PREFIX: &[u8] = b"torrens: ";
+/// Offset of UPCOUNT (RFC 2136 §2.2) in an ordered DNS update, after its 32-byte prefix.
+const UPCOUNT: usize = 32 + 8;
+
+/// What a request asks the replicas to do, as far as its bytes show.
+pub(crate) struct Demand {
+    /// The price of deciding it, which is due even if it is refused or malformed.
+    checks: u64,
+    /// RRsets that it changes if it is accepted.
+    changes: usize,
+    needs_ca: bool,
+}
+
+impl Demand {
+    /// Reads any bytes, and verifies nothing.
+    pub fn of(bytes: &[u8]) -> Self {
+        let (signatures, changes, needs_ca) = if Finalization::is_meant(bytes) {
+            (2 * ACME_SIGNATURE, 0, true)
+        } else if ChallengeResponse::is_meant(bytes) || Revocation::is_meant(bytes) {
+            (ACME_SIGNATURE, 0, false)
+        } else if time_stamp::Request::is_meant(bytes) {
+            (0, 0, true)
+        } else if SignedUpdate::is_meant(bytes) {
+            let count = bytes.get(UPCOUNT..).and_then(<[u8]>::first_chunk).copied().map_or(0, u16::from_be_bytes);
+            (MAX_SIG0_KEYS as u64 * ED25519, count.into(), false)
+        } else if let Ok(signed) = SignedOperation::from_bytes(bytes)
+            && !signed.operation.network.0.starts_with(REQUEST_PREFIX)
+        {
+            let in_hardware = signed.hardware.len() as u64;
+            let signatures = (1 + signed.others.len() as u64 - in_hardware) * ED25519 + in_hardware * P256;
+            match &signed.operation.action {
+                Action::Set { changes } => (signatures, changes.len(), false),
+                Action::IssueCertificate { .. }
+                | Action::IssueCertificateFor { .. }
+                | Action::IssueOneSidedCertificate { .. } => (signatures, 0, true),
+                _ => (signatures, 1, false),
+            }
+        } else {
+            // Any other request has at most two ACME signatures, or one signature by each operator.
+            let by_operators = (bytes.len() / 64).min(MAX_REPLICAS) as u64 * ED25519;
+            (by_operators.max(2 * ACME_SIGNATURE), 0, false)
+        };
+        Self { checks: REQUEST + per_kib(bytes.len(), REQUEST_KIB) + signatures, changes, needs_ca }
+    }
+
+    /// The price after execution, excluding [`of_effects`].
+    pub fn price(&self, is_accepted: bool) -> u64 {
+        let signing = of_rrsigs(self.changes) + if self.needs_ca { CA_SIGNATURE } else { 0 };
+        self.checks + if is_accepted { signing } else { 0 }
+    }
+}
+
+/// The price of writing `rows`, and of signing the NSEC records of `names` changed names.
+pub(crate) fn of_effects(rows: &[Row], names: usize) -> u64 {
+    let bytes = rows.iter().map(|row| row.key.len() + row.value.as_ref().map_or(0, Vec::len)).sum();
+    rows.len() as u64 * ROW + per_kib(bytes, ROW_KIB) + of_rrsigs(names)
+}
+
+/// The price of a block's payload, whatever it contains.
+pub(crate) fn of_block(bytes: usize) -> u64 {
+    per_kib(bytes, BLOCK_KIB)
+}
+
+/// What a proposer expects to pay for this request. It assumes that each change affects one name.
+pub fn estimate(bytes: &[u8]) -> u64 {
+    let demand = Demand::of(bytes);
+    let rows = TYPICAL_ROWS * ROW + per_kib(1024 + bytes.len(), ROW_KIB);
+    of_block(bytes.len()) + demand.price(true) + rows + of_rrsigs(demand.changes)
+}
+
+/// The same for a sealed operation, whose content is unknown.
+pub fn estimate_sealed(bytes: &[u8]) -> u64 {
+    SEALED + REQUEST + ED25519 + 2 * RRSIG + TYPICAL_ROWS * ROW + per_kib(bytes.len(), BLOCK_KIB + REQUEST_KIB)
+}
+
+fn of_rrsigs(count: usize) -> u64 {
+    let foreground = FOREGROUND_RRSIGS.min(count as u64);
+    foreground * RRSIG + (count as u64 - foreground) * BACKGROUND_RRSIG
+}
+
+fn per_kib(bytes: usize, price: u64) -> u64 {
+    bytes as u64 * price / 1024
+}
+
+#[cfg(test)]
+mod tests {
+    use rand_chacha::ChaCha20Rng;
+    use rand_core::{RngCore, SeedableRng};
+
+    use super::*;
+    use crate::fixture::Owner;
+    use crate::limits::BUDGET_TARGET_US;
+    use torrens_core::crypto::ed25519::SecretKey;
+
+    #[test]
+    fn every_signer_is_priced_even_if_the_operation_is_refused() {
+        let operation = SignedOperation::from_bytes(&Owner::new("alice").act(Action::Register)).unwrap().operation;
+        let keys: Vec<_> = (0..8).map(|seed| SecretKey::from_seed(&[seed; 32])).collect();
+        let price = |signers: usize| {
+            let signed = operation.clone().sign_by_all(&keys.iter().take(signers).collect::<Vec<_>>()).unwrap();
+            Demand::of(&signed.to_bytes()).price(false)
+        };
+        assert!(price(8) >= price(1) + 7 * ED25519);
+    }
+
+    #[test]
+    fn threshold_signatures_are_priced_only_if_the_operation_is_accepted() {
+        let signing = |bytes: &[u8]| Demand::of(bytes).price(true) - Demand::of(bytes).price(false);
+        let mut owner = Owner::new("alice");
+        let records: Vec<_> = (0..20).map(|host| format!("host{host} A 192.0.2.1")).collect();
+        assert_eq!(signing(&owner.set_all(&records)), 16 * RRSIG + 4 * BACKGROUND_RRSIG);
+        assert_eq!(signing(&owner.certify()), CA_SIGNATURE);
+        assert_eq!(signing(&SignedUpdate::to_bytes(&[0, 0, 0x28, 0, 0, 1, 0, 0, 0, 3, 0, 1])), 3 * RRSIG);
+    }
+
+    #[test]
+    fn damaged_requests_have_a_price() {
+        let mut rng = ChaCha20Rng::seed_from_u64(1);
+        let operation = Owner::new("alice").set("www A 192.0.2.1");
+        for _ in 0..2000 {
+            let mut bytes = if rng.next_u32() % 2 == 0 { operation.clone() } else { SignedUpdate::to_bytes(&[0; 12]) };
+            let position = rng.next_u32() as usize % bytes.len();
+            bytes[position] = rng.next_u32() as u8;
+            bytes.truncate(1 + rng.next_u32() as usize % (2 * bytes.len()));
+            assert!((REQUEST + ED25519..BUDGET_TARGET_US).contains(&Demand::of(&bytes).price(false)));
+            assert!(estimate(&bytes) > Demand::of(&bytes).price(true));
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Charges proposers for their blocks and defers what exceeds their [budgets](crate::budget). Protocol versions before
+//! 15 use [fixed limits](crate::carriers::legacy) instead.
+
+use super::{Executed, Machine};
+use crate::budget::{Budget, Clock};
+use crate::carriers::legacy::{self, BlockLimits};
+use crate::cost::{self, Demand};
+use torrens_core::committee::ReplicaId;
+use torrens_core::time::Timestamp;
+use torrens_order::Commit;
+use torrens_registry::directory::operation::Operation;
+use torrens_registry::directory::rules::WITH_COST_BUDGET;
+use torrens_registry::protocol::envelope::digest_of_bytes;
+
+/// The counters of effects before an operation executes.
+#[derive(Clone, Copy)]
+pub(super) struct Meter {
+    rows: usize,
+    names: usize,
+}
+
+impl Machine {
+    /// The proposers' budgets, if the active protocol version has them.
+    #[doc(hidden)]
+    pub fn budget(&self) -> Option<&Budget> {
+        self.is_metered().then_some(&self.budget)
+    }
+
+    pub(super) fn is_metered(&self) -> bool {
+        self.rules.in_force() >= WITH_COST_BUDGET
+    }
+
+    /// Advances the budgets to a newly ordered commit, and charges for its bytes.
+    pub(super) fn meter_commit(&mut self, commit: &Commit) {
+        if !self.is_metered() {
+            return;
+        }
+        let now = Clock { round: commit.round, time: commit.agreed_time };
+        self.budget.advance(now, &self.committee, |proposer| !self.carriers.is_pressed(proposer, now.time));
+        for block in &commit.blocks {
+            self.budget.charge_block(block.author(), cost::of_block(block.payload().len()));
+        }
+    }
+
+    /// How many of a block's sealed operations are validated. They are paid for in advance, and the rest are deferred.
+    pub(super) fn meter_sealed(&mut self, proposer: ReplicaId, sealed: &[Vec<u8>], now: Timestamp) -> usize {
+        if !self.is_metered() {
+            return legacy::sealed_per_block(&self.carriers, &self.sealed, proposer, now).min(sealed.len());
+        }
+        for (index, ciphertext) in sealed.iter().enumerate() {
+            let digest = digest_of_bytes(ciphertext);
+            if self.sealed.has(&digest) || self.outcomes.knows(&digest) {
+                continue;
+            }
+            if self.budget.defers(proposer) {
+                return index;
+            }
+            self.budget.charge_operation(proposer, cost::SEALED);
+        }
+        sealed.len()
+    }
+
+    /// Whether the next operation in a block of `proposer` is deferred without being examined.
+    pub(super) fn defers(&mut self, proposer: ReplicaId, bytes: usize, limits: &mut BlockLimits) -> bool {
+        if self.is_metered() {
+            self.budget.defers(proposer)
+        } else {
+            limits.defers(bytes, self.carriers.is_doubtful(proposer, self.progress.agreed_time))
+        }
+    }
+
+    /// Whether the operation is ahead of its title, possibly because its predecessor was deferred.
+    pub(super) fn may_follow_deferred(&self, proposer: ReplicaId, operation: &Operation) -> bool {
+        let next = || self.directory.title(&operation.title).map_or(0, |title| title.sequence.saturating_add(1));
+        self.budget.is_deferring(proposer) && operation.sequence > next()
+    }
+
+    pub(super) fn start_meter(&self, executed: &Executed) -> Meter {
+        Meter { rows: executed.rows.len(), names: self.changed_names }
+    }
+
+    /// Charges for the request in `bytes` and for its effects since `meter`.
+    pub(super) fn charge(
+        &mut self,
+        proposer: ReplicaId,
+        bytes: &[u8],
+        is_accepted: bool,
+        meter: Meter,
+        executed: &Executed,
+    ) {
+        if self.is_metered() {
+            let effects = cost::of_effects(&executed.rows[meter.rows..], self.changed_names.wrapping_sub(meter.names));
+            self.budget.charge_operation(proposer, Demand::of(bytes).price(is_accepted) + effects);
+        }
+    }
+}
