@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::limits;
+use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
-    WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_FREE_RENEWALS, WITH_LONG_LIVES,
-    WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
+    WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET, WITH_FREE_RENEWALS,
+    WITH_LONG_LIVES, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -105,6 +106,13 @@ pub fn limits_in_force(rules: u16) -> String {
         MAX_DEACTIVATION MAX_QUEUED_CERTIFICATES MAX_UNPROVEN_CERTIFICATES_AT_ONCE
     ];
     let of_queue = of_queue.iter().filter(|_| rules >= WITH_CERTIFICATE_QUEUE);
+    let of_budget = values![
+        BUDGET_ACTIVE_MS BUDGET_ACTIVE_ROUNDS BUDGET_ALONE_PER_ROUND_US BUDGET_DEFERRAL_ROUNDS BUDGET_LIMIT_US
+        BUDGET_PER_MS_US BUDGET_PER_ROUND_US BUDGET_SLACK_US CHANGE_OUTCOMES_KEPT MAX_OUTCOMES_PRUNED
+        MIN_CHANGE_OUTCOME_MS PRUNING_INTERVAL_MS
+    ];
+    let prices = PRICES.map(|price| ("PRICES", price));
+    let of_budget = of_budget.iter().chain(&prices).filter(|_| rules >= WITH_COST_BUDGET);
     values
         .iter()
         .chain(of_revocation)
@@ -118,6 +126,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_challenges)
         .chain(of_renewals)
         .chain(of_queue)
+        .chain(of_budget)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()
 }
