@@ -15,9 +15,9 @@
 
 use super::Work;
 use crate::limits::{
-    COST_OF_DEEP_FETCH, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST, MAX_DISTRUST_TICKS, MAX_FETCH_COST,
-    MAX_FORWARDED_CHECKS, MAX_HEADS_HEARD, MAX_IDLE_BYTES, MAX_OWED_FOR_FORWARDED, MAX_STARTUP_ANSWERS, MAX_VAIN_BYTES,
-    MAX_VAIN_CHECKS, MIN_VAIN_BYTES, TICKS_FOR_FORWARDED_IN_VAIN,
+    COST_OF_DEEP_FETCH, FORWARDED_BURST_US, FORWARDED_PER_TICK_US, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST,
+    MAX_DISTRUST_TICKS, MAX_FETCH_COST, MAX_FORWARDED_CHECKS, MAX_HEADS_HEARD, MAX_IDLE_BYTES, MAX_OWED_FOR_FORWARDED,
+    MAX_STARTUP_ANSWERS, MAX_VAIN_BYTES, MAX_VAIN_CHECKS, MIN_VAIN_BYTES, TICKS_FOR_FORWARDED_IN_VAIN,
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::mutants::{Mutant, planted};
@@ -33,6 +33,8 @@ struct Allowance {
     vain_bytes: usize,
     /// Ticks until it has made up for what it forwarded and was refused.
     owes: u32,
+    /// Estimated cost of its forwarded operations that ticks have not repaid yet.
+    forwarded_cost: u64,
 }
 
 impl Allowance {
@@ -44,6 +46,7 @@ impl Allowance {
         heads: MAX_HEADS_HEARD,
         vain_bytes: MAX_VAIN_BYTES,
         owes: 0,
+        forwarded_cost: 0,
     };
 }
 
@@ -103,7 +106,14 @@ impl Allowances {
     /// forwarded again if nobody proposes it.
     pub fn may_forward(&mut self, from: ReplicaId, cost: u32) -> bool {
         let peer = &mut self.peers[from.index()];
-        peer.owes <= MAX_FORWARDED_CHECKS && take(&mut peer.operations, cost)
+        peer.owes <= MAX_FORWARDED_CHECKS
+            && peer.forwarded_cost < FORWARDED_BURST_US
+            && take(&mut peer.operations, cost)
+    }
+
+    /// Records that this replica will propose an operation of this estimated cost for `from`.
+    pub fn charge_forwarded(&mut self, from: ReplicaId, cost: u64) {
+        self.peers[from.index()].forwarded_cost += cost;
     }
 
     /// An operation that `from` forwarded was refused. Whoever carried it paid for it (`torrens_machine::carriers`): a corrupt
@@ -170,7 +180,8 @@ impl Allowances {
     /// missing.
     pub fn refill(&mut self, stalled: bool) -> ReplicaSet {
         for peer in &mut self.peers {
-            *peer = Allowance { owes: peer.owes.saturating_sub(1), ..Allowance::FULL };
+            let forwarded_cost = peer.forwarded_cost.saturating_sub(FORWARDED_PER_TICK_US);
+            *peer = Allowance { owes: peer.owes.saturating_sub(1), forwarded_cost, ..Allowance::FULL };
         }
         for Work { idle_bytes, .. } in &mut self.work {
             let left = if stalled { (*idle_bytes).min(MAX_IDLE_BYTES) } else { *idle_bytes };

@@ -170,6 +170,9 @@ impl Replica {
         if self.pool.contains(&digest) || self.machine.knows(&digest) || self.machine.sealed().has(&digest) {
             return Ok(());
         }
+        if matches!(submission.content(), Subject::Operation(verified) if self.machine.is_pruned(verified)) {
+            return Ok(());
+        }
         if self.is_too_early(submission) {
             return Err(AdmissionError::ValidTooLong);
         }
@@ -473,14 +476,19 @@ impl Replica {
 
     fn note_operations(&mut self, block: &VerifiedBlock) {
         let Ok(payload) = Payload::from_bytes(block.payload()) else { return };
-        for operation in &payload.operations {
-            self.pool.seen(SignedOperation::digest_of_bytes(operation), block.round());
-        }
-        for envelope in &payload.sealed {
-            self.pool.seen(envelope::digest_of_bytes(envelope), block.round());
+        // The pool must not rely on another replica's block whose operations will probably be deferred.
+        let author = block.author();
+        if author == self.me || !self.machine.budget().is_some_and(|budget| budget.is_deferring(author)) {
+            for operation in &payload.operations {
+                self.pool.seen(SignedOperation::digest_of_bytes(operation), block.round());
+                self.pool.note_size(operation.len());
+            }
+            for envelope in &payload.sealed {
+                self.pool.seen(envelope::digest_of_bytes(envelope), block.round());
+            }
         }
         if !payload.shares.is_empty() {
-            self.heard.push((block.author(), payload.shares));
+            self.heard.push((author, payload.shares));
         }
     }
 
@@ -513,6 +521,7 @@ impl Replica {
         for (author, digest) in &executed.without_room {
             self.pool.without_room(*author, digest);
         }
+        self.pool.set_budget(self.machine.budget());
         self.pool.expire(commit.agreed_time, commit.round.saturating_sub(REPROPOSE_ROUNDS * 4));
         self.ask(executed.assignments);
         if self.asked.len() > MAX_UNUSED_NONCES {

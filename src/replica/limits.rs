@@ -46,6 +46,12 @@ pub const SEALED_PER_TICK: usize = 8;
 /// second where there are four. Each takes everybody as long as a dozen small ones, and there is no signing what more
 /// of them change.
 pub const LARGE_BYTES_PER_TICK: usize = 6 * 1024;
+/// Ticks after a small operation during which large ones are paced.
+pub const SMALL_OPERATION_TICKS: u64 = 2;
+/// Estimated cost of one peer's forwarded operations that a replica takes on per tick, and in a burst. Without this
+/// limit, a Byzantine replica could spend the correct replicas' budgets.
+pub const FORWARDED_PER_TICK_US: u64 = 4000;
+pub const FORWARDED_BURST_US: u64 = BUDGET_TARGET_US;
 /// Ticks after which an operation that nobody has proposed yet is forwarded to the other replicas: most are ordered by
 /// then.
 pub const FORWARD_TICKS: u64 = 2;

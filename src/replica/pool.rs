@@ -37,12 +37,19 @@
 //! replica proposes, in rank order, as many of them as its quota allows. The rest trigger no round until the quota
 //! refills. Meanwhile they are forwarded to other replicas, which may have quota.
 //!
+//! # Execution budget
+//!
+//! A replica proposes operations while the estimated cost of its unexecuted ones is within its budget
+//! (`torrens_machine::budget`). The rest keep rounds running, which refill the budget, and are served round-robin by
+//! title. Backup replicas do not wait for a replica whose budget is exhausted.
+//!
 //! # Large operations
 //!
-//! A commit executes as a whole, so a burst of large operations would delay all clients. A replica proposes one
-//! immediately, and more only as time passes ([`LARGE_BYTES_PER_TICK`]) or when the earlier ones are refused, which
-//! takes almost no time. A client that owns no title thus cannot use up the owners' budget. Deferred operations go
-//! first next time, round-robin by title, so that no title is always first or always last.
+//! The budget does not limit clients that load all replicas at once, and a burst of large operations would delay small
+//! ones. While small operations are being ordered, a replica therefore proposes one large operation immediately, and
+//! more only as time passes ([`LARGE_BYTES_PER_TICK`]) or when the earlier ones are refused, which takes almost no
+//! time. A client that owns no title thus cannot use up the owners' share. Deferred operations go first next time,
+//! round-robin by title, so that no title is always first or always last.
 //!
 //! # Capacity
 //!
@@ -62,12 +69,15 @@ use crate::limits::{
     BACKUP_ROUNDS, FORWARD_TICKS, HELD_TICKS, LARGE_BYTES_PER_TICK, LARGE_OPERATION, MAX_FORWARD_TICKS,
     MAX_FORWARDED_AT_ONCE, MAX_FORWARDED_BYTES, MAX_HOLDING_BYTES, MAX_OPERATION, MAX_OPERATION_VALIDITY_MS,
     MAX_POOL_BYTES, MAX_RIVALS, MAX_SEALED_PER_BLOCK, MAX_TITLE_POOL_BYTES, REPROPOSE_ROUNDS, SEALED_PER_TICK,
+    SMALL_OPERATION_TICKS,
 };
-use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::time::Timestamp;
+use torrens_machine::budget::Budget;
+use torrens_machine::cost;
 use torrens_registry::protocol::outcome::last_time;
 pub use torrens_registry::protocol::rank::{rank, turn_of};
 use torrens_zone::name::Name;
@@ -98,6 +108,12 @@ pub struct Pool {
     for_sealed: usize,
     /// Bytes of large operations that may still be proposed.
     for_large: usize,
+    /// The tick until which large operations are paced for the sake of small ones.
+    paced_until: u64,
+    /// The cost that this replica may have in unexecuted blocks. `None` if the protocol version has no budget.
+    budget: Option<u64>,
+    /// Replicas whose budgets are exhausted.
+    exhausted: ReplicaSet,
     /// By zone, what it has to grow for.
     growing: BTreeMap<Name, Growing>,
     /// Nothing can be proposed before something new comes, or what follows.
@@ -192,6 +208,14 @@ impl Kind {
         }
     }
 
+    /// The estimated cost of executing these bytes.
+    pub(crate) fn estimate(&self, bytes: &[u8]) -> u64 {
+        match self {
+            Self::Operation { .. } => cost::estimate(bytes),
+            Self::Envelope { .. } => cost::estimate_sealed(bytes),
+        }
+    }
+
     /// None if there can be none.
     fn rivals(&self, turn: Turn) -> Option<Rivals> {
         self.place().filter(|_| !self.is_of_one()).map(|place| (turn, place.signer))
@@ -237,6 +261,10 @@ struct Waiting {
     held_until: u64,
     /// Of what may be spent on large operations, what this one took when it was proposed.
     spent: usize,
+    /// Estimated cost of executing it.
+    cost: u64,
+    /// Whether this replica has proposed it. It counts against the budget until `from_round`.
+    is_proposed: bool,
     source: Source,
 }
 
@@ -260,6 +288,9 @@ impl Pool {
         Self {
             for_sealed: MAX_SEALED_PER_BLOCK * committee.len(),
             for_large: MAX_OPERATION,
+            paced_until: 0,
+            budget: None,
+            exhausted: ReplicaSet::EMPTY,
             committee,
             me,
             waiting: BTreeMap::new(),
@@ -329,17 +360,45 @@ impl Pool {
         self.envelopes += u64::from(matches!(kind, Kind::Envelope { .. }));
         let turn = if kind.place().is_some() { ranked } else { (Digest::ZERO, self.envelopes) };
         let is_here_alone = kind.is_of_one() && matches!(source, Source::Owner { .. });
-        let rank = if is_here_alone { 0 } else { rank(&self.committee, &ranked.0, self.me) };
+        let rank = if is_here_alone { 0 } else { self.replicas_ahead(&ranked.0) };
         let from_round = round + rank * BACKUP_ROUNDS;
         let held_until = self.tick + HELD_TICKS;
         self.queue.insert((turn, digest));
         if let Some(place) = kind.place().filter(|place| place.is_registration) {
             self.growing.entry(place.zone.clone()).or_default().all.insert(digest);
         }
-        let waiting = Waiting { bytes, kind, turn, from_round, in_vain: false, held_until, spent: 0, source };
+        let cost = kind.estimate(&bytes);
+        let (in_vain, is_proposed) = (false, false);
+        let waiting =
+            Waiting { bytes, kind, turn, from_round, in_vain, held_until, spent: 0, cost, is_proposed, source };
         self.waiting.insert(digest, waiting);
         self.is_idle = false;
         Ok(())
+    }
+
+    /// How many replicas are expected to propose an operation with this ranking before this replica does.
+    fn replicas_ahead(&self, turn: &Digest) -> u64 {
+        let own = rank(&self.committee, turn, self.me);
+        own - self.exhausted.iter().filter(|&id| rank(&self.committee, turn, id) < own).count() as u64
+    }
+
+    /// Takes over the budgets after a commit.
+    pub(crate) fn set_budget(&mut self, budget: Option<&Budget>) {
+        self.budget = budget.map(|budget| budget.available(self.me));
+        self.exhausted = budget.map_or(ReplicaSet::EMPTY, Budget::exhausted);
+    }
+
+    /// The cost that the block of `round` may add.
+    fn budget_left(&self, round: u64) -> u64 {
+        let in_flight = self.waiting.values().filter(|waiting| waiting.is_proposed && round < waiting.from_round);
+        self.budget.map_or(u64::MAX, |budget| budget.saturating_sub(in_flight.map(|waiting| waiting.cost).sum()))
+    }
+
+    /// Records that a block contains an operation of this size.
+    pub(crate) fn note_size(&mut self, bytes: usize) {
+        if bytes < LARGE_OPERATION {
+            self.paced_until = self.tick + SMALL_OPERATION_TICKS;
+        }
     }
 
     fn remove(&mut self, digest: &Digest) -> Option<Waiting> {
@@ -514,16 +573,29 @@ impl Pool {
         let holds = self.bytes <= MAX_HOLDING_BYTES;
         let (mut in_block, mut with_rival) = (BTreeSet::new(), self.with_rival(round));
         (self.is_idle, self.is_held, self.room_from) = (true, false, Timestamp(u64::MAX));
+        if self.budget.is_some() && self.tick >= self.paced_until {
+            self.for_large = MAX_OPERATION;
+        }
+        // The turn that was served last, and the one to resume with once the budget allows.
+        let (mut budget, mut last_taken, mut resume) = (self.budget_left(round), None, None);
+        // Titles and signers with a deferred operation. Its successors would only be deferred too.
+        let mut interrupted = BTreeSet::new();
         let next = ((self.next, 0), Digest::ZERO);
         for ((turn, _), digest) in self.queue.range(next..).chain(self.queue.range(..next)) {
             let waiting = self.waiting.get(digest).expect("what is queued waits");
             let seen = self.in_dag.get(digest).is_some_and(|&last| round < last + REPROPOSE_ROUNDS);
             if (seen && !waiting.in_vain) || round < waiting.from_round {
                 self.is_idle = false;
+                if waiting.in_vain && !seen {
+                    interrupted.extend(waiting.kind.place().map(|place| (*turn, place.signer)));
+                }
                 continue;
             }
             let place = waiting.kind.place();
             let standing = place.map_or(Standing::Past, &standing);
+            if standing == Standing::Early && place.is_some_and(|place| interrupted.contains(&(*turn, place.signer))) {
+                continue;
+            }
             let rivals = waiting.kind.rivals(waiting.turn).filter(|_| standing != Standing::Past);
             if rivals.is_some_and(|rivals| with_rival.contains(&rivals)) {
                 continue;
@@ -563,6 +635,13 @@ impl Pool {
                 }
             }
             self.is_idle = false;
+            if budget == 0 {
+                if last_taken == Some(*turn) {
+                    continue;
+                }
+                resume = Some(*turn);
+                break;
+            }
             if size + waiting.bytes.len() > limit {
                 first_left = first_left.or(Some(*turn));
                 break;
@@ -578,11 +657,14 @@ impl Pool {
             waiting.spent = if is_large { waiting.bytes.len() } else { 0 };
             self.for_large -= waiting.spent;
             waiting.from_round = round + REPROPOSE_ROUNDS;
+            waiting.is_proposed = true;
+            budget = budget.saturating_sub(waiting.cost);
+            last_taken = Some(*turn);
             in_block.insert(*digest);
             with_rival.extend(rivals);
             growing.map(|growing| growing.proposed.insert(*digest));
         }
-        self.next = first_left.unwrap_or(self.next);
+        self.next = resume.or(first_left).unwrap_or(self.next);
         taken
     }
 

@@ -173,6 +173,7 @@ impl Replica {
                 }
                 let round = self.order.own_last_round() + 1;
                 let kind = submission.content().kind();
+                self.allowances.charge_forwarded(from, kind.estimate(submission.bytes()));
                 self.pool.add_forwarded(from, digest, submission.bytes().clone(), kind, round);
                 Vec::new()
             }

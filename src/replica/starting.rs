@@ -101,7 +101,8 @@ impl Replica {
         rng.fill_bytes(&mut nonce);
         let (mut order, effects) = Order::new(Arc::clone(&public), me, Arc::new(identity), coin, recovered);
         let startup = order.begin_start(own_last, nonce);
-        let pool = Pool::new(public.committee.clone(), me);
+        let mut pool = Pool::new(public.committee.clone(), me);
+        pool.set_budget(machine.budget());
         let allowances = Allowances::new(public.committee.len());
         let heads = Heads::new(me, public.committee.clone(), public.network, public.epoch, head_keys, heads);
         let compared_at = machine.progress().height;

@@ -343,3 +343,58 @@ fn envelopes_are_proposed_as_they_came() {
     let taken = take(&mut pool, 10, 1000).sealed;
     assert_eq!(taken.iter().map(|bytes| bytes[0]).collect::<Vec<_>>(), [9, 3, 7, 1]);
 }
+
+/// Adds the operation with this sequence number on a title that replica 0 proposes first. Its bytes repeat `title`.
+fn add_on(pool: &mut Pool, title: u8, sequence: u8, size: usize) {
+    let titles = (0..).map(|number| Name::parse(&format!("{number}.example."), None).unwrap());
+    let mut titles = titles.filter(|title| rank(&pool.committee, &turn_of(title), ReplicaId(0)) == 0);
+    let Kind::Operation { place, valid_until } = kind(sequence.into(), Digest::ZERO) else { unreachable!() };
+    let place = Place { title: titles.nth(title.into()).unwrap(), ..place };
+    let digest = hash("operation", &[&[title, sequence]]);
+    pool.add(digest, vec![title; size].into(), Kind::Operation { valid_until, place }, 10).unwrap();
+}
+
+/// The titles of the operations that are taken.
+fn take_titles(pool: &mut Pool, round: u64) -> Vec<u8> {
+    let all = (MAX_OPERATIONS_PER_BLOCK, 512 * 1024);
+    let taken = pool.take(round, all, Timestamp(0), |_| Standing::Past, |_, _| Timestamp(0));
+    taken.operations.iter().map(|bytes| bytes[0]).collect()
+}
+
+#[test]
+fn titles_share_a_scarce_budget_in_round_robin_order() {
+    let mut pool = pool(0);
+    for title in 0..3 {
+        (1..=10).for_each(|sequence| add_on(&mut pool, title, sequence, 100));
+    }
+    let mut served = Vec::new();
+    for round in 10..13 {
+        // Each commit makes room for two more, and those in flight still count.
+        pool.budget = Some((round - 9) * 2 * cost::estimate(&[0; 100]));
+        served.extend(take_titles(&mut pool, round));
+        assert_eq!(take_titles(&mut pool, round), [0; 0]);
+        assert!(pool.wants_round(Timestamp(0)), "rounds refill the budget, not ticks");
+    }
+    served.sort_unstable();
+    assert_eq!(served, [0, 0, 1, 1, 2, 2]);
+}
+
+#[test]
+fn a_backup_does_not_wait_for_a_replica_without_budget() {
+    let mut pool = pool(1);
+    pool.exhausted = [ReplicaId(0), ReplicaId(3)].into_iter().collect();
+    add_on(&mut pool, 0, 1, 100);
+    assert_eq!(take_titles(&mut pool, 10), [0]);
+}
+
+#[test]
+fn large_operations_are_paced_only_while_small_ones_are_ordered() {
+    let mut pool = pool(0);
+    pool.budget = Some(u64::MAX);
+    (1..=8).for_each(|sequence| add_on(&mut pool, 0, sequence, 64 * 1024));
+    assert_eq!([10, 11, 12].map(|round| take_titles(&mut pool, round).len()), [1; 3]);
+    pool.note_size(100);
+    assert_eq!(take_titles(&mut pool, 13), [0; 0]);
+    (0..SMALL_OPERATION_TICKS).for_each(|_| drop(pool.forward()));
+    assert_eq!(take_titles(&mut pool, 14), [0]);
+}

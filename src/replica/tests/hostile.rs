@@ -15,10 +15,11 @@ use torrens_core::rows::Table;
 use torrens_machine::payload::Payload;
 use torrens_order::evidence::{ACCUSATIONS, Accusation, Misbehaviour, proofs_of};
 use torrens_order::{BlockRef, Header, VerifiedBlock};
-use torrens_registry::directory::operation::{Action, SignedOperation};
-use torrens_registry::directory::rules::Rules;
+use torrens_registry::directory::operation::{Action, RecordChange, SignedOperation};
+use torrens_registry::directory::rules::{Approval, Rules, Upgrade, WITH_COST_BUDGET};
 use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_zone::master::parse_records;
 
 pub const LIAR: ReplicaId = ReplicaId(3);
 
@@ -129,25 +130,44 @@ pub fn refused_operations_cost_who_carries_them() {
     world.assert_agreement();
 }
 
-/// Nobody is refused for changes that are large. But a commit is executed as a whole, and correct replicas propose one
-/// at a time.
+/// Protocol version 14 limits the large operations per block. After an upgrade, the budget admits the same block.
 #[cfg_attr(test, test)]
 pub fn of_large_operations_in_one_block_no_more_are_executed_than_a_correct_replica_proposes() {
-    let mut world = World::new(0, &[0, 1, 2]);
+    let mut world = World::of_version_14(0, &[0, 1, 2]);
     world.run_until_quiet();
+    let (fixture, network) = (world.fixture(), world.fixture().genesis.network());
     let mut owners: Vec<Owner> = (0..8).map(|at| Owner::new(&format!("owner{at}"))).collect();
     for owner in &mut owners {
-        let register = owner.act(Action::Register);
+        let register = owner.act_in(network, Action::Register);
         [0, 1].iter().for_each(|&door| world.submit(1, door, &register));
     }
     world.run_until_quiet();
     let texts: Vec<String> = (0..60).map(|at| format!("part-{at} 300 TXT {}", "x".repeat(220))).collect();
-    let operations: Vec<Vec<u8>> = owners.iter_mut().map(|owner| owner.set_all(&texts)).collect();
+    let change = |owner: &mut Owner| {
+        let rrsets = parse_records(&texts, owner.title(), 300).unwrap();
+        let changes = rrsets.into_iter().map(|(name, rrset)| RecordChange::Put { name, rrset }).collect();
+        owner.act_in(network, Action::Set { changes })
+    };
+    let operations: Vec<Vec<u8>> = owners.iter_mut().map(change).collect();
     let bytes = operations[0].len();
-    let bytes_of_block = block_of_liar(&world, &Payload { operations, ..Payload::default() }.to_bytes());
-    (0..3).for_each(|to| world.receive(to, LIAR.0, PeerMessage::Block(bytes_of_block.clone())));
-    world.run_until_quiet();
+    let payload = Payload { operations, ..Payload::default() }.to_bytes();
+    let propose = |world: &mut World| {
+        let block = block_of_liar(world, &payload);
+        (0..3).for_each(|to| world.receive(to, LIAR.0, PeerMessage::Block(block.clone())));
+        world.run_until_quiet();
+    };
+    propose(&mut world);
     assert_eq!(world.outcomes(0).0, 8 + MAX_OPERATION / bytes, "of {bytes} bytes each");
+    assert!(world.replica(0).machine().budget().is_none());
+
+    let approve = |id| Approval::new(&network, WITH_COST_BUDGET, id, &fixture.identity(id));
+    world.submit(1, 0, &Upgrade::new(&[0, 1, 2].map(ReplicaId).map(approve)).unwrap().to_bytes());
+    world.run_until_quiet();
+    world.crash(1, 1, Some(1));
+    world.run_until_quiet();
+    propose(&mut world);
+    assert_eq!(world.outcomes(0).0, 16);
+    assert!(world.replica(1).machine().budget().unwrap().account(LIAR).for_operations > 0);
     world.assert_agreement();
 }
 

@@ -1,5 +1,6 @@
 //! Whole replicas, from operation to published zone, under crashes, loss and silence.
 
+mod budget;
 mod certificate_shares;
 mod disks;
 mod expiring;

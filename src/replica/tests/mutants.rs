@@ -4,7 +4,7 @@
 //! `torrens_sim` calls these from outside the crate, so a test that is listed here needs `#[cfg_attr(test, test)]`.
 
 use super::fixture::fixture;
-use super::{hostile, joining, outcomes, scenarios, sealed, versions};
+use super::{budget, hostile, joining, outcomes, scenarios, sealed, versions};
 use crate::heads;
 
 type Scenario = (&'static str, fn());
@@ -20,6 +20,10 @@ pub const SCENARIOS: &[Scenario] = &[
     (
         "a block of large changes",
         hostile::of_large_operations_in_one_block_no_more_are_executed_than_a_correct_replica_proposes,
+    ),
+    (
+        "a block beyond the budget",
+        budget::operations_beyond_the_budget_are_deferred_and_other_replicas_can_propose_them,
     ),
     ("a flood of junk in blocks", hostile::who_fills_its_blocks_with_junk_is_a_slow_author),
     ("rounds without a change", heads::tests::many_rounds_make_a_checkpoint_due_though_nothing_changes),

@@ -9,6 +9,7 @@ use rand_core::{RngCore, SeedableRng};
 
 use super::fixture::{
     Fixture, START, fixture, large_fixture, notice_fixture, registry_fixture, small_fixture, terms_fixture,
+    version_14_fixture,
 };
 use crate::limits::NONCES_AHEAD;
 use crate::message::PeerMessage;
@@ -143,6 +144,12 @@ impl World {
     /// Where operators change a policy without notice.
     pub fn without_notice(seed: u64, running: &[u8]) -> Self {
         let fixture = notice_fixture();
+        Self::of(fixture, seed, running, fixture.public.depth)
+    }
+
+    /// A cluster that was founded with protocol version 14.
+    pub fn of_version_14(seed: u64, running: &[u8]) -> Self {
+        let fixture = version_14_fixture();
         Self::of(fixture, seed, running, fixture.public.depth)
     }
 
