@@ -105,7 +105,8 @@ fn one_replica_burdens_the_others() {
     let bed = Testbed::start(&[]);
     bed.key("alice");
     bed.run(&format!("title register {ALICE} --key alice.key")).ok();
-    for (last, burden) in (1..).zip(["false-heads", "old-blocks", "refused-operations", "junk", ""]) {
+    let burdens = ["own-changes", "sealed-changes", "false-heads", "old-blocks", "refused-operations", "junk", ""];
+    for (last, burden) in (1..).zip(burdens) {
         steps.next(if burden.is_empty() { "it behaves again" } else { burden });
         fs::write(bed.path("replica-3/liar"), burden).unwrap();
         eventually("the corrupt replica to know", || {
@@ -119,6 +120,13 @@ fn one_replica_burdens_the_others() {
             eventually("the new address", || {
                 let said = try_dig(bed.dns(1), &format!("+norecurse {ALICE} A"))?;
                 if said.data("A") == [address.clone()] { Ok(()) } else { Err(format!("{said:?}")) }
+            });
+        }
+        if burden.ends_with("-changes") {
+            // The attack works: its changes are valid and published.
+            eventually("the Byzantine replica's own record", || {
+                let said = try_dig(bed.dns(1), &format!("+norecurse host0.byzantine-3.{ZONE} A"))?;
+                if said.data("A").is_empty() { Err(format!("{said:?}")) } else { Ok(()) }
             });
         }
     }

@@ -120,7 +120,7 @@ fn clue(mutant: Mutant) -> Option<Clue> {
         M::VersionBelowKernel | M::PartUnverified => Clue::With("invented-zone"),
         M::VotesForgotten => Clue::With("empty-votes"),
         M::VersionTakesAll => Clue::Scenario("a flood of changes"),
-        M::LargeForFree => Clue::Scenario("a block of large changes"),
+        M::LargeForFree => Clue::Scenario("a block beyond the budget"),
         M::OldestPassedOver => Clue::Scenario("a large change"),
         M::NonceTwice | M::MessageOfAnyAttempt => Clue::With("silent"),
         M::SealedNotAwaited => Clue::Scenario("the thief"),

@@ -109,6 +109,13 @@ fn bad_and_early_decryption_shares_and_false_heads_are_found_out() {
 }
 
 #[test]
+fn valid_changes_of_a_byzantine_proposer_stay_within_its_budget() {
+    for name in ["own-changes", "sealed-changes"] {
+        assert_eq!(faults(name, 3), 0, "{name} breaks no rule");
+    }
+}
+
+#[test]
 fn who_is_silent_about_heads_or_shows_old_ones_does_no_harm() {
     for name in ["no-heads", "stale-heads", "lying-state"] {
         let _ = faults(name, 4);

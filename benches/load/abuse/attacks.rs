@@ -42,6 +42,9 @@ attacks! {
     #[cfg(debug_assertions)] "old-blocks", "a replica requests an old block repeatedly", |scene| lie(scene, "old-blocks");
     #[cfg(debug_assertions)] "refused-operations", "a replica fills its blocks with refused operations", |scene| lie(scene, "refused-operations");
     #[cfg(debug_assertions)] "junk", "a replica fills its blocks with junk", |scene| lie(scene, "junk");
+    #[cfg(debug_assertions)] "own-changes", "a replica spends its whole budget on valid changes to its own title", |scene| lie(scene, "own-changes");
+    #[cfg(debug_assertions)] "excess-changes", "a replica proposes valid changes far beyond its budget", |scene| lie(scene, "excess-changes");
+    #[cfg(debug_assertions)] "sealed-changes", "a replica spends its whole budget on sealed changes", |scene| lie(scene, "sealed-changes");
     "held-connections", "two addresses hold connections to the API open", hold_connections;
     "long-names", "10,000 queries per second for names of 116 labels", ask_long_names;
     "large-changes", "150 names, each with a change of 20 kB", change_much;

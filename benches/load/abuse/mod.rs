@@ -35,7 +35,8 @@ throughput recovers within seconds of the attack. The last replica is the Byzant
 
 Examples:
   cargo bench --profile dev --bench load -- abuse
-  cargo bench --profile dev --bench load -- abuse --kind false-heads --kind junk --seconds 20 --json")]
+  cargo bench --profile dev --bench load -- abuse --kind false-heads --kind junk --seconds 20 --json
+  cargo bench --profile dev --bench load -- abuse --kind own-changes --kind sealed-changes --owners 64")]
 pub struct Args {
     /// Run only this attack; may be repeated [default: all]
     #[arg(long = "kind", value_name = "NAME")]
@@ -54,7 +55,6 @@ pub struct Args {
     port_base: u16,
 }
 
-/// Replicas of the testbed; the last is the corrupt one.
 /// How long after an attack it is waited for all to be as before.
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::spenders::Spender;
 use super::{Conduct, Mind};
 use crate::limits::{MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD, OPERATION_VALIDITY_MS};
 use crate::stream::Stream;
@@ -24,6 +25,9 @@ pub(super) fn full(name: &str) -> Option<Box<dyn Conduct>> {
         "old-blocks" => Box::new(OldBlocks),
         "refused-operations" => Box::new(RefusedOperations { of_each_block: MAX_OPERATIONS_PER_BLOCK, made: 0 }),
         "junk" => Box::new(Junk),
+        "own-changes" => Box::new(Spender::endless(false, true)),
+        "excess-changes" => Box::new(Spender::endless(false, false)),
+        "sealed-changes" => Box::new(Spender::endless(true, true)),
         _ => return None,
     })
 }

@@ -10,12 +10,14 @@ mod floods;
 mod heads;
 mod lies;
 mod openings;
+pub(crate) mod spenders;
 mod timing;
 mod votes;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use self::spenders::{Observed, Spender};
 use super::delays::Micros;
 pub use super::stream::Stream;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
@@ -24,6 +26,7 @@ use torrens_core::crypto::coin::CoinSecret;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_machine::genesis::Genesis;
+use torrens_machine::machine::Machine;
 use torrens_order::{BlockRef, Header, OrderPublic, VerifiedBlock, Verifier};
 use torrens_replica::heads::HeadSigning;
 use torrens_replica::message::PeerMessage;
@@ -135,6 +138,8 @@ strategies! {
     "old-blocks", "requests one of its own old blocks repeatedly", layer!(burdens::OldBlocks::new);
     "refused-operations", "fills blocks with operations that are rejected", layer!(burdens::RefusedOperations::new);
     "junk", "fills blocks with garbage", layer!(burdens::Junk::new);
+    "own-changes", "fills blocks with valid changes to its own title", layer!(Spender::changes);
+    "sealed-changes", "fills blocks with sealed changes to its own title", layer!(Spender::sealed);
     "invented-zone", "votes for a zone version that the primary never served, and proposes bogus parts", layer!(votes::InventedZone::new);
     "empty-votes", "copies others' votes, also votes for bogus digests, and supplies no parts", layer!(votes::EmptyVotes::new);
 }
@@ -203,6 +208,7 @@ pub struct Mind {
     out: Vec<(Micros, ReplicaId, Arc<[u8]>)>,
     /// What went out in the place of the core's blocks, by round.
     instead: BTreeMap<u64, Instead>,
+    observed: Observed,
 }
 
 /// A block that went out in the place of the core's own.
@@ -253,7 +259,14 @@ impl Mind {
             heard: None,
             out: Vec::new(),
             instead: BTreeMap::new(),
+            observed: Observed::default(),
         }
+    }
+
+    /// Reads this replica's own state, before it sends a block.
+    #[doc(hidden)]
+    pub fn observe(&mut self, machine: &Machine) {
+        self.observed = Observed::of(machine, self.me, &self.zone);
     }
 
     pub fn peers(&self) -> Vec<ReplicaId> {

@@ -8,6 +8,7 @@ mod primary;
 mod secrecy;
 mod served;
 mod speech;
+mod spending;
 mod work;
 
 use std::sync::Arc;
@@ -73,7 +74,8 @@ impl Checks {
             Box::new(blame::Blame::new(plan)),
             Box::new(bounds::Bounds::new(plan)),
             Box::new(work::Work::new(plan)),
-            Box::new(served::Served::default()),
+            Box::new(spending::Spending::new(plan)),
+            Box::new(served::Served::new(plan)),
             Box::new(primary::Primary::default()),
             Box::new(secrecy::Secrecy::default()),
         ])

@@ -10,7 +10,9 @@
 use std::collections::BTreeMap;
 
 use super::{Checker, Sight};
+use crate::adversary::spenders::title_of;
 use crate::client::{Act, Submitted};
+use crate::plan::Plan;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_machine::machine::Snapshot;
@@ -22,6 +24,7 @@ use torrens_zone::view::View;
 
 #[derive(Default)]
 pub struct Served {
+    byzantine: Vec<ReplicaId>,
     zones: BTreeMap<(Name, u32), (ReplicaId, Digest)>,
     /// The same without SOA record, digest and the bytes of signatures.
     contents: BTreeMap<(Name, u32), (ReplicaId, Digest)>,
@@ -65,6 +68,15 @@ struct Title {
 }
 
 impl Served {
+    pub fn new(plan: &Plan) -> Self {
+        Self { byzantine: plan.corrupt.keys().copied().collect(), ..Self::default() }
+    }
+
+    /// Whether a Byzantine replica registered this title for itself.
+    fn is_byzantine(&self, title: &Name) -> bool {
+        title.parent().is_some_and(|zone| self.byzantine.iter().any(|&id| title_of(id, &zone) == *title))
+    }
+
     fn zones(&mut self, by: ReplicaId, view: &View) -> Result<(), String> {
         for (apex, zone) in &view.zones {
             let Some(serial) = zone.serial() else { return Err(format!("{by} serves {apex} without a serial")) };
@@ -115,8 +127,9 @@ impl Served {
                 }
                 continue;
             }
-            // Corrupt replicas make operations too: they may cost a place in the order, and change nothing.
-            if !self.submitted.contains_key(&digest) && outcome.result.is_ok() {
+            // Byzantine replicas make operations too, which may change only their own titles.
+            let is_harmless = outcome.result.as_ref().ok().is_none_or(|accepted| self.is_byzantine(&accepted.title));
+            if !self.submitted.contains_key(&digest) && !is_harmless {
                 return Err(format!("{by} executed operation {digest}, which no client submitted"));
             }
             let first = self.outcomes.entry(digest).or_insert_with(|| outcome.clone());
@@ -129,12 +142,20 @@ impl Served {
 
     /// Decides everything again and compares with what `by` shows.
     fn model(&self, by: ReplicaId, view: &View) -> Result<(), String> {
-        let ordered: BTreeMap<u64, (Option<&Submitted>, bool)> = self
-            .outcomes
+        // Their sealed operations have the same outcome under a second digest that the checker does not know.
+        let mut seen = BTreeMap::new();
+        let is_copy = |seen: &mut BTreeMap<u64, Outcome>, digest: &Digest, outcome: &Outcome| {
+            !self.submitted.contains_key(digest)
+                && seen.insert(outcome.position, outcome.clone()).is_some_and(|first| first == *outcome)
+        };
+        let outcomes: Vec<_> =
+            self.outcomes.iter().filter(|(digest, outcome)| !is_copy(&mut seen, digest, outcome)).collect();
+        let ordered: BTreeMap<u64, (Option<&Submitted>, bool)> = outcomes
             .iter()
+            .copied()
             .map(|(digest, outcome)| (outcome.position, (self.submitted.get(digest), outcome.result.is_ok())))
             .collect();
-        if ordered.len() != self.outcomes.len() || !ordered.keys().copied().eq(1..=ordered.len() as u64) {
+        if ordered.len() != outcomes.len() || !ordered.keys().copied().eq(1..=ordered.len() as u64) {
             return Err(format!("positions {:?} are not 1, 2, 3, …", ordered.keys()));
         }
         let mut titles: BTreeMap<&Name, Title> = BTreeMap::new();

@@ -137,7 +137,9 @@ impl World {
             if self.is_correct(process) {
                 self.spoke(process, &block);
             }
-            if self.processes[process].adversary.is_some() {
+            let state = &mut self.processes[process];
+            if let Some((_, mind)) = &mut state.adversary {
+                state.core.iter().for_each(|replica| mind.observe(replica.machine()));
                 return self.lie(process, |conduct, mind| {
                     mind.note(message);
                     conduct.block(mind, &block);

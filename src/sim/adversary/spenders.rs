@@ -1,0 +1,178 @@
+//! Byzantine proposers that spend the replicas' time on valid changes to a title of their own.
+//!
+//! They otherwise follow the protocol. Their operations come first in each block, so that clients' operations are the
+//! ones to be deferred.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::blocks::edit;
+use super::{Conduct, Mind};
+use crate::limits::{
+    BUDGET_LIMIT_US, MAX_OPERATION_VALIDITY_MS, MAX_OPERATIONS_PER_BLOCK, MAX_SEALED_PER_BLOCK, REPROPOSE_ROUNDS,
+};
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_machine::cost;
+use torrens_machine::machine::Machine;
+use torrens_order::VerifiedBlock;
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
+use torrens_registry::protocol::envelope;
+use torrens_replica::message::PeerMessage;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+
+/// Operations that are signed and not executed, at most.
+const WINDOW: usize = 2048;
+
+/// The title that a Byzantine replica registers for itself.
+pub(crate) fn title_of(replica: ReplicaId, zone: &Name) -> Name {
+    zone.child(format!("byzantine-{}", replica.0).as_bytes()).expect("a short name")
+}
+
+/// What a Byzantine replica reads from its own copy of the state.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Observed {
+    /// The sequence number and digest of the last operation on its title.
+    last: Option<(u64, Digest)>,
+    /// Its debt, if the protocol version has budgets.
+    debt: Option<u64>,
+}
+
+impl Observed {
+    pub fn of(machine: &Machine, me: ReplicaId, zone: &Name) -> Self {
+        let last = machine.directory().title(&title_of(me, zone)).map(|title| (title.sequence, title.head));
+        Self { last, debt: machine.budget().map(|budget| budget.account(me).debt) }
+    }
+}
+
+pub struct Spender {
+    is_sealed: bool,
+    /// Whether it stays within its budget. That wastes none of it on the bytes of deferred operations.
+    is_paced: bool,
+    per_block: usize,
+    names_per_change: u8,
+    /// Operations that it may still sign.
+    remaining: usize,
+    /// The executed operation that `chain` follows.
+    base: Option<(u64, Digest)>,
+    chain: VecDeque<Link>,
+    /// How many of `chain` are in its blocks.
+    sent: usize,
+    /// Blocks since the title last changed.
+    stalled: u64,
+}
+
+struct Link {
+    sequence: u64,
+    digest: Digest,
+    bytes: Vec<u8>,
+    cost: u64,
+}
+
+impl Spender {
+    /// An endless attack, for real processes.
+    pub fn endless(is_sealed: bool, is_paced: bool) -> Self {
+        Self {
+            is_sealed,
+            is_paced,
+            per_block: if is_sealed { MAX_SEALED_PER_BLOCK } else { 128 },
+            names_per_change: 1,
+            remaining: usize::MAX,
+            base: None,
+            chain: VecDeque::new(),
+            sent: 0,
+            stalled: 0,
+        }
+    }
+
+    /// Few but expensive changes, which keep a simulation short.
+    pub fn changes(rng: &mut Stream) -> Self {
+        let per_block = rng.between(16, 64) as usize;
+        Self { per_block, names_per_change: 16, remaining: 320, ..Self::endless(false, rng.chance(1, 3)) }
+    }
+
+    pub fn sealed(rng: &mut Stream) -> Self {
+        Self { remaining: 32, ..Self::endless(true, rng.chance(1, 3)) }
+    }
+
+    /// Drops the executed operations, and sends the others again if they seem to have been deferred.
+    fn follow(&mut self, last: Option<(u64, Digest)>) {
+        self.stalled += 1;
+        if last != self.base {
+            let position = self.chain.iter().position(|link| Some((link.sequence, link.digest)) == last);
+            let executed = position.map_or(self.chain.len(), |position| position + 1);
+            self.chain.drain(..executed);
+            (self.base, self.sent, self.stalled) = (last, self.sent.saturating_sub(executed), 0);
+        } else if self.stalled >= REPROPOSE_ROUNDS {
+            (self.sent, self.stalled) = (0, 0);
+        }
+    }
+
+    fn sign_next(&mut self, mind: &mut Mind, now: Timestamp) {
+        let last = self.chain.back().map(|link| (link.sequence, link.digest)).or(self.base);
+        let (sequence, previous) = last.map_or((0, Digest::ZERO), |(sequence, digest)| (sequence + 1, digest));
+        let title = title_of(mind.me, &mind.zone);
+        let change = |host: u8| RecordChange::Put {
+            name: title.child(format!("host{host}").as_bytes()).expect("a short name"),
+            rrset: Rrset::new(Rtype::A, 300, vec![(sequence as u32).to_be_bytes().to_vec()]),
+        };
+        let changes = (0..self.names_per_change).map(change).collect();
+        let action = if last.is_none() { Action::Register } else { Action::Set { changes } };
+        let (network, zone) = (mind.public.network, mind.zone.clone());
+        let valid_until = Timestamp(now.0 + MAX_OPERATION_VALIDITY_MS / 2);
+        let operation = Operation { network, zone, title, sequence, previous, valid_until, action };
+        let mut bytes = operation.sign(&SecretKey::from_seed(&[mind.me.0; 32])).to_bytes();
+        let digest = SignedOperation::digest_of_bytes(&bytes);
+        if self.is_sealed {
+            bytes = envelope::seal(&bytes, &mind.sealed_to.key(), &mut mind.rng.generator());
+        }
+        let cost = if self.is_sealed { cost::estimate_sealed(&bytes) } else { cost::estimate(&bytes) };
+        self.chain.push_back(Link { sequence, digest, bytes, cost });
+        self.remaining -= 1;
+    }
+
+    /// The operations for the next block.
+    fn take(&mut self, mind: &mut Mind, now: Timestamp) -> Vec<Vec<u8>> {
+        self.follow(mind.observed.last);
+        let debt = mind.observed.debt.filter(|_| self.is_paced);
+        let mut in_flight: u64 = self.chain.iter().take(self.sent).map(|link| link.cost).sum();
+        let mut taken = Vec::new();
+        while taken.len() < self.per_block && debt.is_none_or(|debt| debt + in_flight < BUDGET_LIMIT_US) {
+            if self.sent == self.chain.len() {
+                if self.remaining == 0 || self.sent == WINDOW {
+                    break;
+                }
+                self.sign_next(mind, now);
+            }
+            let link = &self.chain[self.sent];
+            in_flight += link.cost;
+            taken.push(link.bytes.clone());
+            self.sent += 1;
+        }
+        taken
+    }
+}
+
+impl Conduct for Spender {
+    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+        mind.broadcast_with(block, |mind| {
+            let taken = self.take(mind, block.header().timestamp);
+            edit(block.payload(), |payload| {
+                let (list, limit) = match self.is_sealed {
+                    true => (&mut payload.sealed, MAX_SEALED_PER_BLOCK),
+                    false => (&mut payload.operations, MAX_OPERATIONS_PER_BLOCK),
+                };
+                *list = taken.into_iter().chain(std::mem::take(list)).take(limit).collect();
+            })
+        });
+    }
+
+    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+        let message = mind.with_what_was_sent(message);
+        mind.send(to, &message);
+    }
+}
