@@ -410,6 +410,8 @@ impl Shell for Core {
 
     fn broadcast(&mut self, message: PeerMessage) -> Result<(), CoreError> {
         #[cfg(debug_assertions)]
+        self.liar.observe(self.replica.machine());
+        #[cfg(debug_assertions)]
         if self.liar.broadcast(&self.mesh, &message) {
             return Ok(());
         }

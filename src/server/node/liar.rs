@@ -12,6 +12,7 @@ use rand_core::{OsRng, RngCore};
 use crate::peer::MeshHandle;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_machine::genesis::Genesis;
+use torrens_machine::machine::Machine;
 use torrens_order::{OrderPublic, VerifyEach};
 use torrens_replica::message::PeerMessage;
 use torrens_sim::adversary::{self, Conduct, Mind, Secrets};
@@ -47,6 +48,13 @@ impl Liar {
         if let Some(conduct) = &mut self.conduct {
             conduct.tick(&mut self.mind);
             self.say(mesh);
+        }
+    }
+
+    /// Lets the current strategy read this replica's state.
+    pub(super) fn observe(&mut self, machine: &Machine) {
+        if self.conduct.is_some() {
+            self.mind.observe(machine);
         }
     }
 
