@@ -344,7 +344,7 @@ pub const NICE_OF_CERTIFICATES: i32 = 10;
 /// move on.
 pub const MIN_BLOCKS_KEPT_ROUNDS: u64 = SYNC_BEHIND_ROUNDS + 2 * ORDER_DEPTH;
 /// Bytes of blocks on the disk beyond which no more than [`MIN_BLOCKS_KEPT_ROUNDS`] are kept.
-pub const STORE_BLOCKS: u64 = 4 * 1024 * 1024 * 1024;
+pub const STORE_BLOCKS: u64 = 64 * 1024 * 1024;
 
 // --- Time-stamps ---
 
