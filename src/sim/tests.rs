@@ -111,7 +111,10 @@ fn bad_and_early_decryption_shares_and_false_heads_are_found_out() {
 #[test]
 fn valid_changes_of_a_byzantine_proposer_stay_within_its_budget() {
     for name in ["own-changes", "sealed-changes"] {
-        assert_eq!(faults(name, 3), 0, "{name} breaks no rule");
+        let options = Options { replicas: Some(4), adversary: Strategy::find(name), ..Options::default() };
+        let reports: Vec<Report> = (1..=3).map(|seed| run(seed, &options, keyring())).collect();
+        reports.iter().for_each(|report| assert_sound(report, &options));
+        assert!(reports.iter().any(|report| report.counts.contains_key("budget exceeded")), "{name} is too weak");
     }
 }
 

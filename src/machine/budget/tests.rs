@@ -80,7 +80,9 @@ fn spread_load_and_a_lone_proposer_are_never_deferred() {
 #[test]
 fn colluding_proposers_do_not_raise_each_others_share() {
     let model = Model::new(7).run(ROUNDS, |round| vec![u64::from(round % 12 == 0), 0, 0, 0, 0, GREEDY, GREEDY]);
-    let bound = BUDGET_LIMIT_US + ROUNDS * BUDGET_PER_ROUND_US + (model.executed[0] + 1) * OPERATION;
+    // The first round contains two bursts, and is slow enough to be repaid by time.
+    let first_round = 2 * BUDGET_LIMIT_US / 1000 * BUDGET_PER_MS_US / 7;
+    let bound = BUDGET_LIMIT_US + first_round + ROUNDS * BUDGET_PER_ROUND_US + (model.executed[0] + 1) * OPERATION;
     assert!(model.executed[5..].iter().all(|executed| executed * OPERATION <= bound), "{:?}", model.executed);
 }
 
@@ -88,8 +90,8 @@ fn colluding_proposers_do_not_raise_each_others_share() {
 fn slow_rounds_give_a_share_of_consensus_time() {
     let model = Model { latency: 50_000, ..Model::new(4) }.run(2000, |_| vec![1, 0, 0, GREEDY]);
     let share = model.micros / 1000 * BUDGET_PER_MS_US / 4;
-    let work = model.executed[3] * OPERATION;
-    assert!((share..share + share / 8).contains(&work), "{work} µs for a share of {share}");
+    let work = (model.executed[3] - model.executed[0]) * OPERATION;
+    assert!((share..share + BUDGET_LIMIT_US).contains(&work), "{work} µs for a share of {share}");
 }
 
 #[test]

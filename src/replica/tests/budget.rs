@@ -92,16 +92,16 @@ fn pipelined_operations_survive_low_estimates_and_a_restart() {
     world.submit(1, 0, &owner.set_all(&(0..200).map(|host| format!("h{host}.sub A 192.0.2.1")).collect::<Vec<_>>()));
     world.run_until_quiet();
     let name = Name::parse("sub", Some(owner.title())).unwrap();
-    for pair in 0..40 {
+    for pair in 0..50 {
         let changes = vec![RecordChange::Delete { name: name.clone(), rtype: Rtype::NS }];
-        world.submit(1 + 5 * pair, 0, &owner.set("sub NS ns.example.org."));
-        world.submit(1 + 5 * pair, 0, &owner.act(Action::Set { changes }));
+        world.submit(1 + 2 * pair, 0, &owner.set("sub NS ns.example.org."));
+        world.submit(1 + 2 * pair, 0, &owner.act(Action::Set { changes }));
     }
     world.run_until(|world| !world.replica(2).machine().budget().unwrap().exhausted().is_empty());
     world.crash(1, 2, Some(50));
     world.run_until(|world| world.replica(1).machine().budget().unwrap().is_deferring(ReplicaId(0)));
     world.run_until_quiet();
-    assert_eq!(world.outcomes(2), (82, 82), "none was refused for its sequence number");
+    assert_eq!(world.outcomes(2), (102, 102), "none was refused for its sequence number");
     world.assert_agreement();
 }
 

@@ -9,6 +9,7 @@ use crate::delays::MS;
 use crate::process::Input;
 use torrens_core::committee::ReplicaSet;
 use torrens_core::crypto::digest::Digest;
+use torrens_machine::budget::Budget;
 use torrens_machine::primary::Ballot;
 use torrens_replica::Replica;
 
@@ -72,6 +73,10 @@ impl World {
         for (by, usage, work, rounds) in held {
             self.check(&Sight::Worked { by, work: &work, rounds });
             self.check(&Sight::Holds { by, usage: &usage });
+        }
+        let is_exceeded = |budget: &Budget| self.plan.corrupt.keys().any(|&id| budget.is_deferring(id));
+        if self.correct().filter_map(|(_, replica)| replica.machine().budget()).any(is_exceeded) {
+            self.count("budget exceeded");
         }
         if self.healed && !self.all_is_executed() {
             let commits = self.height() - self.healed_height.min(self.height());
