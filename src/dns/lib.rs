@@ -38,7 +38,8 @@ pub mod exchange;
 pub mod https;
 #[doc(hidden)]
 pub mod limits;
-mod lookup;
+#[doc(hidden)]
+pub mod lookup;
 #[cfg(debug_assertions)]
 pub mod misbehave;
 #[doc(hidden)]

@@ -122,6 +122,13 @@ pub fn verify(keys: &[Arc<TsigKey>], message: &[u8], at: usize, now: u32) -> Res
     Ok(session)
 }
 
+/// From the TSIG record at `at`: the last second at which [`verify`] accepts it, and the message ID that was signed.
+#[doc(hidden)]
+pub fn expiry_and_original_id(message: &[u8], at: usize) -> Option<(u32, [u8; 2])> {
+    let record = Record::read(message, at)?;
+    Some((u32::try_from(record.time + u64::from(record.fudge)).unwrap_or(u32::MAX), record.original_id))
+}
+
 impl Session {
     /// Signs a message of our own, which is all of `message`; the reply is verified with what this gives.
     pub fn request(key: &Arc<TsigKey>, message: &mut Vec<u8>, now: u32) -> Self {
