@@ -65,6 +65,18 @@ impl Client {
     /// moment.
     pub(super) async fn remember(&self, height: u64, changed: bool) {
         self.seen.raise(height);
+        if !self.is_long_running {
+            self.save(height, changed).await;
+        }
+    }
+
+    /// Saves the observed height for later commands; see [`Self::long_running`].
+    #[doc(hidden)]
+    pub async fn save_height(&self) {
+        self.save(self.seen.height(), false).await;
+    }
+
+    async fn save(&self, height: u64, changed: bool) {
         if !self.seen.wants_proof() {
             return;
         }

@@ -66,6 +66,7 @@ mod read;
 pub mod receipt;
 pub mod report;
 pub mod seen;
+mod served;
 pub mod signer;
 pub mod ssh_agent;
 mod submit;
@@ -101,6 +102,8 @@ pub struct Client {
     seen: Seen,
     liars: Liars,
     timeout: Duration,
+    /// See [`Self::long_running`].
+    is_long_running: bool,
 }
 
 /// Too few replicas said the same in time. What was asked for may still have happened, or happen yet.
@@ -120,12 +123,21 @@ impl Client {
             liars: Liars::load(seen.beside("liars")),
             seen,
             timeout: Duration::from_millis(limits::CLIENT_TIMEOUT_MS),
+            is_long_running: false,
         }
     }
 
     /// Waits this long for agreement.
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
+        self
+    }
+
+    /// Keeps the observed height in memory until [`Self::save_height`] is called. Saving it after each request takes a
+    /// signed state root, which can be half a second away.
+    #[doc(hidden)]
+    pub fn long_running(mut self) -> Self {
+        self.is_long_running = true;
         self
     }
 

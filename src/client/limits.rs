@@ -58,6 +58,11 @@ pub const HEAD_PATIENCE_MS: u64 = 4 * HEAD_INTERVAL_MS;
 pub const MAX_RETRY_AFTER_S: u64 = 60;
 /// Milliseconds that `status` waits for the replicas that have not answered once enough have.
 pub const STRAGGLERS_MS: u64 = 500;
+/// Milliseconds that `Client::commit` waits for a quorum once f + 1 replicas report an outcome. A read that follows needs
+/// a quorum, and would repeat its request to a lagging replica only after [`RETRY_MS`].
+pub const COMMIT_QUORUM_MS: u64 = 20;
+/// Milliseconds that outstanding requests may run on after a result. Cancelling one closes its TLS connection.
+pub const LINGER_MS: u64 = 100;
 /// Bytes kept of what a replica lied with: 64 of them fit in a file that is read whole.
 pub const MAX_EVIDENCE: usize = 3 * 1024;
 /// Bytes of what an SSH agent answers: a signature, some hundred.

@@ -79,7 +79,15 @@ impl Client {
         self.carry(bytes, digest, turn_of(&signed.operation.title), "/v1/operations").await
     }
 
-    /// The same, unreadable for everybody before its place in the order is fixed. What was refused on admission may be
+    /// Like [`Self::submit`], but returns once the operation is committed, without waiting for [`Self::served`].
+    #[doc(hidden)]
+    pub async fn commit(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
+        let bytes = Bytes::from(signed.to_bytes());
+        let digest = SignedOperation::digest_of_bytes(&bytes);
+        self.carry_until(false, bytes, digest, turn_of(&signed.operation.title), "/v1/operations").await
+    }
+
+    /// The same as [`Self::submit`], unreadable for everybody before its place in the order is fixed. What was refused on admission may be
     /// submitted again: it is sealed anew.
     pub async fn submit_sealed(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
         let envelope = Bytes::from(envelope::seal(&signed.to_bytes(), &self.cluster.sealing, &mut OsRng));
@@ -109,6 +117,18 @@ impl Client {
         turn: Digest,
         path: &'static str,
     ) -> Result<Submission, NotConfirmed> {
+        self.carry_until(true, bytes, digest, turn, path).await
+    }
+
+    /// `visible`: whether to wait until an accepted operation is served.
+    async fn carry_until(
+        &self,
+        visible: bool,
+        bytes: Bytes,
+        digest: Digest,
+        turn: Digest,
+        path: &'static str,
+    ) -> Result<Submission, NotConfirmed> {
         let deadline = Instant::now() + self.timeout;
         let mut escalate_at = Instant::now() + Duration::from_millis(limits::ESCALATE_AFTER_MS);
         let (told, mut events) = mpsc::channel(4 * self.cluster.committee.len());
@@ -122,7 +142,7 @@ impl Client {
             told: told.clone(),
         };
         for id in self.cluster.committee.ids() {
-            tasks.spawn(carrier(id).poll(deadline));
+            tasks.spawn(carrier(id).poll(deadline, visible));
         }
         let mut order = self.ranked(&turn);
         let rest = order.split_off(first_carriers(&self.cluster.committee, &order));
@@ -140,9 +160,15 @@ impl Client {
                         escalate_at = Instant::now();
                     }
                     tally.count(id, event);
-                    match tally.done() {
+                    let committed = || tally.confirmed(false).filter(|_| !visible).map(Submission::Confirmed);
+                    match tally.done().or_else(committed) {
+                        Some(done @ Submission::Confirmed(_)) if !visible && !tally.has_quorum() => {
+                            provisional = Some(done);
+                            until = until.min(Instant::now() + Duration::from_millis(limits::COMMIT_QUORUM_MS));
+                        }
                         Some(done) if tally.has_message(&done) => {
                             self.note_lies(&tally, &done);
+                            self.linger(tasks);
                             return Ok(self.with_memory(done).await);
                         }
                         Some(done) if provisional.is_none() => {
@@ -166,6 +192,14 @@ impl Client {
                     };
                 }
             }
+        }
+    }
+
+    /// Lets a long-running client keep the connections of requests that are about to finish.
+    pub(super) fn linger<T: Send + 'static>(&self, mut tasks: JoinSet<T>) {
+        if self.is_long_running {
+            let finished = async move { while tasks.join_next().await.is_some() {} };
+            tokio::spawn(tokio::time::timeout(Duration::from_millis(limits::LINGER_MS), finished));
         }
     }
 
@@ -269,20 +303,21 @@ impl Carrier {
     }
 
     /// Asks for the outcome until it is final.
-    async fn poll(self, deadline: Instant) {
+    async fn poll(self, deadline: Instant, visible: bool) {
+        let until = if visible { "visible" } else { "ordered" };
         let mut backoff = Backoff::new();
         loop {
             let asked = Instant::now();
             // The last poll comes back before time runs out, with an outcome that is not visible yet.
             let left = deadline.saturating_duration_since(asked).saturating_sub(Duration::from_millis(500));
             let wait = left.min(Duration::from_millis(limits::POLL_WAIT_MS));
-            let path = format!("/v1/operations/{}?wait_ms={}&until=visible", self.digest, wait.as_millis());
+            let path = format!("/v1/operations/{}?wait_ms={}&until={until}", self.digest, wait.as_millis());
             let within = wait + Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
             let answer = self.transport.get(&self.replica.api, &path, limits::MAX_OUTCOME_ANSWER, within).await;
             let body = answer.filter(|(status, _)| *status == StatusCode::OK).map(|(_, body)| body);
             let report = body.and_then(|body| serde_json::from_slice::<OutcomeReport>(&body).ok());
             if let Some(report) = report.filter(|report| report.digest == self.digest) {
-                let last = report.visible;
+                let last = report.visible || !visible;
                 if self.told.send((self.replica.id, Event::Outcome(report))).await.is_err() || last {
                     return;
                 }

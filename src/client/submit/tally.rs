@@ -54,6 +54,11 @@ impl Tally {
         Some(Submission::Refused(Refused { code: code.clone(), message: self.message(code) }))
     }
 
+    /// Whether a quorum has reported an outcome.
+    pub(super) fn has_quorum(&self) -> bool {
+        self.committee.is_quorum(self.outcomes.keys().copied().collect())
+    }
+
     /// The message for this code, if f + 1 replicas sent the same one.
     fn agreed_message(&self, code: &str) -> Option<&str> {
         let rejected = self.refused.iter().map(|(&id, refused)| (id, &refused.code, &refused.message));

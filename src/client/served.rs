@@ -1,0 +1,61 @@
+//! Waits until replicas answer DNS queries with the result of a committed operation.
+
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::Client;
+use super::transport::Backoff;
+use crate::limits::{MAX_OUTCOME_ANSWER, POLL_WAIT_MS, REQUEST_TIMEOUT_MS};
+use crate::report::OutcomeReport;
+use torrens_core::committee::ReplicaSet;
+use torrens_core::crypto::digest::Digest;
+
+impl Client {
+    /// Waits until f + 1 replicas serve the operation, then up to `stragglers` for all others that are reachable.
+    /// Returns false on timeout.
+    #[doc(hidden)]
+    pub async fn served(&self, operation: Digest, stragglers: Duration) -> bool {
+        let committee = &self.cluster.committee;
+        let (sender, mut replies) = mpsc::channel(committee.len());
+        let mut tasks = JoinSet::new();
+        for replica in &self.cluster.replicas {
+            let (transport, sender, id, api) =
+                (self.transport.clone(), sender.clone(), replica.id, replica.api.clone());
+            tasks.spawn(async move {
+                let path = format!("/v1/operations/{operation}?wait_ms={POLL_WAIT_MS}&until=visible");
+                let within = Duration::from_millis(POLL_WAIT_MS + REQUEST_TIMEOUT_MS);
+                let mut backoff = Backoff::new();
+                loop {
+                    let reply = transport.get(&api, &path, MAX_OUTCOME_ANSWER, within).await;
+                    let is_unreachable = reply.is_none();
+                    let body = reply.filter(|(status, _)| *status == StatusCode::OK).map(|(_, body)| body);
+                    let report = body.and_then(|body| serde_json::from_slice::<OutcomeReport>(&body).ok());
+                    let serves = report.is_some_and(|report| report.digest == operation && report.visible);
+                    if (serves || is_unreachable) && sender.send((id, serves)).await.is_err() || serves {
+                        return;
+                    }
+                    backoff.pause().await;
+                }
+            });
+        }
+        let (mut serving, mut awaited) = (ReplicaSet::EMPTY, committee.everybody());
+        let mut deadline = Instant::now() + self.timeout;
+        while let Ok(Some((id, serves))) = timeout_at(deadline, replies.recv()).await {
+            awaited.remove(id);
+            if serves {
+                serving.insert(id);
+            }
+            if committee.is_kernel(serving) {
+                if awaited.is_empty() {
+                    break;
+                }
+                deadline = deadline.min(Instant::now() + stragglers);
+            }
+        }
+        committee.is_kernel(serving)
+    }
+}
