@@ -67,6 +67,15 @@ impl Client {
         Ok(agreed)
     }
 
+    /// The records at the title's first owner name that is `from` or follows it in canonical order.
+    #[doc(hidden)]
+    pub async fn first_records_from(&self, name: &Name, from: &Name) -> Result<Vec<String>, NotConfirmed> {
+        let records = self.title(name).await?.body.map(|title| title.records).unwrap_or_default();
+        let owner = |line: &String| Name::parse(line.split(' ').next()?, None).ok();
+        let first = records.iter().filter_map(owner).find(|owner| owner >= from);
+        Ok(records.into_iter().filter(|line| owner(line) == first).collect())
+    }
+
     /// The newest operations on the title, of those with a sequence number below `before`.
     pub async fn history(
         &self,
