@@ -6,15 +6,17 @@
 //!
 //! Most RFC 2136 clients authenticate with a shared secret (TSIG, RFC 8945). Replicas do not accept such updates,
 //! because any replica that knew the secret could forge them. The agent terminates TSIG on the owner's machine. It
-//! checks an update against the title as reported identically by f + 1 replicas, signs the resulting changes and
-//! submits them as one operation ([`owner`]). NOERROR means that the operation was committed.
+//! checks updates against the records that f + 1 replicas report identically, merges concurrent ones into one operation,
+//! signs it and submits it. NOERROR means that the operation was committed.
 //!
 //! - [`handler`] implements `hickory-server`'s `RequestHandler`, and [`serve`] has the listeners that call it.
 //! - [`response`] encodes responses with Hickory before they are signed.
 //! - [`torrens_zone::update`] parses an update, and [`torrens_registry::directory::update`] checks its prerequisites and applies
 //!   it. Replicas use the same functions.
 //! - [`recent`] detects retransmitted and replayed updates.
-//! - [`view`] fetches the records for queries and zone transfers.
+//! - [`owner`] passes an update to its title's [`queue`] and decides when to respond.
+//! - [`writer`] reads the affected names and submits operations, which [`batch`] computes and [`signers`] signs.
+//! - [`view`] and [`excerpt`] fetch the records for queries and zone transfers. [`reader`] caches the zones' SOA and NS.
 //! - [`tools`] writes configuration files for common clients.
 //!
 //! An update's zone is either a zone of the cluster or a title, for clients that expect to manage a whole zone.
@@ -25,15 +27,21 @@
 //! - The agent does not recurse, and its answers have no DNSSEC signatures.
 //! - A client with the TSIG secret may change everything that the agent's keys may change (RFC 2136 §3.3).
 
+mod batch;
+mod excerpt;
 mod handler;
 #[doc(hidden)]
 pub mod limits;
 mod owner;
+mod queue;
+mod reader;
 mod recent;
 mod response;
 pub mod serve;
+mod signers;
 pub mod tools;
 mod view;
+mod writer;
 
 #[cfg(test)]
 mod tests;
@@ -41,12 +49,17 @@ mod tests;
 mod wire_tests;
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use hickory_proto::ProtoError;
 
-use crate::limits::UPDATE_TURNS;
-use recent::{Heard, Recent};
+use crate::limits::MAX_REMEMBERED_UPDATES;
+use crate::queue::Queues;
+use crate::reader::Apexes;
+use crate::recent::{Lookup, Recent};
+use crate::signers::Keys;
+use crate::view::ReadPermits;
+use crate::writer::Writer;
 use torrens_client::Client;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_dns::query::{self, Query};
@@ -64,15 +77,16 @@ use torrens_zone::wire::HEADER;
 
 /// Answers DNS requests on behalf of an owner.
 pub struct Agent {
-    client: Client,
-    keys: Vec<SecretKey>,
+    client: Arc<Client>,
+    keys: Arc<Keys>,
     /// Titles included in a transfer of one of the cluster's zones.
     names: Vec<Name>,
     /// Includes the TSIG keys.
     settings: Settings,
-    recent: Mutex<Recent>,
-    /// Serializes operations on each title.
-    turns: [tokio::sync::Mutex<()>; UPDATE_TURNS],
+    recent: Recent,
+    queues: Arc<Queues>,
+    apexes: Arc<Apexes>,
+    reads: ReadPermits,
 }
 
 impl Agent {
@@ -83,8 +97,11 @@ impl Agent {
         let access = |key: &Arc<TsigKey>| Access { subnet: everywhere, key: Some(key.name.clone()) };
         settings.transfers = secrets.iter().map(access).collect();
         settings.keys = secrets;
-        let turns = std::array::from_fn(|_| tokio::sync::Mutex::default());
-        Self { client, keys, names, settings, recent: Mutex::default(), turns }
+        let (client, keys) = (Arc::new(client.long_running()), Arc::new(Keys::new(keys)));
+        let apexes = Arc::new(Apexes::new(Arc::clone(&client)));
+        let writer = Writer { client: Arc::clone(&client), keys: Arc::clone(&keys), apexes: Arc::clone(&apexes) };
+        let queues = Arc::new(Queues::new(writer));
+        Self { client, keys, names, settings, recent: Recent::default(), queues, apexes, reads: ReadPermits::default() }
     }
 
     /// Returns the response to arbitrary bytes: no message, one message, or the messages of a zone transfer.
@@ -189,23 +206,34 @@ impl Agent {
                 return Some(reply);
             }
         };
+        let (valid_until, original_id) = tsig::expiry_and_original_id(message, at)?;
+        let finished = |result: Result<(), Refusal>| {
+            let rcode = result.inspect_err(log).map_or_else(|refusal| refusal.rcode, |()| Rcode::NOERROR);
+            recent::Response { rcode, signed_at: seconds_now() }
+        };
         // The MAC identifies the update. It does not cover the message ID, which a forwarder or an attacker may change.
-        let digest = match self.recent().hear(session.mac(), seconds_now()) {
-            Heard::New(digest) => digest,
-            Heard::UnderWay => return None,
-            Heard::Answered(reply) => return Some([&message[..2], &reply[2..]].concat()),
+        let response = match self.recent.admit(session.mac(), valid_until, seconds_now()) {
+            Lookup::New(entry) => {
+                let response = finished(self.carry_out(&update).await);
+                entry.answer(response);
+                response
+            }
+            Lookup::InProgress => return None,
+            Lookup::Answered(response) => response,
+            Lookup::Full => {
+                let why = format!(
+                    "the replay cache is at its fixed limit of {MAX_REMEMBERED_UPDATES} updates with a valid signature: \
+                     wait, or configure clients with a smaller TSIG fudge"
+                );
+                finished(Err(Refusal::new(Rcode::SERVFAIL, why)))
+            }
         };
-        let mut reply = match self.carry_out(&update).await {
-            Ok(()) => reply(message, Rcode::NOERROR),
-            Err(refusal) => refused(message, &refusal),
-        };
-        session.sign(&mut reply, 0, seconds_now());
-        self.recent().answer(&digest, &reply);
+        let mut reply = reply(message, response.rcode);
+        // The signature covers the ID that the client signed, so that a retransmission gets the same one.
+        reply[..2].copy_from_slice(&original_id);
+        session.sign(&mut reply, 0, response.signed_at);
+        reply[..2].copy_from_slice(&message[..2]);
         Some(reply)
-    }
-
-    fn recent(&self) -> std::sync::MutexGuard<'_, Recent> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -215,9 +243,14 @@ fn error_response(message: &[u8], rcode: Rcode) -> Vec<u8> {
     response
 }
 
-/// Builds the response to a rejected update and logs the reason, because clients show only the RCODE.
+/// Builds the response to a rejected update and logs the reason.
 fn refused(message: &[u8], refusal: &Refusal) -> Vec<u8> {
-    let Refusal { rcode, why } = refusal;
+    log(refusal);
+    reply(message, refusal.rcode)
+}
+
+/// Logs why an update was rejected, because clients show only the RCODE.
+fn log(Refusal { rcode, why }: &Refusal) {
     match *rcode {
         // Clients routinely probe with prerequisites.
         Rcode::NXDOMAIN | Rcode::YXDOMAIN | Rcode::NXRRSET | Rcode::YXRRSET => {
@@ -225,5 +258,4 @@ fn refused(message: &[u8], refusal: &Refusal) -> Vec<u8> {
         }
         _ => tracing::warn!("update rejected ({rcode}): {why}"),
     }
-    reply(message, *rcode)
 }

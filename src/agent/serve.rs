@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hickory_proto::op::MessageType;
 use hickory_server::net::BufDnsStreamHandle;
 use hickory_server::net::runtime::TokioTime;
@@ -26,7 +27,7 @@ use tokio::time::{sleep, timeout};
 use super::{Agent, handler};
 use crate::limits::{
     AGENT_BACKLOG, AGENT_BIND_ATTEMPTS, DNS_STREAM_IDLE_SECONDS, MAX_AGENT_DATAGRAMS, MAX_AGENT_MESSAGE,
-    MAX_AGENT_TRANSFER_MESSAGES,
+    MAX_AGENT_PIPELINE, MAX_AGENT_TRANSFER_MESSAGES, UDP_SOCKET_BUFFER,
 };
 use torrens_dns::connections::{Activity, serve_connections};
 
@@ -54,6 +55,8 @@ fn bind_once(address: SocketAddr, only_v6: bool) -> io::Result<(UdpSocket, TcpLi
     let udp = open(Type::DGRAM)?;
     // Requests destination addresses before the first datagram can arrive.
     UdpSocketState::new((&udp).into())?;
+    // Absorbs a burst of updates. Some systems reject a size above their maximum instead of reducing it.
+    let _ = udp.set_recv_buffer_size(UDP_SOCKET_BUFFER);
     udp.bind(&address.into())?;
     let tcp = open(Type::STREAM)?;
     // Allows a restart while earlier connections are in TIME_WAIT.
@@ -92,7 +95,8 @@ async fn serve_datagrams(agent: Arc<Agent>, socket: UdpSocket) {
         let [RecvMeta { addr: client, dst_ip, len, stride, .. }] = meta;
         // The kernel may coalesce datagrams from one client.
         for message in buffer[..len].chunks(stride.max(1)) {
-            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+            let cost = 1 + message.len() as u32 / 1024;
+            let Ok(permit) = Arc::clone(&permits).acquire_many_owned(cost).await else { return };
             let (message, agent, udp) = (message.to_vec(), Arc::clone(&agent), Arc::clone(&udp));
             tokio::spawn(async move {
                 let (sender, mut responses) = BufDnsStreamHandle::new(client);
@@ -117,17 +121,35 @@ async fn serve_datagrams(agent: Arc<Agent>, socket: UdpSocket) {
     }
 }
 
+/// Handles pipelined requests concurrently, so that their updates can be merged. They start in the order received.
 async fn serve_stream(agent: Arc<Agent>, stream: TcpStream, activity: Arc<Activity>) {
     let Ok(client) = stream.peer_addr() else { return };
     let (mut requests, sender) =
         MessageStream::from_stream_with_buffer_size(AsyncIoTokioAsStd(stream), client, MAX_AGENT_TRANSFER_MESSAGES);
+    let idle = Duration::from_secs(DNS_STREAM_IDLE_SECONDS);
+    let mut running = FuturesUnordered::new();
     // The stream writes queued responses before it reads, so the timeout also disconnects a client that stops reading.
-    while let Ok(Some(Ok(request))) = timeout(Duration::from_secs(DNS_STREAM_IDLE_SECONDS), requests.next()).await {
-        activity.now();
-        if !dispatch(&agent, request.bytes(), client, Protocol::Tcp, sender.clone()).await {
-            return;
+    loop {
+        tokio::select! {
+            biased;
+            Some(answered) = running.next() => match answered {
+                true => activity.now(),
+                false => break,
+            },
+            request = timeout(idle, requests.next()), if running.len() < MAX_AGENT_PIPELINE => match request {
+                Ok(Some(Ok(request))) => {
+                    activity.now();
+                    let (agent, sender) = (&agent, sender.clone());
+                    running.push(async move { dispatch(agent, request.bytes(), client, Protocol::Tcp, sender).await });
+                }
+                Err(_) if !running.is_empty() => {}
+                _ => break,
+            },
         }
     }
+    // A client may close its side of the connection and still wait for the responses.
+    let flush = if running.count().await > 0 { idle } else { Duration::ZERO };
+    let _ = timeout(flush, requests.next()).await;
 }
 
 /// Handles one request. Returns whether a response was queued on `sender`.

@@ -3,16 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+
 use super::Agent;
+use crate::limits::MAX_QUEUED_UPDATES;
 use torrens_client::Client;
 use torrens_client::cluster::tests::cluster_of;
 use torrens_client::seen::Seen;
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_dns::tsig::Session;
+use torrens_dns::tsig::{self, Session};
 use torrens_dns::{Transport, seconds_now};
 use torrens_registry::directory::update::testing::{ANY, add, bare, message, name};
 use torrens_zone::access::TsigKey;
 use torrens_zone::rrset::Rtype;
+use torrens_zone::update::{Refusal, read};
 use torrens_zone::wire::Rcode;
 
 fn key(secret: &str) -> Arc<TsigKey> {
@@ -114,6 +118,32 @@ async fn an_update_replayed_with_another_message_id_is_not_applied_again() {
     let cached = ask(&agent, &replay).await.unwrap();
     assert_eq!((&cached[..2], &cached[2..]), (&[9, 9][..], &first.unwrap()[2..]));
     assert!(session.is_reply(&cached, seconds_now()));
+}
+
+#[test]
+fn the_replay_cache_uses_the_time_and_fudge_of_the_signature() {
+    let (mut update, now) = (message(&[], &[]), seconds_now());
+    let at = update.len();
+    Session::request(&key(SECRET), &mut update, now - 100);
+    assert_eq!(tsig::expiry_and_original_id(&update, at), Some((now + 200, [7, 7])));
+    // The fudge is followed by the MAC with its length, the ID, the error and the length of the other data.
+    let fudge = update.len() - 6 - 34 - 2;
+    update[fudge..fudge + 2].fill(0xff);
+    assert_eq!(tsig::expiry_and_original_id(&update, at), Some((now - 100 + 65_535, [7, 7])));
+}
+
+/// The test's runtime has one thread, so no update is processed before all of them are queued.
+#[tokio::test]
+async fn an_update_beyond_the_queue_limit_is_refused_and_the_queue_recovers() {
+    let (agent, update) = (agent(), read(&message(&[], &[add("www A 192.0.2.1")])).unwrap());
+    let is_full = |result: Result<(), Refusal>| result.unwrap_err().why.contains("limit of 4096 updates");
+    let mut queued: Vec<_> = (0..MAX_QUEUED_UPDATES).map(|_| Box::pin(agent.carry_out(&update))).collect();
+    assert!(queued.iter_mut().all(|update| update.now_or_never().is_none()));
+    assert!(is_full(agent.carry_out(&update).await));
+    for update in queued {
+        assert!(!is_full(update.await));
+    }
+    assert!(!is_full(agent.carry_out(&update).await));
 }
 
 /// RFC 2181 §4.1. A connected socket discards responses from any other address.

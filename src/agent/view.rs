@@ -1,21 +1,22 @@
-//! What queries and transfers are answered from: an owner's records, as f + 1 replicas have them alike, with SOA and NS
-//! as the network's zone has them, signed. No replica is believed alone, so none can keep a tool from its work.
+//! Builds the zone from which a query or a transfer is answered: owners' records, plus the SOA and NS records of the
+//! cluster's zone.
 //!
-//! - To most questions the answer is in the title that the name belongs to, and the zone is the network's.
-//! - A transfer (AXFR, RFC 5936) is of a title as a zone of its own, or of the network's zone with the names that the
-//!   agent was told of. The owner's key is left out: tools want to see what they can change, and some stumble over
-//!   types that they do not know.
-//! - IXFR gives the whole zone, or says that there is nothing new, by the serial of the network's zone.
+//! - A query is answered from the cluster's zone, with only the names that determine the answer ([`crate::excerpt`]).
+//! - A transfer (AXFR, RFC 5936) contains one title as its own zone, or the cluster's zone with the configured titles.
+//!   It omits the owner's KEY record, which clients cannot change and some cannot parse.
+//! - IXFR returns the whole zone, or reports no change, according to the serial of the cluster's zone.
 
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
+
 use super::Agent;
-use super::owner::{key_record, records_of, title_of};
+use crate::excerpt::{self, insert};
+use crate::limits::{MAX_AGENT_QUERIES, MAX_AGENT_TRANSFERS, MAX_QUEUED_QUERIES};
+use crate::reader::{records_of, unavailable};
 use torrens_client::cluster::Zone;
-use torrens_client::report::TitleReport;
 use torrens_dns::Rcode;
 use torrens_dns::query::Query;
-use torrens_registry::directory::update::Records;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::{SignedRrset, SignedZone};
@@ -23,65 +24,81 @@ use torrens_zone::update::Refusal;
 use torrens_zone::view::View;
 use torrens_zone::wire::CLASS_IN;
 
+/// Limits the requests that read from the cluster. Queries need no TSIG, so they must not crowd out updates.
+pub(super) struct ReadPermits {
+    /// Queries and transfers that are waiting or running.
+    admitted: Semaphore,
+    queries: Semaphore,
+    transfers: Semaphore,
+}
+
+impl Default for ReadPermits {
+    fn default() -> Self {
+        let [admitted, queries, transfers] =
+            [MAX_QUEUED_QUERIES, MAX_AGENT_QUERIES, MAX_AGENT_TRANSFERS].map(Semaphore::new);
+        Self { admitted, queries, transfers }
+    }
+}
+
 impl Agent {
-    /// What holds the answer; nothing, if the name lies in no zone of the network.
+    /// The view is empty if the name is outside the cluster's zones.
     pub(super) async fn view(&self, query: &Query<'_>) -> Result<View, Refusal> {
         let name = query.name.to_name();
         if query.class != CLASS_IN {
             return Ok(View::default());
         }
-        if query.asks_for_transfer() {
-            let zone = self.zone(&name)?;
-            return self.view_of(zone, &name, self.transferred(zone, &name).await?).await;
-        }
-        let Some(zone) = self.client.cluster().zone_for(&name) else { return Ok(View::default()) };
-        let mut records = Records::new();
-        match title_of(&name, zone) {
-            Some(title) => {
-                if let Some(title) = self.title(&title).await? {
-                    records = records_of(&title)?;
-                    records.extend([key_record(&title)]);
-                }
-            }
-            None if [Rtype::SOA, Rtype::NS].contains(&query.rtype) => {}
-            None => {
-                let why = "the agent serves only SOA and NS at the zone apex: query a resolver for other types";
-                return Err(Refusal::new(Rcode::REFUSED, why));
-            }
-        }
-        self.view_of(zone, &zone.name, records).await
+        let _admitted = self.reads.admitted.try_acquire().map_err(|_| {
+            let why = format!("the agent is at its fixed limit of {MAX_QUEUED_QUERIES} queries: send fewer at once");
+            Refusal::new(Rcode::SERVFAIL, why)
+        })?;
+        let records = if query.asks_for_transfer() {
+            let _running = self.reads.transfers.acquire().await;
+            self.for_transfer(self.zone(&name)?, &name).await?
+        } else {
+            let Some(zone) = self.client.cluster().zone_for(&name) else { return Ok(View::default()) };
+            let _running = self.reads.queries.acquire().await;
+            self.for_query(zone, &name, query.rtype).await?
+        };
+        Ok(View { zones: [(records.apex().clone(), Arc::new(records))].into(), ..View::default() })
     }
 
-    async fn view_of(&self, zone: &Zone, apex: &Name, mut records: Records) -> Result<View, Refusal> {
-        self.add_apex(zone, apex, &mut records).await?;
-        let mut zone = SignedZone::new(apex.clone());
-        for ((name, _), rrset) in records {
-            zone.put(&name, SignedRrset { rrset, rrsig: None });
+    async fn for_query(&self, zone: &Zone, name: &Name, rtype: Rtype) -> Result<SignedZone, Refusal> {
+        let is_apex = *name == zone.name;
+        if is_apex && ![Rtype::SOA, Rtype::NS].contains(&rtype) {
+            let why = "the agent serves only SOA and NS at the zone apex: query a resolver for other types";
+            return Err(Refusal::new(Rcode::REFUSED, why));
         }
-        Ok(View { zones: [(apex.clone(), Arc::new(zone))].into(), ..View::default() })
+        let mut records = self.apex_only(zone, &zone.name, is_apex && rtype == Rtype::SOA).await?;
+        excerpt::fill(&*self.client, &mut records, name, rtype).await?;
+        Ok(records)
     }
 
-    /// The owner's records in a zone as a tool names it.
-    async fn transferred(&self, zone: &Zone, apex: &Name) -> Result<Records, Refusal> {
-        let of_zone = |name: &&Name| self.client.cluster().zone_for(name) == Some(zone);
-        let names: Vec<&Name> =
-            if *apex == zone.name { self.names.iter().filter(of_zone).collect() } else { vec![apex] };
-        if names.is_empty() {
+    async fn for_transfer(&self, zone: &Zone, apex: &Name) -> Result<SignedZone, Refusal> {
+        let in_zone = |name: &&Name| self.client.cluster().zone_for(name) == Some(zone);
+        let titles: Vec<&Name> =
+            if *apex == zone.name { self.names.iter().filter(in_zone).collect() } else { vec![apex] };
+        if titles.is_empty() {
             let why = "no titles to transfer: start the agent with --name for each title, or transfer a title as its own zone";
             return Err(Refusal::new(Rcode::REFUSED, why));
         }
-        let mut records = Records::new();
-        for name in names {
-            let Some(title) = self.title(name).await?.filter(|title| self.key_of(title).is_some()) else {
+        // Reading the serial first ensures that it is not newer than the records.
+        let mut records = self.apex_only(zone, apex, true).await?;
+        for name in titles {
+            let title = self.client.title(name).await.map_err(unavailable)?.body;
+            let Some(title) = title.filter(|title| self.keys.has_key_of(title)) else {
                 return Err(Refusal::new(Rcode::REFUSED, format!("the agent has no key for {name}")));
             };
-            records.extend(records_of(&title)?);
+            insert(&mut records, records_of(&title)?);
         }
         Ok(records)
     }
 
-    async fn title(&self, name: &Name) -> Result<Option<TitleReport>, Refusal> {
-        let agreed = self.client.title(name).await;
-        agreed.map(|agreed| agreed.body).map_err(|error| Refusal::new(Rcode::SERVFAIL, error.to_string()))
+    /// A zone at `apex` with only the SOA and NS records of the cluster's zone.
+    async fn apex_only(&self, zone: &Zone, apex: &Name, needs_serial: bool) -> Result<SignedZone, Refusal> {
+        let mut records = SignedZone::new(apex.clone());
+        for rrset in self.apexes.get(zone, needs_serial).await? {
+            records.put(apex, SignedRrset { rrset, rrsig: None });
+        }
+        Ok(records)
     }
 }

@@ -15,7 +15,7 @@ use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;
 
 use super::{Agent, handler, serve};
-use crate::limits::MAX_DNS_CONNECTIONS_PER_CLIENT;
+use crate::limits::{MAX_AGENT_PIPELINE, MAX_DNS_CONNECTIONS_PER_CLIENT};
 use torrens_client::Client;
 use torrens_client::cluster::tests::cluster_of;
 use torrens_client::seen::Seen;
@@ -174,6 +174,27 @@ async fn tcp_connections_are_limited_per_client() {
         assert_eq!(answered, count < MAX_DNS_CONNECTIONS_PER_CLIENT, "{count}");
         open.push(stream);
     }
+}
+
+#[tokio::test]
+async fn pipelined_updates_are_all_answered_after_the_client_closes_its_side() {
+    let mut stream = TcpStream::connect(listen()).await.unwrap();
+    let count = MAX_AGENT_PIPELINE as u16 + 10;
+    for id in 0..count {
+        let mut update = message(&[], &[add("www A 192.0.2.1")]);
+        update[..2].copy_from_slice(&id.to_be_bytes());
+        Session::request(&key(), &mut update, seconds_now());
+        stream.write_all(&[&(update.len() as u16).to_be_bytes()[..], &update].concat()).await.unwrap();
+    }
+    stream.shutdown().await.unwrap();
+    let mut ids = Vec::new();
+    while let Ok(length) = stream.read_u16().await {
+        let mut response = vec![0; length.into()];
+        stream.read_exact(&mut response).await.unwrap();
+        ids.push(Message::from_vec(&response).unwrap().metadata.id);
+    }
+    ids.sort_unstable();
+    assert_eq!(ids, Vec::from_iter(0..count));
 }
 
 #[tokio::test]
