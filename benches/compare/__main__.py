@@ -17,6 +17,7 @@ import signal
 import tempfile
 from pathlib import Path
 
+import agent
 import fleet_orders
 import issuance
 import queries
@@ -33,7 +34,7 @@ examples:
 Debian packages: bind9 bind9-utils bind9-dnsutils knot nsd dnsperf pebble openssl python3-acme
 """
 
-SUBJECTS = {"queries": queries, "updates": updates, "acme": issuance, "fleet-orders": fleet_orders}
+SUBJECTS = {"queries": queries, "updates": updates, "agent": agent, "acme": issuance, "fleet-orders": fleet_orders}
 
 
 def positive(text):
@@ -60,6 +61,8 @@ def parse_arguments():
     number("--seconds", 5, "duration of each query and update measurement")
     number("--names", 100_000, "names in the zone that is queried")
     number("--concurrent-updates", 64, "concurrency of the second update measurement")
+    number("--agent-updates", 1000, "RFC 2136 updates to one title, through the agent")
+    number("--agent-concurrency", 32, "how many of those are outstanding at a time")
     number("--acme-clients", 16, "concurrency of the second ACME measurement")
     number("--certificates", 128, "certificates per ACME measurement")
     number("--fleet-orders", 1000, "ACME orders for one title")

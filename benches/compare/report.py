@@ -11,6 +11,7 @@ from pathlib import Path
 TABLES = {
     "queries": ("Signed UDP queries", "Answer"),
     "updates": ("Updates", "Concurrent updates"),
+    "agent": ("RFC 2136 updates to one title", "Timed until"),
     "acme": ("ACME certificates", "Concurrent clients"),
     "fleet-orders": ("ACME orders for one title", "Orders"),
 }

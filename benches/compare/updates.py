@@ -6,9 +6,9 @@ import json
 import os
 
 import nameservers
-from nameservers import address, dig, host, is_signed
+from nameservers import TSIG_NAME, ZONE, address, dig, host, is_signed
 from processes import Failure, Server, progress, require_free, run, testbed
-from update_client import send_updates
+from update_client import Target, send_updates
 
 TOOLS = nameservers.TOOLS
 NAMES = 200
@@ -34,7 +34,7 @@ def measure(options, directory):
             for level in levels:
                 progress(f"updates: {name}, {level} concurrent")
                 for seconds in (WARM_UP_SECONDS, options.seconds):
-                    load = send_updates(server, port, secret, changes, level, seconds)
+                    load = send_updates(server, Target(port, ZONE, TSIG_NAME, secret), changes, level, seconds)
                 results[str(level)][name] = load.result()
             response = dig(port, host(0))
             if address(0) in response.split() or not is_signed(response, "A"):
