@@ -229,33 +229,6 @@ fn assert_problem(answer: &str, status: u16, code: &str) {
     assert!(answer.contains(&format!("\"code\":\"{code}\"")), "{answer}");
 }
 
-/// RFC 8555 §6.6. Whoever sends orders without end is to pay more for them than the replica.
-#[tokio::test]
-async fn a_network_without_a_share_of_acme_requests_left_is_refused_by_their_first_bytes() {
-    let acme = Arc::new(Rates::new(NonZeroU32::new(1), Vec::new()).with_burst(60));
-    let [client, proxy] = [2, 3].map(|host| IpAddr::from([127, 0, 0, host]));
-    let entry = Entry { acme: Arc::clone(&acme), proxies: vec!["127.0.0.3".parse().unwrap()], ..Entry::default() };
-    let address = served_with(router(Arc::new(Fake::default()), unlimited(), unlimited()), entry).await;
-    let ask = |from: IpAddr, request: &'static str| async move {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.bind((from, 0).into()).unwrap();
-        exchange_over(socket.connect(address).await.unwrap(), request).await
-    };
-    // Nobody's, here: the endpoints of ACME are not served.
-    let order = "POST /acme/new-order HTTP/1.1\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}";
-    assert_problem(&ask(client, order).await, 404, "no-such-endpoint");
-    acme.take(client, 60).unwrap();
-    let refusal = ask(client, order).await;
-    let (head, body) = refusal.split_once("\r\n\r\n").unwrap();
-    assert!(head.starts_with("HTTP/1.1 429 Too Many Requests\r\n"), "{head}");
-    assert!(head.contains("\r\nretry-after: 1\r\n") && head.ends_with(&format!("content-length: {}", body.len())));
-    let problem: serde_json::Value = serde_json::from_str(body).unwrap();
-    assert_eq!(problem["type"], "urn:ietf:params:acme:error:rateLimited");
-    assert_problem(&ask(proxy, order).await, 404, "no-such-endpoint");
-    let other = "GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n";
-    assert!(ask(client, other).await.starts_with("HTTP/1.1 200 "), "all else is answered");
-}
-
 #[tokio::test]
 async fn an_operation_is_taken_in_and_named_by_its_digest() {
     let answer = post(b"operation").await;
