@@ -3,10 +3,9 @@
 //! Deviations: what the certificate says comes from state. Of subject, attributes and extensions nothing is taken, and
 //! they are not looked at but where a request has to agree with an order ([`names`]).
 
-mod ecdsa;
-
 use std::collections::BTreeSet;
 
+use p256::ecdsa::signature::hazmat::PrehashVerifier;
 use ring::signature::{
     ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA384_ASN1, ECDSA_P384_SHA256_ASN1, ECDSA_P384_SHA384_ASN1,
     RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, UnparsedPublicKey,
@@ -22,7 +21,7 @@ use x509_cert::request::{CertReq, ExtensionReq};
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use super::certificate::{from_pem, signed_parts};
-use super::public_key::{BadKey, KeyType, P256, P384, check_public_key};
+use super::public_key::{BadKey, KeyType, check_public_key};
 use crate::limits::MAX_CSR;
 
 const ECDSA_SHA512: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.4");
@@ -74,8 +73,17 @@ impl CertificateRequest {
         let key = SubjectPublicKeyInfoRef::from_der(spki).map_err(|_| CsrError::Malformed)?;
         let (key, signature) = (key.subject_public_key.raw_bytes(), signature.as_bytes().ok_or(CsrError::Malformed)?);
         let is_valid = match (key_type, algorithm.oid) {
-            (KeyType::P256, ECDSA_SHA512) => ecdsa::verify(&P256, key, &Sha512::digest(info), signature),
-            (KeyType::P384, ECDSA_SHA512) => ecdsa::verify(&P384, key, &Sha512::digest(info), signature),
+            // `ring` does not offer ECDSA with SHA-512.
+            (KeyType::P256, ECDSA_SHA512) => p256::ecdsa::VerifyingKey::from_sec1_bytes(key)
+                .and_then(|key| {
+                    key.verify_prehash(&Sha512::digest(info), &p256::ecdsa::Signature::from_der(signature)?)
+                })
+                .is_ok(),
+            (KeyType::P384, ECDSA_SHA512) => p384::ecdsa::VerifyingKey::from_sec1_bytes(key)
+                .and_then(|key| {
+                    key.verify_prehash(&Sha512::digest(info), &p384::ecdsa::Signature::from_der(signature)?)
+                })
+                .is_ok(),
             (_, oid) => {
                 let verification = verification(key_type, oid).ok_or(CsrError::Algorithm)?;
                 UnparsedPublicKey::new(verification, key).verify(info, signature).is_ok()

@@ -229,39 +229,21 @@ fn check_curve(parameters: Option<AnyRef>, key: &[u8]) -> Result<KeyType, BadKey
 }
 
 /// y² = x³ − 3x + b modulo p (FIPS 186-4 §D.1.2; SP 800-186 §3.2.1). The cofactor is 1: such a point has full order.
-pub(super) struct Curve<const LIMBS: usize> {
-    pub p: Uint<LIMBS>,
-    pub b: Uint<LIMBS>,
-    pub generator: [Uint<LIMBS>; 2],
-    pub order: Uint<LIMBS>,
+struct Curve<const LIMBS: usize> {
+    p: Uint<LIMBS>,
+    b: Uint<LIMBS>,
 }
 
-pub(super) const P256: Curve<{ U256::LIMBS }> = Curve {
+const P256: Curve<{ U256::LIMBS }> = Curve {
     p: U256::from_be_hex("ffffffff00000001000000000000000000000000ffffffffffffffffffffffff"),
     b: U256::from_be_hex("5ac635d8aa3a93e7b3ebbd55769886bc651d06b0cc53b0f63bce3c3e27d2604b"),
-    generator: [
-        U256::from_be_hex("6b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296"),
-        U256::from_be_hex("4fe342e2fe1a7f9b8ee7eb4a7c0f9e162bce33576b315ececbb6406837bf51f5"),
-    ],
-    order: U256::from_be_hex("ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551"),
 };
-pub(super) const P384: Curve<{ U384::LIMBS }> = Curve {
+const P384: Curve<{ U384::LIMBS }> = Curve {
     p: U384::from_be_hex(
         "fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffeffffffff0000000000000000ffffffff",
     ),
     b: U384::from_be_hex(
         "b3312fa7e23ee7e4988e056be3f82d19181d9c6efe8141120314088f5013875ac656398d8a2ed19d2a85c8edd3ec2aef",
-    ),
-    generator: [
-        U384::from_be_hex(
-            "aa87ca22be8b05378eb1c71ef320ad746e1d3b628ba79b9859f741e082542a385502f25dbf55296c3a545e3872760ab7",
-        ),
-        U384::from_be_hex(
-            "3617de4a96262c6f5d9e98bf9292dc29f8f41dbd289a147ce9da3113b5f0b8c00a60b1ce1d7e819d7a431d7c90ea0e5f",
-        ),
-    ],
-    order: U384::from_be_hex(
-        "ffffffffffffffffffffffffffffffffffffffffffffffffc7634d81f4372ddf581a0db248b0a77aecec196accc52973",
     ),
 };
 
