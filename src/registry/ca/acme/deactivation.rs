@@ -5,6 +5,10 @@
 //! state.
 //!
 //! An account's URL is the same in every cluster, so the request's nonce binds it to one ([`cluster_tag`]).
+//!
+//! The RFC uses one payload for both requests, and the server supplies the URL. A Byzantine replica can therefore present
+//! a client's account URL as an authorization, and deactivate the account if the client gives that authorization up. This
+//! is refused if the payload has an authorization's members, but cannot be detected otherwise.
 
 use data_encoding::BASE64URL_NOPAD;
 
@@ -19,6 +23,9 @@ use torrens_zone::name::Name;
 
 /// The prefix of an ordered deactivation.
 const MARK: &[u8; 32] = b"torrens: deactivate ACME object ";
+
+/// Members that show a payload to be meant for an authorization, whatever its URL.
+const AUTHORIZATION_MEMBERS: [&str; 3] = ["identifier", "expires", "challenges"];
 
 /// The offset of the [`cluster_tag`] in a decoded nonce.
 pub const CLUSTER_TAG_OFFSET: usize = 9;
@@ -67,8 +74,10 @@ impl Deactivation {
         let target = match name {
             Some(authorized_for) => {
                 let is_own = Account::of_url(url) == header.get("kid").and_then(|kid| Account::of_url(kid));
-                let cluster = header.get("nonce").and_then(|nonce| cluster_of(nonce)).filter(|_| is_own);
-                cluster.map(|cluster| Target::Account { cluster, authorized_for })
+                let cluster = header.get("nonce").and_then(|nonce| cluster_of(nonce));
+                let is_for_account =
+                    is_own && !AUTHORIZATION_MEMBERS.iter().any(|member| payload.contains_key(*member));
+                cluster.filter(|_| is_for_account).map(|cluster| Target::Account { cluster, authorized_for })
             }
             None => {
                 url.split_once("/acme/authz/").and_then(|(_, id)| Authorization::of_id(id)).map(Target::Authorization)
@@ -127,6 +136,8 @@ pub mod tests {
         for payload in ["", "{}", r#"{"status":"valid"}"#, r#"{"contact":["deactivated"]}"#] {
             assert_eq!(read(&client.sign(&own, payload), Some(name)), Err(NotSigned::Malformed), "{payload}");
         }
+        let for_authorization = client.sign(&own, r#"{"status":"deactivated","expires":"0001-01-01T00:00:00Z"}"#);
+        assert_eq!(read(&for_authorization, Some(name)), Err(NotSigned::Malformed));
         assert_eq!(read(&other.sign(&own, PAYLOAD), Some(name)), Err(NotSigned::Signature));
         let foreign = header(&client, network, &format!("acct/{}", other.account.id()));
         assert_eq!(read(&client.sign(&foreign, PAYLOAD), Some(name)), Err(NotSigned::Malformed));

@@ -9,7 +9,7 @@
 //! nothing.
 //!
 //! These requests go through consensus exactly as the client signed them. Every replica verifies them, so a Byzantine
-//! replica cannot cause an action that no client requested.
+//! replica cannot cause an action that no client requested, with the one exception that [`deactivation`] describes.
 //!
 //! | Request | RFC 8555 | Requires | Stores |
 //! |---|---|---|---|
