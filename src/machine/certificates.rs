@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use self::orders::Orders;
 use self::queue::Queue;
-pub(crate) use self::quota::Limit;
+pub(crate) use self::quota::{Limit, most_stored};
 #[doc(hidden)]
 pub use self::quota::PendingOrder;
 use self::usage::{NameSet, Usage};

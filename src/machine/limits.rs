@@ -35,6 +35,10 @@ pub const FEW_CERTIFICATES: usize = 8;
 pub const NEXT_OF_FEW_CERTIFICATES_MS: u64 = 3_600_000;
 /// Of these, for one set of names: whoever may order for one host takes no others' places.
 pub const MAX_CERTIFICATES_OF_NAMES: usize = 16;
+/// Unexpired certificates, including renewed and revoked ones, for each certificate in a title's quota. With a default
+/// quota they all fit in the CRL, so a seller cannot push a revoked certificate off it.
+pub const STORED_PER_CERTIFICATE: usize = 4;
+const _: () = assert!(STORED_PER_CERTIFICATE * (MANAGED_ZONE_CERTIFICATES as usize) < MAX_CRL_ENTRIES);
 /// Unsigned certificates in the cluster, from protocol version 15 on: several whole fleets, and about 100 MB.
 pub const MAX_QUEUED_CERTIFICATES: usize = 65_536;
 /// Unsigned certificates below which a title may use the reserved half of that queue.

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | [`Limit::NameSets`] | sets of names with an unrevoked certificate | the quota |
 //! | [`Limit::SameNames`] | certificates for one set of names, including revoked ones | [`MAX_CERTIFICATES_OF_NAMES`] |
-//! | [`Limit::Stored`] | all certificates, including revoked ones | the product of the two |
+//! | [`Limit::Stored`] | all certificates, including revoked ones | [`STORED_PER_CERTIFICATE`] times the quota |
 //!
 //! A seller could exhaust the last two for weeks. Where fewer than [`FEW_CERTIFICATES`] are unrevoked, they therefore
 //! still allow one certificate per hour.
@@ -13,7 +13,7 @@ use super::Certificates;
 use super::usage::NameSet;
 use crate::limits::{
     CERTIFICATE_BACKDATE_S, FEW_CERTIFICATES, FEW_QUEUED_CERTIFICATES, MAX_CERTIFICATES_OF_NAMES,
-    MAX_QUEUED_CERTIFICATES, NEXT_OF_FEW_CERTIFICATES_MS,
+    MAX_CERTIFICATES_WITH_RENEWED, MAX_QUEUED_CERTIFICATES, NEXT_OF_FEW_CERTIFICATES_MS, STORED_PER_CERTIFICATE,
 };
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -49,8 +49,9 @@ fn name_set(title: &Name, names: &[Name]) -> NameSet {
     NameSet::new(title, Some(names_digest(names)))
 }
 
-fn most_stored(quota: Quota) -> usize {
-    quota.certificates as usize * MAX_CERTIFICATES_OF_NAMES
+/// The limit on a title's unexpired certificates, including renewed and revoked ones.
+pub(crate) fn most_stored(quota: Quota) -> usize {
+    (quota.certificates as usize * STORED_PER_CERTIFICATE).max(MAX_CERTIFICATES_WITH_RENEWED)
 }
 
 impl Certificates {

@@ -308,7 +308,7 @@ fn stored_certificates_are_bounded_even_if_all_are_revoked() {
         let position = fleet.issue(&format!("h{host}"));
         fleet.revoke(position);
     }
-    assert_eq!((fleet.check("new", 64, 0), fleet.check("new", 65, 0)), (Err((Limit::Stored, 3_600_000)), Ok(())));
+    assert_eq!((fleet.check("new", 64, 0), fleet.check("new", 257, 0)), (Err((Limit::Stored, 3_600_000)), Ok(())));
     assert_eq!(fleet.check("new", 64, 3_600_000), Ok(()));
 }
 

@@ -1,10 +1,10 @@
 //! Messages for refusals by the limits on certificates and ACME. A stored [`Refusal`] has no field for a limit's value.
 
 use super::Snapshot;
-use crate::certificates::Limit;
+use crate::certificates::{Limit, most_stored};
 use crate::limits::{
     AUTHORIZATIONS_PER_CERTIFICATE, CERTIFICATES_PER_KEY_CHANGE, FEW_QUEUED_CERTIFICATES, MAX_CERTIFICATES_OF_NAMES,
-    MAX_QUEUED_CERTIFICATES, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE,
+    MAX_QUEUED_CERTIFICATES, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE, STORED_PER_CERTIFICATE,
 };
 use crate::{account_keys, authorizations};
 use torrens_registry::directory::refusal::Refusal;
@@ -34,8 +34,8 @@ impl Snapshot {
                      of names: reuse one, or retry after {until}. This limit cannot be raised"
                     ),
                     Limit::Stored => {
-                        let limit = quota(title).certificates as usize * MAX_CERTIFICATES_OF_NAMES;
-                        let ratio = format!("{MAX_CERTIFICATES_OF_NAMES} for each certificate");
+                        let limit = most_stored(quota(title));
+                        let ratio = format!("{STORED_PER_CERTIFICATE} for each certificate");
                         by_quota(title, limit, ", including renewed and revoked ones", ratio)
                     }
                     _ => self.directory.explain(refusal, title, now, rules),

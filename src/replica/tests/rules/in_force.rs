@@ -101,11 +101,14 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_terms = of_terms.iter().filter(|_| rules >= WITH_TERMS);
     let of_beacons = values![BEACON_INTERVAL_MS BEACON_KEPT_MS];
     let of_beacons = of_beacons.iter().filter(|_| rules >= WITH_BEACONS);
-    let of_queue = values![
+    let of_fleets = values![
         AUTHORIZATIONS_PER_CERTIFICATE CERTIFICATES_PER_KEY_CHANGE FEW_QUEUED_CERTIFICATES MAX_CHALLENGE_ALIASES
-        MAX_DEACTIVATION MAX_QUEUED_CERTIFICATES MAX_UNPROVEN_CERTIFICATES_AT_ONCE
+        MAX_DEACTIVATION MAX_QUEUED_CERTIFICATES MAX_UNPROVEN_CERTIFICATES_AT_ONCE STORED_PER_CERTIFICATE
+        BACKLOG_PER_SIGNATURE_AHEAD BATCH_SIGNATURES MAX_FORCED_SIGNATURES MAX_INLINE_BYTES MAX_INLINE_RRSETS
+        MAX_MIGRATED_RRSETS MAX_NAMES_BELOW_CUT MAX_SIGNATURES_AHEAD SWEEP_NAMES MANAGED_ZONE_CERTIFICATES
+        MANAGED_ZONE_RRSETS MAX_QUOTA OPEN_ZONE_CERTIFICATES OPEN_ZONE_RRSETS QUOTA_BYTES_PER_RRSET
     ];
-    let of_queue = of_queue.iter().filter(|_| rules >= WITH_CERTIFICATE_QUEUE);
+    let of_fleets = of_fleets.iter().filter(|_| rules >= WITH_CERTIFICATE_QUEUE);
     let of_budget = values![
         BUDGET_ACTIVE_MS BUDGET_ACTIVE_ROUNDS BUDGET_ALONE_PER_ROUND_US BUDGET_DEFERRAL_ROUNDS BUDGET_LIMIT_US
         BUDGET_PER_MS_US BUDGET_PER_ROUND_US BUDGET_SLACK_US CHANGE_OUTCOMES_KEPT MAX_OUTCOMES_PRUNED
@@ -125,7 +128,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_beacons)
         .chain(of_challenges)
         .chain(of_renewals)
-        .chain(of_queue)
+        .chain(of_fleets)
         .chain(of_budget)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()
