@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use self::orders::Orders;
 use self::queue::Queue;
-pub(crate) use self::quota::{Limit, most_stored};
 #[doc(hidden)]
 pub use self::quota::PendingOrder;
+pub(crate) use self::quota::{Limit, most_stored};
 use self::usage::{NameSet, Usage};
 use crate::limits::{MAX_CERTIFICATE_ROW, MAX_CERTIFICATES_FORGOTTEN, MAX_UNPROVEN_CERTIFICATES_AT_ONCE};
 use crate::revocations::Revocations;

@@ -189,6 +189,8 @@ pub const MAX_SIGNATURES_AHEAD: usize = BATCH_SIGNATURES;
 /// How often it is found out what a title still needs signed ahead, before a version takes it as it is: its owner has
 /// changed most of it each time.
 pub const MAX_PASSES_AHEAD: u32 = 4;
+/// Signatures that a version makes for such a title after the last pass: about a second's work.
+pub const MAX_FORCED_SIGNATURES: usize = 2048;
 /// Names of one title that wait for a version, before those at which nothing is left to show are let go: twice as many
 /// as there can be at a time, old and new. From protocol version 15, such names are dropped at once.
 pub const MAX_NAMES_WAITING: usize = 4 * MAX_RRSETS_PER_TITLE;

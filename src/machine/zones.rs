@@ -370,8 +370,8 @@ impl ZoneMachine {
             let due = self.renewals.due(now, most);
             let renew: BTreeSet<(Name, Rtype)> = due.map(|(name, rtype)| (name.clone(), rtype)).collect();
             let beats = self.next_heartbeat().is_some_and(|due| due <= now);
-            let (large, row) = self.finish_ahead(directory, now);
-            rows.extend(row);
+            let (large, ahead) = self.finish_ahead(directory, now);
+            rows.extend(ahead);
             let is_ready = !self.whole.is_empty() || self.gathered.is_ready() || large.is_some();
             if is_ready || !renew.is_empty() || beats {
                 let interval = self.policy.heartbeat.filter(|_| beats);

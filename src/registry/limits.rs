@@ -80,6 +80,8 @@ pub const MAX_ENVELOPE: usize = 48 + 96 + MAX_SEALED_MESSAGE;
 
 // --- Titles and operations ---
 
+/// Existing names below the delegations that one operation adds or removes. Each is republished in the same commit.
+pub const MAX_NAMES_BELOW_CUT: usize = 1024;
 /// RRsets that a title stores in its own row; a larger title has one row per owner name. This is what owners could have
 /// before protocol version 15, so earlier releases can still verify receipts for such titles.
 pub const MAX_INLINE_RRSETS: usize = MAX_RRSETS_PER_TITLE;

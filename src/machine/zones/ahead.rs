@@ -16,7 +16,8 @@ use serde::{Deserialize, Serialize};
 use super::stored::{version_key, within};
 use super::{AHEAD, ZoneMachine, unsigned};
 use crate::limits::{
-    BACKLOG_PER_SIGNATURE_AHEAD, MAX_GENESIS, MAX_META_ROW, MAX_PASSES_AHEAD, MAX_SIGNATURES_AHEAD, SIGNATURES_AHEAD,
+    BACKLOG_PER_SIGNATURE_AHEAD, MAX_FORCED_SIGNATURES, MAX_META_ROW, MAX_PASSES_AHEAD, MAX_SIGNATURES_AHEAD,
+    SIGNATURES_AHEAD,
 };
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
@@ -119,10 +120,7 @@ impl ZoneMachine {
         if self.ahead.is_none()
             && let Some(title) = self.next_large().cloned()
         {
-            let rrsets = self.missing(directory, &title, now);
-            let ahead = Ahead::new(Work { title, started: now, passes: 1, rrsets });
-            rows.push(work_row(&self.apex, &ahead.work));
-            self.ahead = Some(ahead);
+            rows.push(self.begin_ahead(directory, title, now));
         }
         let Some(mut ahead) = self.ahead.take() else { return rows };
         let under_way = ahead.waiting.len();
@@ -150,22 +148,38 @@ impl ZoneMachine {
         Some(large.next().filter(|_| served.iter().any(|(title, _)| title == oldest)).unwrap_or(oldest))
     }
 
-    /// The title that the next version can show with signatures that were made ahead; or else the row that says what is
-    /// still to be made. An owner who changes everything again and again does not hold up the others for ever.
-    pub(super) fn finish_ahead(&mut self, directory: &Directory, now: Timestamp) -> (Option<Name>, Option<Row>) {
-        let Some(done) = self.ahead.as_ref().filter(|ahead| ahead.is_done()) else { return (None, None) };
-        let title = done.work.title.clone();
+    /// Returns the title whose batch the next version can publish with its background signatures, and the changed rows.
+    ///
+    /// An owner who keeps changing the batch gets [`MAX_PASSES_AHEAD`] passes. Then a version signs the rest itself, or,
+    /// if that would delay the whole zone, the work is dropped and the next title has its turn.
+    pub(super) fn finish_ahead(&mut self, directory: &Directory, now: Timestamp) -> (Option<Name>, Vec<Row>) {
+        let Some(done) = self.ahead.as_ref().filter(|ahead| ahead.is_done()) else { return (None, Vec::new()) };
+        let (title, is_last_pass) = (done.work.title.clone(), done.work.passes >= MAX_PASSES_AHEAD);
         let missing = self.missing(directory, &title, now);
-        let Some(ahead) = &mut self.ahead else { return (None, None) };
-        if missing.len() <= self.gathered.room().oldest || ahead.work.passes >= MAX_PASSES_AHEAD {
-            return (Some(title), None);
+        let is_forced = is_last_pass && (!self.in_batches || missing.len() <= MAX_FORCED_SIGNATURES);
+        if missing.len() <= self.gathered.room().oldest || is_forced {
+            return (Some(title), Vec::new());
         }
+        if is_last_pass {
+            let after = self.gathered.large().skip_while(|other| **other != title).nth(1);
+            let next = after.or_else(|| self.gathered.large().next()).cloned();
+            let mut rows = self.abandon_ahead();
+            rows.extend(next.map(|next| self.begin_ahead(directory, next, now)));
+            return (None, rows);
+        }
+        let Some(ahead) = &mut self.ahead else { return (None, Vec::new()) };
         let first = ahead.work.rrsets.len();
         ahead.work.passes += 1;
         ahead.work.started = now;
         ahead.work.rrsets.extend(missing);
         ahead.find_places(first);
-        (None, Some(work_row(&self.apex, &ahead.work)))
+        (None, vec![work_row(&self.apex, &ahead.work)])
+    }
+
+    fn begin_ahead(&mut self, directory: &Directory, title: Name, now: Timestamp) -> Row {
+        let rrsets = self.missing(directory, &title, now);
+        let ahead = self.ahead.insert(Ahead::new(Work { title, started: now, passes: 1, rrsets }));
+        work_row(&self.apex, &ahead.work)
     }
 
     /// The RRsets of the title's first batch that still need a signature.
@@ -192,7 +206,7 @@ impl ZoneMachine {
     /// Reads back what was stored of it.
     pub(super) fn load_ahead(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>, rows: &TableRows) -> Option<()> {
         let Some(work) = meta.get(&work_key(&self.apex)) else { return Some(()) };
-        let mut ahead = Ahead::new(codec::decode(work, MAX_GENESIS).ok()?);
+        let mut ahead = Ahead::new(codec::decode(work, usize::MAX).ok()?);
         for (key, value) in within(rows, &self.apex) {
             if let Some(index) = u32::from_be_bytes(key.try_into().ok()?).checked_sub(AHEAD) {
                 ahead.signed.insert(index, value.clone());

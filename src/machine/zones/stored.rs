@@ -52,7 +52,7 @@ impl ZoneMachine {
         }
         self.load_queues(meta)?;
         if let Some(plan) = meta.get(&plan_key(&self.apex)) {
-            let mut plan: Plan = codec::decode(plan, MAX_GENESIS).ok()?;
+            let mut plan: Plan = codec::decode(plan, usize::MAX).ok()?;
             if let Some(digest) = meta.get(&digest_key(&self.apex)) {
                 plan.puts.push(codec::decode(digest, MAX_META_ROW).ok()?);
             }

@@ -26,6 +26,7 @@ use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 use super::apply::{CertificateRequest, Change, Revocation};
 use super::delays::Delays;
+use super::frozen_text;
 use super::operation::{Action, Operation, RecordChange, SignedOperation, VerifiedOperation};
 use super::primary::ZoneSource;
 use super::protection::Protected;
@@ -38,13 +39,14 @@ use super::rules::{
 };
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
-use crate::limits::{MAX_CHANGES_TOLD, MAX_SANS, MAX_SPKI};
+use crate::limits::{MAX_CHANGES_TOLD, MAX_NAMES_BELOW_CUT, MAX_SANS, MAX_SPKI};
 use torrens_core::codec::CodecError;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::records::{self, RecordsError, check_rrset, check_spelling, check_together};
+use torrens_zone::rrset::Rtype;
 
 /// What an operation is judged against beside the state: the same on all replicas.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -246,6 +248,7 @@ fn set_records(
     if rules >= WITH_LARGE_TITLES {
         check_quota(&next.records, &records, quota)?;
         records.check_edited(edited)?;
+        check_cuts(&next.records, &records, edited)?;
     } else {
         check_together(&records.to_map())?;
     }
@@ -467,6 +470,22 @@ fn check_quota(before: &Rrsets, after: &Rrsets, quota: Quota) -> Result<(), Reco
     }
     if after.bytes > before.bytes.max(quota.bytes()) {
         return Err(RecordsError::TooManyBytes { bytes: after.bytes });
+    }
+    Ok(())
+}
+
+/// Refuses to add or remove a delegation above many names, which would republish them all in one step.
+fn check_cuts(before: &Rrsets, after: &Rrsets, edited: &[Name]) -> Result<(), RecordsError> {
+    let is_cut = |records: &Rrsets, name: &Name| records.at(name).iter().any(|((_, rtype), _)| *rtype == Rtype::NS);
+    let mut room = MAX_NAMES_BELOW_CUT;
+    for name in edited.iter().filter(|name| is_cut(before, name) != is_cut(after, name)) {
+        let within = after.names_from(name).map(|(other, _)| other).take_while(|other| other.is_within(name));
+        let below = within.filter(|other| *other != name).take(room + 1).count();
+        room = room.checked_sub(below).ok_or_else(|| RecordsError::DelegationConflict {
+            name: name.clone(),
+            rtype: Rtype::NS,
+            why: frozen_text::TOO_MANY_NAMES_BELOW_CUT.into(),
+        })?;
     }
     Ok(())
 }

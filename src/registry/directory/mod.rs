@@ -29,6 +29,7 @@ pub mod beacon;
 pub mod decide;
 pub mod delays;
 pub mod expiry;
+mod frozen_text;
 mod genesis;
 pub mod invitation;
 #[doc(hidden)]

@@ -15,7 +15,9 @@ use crate::directory::rules::WITH_LARGE_TITLES;
 use crate::directory::state::LoadError;
 use crate::directory::terms::{AllTerms, Terms};
 use crate::directory::title::{Event, Title};
-use crate::limits::{MAX_INLINE_RRSETS, MAX_MIGRATED_RRSETS, MAX_TITLE_ROW, SWEEP_NAMES, TITLES_PER_HOUR};
+use crate::limits::{
+    MAX_INLINE_RRSETS, MAX_MIGRATED_RRSETS, MAX_NAMES_BELOW_CUT, MAX_TITLE_ROW, SWEEP_NAMES, TITLES_PER_HOUR,
+};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_zone::master::ZoneFile;
@@ -392,4 +394,17 @@ fn a_zone_file_can_bring_a_title_up_to_the_quota() {
     let mut case = Case::founded(zone, NEWEST);
     assert!(case.title().records.is_split());
     case.assert_settles();
+}
+
+#[test]
+fn a_delegation_cannot_hide_or_expose_more_names_than_the_limit() {
+    let mut case = Case::new(MAX_NAMES_BELOW_CUT + 1, Terms::default());
+    let is_refused = |result: Result<Change, Refusal>| result.is_err_and(|it| it.code() == "delegation-conflict");
+    assert!(is_refused(case.decide(set(&["@ NS ns."]), &alice())));
+    case.must(without_hosts(0..1), &alice());
+    case.must(set(&["@ NS ns."]), &alice());
+    case.must(hosts(0..1), &alice());
+    case.must(set(&["@ NS other."]), &alice());
+    let delete = RecordChange::Delete { name: name(ALICE), rtype: Rtype::NS };
+    assert!(is_refused(case.decide(Action::Set { changes: vec![delete] }, &alice())));
 }

@@ -1,0 +1,5 @@
+//! Error text that is consensus state. Replicas store it under the state root, so changing it needs a protocol version.
+
+pub(super) const TOO_MANY_NAMES_BELOW_CUT: &str =
+    "one operation can add or remove delegations above at most 1,024 names: delete the names below first";
+const _: () = assert!(crate::limits::MAX_NAMES_BELOW_CUT == 1024);
