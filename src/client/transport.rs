@@ -25,6 +25,7 @@ use tower_service::Service;
 use super::Cluster;
 use crate::limits;
 use crate::tls::{Pinned, client_config_of_owner, server_name};
+use torrens_core::committee::ReplicaId;
 
 #[derive(Clone)]
 pub struct Transport(Client<Connector, Full<Bytes>>);
@@ -101,6 +102,27 @@ impl Transport {
                 None
             }
         }
+    }
+}
+
+impl crate::Client {
+    /// Sends a request to one replica, whatever host its URI names. Only that replica vouches for the response.
+    ///
+    /// Returns `None` if the request fails, takes longer than `within`, or the response exceeds `cap` bytes.
+    #[doc(hidden)]
+    pub async fn exchange(
+        &self,
+        replica: ReplicaId,
+        mut request: Request<Bytes>,
+        cap: usize,
+        within: Duration,
+    ) -> Option<hyper::Response<Bytes>> {
+        let host = &self.cluster.replicas.get(replica.index())?.api;
+        *request.uri_mut() = format!("https://{host}{}", request.uri().path_and_query()?).parse().ok()?;
+        let Response { status, body, headers } = self.transport.send(request.map(Full::new), cap, within).await?;
+        let mut response = hyper::Response::new(body);
+        (*response.status_mut(), *response.headers_mut()) = (status, headers);
+        Some(response)
     }
 }
 
