@@ -1,0 +1,49 @@
+//! Revocation (RFC 8555 §7.6) and renewal information (RFC 9773 §4).
+
+use data_encoding::BASE64URL_NOPAD;
+use hyper::{StatusCode, header};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Gateway;
+use super::problem::{Problem, Response, document, empty, with_header};
+use super::request::Signed;
+use crate::limits::{GATEWAY_RENEWAL_CHECK_S, MAX_GATEWAY_REPLACES};
+use torrens_registry::ca::certificate::{subject, verify_signature};
+use torrens_registry::ca::crl::Reason;
+
+#[derive(Deserialize)]
+struct Revocation {
+    certificate: String,
+    reason: Option<i64>,
+}
+
+impl Gateway {
+    /// The signer must hold the certificate's key, or be an account that may order all of its names.
+    pub(super) async fn revoke(&self, signed: &Signed) -> Result<Response, Problem> {
+        let Revocation { certificate, reason } = signed.payload()?;
+        let reason = u8::try_from(reason.unwrap_or(0)).ok().and_then(Reason::of_code);
+        let reason = reason.ok_or_else(|| Problem::bad_request("badRevocationReason", "use reason 0, 1, 3, 4 or 5"))?;
+        let der = BASE64URL_NOPAD.decode(certificate.as_bytes());
+        let der = der.map_err(|_| Problem::malformed("the certificate is not base64url"))?;
+        let found = verify_signature(&der, self.upstream.authority()).then(|| subject(&der)).flatten();
+        let (names, public_key) = found.ok_or_else(|| Problem::not_found("this CA did not issue the certificate"))?;
+        match &signed.caller {
+            Some(caller) => caller.credential.check(&names).map_err(Problem::unauthorized)?,
+            None if signed.key.public_key_info() == Some(public_key) => {}
+            None => return Err(Problem::unauthorized("the request is not signed with the certificate's key")),
+        }
+        self.upstream.revoke(&der, reason).await?;
+        Ok(empty(StatusCode::OK))
+    }
+
+    pub(super) async fn renewal_information(&self, id: &str) -> Result<Response, Problem> {
+        let is_base64 = |part: &str| !part.is_empty() && BASE64URL_NOPAD.decode(part.as_bytes()).is_ok();
+        let is_valid = id.split_once('.').is_some_and(|(issuer, serial)| is_base64(issuer) && is_base64(serial));
+        if !is_valid || id.len() > MAX_GATEWAY_REPLACES {
+            return Err(Problem::malformed("invalid certificate identifier"));
+        }
+        let body = json!({ "suggestedWindow": self.upstream.renewal_window(id).await? });
+        Ok(with_header(document(StatusCode::OK, &body), header::RETRY_AFTER, &GATEWAY_RENEWAL_CHECK_S.to_string()))
+    }
+}

@@ -1,0 +1,178 @@
+//! The gateway as an ACME client of the replicas.
+//!
+//! It trusts no single replica. It accepts a certificate only after verifying it ([`verify`]). It accepts everything
+//! else, including refusals, only from f + 1 replicas ([`failover`]). It derives its account URL from its key, so a
+//! replica cannot have another account authorized ([`authorize`]).
+
+mod authorize;
+mod failover;
+mod issue;
+mod session;
+mod verify;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use data_encoding::BASE64URL_NOPAD;
+use rand_core::OsRng;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use self::authorize::Grants;
+use self::failover::{Answer, Fault, Patience, Replicas};
+pub use self::session::AccountKey;
+use self::session::{Session, parse};
+use super::StartError;
+use super::problem::Problem;
+use crate::Agent;
+use crate::limits::{GATEWAY_PROFILES_CACHE_S, GATEWAY_SLOTS};
+use torrens_client::{Client, Cluster, keyfile};
+use torrens_core::committee::ReplicaSet;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_registry::ca::Authority;
+use torrens_registry::ca::certificate::to_pem;
+use torrens_registry::ca::crl::Reason;
+use torrens_zone::name::Name;
+
+/// A certificate to obtain.
+pub struct Wanted {
+    pub names: Vec<Name>,
+    pub profile: Option<String>,
+    /// In DER.
+    pub csr: Vec<u8>,
+    /// The CSR's SubjectPublicKeyInfo, in DER.
+    pub public_key: Vec<u8>,
+}
+
+/// Descriptions by profile name.
+pub type Profiles = BTreeMap<String, String>;
+
+type FetchedProfiles = (Instant, Result<Profiles, Problem>);
+
+#[derive(PartialEq, Serialize, Deserialize)]
+pub struct Window {
+    start: String,
+    end: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RenewalInformation {
+    suggested_window: Window,
+}
+
+pub struct Upstream {
+    agent: Arc<Agent>,
+    signers: Vec<PublicKey>,
+    key: AccountKey,
+    /// The CA that signs certificates, verified against the cluster's root.
+    authority: Authority,
+    replicas: Replicas,
+    /// The replicas that have answered a `newAccount` request.
+    registered: Mutex<ReplicaSet>,
+    grants: Grants,
+    profiles: tokio::sync::Mutex<Option<FetchedProfiles>>,
+    /// Bounds the lookups and revocations in progress, which need no account at the gateway.
+    lookups: Semaphore,
+}
+
+impl Upstream {
+    /// Generates the account key if `key_file` does not exist.
+    pub fn open(agent: Arc<Agent>, signers: Vec<PublicKey>, key_file: &Path) -> Result<Self, StartError> {
+        let created =
+            if key_file.exists() { Ok(()) } else { keyfile::create(key_file, &SecretKey::generate(&mut OsRng)) };
+        let key = created.and_then(|()| keyfile::load(key_file));
+        let key = AccountKey::new(key.map_err(|error| StartError::Config(error.to_string()))?);
+        let cluster = agent.client.cluster();
+        let authority = cluster.signing_authority();
+        let authority =
+            authority.map_err(|error| StartError::Config(format!("invalid CA in the cluster file: {error}")))?;
+        Ok(Self {
+            key,
+            authority,
+            replicas: Replicas::new(cluster.committee.clone()),
+            registered: Mutex::default(),
+            grants: Grants::default(),
+            profiles: tokio::sync::Mutex::default(),
+            lookups: Semaphore::new(GATEWAY_SLOTS),
+            agent,
+            signers,
+        })
+    }
+
+    fn client(&self) -> &Client {
+        &self.agent.client
+    }
+
+    pub fn cluster(&self) -> &Cluster {
+        self.client().cluster()
+    }
+
+    pub fn authority(&self) -> &Authority {
+        &self.authority
+    }
+
+    /// The chain in PEM. The issuer comes from the cluster file, not from a replica.
+    pub fn chain(&self, leaf: &[u8]) -> String {
+        to_pem(leaf) + &to_pem(self.authority.certificate())
+    }
+
+    /// The cluster's certificate profiles. If a refresh fails, the previous list stays in use.
+    pub async fn profiles(&self) -> Result<Profiles, Problem> {
+        let asked = Instant::now();
+        let mut cached = self.profiles.lock().await;
+        // A failure applies only to the callers that waited for that attempt.
+        let lifetime = |is_ok| if is_ok { Duration::from_secs(GATEWAY_PROFILES_CACHE_S) } else { Duration::ZERO };
+        if let Some((fetched, result)) = &*cached
+            && asked < *fetched + lifetime(result.is_ok())
+        {
+            return result.clone();
+        }
+        let fetch =
+            |replica| async move { Ok(Answer::Claimed(Session::open(self, replica).await?.directory.meta.profiles)) };
+        let fetched = self.replicas.ask(Patience::LOOKUP, fetch).await;
+        let result = fetched.or_else(|problem| cached.take().and_then(|(_, old)| old.ok()).ok_or(problem));
+        *cached = Some((Instant::now(), result.clone()));
+        result
+    }
+
+    /// The renewal window (RFC 9773 §4.2) of the certificate with this identifier.
+    pub async fn renewal_window(&self, id: &str) -> Result<Window, Problem> {
+        let _permit = self.lookups.acquire().await;
+        let fetch = |replica| async move {
+            let session = Session::open(self, replica).await?;
+            let information: RenewalInformation =
+                parse(&session.get(&format!("{}/{id}", session.directory.renewal_info)).await?)?;
+            Ok(Answer::Claimed(information.suggested_window))
+        };
+        self.replicas.ask(Patience::LOOKUP, fetch).await
+    }
+
+    /// Succeeds once f + 1 replicas report the certificate as revoked, and one of them revoked it for this request.
+    pub async fn revoke(&self, certificate: &[u8], reason: Reason) -> Result<(), Problem> {
+        let _permit = self.lookups.acquire().await;
+        let payload =
+            &json!({ "certificate": BASE64URL_NOPAD.encode(certificate), "reason": reason.code() }).to_string();
+        let revoked_now = &AtomicBool::new(false);
+        let revoke = |replica| async move {
+            let mut session = Session::open(self, replica).await?;
+            let url = session.directory.revoke_cert.clone();
+            match session.submit(&url, payload).await {
+                Ok(_) => revoked_now.store(true, Ordering::Relaxed),
+                Err(Fault::Refused(problem)) if problem.kind == "alreadyRevoked" => {}
+                Err(fault) => return Err(fault),
+            }
+            Ok(Answer::Claimed(()))
+        };
+        self.replicas.ask(Patience::REVOCATION, revoke).await?;
+        if revoked_now.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        Err(Problem::bad_request("alreadyRevoked", "the certificate is already revoked"))
+    }
+}

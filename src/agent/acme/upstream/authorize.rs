@@ -1,0 +1,257 @@
+//! Authorizes the agent's account with the agent's keys.
+//!
+//! If a key may write `_validation-persist`, the agent publishes the same record as `torrens title allow-acme`, once
+//! per title. If it may write only `_acme-challenge`, each order completes dns-01. Records are written as updates to
+//! the agent itself, so they do not conflict with the updates of its DNS clients.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex};
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::Upstream;
+use crate::Agent;
+use crate::acme::lock;
+use crate::acme::problem::Problem;
+use crate::limits::GATEWAY_GRANT_CACHE_S;
+use torrens_client::local_time;
+use torrens_client::report::TitleReport;
+use torrens_client::report::protection::ProtectionReport;
+use torrens_registry::ca::acme::consent::{self, Consents};
+use torrens_registry::directory::operation::RecordChange;
+use torrens_zone::master::parse_records;
+use torrens_zone::name::Name;
+use torrens_zone::records::CHALLENGE_LABEL;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::update::{Change, Prerequisite, Update};
+use torrens_zone::wire::Rcode;
+
+const TTL: u32 = 300;
+
+/// How the agent's account is authorized for an order.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Method {
+    Consent,
+    Challenge,
+}
+
+/// What the agent's account may order under one title.
+struct Grant {
+    checked: Instant,
+    title: TitleReport,
+    /// The names that have a consent record for the account. Each includes its subdomains.
+    consented: Vec<Name>,
+}
+
+type Slot = Arc<tokio::sync::Mutex<Option<Grant>>>;
+
+/// Recent grants by title. A slot stays locked during a refresh, so concurrent orders share one.
+#[derive(Default)]
+pub struct Grants(Mutex<BTreeMap<Name, Slot>>);
+
+impl Grant {
+    fn is_fresh(&self) -> bool {
+        self.checked.elapsed().as_secs() < GATEWAY_GRANT_CACHE_S
+    }
+}
+
+impl Grants {
+    fn slot(&self, title: &Name) -> Slot {
+        let mut slots = lock(&self.0);
+        if !slots.contains_key(title) {
+            let is_fresh = |slot: &Slot| slot.try_lock().is_ok_and(|grant| grant.as_ref().is_some_and(Grant::is_fresh));
+            slots.retain(|_, slot| Arc::strong_count(slot) > 1 || is_fresh(slot));
+        }
+        Arc::clone(slots.entry(title.clone()).or_default())
+    }
+}
+
+fn rejected(detail: impl Into<String>) -> Problem {
+    Problem::bad_request("rejectedIdentifier", detail)
+}
+
+/// The owner of the dns-01 record for `name`.
+pub fn challenge_name(name: &Name) -> Option<Name> {
+    let host = if name.is_wildcard() { name.parent()? } else { name.clone() };
+    host.child(CHALLENGE_LABEL.as_bytes()).ok()
+}
+
+impl Upstream {
+    /// Makes sure that the agent's account can order `names`, and returns how.
+    pub async fn authorize(&self, names: &[Name]) -> Result<Method, Problem> {
+        let title = self.title_of(names)?;
+        let slot = self.grants.slot(&title);
+        let mut grant = slot.lock().await;
+        // A refusal is never cached, so a new delegation takes effect at once.
+        if let Some(Ok(method)) = grant.as_ref().filter(|grant| grant.is_fresh()).map(|grant| self.method(grant, names))
+        {
+            return Ok(method);
+        }
+        let fresh = self.obtain_grant(&title).await?;
+        self.method(grant.insert(fresh), names)
+    }
+
+    fn title_of(&self, names: &[Name]) -> Result<Name, Problem> {
+        let title_of = |name: &Name| self.cluster().title_of(name).map_err(|refusal| rejected(refusal.to_string()));
+        let mut titles = names.iter().map(title_of).collect::<Result<Vec<_>, _>>()?;
+        titles.dedup();
+        let [title] = titles.try_into().map_err(|_| rejected("all names in a certificate must belong to one title"))?;
+        Ok(title)
+    }
+
+    fn method(&self, grant: &Grant, names: &[Name]) -> Result<Method, Problem> {
+        let mut method = Method::Consent;
+        for name in names.iter().filter(|name| !grant.consented.iter().any(|ancestor| name.is_within(ancestor))) {
+            if !challenge_name(name).is_some_and(|owner| self.may_write(&grant.title, &owner)) {
+                let title = &grant.title.name;
+                return Err(Problem::unauthorized(format!(
+                    "no key of the agent can authorize {}: the owner can run `torrens title protect {title} --delegate \
+                     AGENT_KEY=_validation-persist:TXT`",
+                    name.to_host()
+                )));
+            }
+            method = Method::Challenge;
+        }
+        Ok(method)
+    }
+
+    /// Whether one of the agent's keys can change the TXT records at `owner` by itself.
+    fn may_write(&self, title: &TitleReport, owner: &Name) -> bool {
+        let change = RecordChange::Delete { name: owner.clone(), rtype: Rtype::TXT };
+        let protection = title.protection.as_deref().and_then(ProtectionReport::meant);
+        self.signers.iter().map(|key| [*key]).any(|signers| match &protection {
+            None => signers == [title.owner],
+            Some(it) => it.is_delegated(&signers, &change) || it.owners.agrees(&signers) && !it.locks_records,
+        })
+    }
+
+    /// Reads a title's keys and its records at `owner`.
+    async fn read(&self, title: &Name, owner: &Name) -> Result<TitleReport, Problem> {
+        let agreed = self.client().title_at(title, std::slice::from_ref(owner)).await;
+        let report = agreed.map_err(|error| Problem::unavailable(error.to_string()))?.body;
+        report.ok_or_else(|| rejected(format!("{title} is not registered: run `torrens title register {title}`")))
+    }
+
+    /// Publishes the consent records that are missing, where the agent's keys allow it.
+    async fn obtain_grant(&self, name: &Name) -> Result<Grant, Problem> {
+        let owner = consent::place(name).ok_or_else(|| rejected(format!("{name} is too long")))?;
+        let title = self.read(name, &owner).await?;
+        let mut consented = Vec::new();
+        if self.has_consent(&title) {
+            consented.push(name.clone());
+        } else {
+            let protection = title.protection.as_deref().and_then(ProtectionReport::meant);
+            let delegated = protection.into_iter().flat_map(|it| it.delegates).map(|delegate| delegate.name);
+            let text = consent::text(&title.zone, &self.key.account().uri(&title.zone));
+            for owner in [owner].into_iter().chain(delegated.filter(consent::is_place)) {
+                let is_covered = consented.iter().any(|ancestor| owner.is_within(ancestor));
+                if !is_covered && self.may_write(&title, &owner) {
+                    let add = Change::Add { name: owner.clone(), rtype: Rtype::TXT, ttl: TTL, rdata: txt(&text) };
+                    update(&self.agent, name, Vec::new(), vec![add]).await?;
+                    consented.extend(owner.parent());
+                }
+            }
+        }
+        Ok(Grant { checked: Instant::now(), title, consented })
+    }
+
+    /// Whether the title's records authorize the agent's account for the title and all its subdomains.
+    fn has_consent(&self, title: &TitleReport) -> bool {
+        let rrsets = parse_records(&title.records, &title.name, 0).unwrap_or_default();
+        let rrsets = rrsets.iter().filter(|(_, rrset)| rrset.rtype == Rtype::TXT);
+        let texts =
+            rrsets.flat_map(|(owner, rrset)| rrset.rdatas().iter().map(|rdata| (owner.clone(), text_of(rdata))));
+        let places = Consents::read(texts).of(self.key.account(), (&title.zone, &title.name), local_time());
+        title.name.child(b"*").is_ok_and(|wildcard| places.include(&wildcard))
+    }
+
+    /// Publishes TXT records, and deletes them when the result or this future is dropped.
+    pub(super) async fn publish_temporarily(
+        &self,
+        records: Vec<(Name, String)>,
+    ) -> Result<oneshot::Sender<()>, Problem> {
+        let ((guard, dropped), (report, published)) = (oneshot::channel(), oneshot::channel());
+        if records.is_empty() {
+            return Ok(guard);
+        }
+        let (mut owners, mut additions, mut deletions) = (Vec::new(), Vec::new(), Vec::new());
+        for (name, text) in records {
+            additions.push(Change::Add { name: name.clone(), rtype: Rtype::TXT, ttl: TTL, rdata: txt(&text) });
+            deletions.push(Change::DeleteRecord { name: name.clone(), rtype: Rtype::TXT, rdata: txt(&text) });
+            owners.push(name);
+        }
+        let (agent, title) = (Arc::clone(&self.agent), self.title_of(&owners)?);
+        tokio::spawn(async move {
+            let _ = report.send(update(&agent, &title, Vec::new(), additions).await);
+            let _ = dropped.await;
+            if let Err(problem) = update(&agent, &title, Vec::new(), deletions).await {
+                tracing::warn!("cannot delete a challenge record under {title}: {problem}");
+            }
+        });
+        published.await.unwrap_or_else(|_| Err(Problem::unavailable("the agent is shutting down")))?;
+        Ok(guard)
+    }
+
+    /// Gives `host` these address records, unless it already has records.
+    pub async fn publish_addresses(&self, host: &Name, addresses: &[IpAddr]) -> Result<(), Problem> {
+        let title = self.title_of(std::slice::from_ref(host))?;
+        if !self.read(&title, host).await?.records.is_empty() {
+            return Ok(());
+        }
+        if addresses.is_empty() {
+            return Err(rejected(format!("it has no address record: add one with `torrens title set {title}`")));
+        }
+        let additions = addresses.iter().map(|address| {
+            let (rtype, rdata) = match address {
+                IpAddr::V4(address) => (Rtype::A, address.octets().to_vec()),
+                IpAddr::V6(address) => (Rtype::AAAA, address.octets().to_vec()),
+            };
+            Change::Add { name: host.clone(), rtype, ttl: TTL, rdata }
+        });
+        update(&self.agent, &title, vec![Prerequisite::NotInUse { name: host.clone() }], additions.collect()).await
+    }
+}
+
+async fn update(
+    agent: &Agent,
+    title: &Name,
+    prerequisites: Vec<Prerequisite>,
+    changes: Vec<Change>,
+) -> Result<(), Problem> {
+    let update = Update { zone: title.clone(), prerequisites, changes, signature: None };
+    agent.carry_out(&update).await.map_err(|refusal| {
+        let detail = format!("the agent cannot update {title}: {}", refusal.why);
+        if refusal.rcode == Rcode::SERVFAIL { Problem::unavailable(detail) } else { Problem::unauthorized(detail) }
+    })
+}
+
+/// TXT RDATA: the text in strings of at most 255 bytes.
+fn txt(text: &str) -> Vec<u8> {
+    text.as_bytes().chunks(255).flat_map(|chunk| [&[chunk.len() as u8], chunk].concat()).collect()
+}
+
+fn text_of(mut rdata: &[u8]) -> Vec<u8> {
+    let mut text = Vec::new();
+    while let Some((string, rest)) =
+        rdata.split_first().and_then(|(&length, rest)| rest.split_at_checked(length.into()))
+    {
+        text.extend(string);
+        rdata = rest;
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_any_length_survives_txt_encoding() {
+        for length in 0..600 {
+            let text = "x".repeat(length);
+            assert_eq!(text_of(&txt(&text)), text.as_bytes());
+        }
+    }
+}
