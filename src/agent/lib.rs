@@ -27,6 +27,8 @@
 //! - The agent does not recurse, and its answers have no DNSSEC signatures.
 //! - A client with the TSIG secret may change everything that the agent's keys may change (RFC 2136 §3.3).
 
+#[doc(hidden)]
+pub mod acme;
 mod batch;
 mod excerpt;
 mod handler;

@@ -52,3 +52,62 @@ pub const LONE_UPDATE_WAIT_MS: u64 = 1_000;
 /// Milliseconds to wait for the remaining replicas once f + 1 serve a change, because a CA may query any of them for a
 /// challenge record. A Byzantine or hanging replica adds this delay to every update that waits to be served.
 pub const SEEN_EVERYWHERE_MS: u64 = 500;
+
+// --- ACME gateway ---
+
+/// Maximum size of an ACME request or of a replica's response, in bytes: the largest CSR, encoded twice, fits.
+pub const MAX_GATEWAY_MESSAGE: usize = 128 * 1024;
+/// Maximum number of connections on each address. It stays below the usual limit of 1,024 file descriptors.
+pub const MAX_GATEWAY_CONNECTIONS: usize = 768;
+/// Maximum number of those connections from one IPv4 address or IPv6 /64.
+pub const MAX_GATEWAY_CONNECTIONS_PER_CLIENT: usize = 512;
+/// Seconds after which an idle connection is closed: longer than Go clients keep theirs, so they never race with it.
+pub const GATEWAY_IDLE_S: u64 = 120;
+/// Number of recent nonces that are accepted.
+pub const MAX_GATEWAY_NONCES: usize = 65_536;
+/// Maximum number of accounts per credential: ten each for 10,000 hosts.
+pub const MAX_GATEWAY_ACCOUNTS: usize = 100_000;
+/// Maximum number of contacts of an account.
+pub const MAX_GATEWAY_CONTACTS: usize = 10;
+/// Maximum size of a contact URL, in bytes.
+pub const MAX_GATEWAY_CONTACT: usize = 320;
+/// Maximum number of unexpired orders per credential: five each for 10,000 hosts.
+pub const MAX_GATEWAY_ORDERS: usize = 50_000;
+/// Seconds for which an order and its certificate are kept.
+pub const GATEWAY_ORDER_LIFETIME_S: u64 = 3600;
+/// Maximum size of a certificate identifier (RFC 9773 §4.1), in bytes.
+pub const MAX_GATEWAY_REPLACES: usize = 128;
+/// Number of orders in progress at the replicas: twice what they sign at a time. Further orders wait.
+pub const GATEWAY_SLOTS: usize = 32;
+/// Number of those orders that one account may have.
+pub const GATEWAY_SLOTS_PER_ACCOUNT: usize = 16;
+/// Seconds that `finalize` waits before it answers `processing`. lego 4 waits 15 s for a response.
+pub const GATEWAY_FINALIZE_WAIT_S: u64 = 8;
+/// Milliseconds until issuance is also tried at the next replica, and until it fails. lego polls for 30 s.
+pub const GATEWAY_ISSUANCE_MS: (u64, u64) = (10_000, 120_000);
+/// The same for a revocation, during which the client waits for the response.
+pub const GATEWAY_REVOCATION_MS: (u64, u64) = (3_000, 25_000);
+/// The same for the directory and renewal information.
+pub const GATEWAY_LOOKUP_MS: (u64, u64) = (500, 10_000);
+/// Milliseconds for a request in which a replica waits for consensus, which it does for up to 20 s.
+pub const GATEWAY_SUBMIT_TIMEOUT_MS: u64 = 25_000;
+/// Milliseconds between attempts when replicas are busy or all have failed: first, and at most.
+pub const GATEWAY_PAUSE_MS: (u64, u64) = (250, 2_000);
+/// Milliseconds between polls of an order at a replica: first, and at most.
+pub const GATEWAY_POLL_MS: (u64, u64) = (100, 1_000);
+/// Seconds for which a replica's last failure or issuance time determines its rank.
+pub const GATEWAY_RANKING_S: u64 = 300;
+/// Seconds for which a title's keys and consent record are cached.
+pub const GATEWAY_GRANT_CACHE_S: u64 = 10;
+/// Seconds for which the cluster's profiles are cached. They change only with the protocol version.
+pub const GATEWAY_PROFILES_CACHE_S: u64 = 600;
+/// Seconds by which the agent's clock may be ahead of consensus time before new certificates look stale.
+pub const GATEWAY_CLOCK_SKEW_S: u64 = 1800;
+/// Maximum number of characters that are passed on from a replica's error message.
+pub const MAX_GATEWAY_DETAIL: usize = 1024;
+/// Seconds in `Retry-After` for a temporary error, if the replicas gave none.
+pub const GATEWAY_RETRY_AFTER_S: u64 = 60;
+/// Seconds after which clients should fetch renewal information again, as at the replicas.
+pub const GATEWAY_RENEWAL_CHECK_S: u64 = 2 * 3600;
+/// Seconds between checks of whether the gateway's own certificate is due for renewal.
+pub const GATEWAY_CERTIFICATE_CHECK_S: u64 = 600;
