@@ -5,18 +5,18 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join, join_all};
 use serde_json::Value;
 
 use super::cluster::{ClusterArgs, absolute_name};
 use super::output::{Failure, Report};
 use super::signals::stop;
-use torrens_agent::{Agent, serve, tools};
+use torrens_agent::{Agent, acme, serve, tools};
 use torrens_client::{keyfile, seen};
-use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_zone::name::Name;
 
-/// Run a local RFC 2136 server for certbot, lego, external-dns, octodns and nsupdate
+/// Run a local RFC 2136 and ACME server for standard DNS tools and certificate clients
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The agent is a DNS server that accepts dynamic updates (RFC 2136) and zone transfers (AXFR), both authenticated with \
@@ -27,8 +27,15 @@ an example command for each client.
 A client may use either the cluster's zone or one of your titles as its zone. The agent logs the reason for each \
 rejected update to standard error.
 
+With --acme, the agent is also an ACME server (RFC 8555) for certbot, lego, Caddy, Traefik and others. It writes a \
+configuration file with a credential for each client. Clients complete no challenge: the agent authorizes their orders \
+with your key, and fails over between replicas.
+
 Examples:
   torrens agent --key alice.key
+  torrens agent --key alice.key --acme
+  torrens agent --key alice.key --acme 192.0.2.10:5314 --acme-host acme.alice.names.example --allow-remote
+  torrens agent --key alice.key --acme --acme-credential web=www.alice.names.example
   torrens agent --key alice.key --key bob.key --name alice.names.example --name bob.names.example
   torrens agent --key keys/ --listen 127.0.0.1:53 --listen [::1]:53")]
 pub struct Args {
@@ -46,11 +53,60 @@ pub struct Args {
     names: Vec<Name>,
     #[command(flatten)]
     cluster: ClusterArgs,
+    #[command(flatten)]
+    acme: AcmeArgs,
+}
+
+#[derive(Debug, clap::Args)]
+struct AcmeArgs {
+    /// Also serve ACME over HTTPS, on 127.0.0.1:5314 or the given address (repeatable)
+    #[arg(long, value_name = "ADDRESS:PORT", num_args = 0..=1, default_missing_value = acme::ADDRESS)]
+    #[arg(value_delimiter = ',')]
+    acme: Vec<SocketAddr>,
+    /// Name under your title by which other machines reach the ACME server. The agent obtains its certificate
+    #[arg(long, value_name = "NAME", value_parser = absolute_name, requires = "acme")]
+    acme_host: Option<Name>,
+    /// Also create a credential that can order only these names and their subdomains (repeatable)
+    #[arg(long, value_name = "LABEL=NAME,…", requires = "acme")]
+    acme_credential: Vec<acme::Restriction>,
+    /// Admit ACME clients on loopback without a credential. Every user of this machine can then get certificates
+    #[arg(long, requires = "acme")]
+    acme_allow_loopback: bool,
+    /// Path of ca.pem on the clients' machines, for the generated configuration [default: the agent's own copy]
+    #[arg(long, value_name = "FILE", requires = "acme")]
+    acme_ca_path: Option<PathBuf>,
+}
+
+impl AcmeArgs {
+    async fn start(
+        self,
+        agent: &Arc<Agent>,
+        signers: Vec<PublicKey>,
+        folder: &Path,
+    ) -> Result<Option<acme::Server>, Failure> {
+        if self.acme.is_empty() {
+            return Ok(None);
+        }
+        let config = acme::Config {
+            listen: self.acme,
+            signers,
+            host: self.acme_host,
+            restrictions: self.acme_credential,
+            allow_loopback: self.acme_allow_loopback,
+            ca_path: self.acme_ca_path,
+        };
+        match acme::Server::start(Arc::clone(agent), config, &folder.join("acme")).await {
+            Ok(server) => Ok(Some(server)),
+            Err(acme::StartError::Unavailable(message)) => Err(Failure::NotConfirmed(message)),
+            Err(error) => Err(Failure::Usage(error.to_string())),
+        }
+    }
 }
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        if let Some(address) = self.listen.iter().find(|address| !address.ip().is_loopback() && !self.allow_remote) {
+        let mut requested = self.listen.iter().chain(&self.acme.acme);
+        if let Some(address) = requested.find(|address| !address.ip().is_loopback() && !self.allow_remote) {
             let message = format!("{address} is not a loopback address: pass --allow-remote to listen on it");
             return Err(Failure::Usage(message));
         }
@@ -75,12 +131,15 @@ impl Args {
         };
         let folder = tools::folder(&folder, address);
         let secrets = tools::prepare(&folder, address).map_err(|error| Failure::Usage(error.to_string()))?;
-        // Standard output may be closed.
-        let _ = std::io::stdout().write_all(introduction(address, others, &folder).as_bytes());
+        let signers = keys.iter().map(SecretKey::public).collect();
         let agent = Arc::new(Agent::new(client, keys, self.names, secrets));
+        let acme = self.acme.start(&agent, signers, &folder).await?;
+        let text = introduction(address, others, &folder) + acme.as_ref().map_or("", acme::Server::introduction);
+        // Standard output may be closed.
+        let _ = std::io::stdout().write_all(text.as_bytes());
         let servers = sockets.into_iter().map(|(udp, tcp)| serve::serve(Arc::clone(&agent), udp, tcp));
         tokio::select! {
-            _ = join_all(servers) => {}
+            _ = join(join_all(servers), OptionFuture::from(acme.map(acme::Server::serve))) => {}
             () = stop(false) => {}
         }
         Ok(Report::accepted("", Value::Null))
@@ -146,6 +205,16 @@ mod tests {
         let command = Command::parse_from("agent --key alice.key --listen 127.0.0.1:0,[::]:0".split(' '));
         let Err(Failure::Usage(message)) = command.args.run().await else { panic!("expected a usage error") };
         assert!(message.starts_with("[::]:0 is not a loopback address"), "{message}");
+    }
+
+    #[tokio::test]
+    async fn acme_listens_on_loopback_unless_remote_clients_are_allowed() {
+        let command = Command::parse_from("agent --acme --key alice.key".split(' '));
+        assert_eq!(command.args.acme.acme, [acme::ADDRESS.parse().unwrap()]);
+        assert!(Command::try_parse_from("agent --key alice.key --acme-allow-loopback".split(' ')).is_err());
+        let command = Command::parse_from("agent --key alice.key --acme 0.0.0.0:0".split(' '));
+        let Err(Failure::Usage(message)) = command.args.run().await else { panic!("expected a usage error") };
+        assert!(message.contains("--allow-remote"), "{message}");
     }
 
     #[test]
