@@ -6,6 +6,7 @@
 compile_error!("these tests need a debug build: it has replicas that lie and keys that everybody knows");
 
 mod acme;
+mod acme_gateway;
 mod addresses;
 mod agent;
 mod attack;
