@@ -60,7 +60,10 @@ pub enum PolicyError {
          increase renewal or reduce jitter"
     )]
     RenewedTooOften { renewal: u32, jitter: u32 },
-    #[error("signatures are valid for {validity} s but renewed only after {renewal} s: renew them before they expire")]
+    #[error(
+        "signatures are valid for {validity} s but renewed only after {renewal} s: renew them before they expire, \
+         by setting `renewal` below `validity`"
+    )]
     RenewedTooLate { validity: u32, renewal: u32 },
     #[error(
         "TTLs of up to {max_ttl} s are too long when a signature may have only {left} s left: a cached RRSIG could \
