@@ -1,5 +1,7 @@
 # make demo            run four replicas on this machine (options: ZONES=FILE, DEMO_DIR=DIR, PORT_BASE=PORT)
-# make test            run all tests, including those with real resolvers and clients
+# make check           run the linters and the fast unit tests
+# make test            run the unit tests and those with real resolvers and clients
+# make test-long       run the slow simulations and fault tests, which `make test` skips
 # make compat          upgrade a cluster from release 5139d82 under load (needs the git history)
 # make compat-fixture  regenerate the files from that release that `make test` checks
 # make simulate        run 2,000 deterministic simulations of a cluster (options: SEED=N, SEEDS=N)
@@ -39,13 +41,13 @@ SCENARIOS ?= 2000
 OLD_RELEASE := 5139d82
 COMPAT_PORT_BASE ?= 25000
 
-.PHONY: help setup demo build release deb test debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
+.PHONY: help setup demo build release deb check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
 
 help:
 	@sed -n '/^SHELL/q; s/^# //p' Makefile
 
 # Installs missing packages with apt. Without apt, lists them.
-WANTED = $(PACKAGES) $(if $(filter test compat compat-fixture,$(MAKECMDGOALS)),$(TEST_PACKAGES)) \
+WANTED = $(PACKAGES) $(if $(filter test test-long compat compat-fixture,$(MAKECMDGOALS)),$(TEST_PACKAGES)) \
   $(if $(filter compare,$(MAKECMDGOALS)),bind9 knot nsd dnsperf pebble python3-acme)
 setup:
 	@if ! command -v apt-get >/dev/null; then \
@@ -72,7 +74,7 @@ deb: release
 	@echo "$(TARGET_DIR)/torrens.deb: docs/deployment.md explains how to start it"
 
 demo: setup
-	cargo build --release --bin torrens
+	cargo build --release --bin torrens --config .cargo/demo.toml
 	$(TARGET_DIR)/release/torrens testbed --dir $(DEMO_DIR) $(if $(PORT_BASE),--port-base $(PORT_BASE)) $(foreach zone,$(ZONES),--zone $(zone))
 
 build: setup
@@ -80,6 +82,16 @@ build: setup
 
 test: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
 	cargo test $(TESTS)
+
+# The Terraform test needs programs that Debian lacks; see tests/agent.rs.
+test-long: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
+	cargo test --tests $(TESTS) -- --ignored --skip terraform_
+
+check: lint
+	cargo test --lib
+
+# Integration tests spend much of their time waiting for servers, so more of them run at once than there are cores.
+test test-long: export RUST_TEST_THREADS ?= $(shell echo $$(( $$(nproc) + 1 )))
 
 # Selecting a test gives the dependencies the same features as in `make test`, so that they are compiled only once.
 debug-binary: setup
@@ -115,7 +127,7 @@ mutants: setup
 	cargo test -p torrens-sim --features mutants no_planted_bug_survives -- --nocapture
 
 golden: setup
-	TORRENS_WRITE_GOLDEN=1 cargo test -p torrens-replica a_change_of_the_rules
+	TORRENS_WRITE_GOLDEN=1 cargo test --lib a_change_of_the_rules
 
 # The later clippy runs check the code without debug assertions, as release builds see it, and the owner-only build.
 lint: setup

@@ -185,6 +185,7 @@ fn foreign_shares_are_refused(bed: &Bed) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_replica_loses_its_disk_has_it_set_back_or_damaged_and_rejoins_under_its_name() {
     let mut steps = Steps::new();
     steps.next("a testbed");
@@ -317,6 +318,7 @@ fn in_a_quiet_network_a_disk_is_replaced_then_another_then_one_replica_goes_down
 }
 
 #[test]
+#[ignore = "long"]
 fn all_replicas_killed_at_once_forget_nothing_that_was_acknowledged() {
     let mut steps = Steps::new();
     steps.next("a testbed");

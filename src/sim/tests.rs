@@ -17,6 +17,7 @@ fn assert_sound(report: &Report, options: &Options) {
 }
 
 #[test]
+#[ignore = "long"]
 fn every_strategy_is_stood() {
     for (seed, strategy) in (0..).zip(STRATEGIES) {
         let options = Options { replicas: Some(4), adversary: Some(strategy), ..Options::default() };
@@ -102,6 +103,7 @@ fn faults(name: &str, seeds: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn bad_and_early_decryption_shares_and_false_heads_are_found_out() {
     for name in ["bad-openings", "early-openings", "bad-heads"] {
         assert!(faults(name, 6) > 0, "{name} goes unnoticed");
@@ -119,6 +121,7 @@ fn valid_changes_of_a_byzantine_proposer_stay_within_its_budget() {
 }
 
 #[test]
+#[ignore = "long"]
 fn who_is_silent_about_heads_or_shows_old_ones_does_no_harm() {
     for name in ["no-heads", "stale-heads", "lying-state"] {
         let _ = faults(name, 4);

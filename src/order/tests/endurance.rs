@@ -54,11 +54,13 @@ fn an_hour(seed: u64, schedule: Schedule, behaviours: &[(u8, Behaviour)]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn beside_a_slow_replica_the_others_hold_no_more_after_an_hour() {
     an_hour(1, Schedule::SlowLast, &[]);
 }
 
 #[test]
+#[ignore = "long"]
 fn beside_a_dead_replica_the_others_hold_no_more_after_an_hour() {
     an_hour(2, Schedule::Uniform, &[(3, Behaviour::Dead)]);
 }

@@ -450,26 +450,31 @@ fn races(usual: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn between_equals_no_replica_number_is_favoured() {
     assert_eq!(favours_a_number(races(200)), None);
 }
 
 #[test]
+#[ignore = "long"]
 fn no_attack_wins_more_races_than_an_honest_competitor() {
     assert_eq!(unfair(4, Distance::Usual, races(180)), None);
 }
 
 #[test]
+#[ignore = "long"]
 fn no_attack_wins_more_races_where_delays_are_wild() {
     assert_eq!(unfair(4, Distance::Wild, races(180)), None);
 }
 
 #[test]
+#[ignore = "long"]
 fn no_attack_but_back_dating_wins_more_races_for_one_that_is_ten_times_nearer() {
     assert_eq!(unfair(4, Distance::Near, races(160)), None);
 }
 
 #[test]
+#[ignore = "long"]
 fn two_that_collude_win_no_more_races_than_two_honest_ones_as_near_to_each_other() {
     assert_eq!(unfair(7, Distance::Usual, races(110)), None);
 }

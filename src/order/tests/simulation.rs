@@ -219,6 +219,7 @@ fn an_idle_cluster_makes_no_rounds() {
 }
 
 #[test]
+#[ignore = "long"]
 fn an_idle_cluster_takes_up_again_wherever_an_operation_comes_in() {
     let corrupt = [Behaviour::Correct, Behaviour::Dead, Behaviour::Withhold, Behaviour::Equivocate];
     for seed in seeds(32) {

@@ -36,6 +36,7 @@ fn nine_servers_go_on_with_any_two_or_a_whole_class_corrupt() {
 }
 
 #[test]
+#[ignore = "long"]
 fn sixteen_servers_go_on_with_a_whole_site_and_a_whole_operating_system_corrupt() {
     let committee = sixteen();
     for (seed, &failed) in committee.fail_prone_sets().unwrap().iter().enumerate() {

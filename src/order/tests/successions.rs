@@ -58,6 +58,7 @@ fn disks_fail_one_after_the_other_in_a_quiet_cluster() {
 }
 
 #[test]
+#[ignore = "long"]
 fn disks_fail_one_after_the_other_under_load() {
     for seed in 0..4 {
         run(seed, 4, true);

@@ -37,6 +37,7 @@ fn replace_disk(world: &mut World, id: u8) {
 
 /// With work between the two it went on; without, nothing was ordered ever after, though three ran.
 #[test]
+#[ignore = "long"]
 pub fn after_a_disk_was_replaced_in_a_quiet_cluster_another_replica_may_go_down() {
     for seed in 0..3 {
         let mut world = quiet(seed);
@@ -50,6 +51,7 @@ pub fn after_a_disk_was_replaced_in_a_quiet_cluster_another_replica_may_go_down(
 }
 
 #[test]
+#[ignore = "long"]
 fn every_replica_in_turn_loses_its_disk_or_has_it_set_back() {
     for seed in 0..3 {
         let mut world = quiet(seed);
@@ -78,6 +80,7 @@ fn every_replica_in_turn_loses_its_disk_or_has_it_set_back() {
 /// remember wait for rounds that too few are left to make. Their operators are told, and have a way out. What nobody
 /// remembers is said anew, so one of them may be blamed for it.
 #[test]
+#[ignore = "long"]
 fn a_cluster_restored_from_backups_made_one_after_the_other_goes_on_when_its_operators_say_so() {
     for seed in 0..3 {
         let mut world = quiet(seed);

@@ -325,6 +325,7 @@ pub fn equivocation_is_said_once_also_across_restarts_and_its_proof_is_kept() {
 
 /// Whatever it proposes itself comes below the floor. Its message to the others need only arrive.
 #[test]
+#[ignore = "long"]
 fn an_operation_that_only_a_replica_far_behind_was_given_is_ordered() {
     let mut world = World::with_depth(3, &[0, 1, 2, 3], 60);
     world.run_until_quiet();

@@ -60,6 +60,7 @@ fn same_rows(world: &World, id: u8) {
 
 /// Cut off before the last signature was on its disk, a replica proved nothing until the next heartbeat.
 #[test]
+#[ignore = "long"]
 fn all_replicas_hold_the_same_signed_head_of_the_last_change_and_prove_to_it_after_restarts() {
     (0..4).for_each(prove_after_restarts);
 }
@@ -97,6 +98,7 @@ fn prove_after_restarts(seed: u64) {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_head_that_was_due_when_all_were_cut_is_signed_after_the_restart() {
     for seed in 0..3 {
         let mut world = World::new(seed, &[0, 1, 2, 3]);
@@ -150,6 +152,7 @@ pub fn a_replica_that_lost_its_disk_joins_under_its_old_name() {
 /// what they answered later was cut where a message ends. Nothing in it said that there was more, so the replica stayed
 /// there until somebody spoke.
 #[test]
+#[ignore = "long"]
 fn a_replica_that_joins_in_a_quiet_cluster_catches_up_with_more_than_one_answer_holds() {
     let (mut world, mut alice) = with_one_left_behind(10);
     let joins_at = world.replica(0).checkpoint().unwrap().head.round;
@@ -171,6 +174,7 @@ fn a_replica_that_joins_in_a_quiet_cluster_catches_up_with_more_than_one_answer_
 
 /// Cut after the first step, then after the second, and so on in turn; what was not synced of the copy stays or not.
 #[test]
+#[ignore = "long"]
 fn a_copy_that_is_cut_after_any_step_goes_on_after_the_restart() {
     let (mut world, mut alice) = with_one_that_copies();
     world.copies_to_cut = 10;
@@ -223,6 +227,7 @@ fn lying_server(lie: Lie) -> Corrupt {
 
 /// The copy comes from the others. What else a server may send is tried in `replica::sync`.
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn one_lying_server_is_given_up_and_the_copy_is_not() {
     for lie in [Lie::OldHeads, Lie::UnsignedHeads, Lie::Manifest, Lie::Rows] {
         let (mut world, mut alice) = with_one_that_copies();

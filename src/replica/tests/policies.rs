@@ -58,6 +58,7 @@ fn assert_held(world: &World, what: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn whatever_policy_follows_another_no_signature_ends_too_soon_and_all_replicas_show_the_same() {
     let mut world = World::without_notice(6, &[0, 1, 2, 3]);
     world.run_until_quiet();
@@ -95,6 +96,7 @@ fn whatever_policy_follows_another_no_signature_ends_too_soon_and_all_replicas_s
 /// A smaller TTL for denials had the whole chain signed in one version: with a million names, nobody's changes were
 /// shown meanwhile.
 #[test]
+#[ignore = "long"]
 fn a_large_zone_goes_over_to_a_smaller_ttl_in_steps() {
     let mut world = World::of_large_zone(3, &[0, 1, 2, 3]);
     world.run_until_quiet();

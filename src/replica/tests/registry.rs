@@ -187,6 +187,7 @@ fn large(serial: u32) -> ZoneFile {
 }
 
 #[test]
+#[ignore = "long"]
 fn parts_that_one_voter_withholds_come_from_another() {
     for seed in 0..3 {
         let mut world = quiet_world(seed);
@@ -202,6 +203,7 @@ fn parts_that_one_voter_withholds_come_from_another() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_version_is_voted_for_across_restarts_of_everybody() {
     for seed in 0..4 {
         let mut world = quiet_world(seed);
@@ -268,6 +270,7 @@ fn changes_that_the_rules_refuse_change_nothing_though_f_plus_1_voted_for_them()
 }
 
 #[test]
+#[ignore = "long"]
 fn versions_follow_on_each_other_while_replicas_see_them_at_different_times() {
     for seed in 0..3 {
         let mut world = quiet_world(seed);

@@ -49,6 +49,7 @@ fn a_machine_read_back_after_any_commit_of_the_log_of_the_rules_goes_on_as_the_o
 
 /// A restart after any commit is as if there had been none: what is stored is the whole state.
 #[test]
+#[ignore = "long"]
 fn a_machine_read_back_after_any_commit_goes_on_as_the_one_that_wrote_the_rows() {
     let mut world = World::new(7, &[0, 1, 2, 3]);
     let mut alice = Owner::new("alice");
@@ -250,6 +251,7 @@ fn goes_on_after_any_restart(fixture: &Fixture, commits: &[Commit]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn large_changes_go_on_after_any_restart() {
     let mut world = World::new(11, &[0, 1, 2, 3]);
     world.run_until_quiet();

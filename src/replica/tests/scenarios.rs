@@ -29,6 +29,7 @@ fn owners_at_work(world: &mut World, doors: &[u8]) -> usize {
 }
 
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn all_replicas_show_the_same_zone_and_outcomes_and_fall_silent() {
     for seed in 0..3 {
         let mut world = World::new(seed, &[0, 1, 2, 3]);
@@ -44,6 +45,7 @@ pub fn all_replicas_show_the_same_zone_and_outcomes_and_fall_silent() {
 /// An owner who does not wait for outcomes: its changes reach f + 1 replicas at moments of their own, thus in any
 /// order.
 #[test]
+#[ignore = "long"]
 fn changes_that_are_submitted_all_at_once_are_accepted_in_succession() {
     for seed in 0..6 {
         let mut world = World::new(seed, &[0, 1, 2, 3]);
@@ -64,6 +66,7 @@ fn changes_that_are_submitted_all_at_once_are_accepted_in_succession() {
 }
 
 #[test]
+#[ignore = "long"]
 fn with_one_replica_silent_the_others_serve() {
     for seed in 0..3 {
         let mut world = World::new(seed, &[0, 1, 3]);
@@ -75,6 +78,7 @@ fn with_one_replica_silent_the_others_serve() {
 }
 
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn a_replica_that_crashes_and_restarts_catches_up() {
     for seed in 0..6 {
         let mut world = World::new(seed, &[0, 1, 2, 3]);
@@ -98,6 +102,7 @@ fn owes_certificate_share(world: &World, id: u8) -> bool {
 
 /// Nobody is asked twice for a share of a certificate: if all who were asked forgot it, none would ever come.
 #[test]
+#[ignore = "long"]
 fn a_replica_that_restarts_answers_what_it_was_asked_before() {
     let mut owing = 0;
     for seed in 0..12 {
@@ -128,6 +133,7 @@ fn a_replica_that_restarts_answers_what_it_was_asked_before() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_certificate_that_was_being_signed_when_all_were_cut_is_issued_after_the_restart() {
     for seed in 0..8 {
         let mut world = World::new(seed, &[0, 1, 2]);
@@ -217,6 +223,7 @@ fn requests_for_rounds_that_nobody_has_get_an_empty_answer() {
 }
 
 #[test]
+#[ignore = "long"]
 fn with_one_dead_for_good_another_may_restart() {
     for seed in 0..3 {
         let mut world = World::new(seed, &[0, 1, 3]);
@@ -235,6 +242,7 @@ fn with_one_dead_for_good_another_may_restart() {
 /// More rounds than the others keep in memory, and more than an answer holds: they come from the disks, while new ones
 /// are made.
 #[test]
+#[ignore = "long"]
 fn a_replica_that_was_away_for_hundreds_of_rounds_catches_up_under_load() {
     let mut world = World::new(5, &[0, 1, 2, 3]);
     world.run_until_quiet();

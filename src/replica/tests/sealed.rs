@@ -65,6 +65,7 @@ fn sealed_operations_are_executed_with_one_replica_silent() {
 }
 
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn nothing_after_a_sealed_operation_is_executed_before_it() {
     for seed in 0..4 {
         let mut world = World::new(seed, &[0, 1, 2, 3]);
@@ -84,6 +85,7 @@ pub fn nothing_after_a_sealed_operation_is_executed_before_it() {
 }
 
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn an_envelope_that_waits_when_all_are_cut_is_opened_after_the_restart() {
     for seed in 0..6 {
         let mut world = World::new(seed, &[0, 1, 2]);
@@ -109,6 +111,7 @@ pub fn an_envelope_that_waits_when_all_are_cut_is_opened_after_the_restart() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_replica_that_restarts_gives_the_shares_that_its_state_owes() {
     let mut owing = 0;
     for seed in 0..6 {
@@ -285,6 +288,7 @@ fn first_carrier(world: &World, digest: &Digest) -> ReplicaId {
 /// Promise 4: it sees every message, copies the envelope, has the copy ordered first and reads each share at once. In
 /// half of the runs the replica that holds the envelope is slower than all others.
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn who_reads_everything_and_orders_first_cannot_take_a_sealed_name() {
     let (mut first, mut read) = (0, 0);
     for seed in 0..8 {

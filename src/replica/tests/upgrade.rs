@@ -39,6 +39,7 @@ fn owner_at_work(world: &mut World, owner: &mut Owner, changes: u64) {
 }
 
 #[test]
+#[ignore = "long"]
 fn who_does_not_know_the_new_rules_stops_before_them_and_goes_on_there_after_its_upgrade() {
     for seed in 0..4 {
         let mut world = world(seed, [LATER, LATER, LATER, NEWEST]);
@@ -68,6 +69,7 @@ fn who_does_not_know_the_new_rules_stops_before_them_and_goes_on_there_after_its
 }
 
 #[test]
+#[ignore = "long"]
 fn the_rules_change_once_whoever_asks_and_however_often() {
     for seed in 0..2 {
         let mut world = world(seed, [LATER; 4]);

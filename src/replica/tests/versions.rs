@@ -66,6 +66,7 @@ pub fn the_first_signing_of_a_zone_tells_what_is_done_and_left() {
 
 /// Half a million signatures, one by one, took four replicas six minutes and a gigabyte each.
 #[test]
+#[ignore = "long"]
 pub fn the_first_version_of_a_large_zone_grows_over_restarts_and_is_shown_whole() {
     let mut world = World::of_large_zone(2, &[0, 1, 2, 3]);
     let zone = &world.fixture().genesis.zones[0];
@@ -108,6 +109,7 @@ pub fn the_first_version_of_a_large_zone_grows_over_restarts_and_is_shown_whole(
 /// Anyone could freeze a zone: a version took all that had gathered, and with 150 free names and a change of 20 kB to
 /// each it had 150,000 signatures. An honest change was served after 133 seconds instead of 0.05.
 #[cfg_attr(test, test)]
+#[cfg_attr(test, ignore = "long")]
 pub fn a_small_change_rides_in_the_next_version_whatever_others_queue() {
     let mut world = World::new(0, &[0, 1, 2, 3]);
     world.run_until_quiet();
@@ -352,6 +354,7 @@ pub fn large_operations_of_strangers_who_own_nothing_do_not_hold_up_an_owners() 
 
 /// Signatures were taken as they had been made, though the cluster had stood still for days since.
 #[test]
+#[ignore = "long"]
 pub fn what_was_signed_ahead_still_holds_when_it_is_shown() {
     let mut world = World::new(5, &[0, 1, 2, 3]);
     world.run_until_quiet();

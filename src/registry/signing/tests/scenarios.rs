@@ -151,6 +151,7 @@ fn a_demoted_replica_returns_once_it_serves_a_probe() {
 }
 
 #[test]
+#[ignore = "long"]
 fn whoever_signs_in_probes_only_is_probed_ever_more_rarely() {
     let mut world = World::new(4, 14, &[(3, Conduct::ProbesOnly)]);
     let mut slow = 0;
