@@ -4,6 +4,8 @@
 //! can raise the quota of one title ([`change`]). Lowering a quota deletes nothing: it only stops growth.
 
 pub mod change;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 
@@ -96,6 +98,11 @@ impl Quota {
         Ok(())
     }
 
+    /// Whether either bound is lower than in `other`.
+    pub fn is_lower_than(self, other: Self) -> bool {
+        self.at_least(other) != self
+    }
+
     /// The higher of each bound.
     fn at_least(self, other: Self) -> Self {
         Self { rrsets: self.rrsets.max(other.rrsets), certificates: self.certificates.max(other.certificates) }
@@ -163,9 +170,18 @@ impl Directory {
     /// The quota of `title` at consensus time `now`, under protocol version `rules`.
     pub fn quota(&self, title: &Name, now: Timestamp, rules: u16) -> Quota {
         let Some(zone) = self.zone_of_title(title).filter(|_| rules >= WITH_QUOTAS) else { return Quota::MINIMUM };
-        let is_current = |granted: &&TitleQuota| self.title(title).is_some_and(|title| title.since == granted.since);
-        let granted = self.quotas.titles.get(title).filter(is_current).map_or(Quota::MINIMUM, |granted| granted.quota);
-        self.zone_quota(&zone.apex, now).at_least(granted)
+        self.zone_quota(&zone.apex, now).at_least(self.granted_quota(title).unwrap_or(Quota::MINIMUM))
+    }
+
+    /// The quota that the registry granted to the current registration of `title`.
+    pub fn granted_quota(&self, title: &Name) -> Option<Quota> {
+        let granted = self.quotas.titles.get(title)?;
+        (self.title(title)?.since == granted.since).then_some(granted.quota)
+    }
+
+    /// How much of [`Quota::bytes`] the title uses.
+    pub fn record_bytes(&self, title: &Name) -> usize {
+        self.title(title).map_or(0, |title| title.records.size().bytes)
     }
 
     /// The quota of titles in `zone` that have no higher one of their own, from [`WITH_QUOTAS`] on.

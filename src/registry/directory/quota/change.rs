@@ -16,10 +16,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Quota, TitleQuota, ZoneQuota};
 use crate::directory::refusal::Refusal;
-use crate::directory::rules::Rules;
+use crate::directory::rules::{NotUpgraded, Rules};
 use crate::directory::state::Directory;
 use crate::limits::MAX_UPGRADE;
-use crate::protocol::refusal::AdmissionError;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, Domain};
@@ -157,7 +156,10 @@ impl SignedChange {
 
 impl VerifiedChange {
     /// Decodes a change and verifies its signatures. Of `directory`, only the zones and their registry keys are used.
-    pub fn read(bytes: &[u8], rules: &Rules, directory: &Directory) -> Result<Self, AdmissionError> {
+    pub fn read<E>(bytes: &[u8], rules: &Rules, directory: &Directory) -> Result<Self, E>
+    where
+        E: From<Refusal> + From<NotUpgraded>,
+    {
         let encoded = bytes.strip_prefix(MARK).ok_or(Refusal::Malformed)?;
         let signed: SignedChange = codec::decode(encoded, MAX_UPGRADE).map_err(|_| Refusal::Malformed)?;
         let (SignedChange::Zone(ZoneChange { quota, .. }, _) | SignedChange::Title(TitleChange { quota, .. }, _)) =
@@ -224,7 +226,7 @@ impl Directory {
                 if *number != self.zone_quota_changes(zone) {
                     return Err(Refusal::TermsHaveChanged { zone: zone.clone() });
                 }
-                let is_lower = quota.at_least(self.zone_quota(zone, now)) != *quota;
+                let is_lower = quota.is_lower_than(self.zone_quota(zone, now));
                 let earliest = Timestamp(now.0 + 1000 * u64::from(self.terms().of(zone, now).notice));
                 if is_lower && *from < earliest {
                     return Err(Refusal::ShortNotice { zone: zone.clone(), earliest });
