@@ -105,9 +105,26 @@ impl Certificates {
 
     /// What a title has under way or valid: the positions, each with the time it expires and whether it is signed.
     pub fn of_title(&self, title: &Name) -> impl Iterator<Item = (u64, Timestamp, bool)> {
-        let own = self.of_title.range((title.clone(), Timestamp(0), 0)..).map(|(key, _)| key);
+        self.of_title_from(title, Timestamp(0), 0)
+    }
+
+    /// Like [`Self::of_title`], starting at this expiry and position.
+    #[doc(hidden)]
+    pub fn of_title_from(
+        &self,
+        title: &Name,
+        expires: Timestamp,
+        position: u64,
+    ) -> impl Iterator<Item = (u64, Timestamp, bool)> {
+        let own = self.of_title.range((title.clone(), expires, position)..).map(|(key, _)| key);
         let own = own.take_while(move |(of, ..)| of == title);
         own.map(|(_, expires, position)| (*position, *expires, self.issued(*position).is_some()))
+    }
+
+    /// How much of its certificate quota a title uses: the distinct sets of names that have a valid certificate.
+    #[doc(hidden)]
+    pub fn name_sets(&self, title: &Name) -> usize {
+        self.usage.counts(title).name_sets
     }
 
     /// The serial numbers of these, each with the time it expires.
