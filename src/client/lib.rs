@@ -9,6 +9,7 @@
 //! - [`Client::submit`] sends a signed operation and waits for its outcome. [`Client::submit_sealed`] also keeps the
 //!   operation encrypted until it is ordered, which prevents front-running.
 //! - [`Client::title`], [`Client::history`], [`Client::certificate`] and [`Client::status`] read replicated state.
+//!   [`Client::title_at`] reads only some names of a title, which is much cheaper if the title is large.
 //! - [`Client::revocation_list`] downloads the CRL and verifies its signature.
 //! - [`Client::receipt`] fetches a proof that third parties can verify offline; see [`receipt`].
 //! - [`Client::look_up`] queries the replicas over DNS and validates the answer against the zone's DNSSEC key.
@@ -57,6 +58,7 @@ pub mod keyfile;
 pub mod liars;
 #[doc(hidden)]
 pub mod limits;
+mod listing;
 mod next;
 pub mod passkey;
 pub mod probe;
@@ -70,6 +72,7 @@ mod served;
 pub mod signer;
 pub mod ssh_agent;
 mod submit;
+mod throttling;
 mod time_stamp;
 #[doc(hidden)]
 pub mod tls;
@@ -86,6 +89,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use cluster::Cluster;
+#[doc(hidden)]
+pub use listing::Listing;
 pub use next::local_time;
 pub use read::{ReplicaWord, Status};
 pub use submit::{Confirmed, Refused, Submission, came_too_late};

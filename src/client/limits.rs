@@ -10,7 +10,7 @@ pub const MAX_CRL: usize = MAX_CRL_ENTRIES * 56 + 4096;
 
 // --- Client ---
 
-/// Bytes of an answer that a client reads: a title with its full allowance of records in presentation form.
+/// Bytes of a reply that a client reads: one owner name with the most records possible, in presentation format.
 pub const MAX_ANSWER: usize = 8 * 1024 * 1024;
 /// Bytes of the file that describes a network: 64 replicas and as many zones as a plan has.
 pub const MAX_CLUSTER_FILE: usize = 256 * 1024;
@@ -88,6 +88,18 @@ pub const MAX_MISBEHAVIOUR_REPORTED: usize = 32;
 /// Entries in one answer about a title's history. On the disk each has up to 72 KiB: all are read in a tenth of a
 /// second.
 pub const MAX_HISTORY_ENTRIES: u64 = 50;
+/// Bytes of records in presentation format after which a page takes no further owner name: about 1,200 records.
+pub const RECORD_PAGE_BYTES: usize = 64 * 1024;
+/// Owner names in one request for a title's records.
+pub const MAX_OWNERS_PER_READ: usize = 256;
+/// Bytes of the path and query of that request, above which the client splits it. nginx accepts 8 KiB.
+pub const MAX_OWNER_QUERY: usize = 6 * 1024;
+/// Times that a client starts to read a title in several parts.
+pub const MAX_LISTING_PASSES: usize = 3;
+/// Certificates in one page.
+pub const MAX_CERTIFICATE_PAGE: usize = 500;
+/// Certificates in the unpaged list. An entry has at most 250 bytes, so the list fits in [`MAX_ANSWER`].
+pub const MAX_CERTIFICATE_LIST: usize = 32_768;
 /// Of these, on one title in one answer.
 pub const MAX_WAITING_REPORTED: usize = 8;
 /// Names listed in one event of a history.
@@ -109,5 +121,7 @@ pub const MAX_CONFIG_FILE: u64 = 4 * 1024 * 1024;
 pub const MAX_JOBS_SHOWN: usize = 16;
 /// Characters shown of the version that a replica claims to be.
 pub const MAX_VERSION_TEXT: usize = 24;
+/// Bytes of the file of `title set --file`: the largest quota with one record per RRset.
+pub const MAX_RECORD_FILE: u64 = 64 * 1024 * 1024;
 /// Bytes of a key, CSR, certificate or cluster file.
 pub const MAX_INPUT_FILE: u64 = 256 * 1024;

@@ -47,7 +47,7 @@ impl Client {
                     }
                     Some((StatusCode::NOT_FOUND, _)) => {
                         // Not there yet, or so long ago that the outcome is forgotten.
-                        let path = format!("/v1/titles/{name}");
+                        let path = format!("/v1/titles/{name}?owner=");
                         let answer = transport.get(&host, &path, limits::MAX_ANSWER, within).await;
                         let title = answer
                             .and_then(|(_, body)| serde_json::from_slice::<Answer<Option<TitleReport>>>(&body).ok());

@@ -1,4 +1,4 @@
-//! Reading: ask all replicas, again and again, until enough of them say the same.
+//! Reads replicated state: the client polls all replicas until enough of their replies match.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
+use super::throttling::Throttling;
 use super::transport::{Backoff, Transport};
 use super::vote::Votes;
-use super::{Agreed, Client, NotConfirmed};
+use super::{Agreed, Client, NotConfirmed, Refused};
 use crate::limits;
-use crate::report::{
-    Answer, CertificateLine, CertificateReport, ClusterStatus, HistoryReport, ReplicaStatus, StatusReport, TitleReport,
-};
-use torrens_core::committee::{Committee, ReplicaId};
+use crate::report::quota::{TitleQuotaReport, ZoneQuotaReport};
+use crate::report::{Answer, CertificateReport, ClusterStatus, HistoryReport, ReplicaStatus, StatusReport};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_zone::name::Name;
 
 /// The state of the cluster, and what each replica says of itself.
@@ -52,30 +52,6 @@ impl ReplicaWord {
 }
 
 impl Client {
-    /// The title of this name; none if nobody holds it.
-    pub async fn title(&self, name: &Name) -> Result<Agreed<Option<TitleReport>>, NotConfirmed> {
-        self.read(format!("/v1/titles/{}", escaped(name)), Some).await
-    }
-
-    /// Like [`Self::title`], but with only the records at `owners`. Pass none to get the title's keys and sequence number.
-    pub async fn title_at(&self, name: &Name, owners: &[Name]) -> Result<Agreed<Option<TitleReport>>, NotConfirmed> {
-        let mut agreed = self.title(name).await?;
-        let owners: BTreeSet<String> = owners.iter().map(Name::to_string).collect();
-        if let Some(title) = &mut agreed.body {
-            title.records.retain(|line| line.split_whitespace().next().is_some_and(|owner| owners.contains(owner)));
-        }
-        Ok(agreed)
-    }
-
-    /// The records at the title's first owner name that is `from` or follows it in canonical order.
-    #[doc(hidden)]
-    pub async fn first_records_from(&self, name: &Name, from: &Name) -> Result<Vec<String>, NotConfirmed> {
-        let records = self.title(name).await?.body.map(|title| title.records).unwrap_or_default();
-        let owner = |line: &String| Name::parse(line.split(' ').next()?, None).ok();
-        let first = records.iter().filter_map(owner).find(|owner| owner >= from);
-        Ok(records.into_iter().filter(|line| owner(line) == first).collect())
-    }
-
     /// The newest operations on the title, of those with a sequence number below `before`.
     pub async fn history(
         &self,
@@ -97,9 +73,19 @@ impl Client {
         self.read(format!("/v1/acme-accounts/{key}"), Some).await
     }
 
-    /// All certificates of a title that hold or are being signed, in order of their end.
-    pub async fn certificates(&self, title: &Name) -> Result<Agreed<Vec<CertificateLine>>, NotConfirmed> {
-        self.read(format!("/v1/titles/{}/certificates", escaped(title)), Some).await
+    /// A title's quota and usage. Returns `None` if the name is not registered or the replicas are too old to have quotas.
+    #[doc(hidden)]
+    pub async fn title_quota(&self, name: &Name) -> Result<Option<Agreed<TitleQuotaReport>>, NotConfirmed> {
+        let path = format!("/v1/titles/{}/quota", escaped(name));
+        let agreed: Option<Agreed<Option<TitleQuotaReport>>> = self.read_if_supported(path, Some).await?;
+        Ok(agreed.and_then(|Agreed { height, agreed_time, body }| Some(Agreed { height, agreed_time, body: body? })))
+    }
+
+    /// The quota of each zone. The list is empty if the replicas are too old to have quotas.
+    #[doc(hidden)]
+    pub async fn zone_quotas(&self) -> Result<Vec<ZoneQuotaReport>, NotConfirmed> {
+        let agreed: Option<Agreed<Vec<ZoneQuotaReport>>> = self.read_if_supported("/v1/quotas".into(), Some).await?;
+        Ok(agreed.map(|agreed| agreed.body).unwrap_or_default())
     }
 
     /// The state of the cluster. Once it is agreed, waits a moment for the replicas that have not answered.
@@ -108,20 +94,22 @@ impl Client {
         let mut votes = Votes::new(self.cluster.committee.clone(), self.seen.height());
         let mut words = BTreeMap::new();
         let mut questions: Questions<StatusReport> = self.ask_all("/v1/status".to_owned());
-        let mut until = deadline;
-        while let Ok(Some((id, answer))) = timeout_at(until, questions.answers.recv()).await {
+        let (mut until, mut agreed) = (deadline, None);
+        while let Ok(Some((id, reply))) = timeout_at(until, questions.replies.recv()).await {
+            let Reply::Answer(answer) = reply else { continue };
             let Answer { height, agreed_time, body: StatusReport { cluster, replica } } = answer;
             words.insert(id, (height, cluster.clone(), replica));
             votes.cast(id, Answer { height, agreed_time, body: cluster });
+            agreed = votes.agreed().or(agreed);
             let all = words.len() == self.cluster.committee.len();
             if votes.settled().is_some() && all {
                 break;
             }
-            if votes.agreed().is_some() {
+            if agreed.is_some() {
                 until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
             }
         }
-        let cluster = votes.agreed().ok_or_else(|| self.not_confirmed(votes.why_not()))?;
+        let cluster = agreed.ok_or_else(|| self.not_confirmed(votes.why_not()))?;
         self.remember(cluster.height, false).await;
         let mut word = |id| {
             let (height, said, status) = words.remove(&id)?;
@@ -131,48 +119,104 @@ impl Client {
         Ok(Status { cluster, replicas })
     }
 
-    /// Asks all replicas for `path`; `vote` says what in an answer counts, or that it does not.
-    async fn read<T, V>(&self, path: String, vote: impl Fn(T) -> Option<V>) -> Result<Agreed<V>, NotConfirmed>
+    /// Asks all replicas for `path`. `vote` returns the part of a reply that must match, or `None` to ignore the reply.
+    pub(super) async fn read<T, V>(
+        &self,
+        path: String,
+        vote: impl Fn(T) -> Option<V>,
+    ) -> Result<Agreed<V>, NotConfirmed>
     where
         T: DeserializeOwned + Send + 'static,
         V: PartialEq + Clone,
     {
-        let deadline = Instant::now() + self.timeout;
-        let mut votes = Votes::new(self.cluster.committee.clone(), self.seen.height());
-        let mut questions: Questions<T> = self.ask_all(path);
-        let mut until = deadline;
-        while let Ok(Some((id, answer))) = timeout_at(until, questions.answers.recv()).await {
-            let Answer { height, agreed_time, body } = answer;
-            if let Some(body) = vote(body) {
-                votes.cast(id, Answer { height, agreed_time, body });
-            }
-            if votes.settled().is_some() {
-                break;
-            }
-            if votes.agreed().is_some() {
-                until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
-            }
-        }
-        let agreed = votes.agreed().ok_or_else(|| self.not_confirmed(votes.why_not()))?;
+        let unsupported = || self.not_confirmed("the replicas run a release that does not support this request".into());
+        let agreed = self.read_if_supported(path, vote).await?.ok_or_else(unsupported)?;
         self.remember(agreed.height, false).await;
         Ok(agreed)
     }
 
+    /// Like [`Self::read`], but returns `None` if f + 1 replicas lack the route and the others do not agree shortly
+    /// afterwards. It does not save the height to disk, which would cost a round trip for each page of a listing.
+    pub(super) async fn read_if_supported<T, V>(
+        &self,
+        path: String,
+        vote: impl Fn(T) -> Option<V>,
+    ) -> Result<Option<Agreed<V>>, NotConfirmed>
+    where
+        T: DeserializeOwned + Send + 'static,
+        V: PartialEq + Clone,
+    {
+        let committee = &self.cluster.committee;
+        let mut votes = Votes::new(committee.clone(), self.seen.height());
+        let mut questions: Questions<T> = self.ask_all(path);
+        let (mut unsupported, mut throttled) = (ReplicaSet::EMPTY, Throttling::default());
+        let (mut until, mut agreed) = (Instant::now() + self.timeout, None);
+        while let Ok(Some((id, reply))) = timeout_at(until, questions.replies.recv()).await {
+            match reply {
+                Reply::Answer(Answer { height, agreed_time, body }) => {
+                    let Some(body) = vote(body) else { continue };
+                    votes.cast(id, Answer { height, agreed_time, body });
+                    // Under frequent changes, newer replies can evict the matching ones from `votes`.
+                    agreed = votes.agreed().or(agreed);
+                }
+                Reply::UnknownRoute => _ = unsupported.insert(id),
+                Reply::Throttled(message) => throttled.note(id, &message),
+            }
+            if votes.settled().is_some() || committee.is_quorum(unsupported) {
+                break;
+            }
+            if agreed.is_some() || committee.is_kernel(unsupported) {
+                until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
+            }
+        }
+        match &agreed {
+            Some(agreed) => self.seen.raise(agreed.height),
+            None if committee.is_kernel(unsupported) => {}
+            None => return Err(self.not_confirmed(votes.why_not() + &throttled.describe(committee))),
+        }
+        Ok(agreed)
+    }
+
     fn ask_all<T: DeserializeOwned + Send + 'static>(&self, path: String) -> Questions<T> {
-        let (answered, answers) = mpsc::channel(self.cluster.committee.len());
+        let (answered, replies) = mpsc::channel(self.cluster.committee.len());
         let mut tasks = JoinSet::new();
         let path: Arc<str> = path.into();
         for replica in &self.cluster.replicas {
             let (id, host) = (replica.id, replica.api.clone());
             tasks.spawn(ask(self.transport.clone(), id, host, path.clone(), answered.clone()));
         }
-        Questions { answers, _tasks: tasks }
+        Questions { replies, _tasks: tasks }
     }
 }
 
-/// Answers as they come. Dropping it ends the asking.
+/// What one replica returned for a read.
+enum Reply<T> {
+    Answer(Answer<T>),
+    /// The replica's release does not have the route.
+    UnknownRoute,
+    /// The client exceeded a rate limit; the text says which.
+    Throttled(String),
+}
+
+impl<T: DeserializeOwned> Reply<T> {
+    fn parse(status: StatusCode, body: &[u8]) -> Option<Self> {
+        let answer = || serde_json::from_slice(body).ok().map(Self::Answer);
+        let problem =
+            || serde_json::from_slice::<Refused>(body).ok().filter(|_| body.len() <= limits::MAX_OUTCOME_ANSWER);
+        match status {
+            StatusCode::OK => answer(),
+            StatusCode::NOT_FOUND => {
+                answer().or_else(|| (problem()?.code == "no-such-endpoint").then_some(Self::UnknownRoute))
+            }
+            StatusCode::TOO_MANY_REQUESTS => problem().map(|problem| Self::Throttled(problem.message)),
+            _ => None,
+        }
+    }
+}
+
+/// Replies as they arrive. Dropping it stops the requests.
 struct Questions<T> {
-    answers: mpsc::Receiver<(ReplicaId, Answer<T>)>,
+    replies: mpsc::Receiver<(ReplicaId, Reply<T>)>,
     _tasks: JoinSet<()>,
 }
 
@@ -182,15 +226,14 @@ async fn ask<T: DeserializeOwned>(
     id: ReplicaId,
     host: String,
     path: Arc<str>,
-    answered: mpsc::Sender<(ReplicaId, Answer<T>)>,
+    answered: mpsc::Sender<(ReplicaId, Reply<T>)>,
 ) {
     let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
     let mut backoff = Backoff::new();
     loop {
         let answer = transport.get(&host, &path, limits::MAX_ANSWER, within).await;
-        let known = answer.filter(|(status, _)| [StatusCode::OK, StatusCode::NOT_FOUND].contains(status));
-        if let Some(answer) = known.and_then(|(_, body)| serde_json::from_slice(&body).ok())
-            && answered.send((id, answer)).await.is_err()
+        if let Some(reply) = answer.and_then(|(status, body)| Reply::parse(status, &body))
+            && answered.send((id, reply)).await.is_err()
         {
             return;
         }

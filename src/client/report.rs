@@ -9,7 +9,11 @@ pub mod expiry;
 #[doc(hidden)]
 pub mod health;
 pub mod jobs;
+#[doc(hidden)]
+pub mod pages;
 pub mod protection;
+#[doc(hidden)]
+pub mod quota;
 pub mod receipt;
 mod status;
 pub mod terms;
@@ -122,7 +126,7 @@ pub struct TitleReport {
     pub offered_to: Option<PublicKey>,
     /// The owner's records in presentation form, one to a line, in canonical order.
     pub records: Vec<String>,
-    /// RRsets after those, beneath a label of a registry that holds more than an owner could set.
+    /// The number of RRsets that did not fit in the reply.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub omitted: u64,
     /// Who decides over it, if that is not its owner alone.
@@ -144,11 +148,17 @@ fn is_zero(omitted: &u64) -> bool {
 }
 
 impl From<&Title> for TitleReport {
-    /// With as many records as an owner could set.
+    /// With the title's first records, as many as the lowest quota allows.
     fn from(title: &Title) -> Self {
         let shown = title.first_records();
         let records = shown.iter().flat_map(|((name, _), rrset)| lines(name, rrset)).collect();
-        let omitted = (title.records.len() - shown.len()) as u64;
+        Self { records, omitted: (title.records.len() - shown.len()) as u64, ..Self::header(title) }
+    }
+}
+
+impl TitleReport {
+    /// Everything but the records.
+    pub(crate) fn header(title: &Title) -> Self {
         Self {
             name: title.name.clone(),
             zone: title.zone.clone(),
@@ -157,8 +167,8 @@ impl From<&Title> for TitleReport {
             head: title.head,
             since: title.since,
             offered_to: title.offered_to,
-            records,
-            omitted,
+            records: Vec::new(),
+            omitted: 0,
             protection: title.protected.as_deref().map(|protected| Box::new(protected.into())),
             hardware: title
                 .hardware
@@ -170,9 +180,7 @@ impl From<&Title> for TitleReport {
             terms: None,
         }
     }
-}
 
-impl TitleReport {
     /// Whether it is not in its redemption period, in which nothing of it is published.
     pub fn is_published(&self) -> bool {
         self.expiry.as_ref().is_none_or(|expiry| expiry.published_until.is_some())

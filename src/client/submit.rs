@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use self::tally::Tally;
 use super::cluster::Replica;
+use super::read::escaped;
 use super::transport::{Backoff, Response, Transport};
 use super::{Client, NotConfirmed};
 use crate::limits;
@@ -34,6 +35,7 @@ use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::protocol::envelope;
 use torrens_registry::protocol::rank::{rank, turn_of};
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
+use torrens_zone::name::Name;
 
 /// What became of a submission.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -76,7 +78,7 @@ impl Client {
     pub async fn submit(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
         let bytes = Bytes::from(signed.to_bytes());
         let digest = SignedOperation::digest_of_bytes(&bytes);
-        self.carry(bytes, digest, turn_of(&signed.operation.title), "/v1/operations").await
+        self.carry(bytes, digest, Some(&signed.operation.title), "/v1/operations").await
     }
 
     /// Like [`Self::submit`], but returns once the operation is committed, without waiting for [`Self::served`].
@@ -84,7 +86,7 @@ impl Client {
     pub async fn commit(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
         let bytes = Bytes::from(signed.to_bytes());
         let digest = SignedOperation::digest_of_bytes(&bytes);
-        self.carry_until(false, bytes, digest, turn_of(&signed.operation.title), "/v1/operations").await
+        self.carry_until(false, bytes, digest, Some(&signed.operation.title), "/v1/operations").await
     }
 
     /// The same as [`Self::submit`], unreadable for everybody before its place in the order is fixed. What was refused on admission may be
@@ -92,32 +94,32 @@ impl Client {
     pub async fn submit_sealed(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
         let envelope = Bytes::from(envelope::seal(&signed.to_bytes(), &self.cluster.sealing, &mut OsRng));
         let digest = envelope::digest_of_bytes(&envelope);
-        self.carry(envelope, digest, digest, "/v1/sealed").await
+        self.carry(envelope, digest, None, "/v1/sealed").await
     }
 
     /// Submits other terms of registration for a zone, as a quorum of its operators approved.
     pub async fn change_terms(&self, approved: &ApprovedTerms) -> Result<Submission, NotConfirmed> {
         let bytes = Bytes::from(approved.to_bytes());
         let digest = SignedOperation::digest_of_bytes(&bytes);
-        self.carry(bytes, digest, digest, "/v1/operations").await
+        self.carry(bytes, digest, None, "/v1/operations").await
     }
 
     /// Submits a change to the quota of a zone or a title.
     pub async fn change_quota(&self, change: &SignedChange) -> Result<Submission, NotConfirmed> {
         let bytes = Bytes::from(change.to_bytes());
         let digest = SignedOperation::digest_of_bytes(&bytes);
-        self.carry(bytes, digest, digest, "/v1/operations").await
+        self.carry(bytes, digest, None, "/v1/operations").await
     }
 
-    /// `turn`: what ranks the replicas.
+    /// `title` is the operation's title, unless it has none or is sealed.
     async fn carry(
         &self,
         bytes: Bytes,
         digest: Digest,
-        turn: Digest,
+        title: Option<&Name>,
         path: &'static str,
     ) -> Result<Submission, NotConfirmed> {
-        self.carry_until(true, bytes, digest, turn, path).await
+        self.carry_until(true, bytes, digest, title, path).await
     }
 
     /// `visible`: whether to wait until an accepted operation is served.
@@ -126,7 +128,7 @@ impl Client {
         visible: bool,
         bytes: Bytes,
         digest: Digest,
-        turn: Digest,
+        title: Option<&Name>,
         path: &'static str,
     ) -> Result<Submission, NotConfirmed> {
         let deadline = Instant::now() + self.timeout;
@@ -139,12 +141,13 @@ impl Client {
             replica: self.cluster.replicas[id.index()].clone(),
             digest,
             path,
+            title: title.cloned(),
             told: told.clone(),
         };
         for id in self.cluster.committee.ids() {
             tasks.spawn(carrier(id).poll(deadline, visible));
         }
-        let mut order = self.ranked(&turn);
+        let mut order = self.ranked(&title.map_or(digest, turn_of));
         let rest = order.split_off(first_carriers(&self.cluster.committee, &order));
         for id in order {
             tasks.spawn(carrier(id).deliver(bytes.clone()));
@@ -249,8 +252,8 @@ fn first_carriers(committee: &Committee, order: &[ReplicaId]) -> usize {
 enum Event {
     Acknowledged,
     Undelivered,
-    /// The replica wants less from this client's network for a while.
-    Postponed,
+    /// The client exceeded a rate limit; the text says which.
+    Postponed(String),
     Refused(Refused),
     Outcome(OutcomeReport),
 }
@@ -262,6 +265,8 @@ struct Carrier {
     digest: Digest,
     /// Where it is submitted.
     path: &'static str,
+    /// Lets replicas add the title's quota to a refusal, since an outcome does not record its title.
+    title: Option<Name>,
     told: mpsc::Sender<(ReplicaId, Event)>,
 }
 
@@ -294,7 +299,9 @@ impl Carrier {
         let refused = serde_json::from_slice::<Refused>(body).ok();
         match (status, refused) {
             (StatusCode::TOO_MANY_REQUESTS, Some(refused)) if refused.code == GROWS_TOO_FAST => Event::Refused(refused),
-            (StatusCode::TOO_MANY_REQUESTS, _) => Event::Postponed,
+            (StatusCode::TOO_MANY_REQUESTS, refused) => {
+                Event::Postponed(refused.map_or_else(|| "rate limit exceeded".into(), |it| it.message))
+            }
             (StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN | StatusCode::PAYLOAD_TOO_LARGE, Some(refused)) => {
                 Event::Refused(refused)
             }
@@ -306,12 +313,13 @@ impl Carrier {
     async fn poll(self, deadline: Instant, visible: bool) {
         let until = if visible { "visible" } else { "ordered" };
         let mut backoff = Backoff::new();
+        let title = self.title.as_ref().map_or_else(String::new, |title| format!("&title={}", escaped(title)));
         loop {
             let asked = Instant::now();
             // The last poll comes back before time runs out, with an outcome that is not visible yet.
             let left = deadline.saturating_duration_since(asked).saturating_sub(Duration::from_millis(500));
             let wait = left.min(Duration::from_millis(limits::POLL_WAIT_MS));
-            let path = format!("/v1/operations/{}?wait_ms={}&until={until}", self.digest, wait.as_millis());
+            let path = format!("/v1/operations/{}?wait_ms={}&until={until}{title}", self.digest, wait.as_millis());
             let within = wait + Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
             let answer = self.transport.get(&self.replica.api, &path, limits::MAX_OUTCOME_ANSWER, within).await;
             let body = answer.filter(|(status, _)| *status == StatusCode::OK).map(|(_, body)| body);

@@ -185,13 +185,13 @@ async fn status(State((_, fault)): State<(World, Fault)>) -> Json<Value> {
 }
 
 /// A listener that shows the link key of a replica.
-struct Listener {
+pub(crate) struct Listener {
     tcp: TcpListener,
     tls: TlsAcceptor,
 }
 
 impl Listener {
-    fn new(tcp: TcpListener, key: usize) -> Self {
+    pub(crate) fn new(tcp: TcpListener, key: usize) -> Self {
         Self { tcp, tls: TlsAcceptor::from(Arc::new(server_config_for_owners(&link_key(key)))) }
     }
 }

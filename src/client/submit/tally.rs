@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{Confirmed, Event, Refused, Submission};
 use crate::report::{OperationResult, OutcomeReport};
+use crate::throttling::Throttling;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 
@@ -15,7 +16,7 @@ use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 pub(super) struct Tally {
     committee: Committee,
     acknowledged: ReplicaSet,
-    postponed: ReplicaSet,
+    throttled: Throttling,
     refused: BTreeMap<ReplicaId, Refused>,
     outcomes: BTreeMap<ReplicaId, OutcomeReport>,
 }
@@ -23,14 +24,14 @@ pub(super) struct Tally {
 impl Tally {
     pub(super) fn new(committee: Committee) -> Self {
         let (refused, outcomes) = (BTreeMap::new(), BTreeMap::new());
-        Self { committee, acknowledged: ReplicaSet::EMPTY, postponed: ReplicaSet::EMPTY, refused, outcomes }
+        Self { committee, acknowledged: ReplicaSet::EMPTY, throttled: Throttling::default(), refused, outcomes }
     }
 
     pub(super) fn count(&mut self, id: ReplicaId, event: Event) {
         match event {
             Event::Acknowledged => _ = self.acknowledged.insert(id),
             Event::Undelivered => {}
-            Event::Postponed => _ = self.postponed.insert(id),
+            Event::Postponed(message) => self.throttled.note(id, &message),
             Event::Refused(refusal) => _ = self.refused.insert(id, refusal),
             Event::Outcome(report) => _ = self.outcomes.insert(id, report),
         }
@@ -127,7 +128,7 @@ impl Tally {
 
     pub(super) fn why_not(&self) -> String {
         let replicas = self.committee.len();
-        let mut why = format!(
+        let why = format!(
             "too few matching outcomes (required: {3}): {0} of {replicas} replicas queued the operation, {1} rejected it and \
              {2} executed it; `torrens status` shows whether the cluster has a quorum",
             self.acknowledged.len(),
@@ -135,10 +136,7 @@ impl Tally {
             self.outcomes.len(),
             self.committee.kernel_in_words(),
         );
-        if !self.postponed.is_empty() {
-            why += "; the rate limit for your client prefix was exceeded: try again in a minute";
-        }
-        why
+        why + &self.throttled.describe(&self.committee)
     }
 }
 
