@@ -41,7 +41,7 @@ impl Client {
         let known = match subject {
             Subject::Operation(_) => Known::default(),
             Subject::Title(name) | Subject::History(name) => {
-                let Agreed { height, body: title, .. } = self.title(name).await?;
+                let Agreed { height, body: title, .. } = self.title_at(name, &[]).await?;
                 let free_at = title.is_none().then_some(height);
                 let operations = title.map_or(0, |title| title.sequence + 1);
                 Known { operations, free_at, height: self.seen.proven() }
