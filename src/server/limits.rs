@@ -113,6 +113,12 @@ pub const MAX_HTTP_CONNECTIONS_PER_CLIENT: usize = 512;
 /// Submissions a second from one network of clients, unless the configuration says otherwise: more than people do, and
 /// a fiftieth of what a cluster orders.
 pub const DEFAULT_SUBMISSION_RATE: u32 = 10;
+/// How many times the submission rate a client prefix may use for operations that owners or delegates signed.
+pub const OWNER_RATE_FACTOR: u32 = 50;
+/// Bytes of such an operation that count as one more operation.
+pub const OWNER_OPERATION_UNIT: usize = 4096;
+/// Seconds in `Retry-After` when a zone's growth quota is used up.
+pub const GROWTH_RETRY_AFTER_S: u64 = 60;
 /// Seconds' worth of submissions that may come at once.
 pub const SUBMISSION_BURST_S: u64 = 10;
 /// Open operations that submitting a sealed one costs as much as: some 6 ms of each replica against a fraction of one.
@@ -124,6 +130,8 @@ pub const READ_UNIT: u64 = 1024;
 /// Units a second for one network of clients, and [`SUBMISSION_BURST_S`] times as many at once: two thousand small titles,
 /// or seven of 300 KB, which take 2 ms each to write. A registrar looks at all its names within seconds.
 pub const READ_RATE: u32 = 2048;
+/// Certificates that cost one read unit when the replica collects them and then refuses the list as too long.
+pub const CERTIFICATES_PER_READ_UNIT: u64 = 8;
 /// Networks whose submissions are counted at a time: 4 MiB.
 pub const MAX_RATED_NETWORKS: usize = 1 << 16;
 /// Milliseconds that one request may wait for an outcome.

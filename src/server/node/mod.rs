@@ -32,6 +32,7 @@ pub mod join;
 #[cfg(debug_assertions)]
 pub mod liar;
 mod listeners;
+mod listings;
 mod live;
 mod metrics;
 mod monitor;

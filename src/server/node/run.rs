@@ -341,6 +341,7 @@ async fn serve(
     let reads = Arc::new(rates(Limit::ReadRate, NonZeroU32::new(READ_RATE)));
     let router = http::router(Arc::clone(&api), submissions, Arc::clone(&reads))
         .merge(health::router(Arc::clone(&api)))
+        .merge(http::listings::router(Arc::clone(&api), Arc::clone(&reads)))
         .merge(http::page::router(Arc::clone(&api), reads))
         .merge(http::rdap::router(Arc::clone(&api), rates(Limit::RdapRate, NonZeroU32::new(RDAP_RATE))))
         .merge(http::acme::router(Arc::clone(&api), shares, nonces))
