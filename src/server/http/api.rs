@@ -18,23 +18,23 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::{Deserialize, Serialize};
 
 use super::problem::{Absent, Problem};
+use super::rates::Budget;
 use super::reads::paid_by_length;
 use super::serve::Source;
+use super::submissions::{submit, submit_sealed};
 use super::{Backend, NoReceipt, Rates, Until};
 use crate::limits;
 use torrens_client::report::receipt::Subject;
-use torrens_client::report::{Answer, HeadReport, OutcomeReport, Proof, Received, StatusReport, WaitingReport};
+use torrens_client::report::{Answer, HeadReport, OperationResult, OutcomeReport, Proof, StatusReport, WaitingReport};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
-use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::protocol::envelope;
-use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_zone::name::Name;
 
 /// The API over a replica. [`super::serve()`] puts it on a socket with its limits on connections. `rates`: how much one
 /// network of clients may submit; `reads`: how much it is told, in units of [`READ_UNIT`](limits::READ_UNIT).
 pub fn router<B: Backend>(backend: Arc<B>, rates: impl Into<Arc<Rates>>, reads: impl Into<Arc<Rates>>) -> Router {
-    let state = Shared { backend, rates: rates.into() };
+    let rates: Arc<Rates> = rates.into();
+    let state = Shared { backend, owner_rates: Arc::new(rates.scaled(limits::OWNER_RATE_FACTOR)), rates };
     let of_the_state = Router::new()
         .route("/v1/operations/{digest}", get(outcome::<B>))
         .route("/v1/operations/{digest}/receipt", get(operation_receipt::<B>))
@@ -81,65 +81,18 @@ pub fn clients_file(text: Option<String>) -> Router {
     Router::new().route("/cluster.toml", get(answer))
 }
 
-struct Shared<B> {
-    backend: Arc<B>,
-    rates: Arc<Rates>,
+pub(super) struct Shared<B> {
+    pub backend: Arc<B>,
+    /// For submissions, history reads and receipts.
+    pub rates: Arc<Rates>,
+    /// For all unsealed operations; the only limit on those that a title's owner or delegate signed.
+    pub owner_rates: Arc<Rates>,
 }
 
 impl<B> Clone for Shared<B> {
     fn clone(&self) -> Self {
-        Self { backend: self.backend.clone(), rates: self.rates.clone() }
+        Self { backend: self.backend.clone(), rates: self.rates.clone(), owner_rates: self.owner_rates.clone() }
     }
-}
-
-async fn submit<B: Backend>(
-    State(shared): State<Shared<B>>,
-    Extension(Source(client)): Extension<Source>,
-    query: Result<Query<OutcomeQuery>, QueryRejection>,
-    request: Request,
-) -> Result<Response, Problem> {
-    let query = query.map_err(|_| bad_query())?;
-    shared.rates.take(client, 1)?;
-    let operation = read_operation(request, limits::MAX_OPERATION).await?;
-    let digest = shared.backend.submit(operation).await?;
-    // Whoever waits here needs no second request.
-    let waits = query.wait_ms > 0 && shared.backend.withheld().is_none();
-    let outcome = if waits { wait_for(&*shared.backend, digest, &query).await } else { None };
-    Ok(outcome.map_or_else(|| received(digest), |outcome| Json(outcome).into_response()))
-}
-
-async fn submit_sealed<B: Backend>(
-    State(shared): State<Shared<B>>,
-    Extension(Source(client)): Extension<Source>,
-    request: Request,
-) -> Result<Response, Problem> {
-    shared.rates.take(client, 1)?;
-    let envelope = read_operation(request, limits::MAX_ENVELOPE).await?;
-    let digest = envelope::digest_of_bytes(&envelope);
-    if shared.backend.has_envelope(&digest) {
-        return Ok(received(digest));
-    }
-    shared.rates.take(client, limits::COST_OF_SUBMITTED_ENVELOPE - 1)?;
-    Ok(received(shared.backend.submit_sealed(envelope).await?))
-}
-
-fn received(digest: Digest) -> Response {
-    let location = format!("/v1/operations/{digest}");
-    (StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(Received { digest })).into_response()
-}
-
-async fn read_operation(request: Request, limit: usize) -> Result<Vec<u8>, Problem> {
-    if let Some(kind) = request.headers().get(header::CONTENT_TYPE)
-        && kind != "application/octet-stream"
-    {
-        let detail = "send the operation as application/octet-stream";
-        return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported-media-type", detail));
-    }
-    read_body(request, limit).await.map_err(|unread| match unread {
-        Unread::TooSlow => Problem::new(StatusCode::REQUEST_TIMEOUT, "too-slow", "timed out reading the request body"),
-        Unread::TooLong(bytes) => AdmissionError::Refused(Refusal::TooLarge { bytes }).into(),
-        Unread::Broken => Problem::bad_request("broken-body", "the request body is incomplete"),
-    })
 }
 
 /// Why there is no body.
@@ -164,11 +117,13 @@ pub(super) async fn read_body(request: Request, limit: usize) -> Result<Vec<u8>,
 }
 
 #[derive(Deserialize)]
-struct OutcomeQuery {
+pub(super) struct OutcomeQuery {
     #[serde(default)]
-    wait_ms: u64,
+    pub wait_ms: u64,
     #[serde(default)]
     until: Until,
+    /// The operation's title, whose quota a refusal then states. An outcome does not record it.
+    pub title: Option<Name>,
 }
 
 async fn outcome<B: Backend>(
@@ -188,20 +143,47 @@ async fn outcome<B: Backend>(
     })
 }
 
-async fn wait_for<B: Backend>(backend: &B, digest: Digest, query: &OutcomeQuery) -> Option<OutcomeReport> {
+pub(super) async fn wait_for<B: Backend>(backend: &B, digest: Digest, query: &OutcomeQuery) -> Option<OutcomeReport> {
     let wait = Duration::from_millis(query.wait_ms.min(limits::MAX_HTTP_WAIT_MS));
-    backend.outcome(digest, wait, query.until).await
-}
-
-fn bad_query() -> Problem {
-    Problem::bad_request("bad-query", "wait_ms must be a number of milliseconds, and until must be ordered or visible")
-}
-
-async fn title<B: Backend>(State(shared): State<Shared<B>>, Path(name): Path<String>) -> Response {
-    match parse_name(&name) {
-        Ok(name) => found(shared.backend.title(&name), "no-such-title", || format!("{name} is not registered")),
-        Err(problem) => problem.into_response(),
+    let mut outcome = backend.outcome(digest, wait, query.until).await?;
+    if let OperationResult::Refused { message, .. } = &mut outcome.result
+        && let Some(explained) = backend.explain_outcome(&digest, query.title.as_ref())
+    {
+        *message = explained;
     }
+    Some(outcome)
+}
+
+pub(super) fn bad_query() -> Problem {
+    Problem::bad_request(
+        "bad-query",
+        "wait_ms must be a number of milliseconds, until must be ordered or visible, and title must be a name",
+    )
+}
+
+async fn title<B: Backend>(
+    State(shared): State<Shared<B>>,
+    Path(name): Path<String>,
+    query: Result<Query<Vec<(String, String)>>, QueryRejection>,
+) -> Result<Response, Problem> {
+    let name = parse_name(&name)?;
+    let Query(query) = query.map_err(|_| Problem::bad_request("bad-query", "the query string is malformed"))?;
+    let absent = || format!("{name} is not registered");
+    Ok(match owners_in(&query)? {
+        Some(owners) => found(shared.backend.title_at(&name, &owners), "no-such-title", absent),
+        None => found(shared.backend.title(&name), "no-such-title", absent),
+    })
+}
+
+/// The names in the `owner` parameters, or `None` if there is no such parameter. An empty value selects no name.
+fn owners_in(query: &[(String, String)]) -> Result<Option<BTreeSet<Name>>, Problem> {
+    let values: Vec<&str> = query.iter().filter(|(key, _)| key == "owner").map(|(_, value)| value.as_str()).collect();
+    if values.len() > limits::MAX_OWNERS_PER_READ {
+        let detail = format!("a request may name at most {} owners: split it", limits::MAX_OWNERS_PER_READ);
+        return Err(Problem::bad_request("bad-query", detail));
+    }
+    let owners = values.iter().filter(|value| !value.is_empty()).map(|value| parse_name(value));
+    (!values.is_empty()).then(|| owners.collect()).transpose()
 }
 
 async fn waiting<B: Backend>(
@@ -226,7 +208,7 @@ async fn history<B: Backend>(
     let Query(HistoryQuery { before }) =
         query.map_err(|_| Problem::bad_request("bad-query", "before must be a sequence number"))?;
     // Read from the disk, which costs as much as an operation.
-    shared.rates.take(client, 1)?;
+    shared.rates.admit(client, 1, Budget::Submissions)?;
     let answer = shared.backend.history(client, &name, before).await?;
     Ok(found(answer, "no-such-title", || format!("{name} is not registered")))
 }
@@ -269,7 +251,7 @@ async fn records_receipt<B: Backend>(
         let detail = format!("specify at=NAME for 1 to {} names within {title}", limits::MAX_RECEIPT_NAMES);
         return Err(Problem::bad_request("bad-query", detail));
     }
-    shared.rates.take(client, 1 + names.len() as u32 / 3)?;
+    shared.rates.admit(client, 1 + names.len() as u32 / 3, Budget::Submissions)?;
     receipt_response(shared.backend.records_receipt(client, title, names.into_iter().collect()).await)
 }
 
@@ -280,7 +262,7 @@ async fn receipt<B: Backend>(
     cost: u32,
     subject: Subject,
 ) -> Result<Response, Problem> {
-    shared.rates.take(client, cost)?;
+    shared.rates.admit(client, cost, Budget::Submissions)?;
     receipt_response(shared.backend.receipt(client, subject).await)
 }
 
@@ -329,11 +311,15 @@ fn parse_digest(text: &str) -> Result<Digest, Problem> {
     Digest::parse(text).ok_or_else(wrong)
 }
 
-fn parse_name(text: &str) -> Result<Name, Problem> {
+pub(super) fn parse_name(text: &str) -> Result<Name, Problem> {
     Name::parse(text, None).map_err(|error| Problem::bad_request("bad-name", error.to_string()))
 }
 
-fn found<T: Serialize>(answer: Answer<Option<T>>, code: &'static str, detail: impl FnOnce() -> String) -> Response {
+pub(super) fn found<T: Serialize>(
+    answer: Answer<Option<T>>,
+    code: &'static str,
+    detail: impl FnOnce() -> String,
+) -> Response {
     let Answer { height, agreed_time, body } = answer;
     match body {
         Some(body) => Json(Answer { height, agreed_time, body }).into_response(),

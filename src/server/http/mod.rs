@@ -6,7 +6,7 @@
 //! POST /v1/sealed                            the same for a sealed operation; the digest is that of the sealed form
 //! GET  /v1/operations/{digest}               the outcome; ?wait_ms=&until=ordered|visible long-polls for it
 //! GET  /v1/operations/{digest}/receipt       a receipt for the outcome, which anyone can verify offline
-//! GET  /v1/titles/{name}                     Answer<TitleReport>
+//! GET  /v1/titles/{name}                     Answer<TitleReport> with the first records; ?owner= selects names instead
 //! GET  /v1/titles/{name}/receipt             a receipt for the current title, or proving that the name is unregistered
 //! GET  /v1/titles/{name}/waiting             Answer<[WaitingReport]>: admitted by this replica, not yet ordered
 //! GET  /v1/titles/{name}/history             Answer<HistoryReport>: the latest entries; ?before=SEQUENCE for older ones
@@ -22,6 +22,8 @@
 //! GET  /metrics                              OpenMetrics 1.0 text
 //! GET  /livez, /readyz                       200 or 503; /readyz also reports the replica's progress
 //! ```
+//!
+//! `listings.rs` adds the routes for paged records, paged certificates and quotas.
 //!
 //! The same server provides the web page ([`page`]), RDAP ([`rdap`]), ACME ([`acme`]) and RFC 3161 timestamping
 //! ([`time_stamps`]).
@@ -39,6 +41,7 @@
 
 pub mod acme;
 mod api;
+pub(crate) mod listings;
 pub mod page;
 mod problem;
 mod rates;
@@ -48,16 +51,19 @@ mod reads;
 pub use torrens_client::report;
 mod serve;
 mod starting;
+mod submissions;
 pub mod time_stamps;
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use torrens_client::report::jobs::Job;
+use torrens_client::report::pages::TitleSlice;
 use torrens_client::report::receipt::Subject;
 use torrens_client::report::{
     Answer, CertificateReport, HeadReport, HistoryReport, OutcomeReport, Proof, StatusReport, TitleReport,
@@ -102,7 +108,34 @@ pub trait Backend: Send + Sync + 'static {
         until: Until,
     ) -> impl Future<Output = Option<OutcomeReport>> + Send;
 
+    /// A title with its first records.
     fn title(&self, name: &Name) -> Answer<Option<TitleReport>>;
+
+    /// A title with the records at `owners`. The default returns all first records, which clients then filter.
+    #[doc(hidden)]
+    fn title_at(&self, name: &Name, _owners: &BTreeSet<Name>) -> Answer<Option<TitleSlice>> {
+        let Answer { height, agreed_time, body } = self.title(name);
+        Answer { height, agreed_time, body: body.map(|title| TitleSlice { title, next: None }) }
+    }
+
+    /// Whether the operation is on a registered title and names one of its owners or delegates as a signer. This does
+    /// not verify signatures.
+    #[doc(hidden)]
+    fn names_owner(&self, _operation: &[u8]) -> bool {
+        false
+    }
+
+    /// The message for a rejected submission, if the state adds to it: the value of a quota and who can raise it.
+    #[doc(hidden)]
+    fn explain_rejection(&self, _error: &AdmissionError, _title: Option<&Name>) -> Option<String> {
+        None
+    }
+
+    /// The same for an operation that was executed and refused.
+    #[doc(hidden)]
+    fn explain_outcome(&self, _digest: &Digest, _title: Option<&Name>) -> Option<String> {
+        None
+    }
 
     /// Operations on a title that somebody holds, which were taken in here and are not ordered yet. Anybody may ask: it
     /// has to be cheap.

@@ -5,7 +5,8 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
 use super::Unreadable;
-use super::rates::ComeLater;
+use super::rates::Throttled;
+use crate::limits::GROWTH_RETRY_AFTER_S;
 use torrens_client::report::Answer;
 use torrens_client::report::jobs::Job;
 use torrens_registry::directory::refusal::Refusal;
@@ -30,7 +31,7 @@ impl Problem {
         let title = status.canonical_reason().unwrap_or("Error");
         let retry_after = match status {
             StatusCode::SERVICE_UNAVAILABLE => Some(1),
-            StatusCode::TOO_MANY_REQUESTS => Some(60),
+            StatusCode::TOO_MANY_REQUESTS => Some(GROWTH_RETRY_AFTER_S),
             _ => None,
         };
         Self { title, status: status.as_u16(), code, detail: detail.into(), jobs: Vec::new(), retry_after }
@@ -40,17 +41,18 @@ impl Problem {
         Self { jobs, ..self }
     }
 
+    /// Replaces the text, if there is a more specific one.
+    pub fn with_detail(self, detail: Option<String>) -> Self {
+        Self { detail: detail.unwrap_or(self.detail), ..self }
+    }
+
     pub fn bad_request(code: &'static str, detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, code, detail)
     }
 }
 
-impl From<ComeLater> for Problem {
-    fn from(ComeLater(seconds): ComeLater) -> Self {
-        let detail = format!(
-            "rate limit exceeded for your client prefix: retry in {seconds} s. If you submit for many users, ask \
-             the replica's operator for an exemption"
-        );
+impl From<Throttled> for Problem {
+    fn from(Throttled { seconds, detail }: Throttled) -> Self {
         Self { retry_after: Some(seconds), ..Self::new(StatusCode::TOO_MANY_REQUESTS, "too-many", detail) }
     }
 }
@@ -63,7 +65,7 @@ impl From<Unreadable> for Problem {
                      another replica";
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, "damaged", detail)
             }
-            Unreadable::Busy => ComeLater(1).into(),
+            Unreadable::Busy => Throttled::queue_full().into(),
         }
     }
 }

@@ -1,12 +1,7 @@
-//! How much one network of clients may ask for that costs the replica more: a token bucket for each, as DNS rate limits
-//! count clients.
+//! Rate limits for HTTP requests, with one token bucket per client prefix (an IPv4 /24 or IPv6 /56).
 //!
-//! What is submitted costs every replica work and room, and its sender nothing. So each network (an IPv4 /24, an IPv6
-//! /56) has so many submissions a second, and those of some seconds at once. What is over gets 429 and how long to wait
-//! (RFC 6585 §4), before its body is read. Operators exempt the networks of those who submit for many.
-//!
-//! Where it shows later that something came of what was asked, its cost is given back: what is limited then is the rest,
-//! and it can be limited more.
+//! A client that exceeds a limit gets status 429 and the time to wait (RFC 6585 §4). Operators can exempt networks. A
+//! caller refunds a request once it is known to be legitimate, so the limit for all other requests can be low.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +9,10 @@ use std::num::NonZeroU32;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use crate::limits::{MAX_RATED_NETWORKS, SUBMISSION_BURST_S};
+use crate::limits::{
+    COST_OF_HISTORY_RECEIPT, COST_OF_HOLDER_LOOKUP, COST_OF_SUBMITTED_ENVELOPE, COST_OF_TIME_STAMP, MAX_RATED_NETWORKS,
+    MAX_READS_WAITING, OWNER_OPERATION_UNIT, OWNER_RATE_FACTOR, SUBMISSION_BURST_S,
+};
 use torrens_core::throttle::{Limit, TokenBucket, nanos, network_of};
 use torrens_zone::access::Subnet;
 
@@ -37,6 +35,40 @@ pub struct Rates {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ComeLater(pub u64);
 
+/// A rate limit as an error message names it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Budget {
+    Submissions,
+    Operations,
+    Reads,
+    Rdap,
+    Timestamps,
+}
+
+/// The content of a 429 response.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Throttled {
+    pub seconds: u64,
+    /// Names the limit, its value and who can raise it.
+    pub detail: String,
+}
+
+impl Throttled {
+    /// Clients remove the last sentence before they compare the messages of several replicas.
+    fn new(limit: &str, seconds: u64) -> Self {
+        Self { seconds, detail: format!("{limit}. Retry in {seconds} s") }
+    }
+
+    /// For [`super::Unreadable::Busy`].
+    pub fn queue_full() -> Self {
+        let limit = format!(
+            "your client prefix already has {MAX_READS_WAITING} requests for histories, receipts or owners waiting. \
+             This limit is fixed: send fewer requests at a time"
+        );
+        Self::new(&limit, 1)
+    }
+}
+
 impl Rates {
     /// `rate`: how many a second from one network.
     pub fn new(rate: Option<NonZeroU32>, exempt: Vec<Subnet>) -> Self {
@@ -54,6 +86,63 @@ impl Rates {
     #[must_use]
     pub fn with_burst(self, seconds: u64) -> Self {
         Self { burst: Duration::from_secs(seconds), ..self }
+    }
+
+    /// Separate buckets with the same exemptions and `factor` times the rate.
+    pub(super) fn scaled(&self, factor: u32) -> Self {
+        Self {
+            interval: self.interval.map(|interval| interval / factor),
+            exempt: self.exempt.clone(),
+            buckets: Mutex::default(),
+            ..*self
+        }
+    }
+
+    /// Whether this client is subject to the limit.
+    pub(super) fn applies_to(&self, client: IpAddr) -> bool {
+        self.interval.is_some() && !self.is_exempt(client)
+    }
+
+    /// Like [`Self::take`], with an error that describes this limit as `budget`.
+    pub(super) fn admit(&self, client: IpAddr, cost: u32, budget: Budget) -> Result<(), Throttled> {
+        self.take(client, cost).map_err(|later| self.explain(later, budget))
+    }
+
+    pub(super) fn explain(&self, ComeLater(seconds): ComeLater, budget: Budget) -> Throttled {
+        const RAISE: &str = "raise `submission_rate`, or add your network to `exempt`,";
+        const EXEMPT: &str = "add your network to `exempt`";
+        let (unit, counting, remedy) = match budget {
+            Budget::Submissions => (
+                "submissions",
+                format!(
+                    "registrations, history reads, receipts and operations that no owner or delegate signed count as \
+                     one, a sealed operation as {COST_OF_SUBMITTED_ENVELOPE}, a history receipt as \
+                     {COST_OF_HISTORY_RECEIPT}"
+                ),
+                RAISE,
+            ),
+            Budget::Operations => (
+                "operations",
+                format!(
+                    "{OWNER_RATE_FACTOR} times `submission_rate`; every {OWNER_OPERATION_UNIT} bytes count as one more, \
+                     and a forged signature as {OWNER_RATE_FACTOR} more"
+                ),
+                RAISE,
+            ),
+            Budget::Reads => ("read units", "one per request and one per KiB of response".into(), EXEMPT),
+            Budget::Rdap => (
+                "RDAP requests",
+                format!("an entity lookup counts as {COST_OF_HOLDER_LOOKUP} more, a search as one per result"),
+                EXEMPT,
+            ),
+            Budget::Timestamps => ("timestamp units", format!("a timestamp costs {COST_OF_TIME_STAMP}"), RAISE),
+        };
+        let rate = self.interval.map_or(0, |interval| 1_000_000_000 / nanos(interval).max(1));
+        let limit = format!(
+            "your client prefix exceeded the limit of {rate} {unit} per second ({counting}). The replica's operator can \
+             {remedy} under [http] in replica.toml"
+        );
+        Throttled::new(&limit, seconds)
     }
 
     /// Takes what costs as much as `cost` submissions, or says when to come again.

@@ -15,6 +15,7 @@
 //! and names are searched for by name alone. Of patterns, only the beginning of the first label is understood; others
 //! get 422, as §4.1 asks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Router;
@@ -30,10 +31,11 @@ use serde_json::{Value, json};
 
 use super::Unreadable;
 use super::page::Explorer;
-use super::rates::{ComeLater, Rates};
+use super::rates::{Budget, Rates, Throttled};
 use super::serve::Source;
 use crate::limits::{COST_OF_HOLDER_LOOKUP, MAX_NAME_TEXT, MAX_NAMES_FOUND};
 use torrens_client::report::expiry::Standing;
+use torrens_client::report::pages::owner_of;
 use torrens_client::report::{Answer, HistoryLine, HistoryReport, TitleReport};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
@@ -76,7 +78,7 @@ async fn admit<E: Explorer>(
     request: axum::extract::Request,
     next: Next,
 ) -> Response {
-    let mut response = match (server.rates.take(client, 1), server.backend.withheld()) {
+    let mut response = match (server.rates.admit(client, 1, Budget::Rdap), server.backend.withheld()) {
         (Err(later), _) => too_many(&later),
         (_, Some(why)) => error(StatusCode::SERVICE_UNAVAILABLE, &why),
         _ => next.run(request).await,
@@ -93,7 +95,7 @@ async fn domain<E: Explorer>(
 ) -> Response {
     let Some(name) = parse(&text) else { return bad_name(&text) };
     let backend = &*server.backend;
-    let Answer { agreed_time, body, .. } = backend.title(&name);
+    let Answer { agreed_time, body, .. } = with_name_servers(backend, &name);
     if let Some(title) = body {
         let history = match backend.history(client, &name, None).await {
             Ok(history) => history.body,
@@ -105,7 +107,7 @@ async fn domain<E: Explorer>(
         return found(Site::new(backend.address(), &headers).domain(&zone, None, agreed_time));
     }
     match enclosing(backend, &name) {
-        Some(title) => Redirect::to(&format!("/rdap/domain/{}", ldh(&title.name))).into_response(),
+        Some(title) => Redirect::to(&format!("/rdap/domain/{}", ldh(&title))).into_response(),
         None => not_found(&format!("{} is not registered", ldh(&name))),
     }
 }
@@ -117,7 +119,7 @@ async fn nameserver<E: Explorer>(
 ) -> Response {
     let Some(name) = parse(&text) else { return bad_name(&text) };
     let backend = &*server.backend;
-    let title = enclosing(backend, &name);
+    let title = enclosing(backend, &name).and_then(|title| with_host(backend, &title, &name));
     let zone = title.as_ref().and_then(|title| backend.zone(&title.zone).body);
     let holders = [&title, &zone].into_iter().flatten();
     let is_server = holders.clone().any(|holder| of_type(holder, "NS").any(|(_, target)| target == name.to_string()));
@@ -137,7 +139,7 @@ async fn entity<E: Explorer>(
     let Some(key) = key else {
         return error(StatusCode::BAD_REQUEST, "an entity handle must be the owner's key as 64 hexadecimal digits");
     };
-    if let Err(later) = server.rates.take(client, COST_OF_HOLDER_LOOKUP) {
+    if let Err(later) = server.rates.admit(client, COST_OF_HOLDER_LOOKUP, Budget::Rdap) {
         return too_many(&later);
     }
     match server.backend.holder(client, key).await {
@@ -180,12 +182,15 @@ async fn domains<E: Explorer>(
     }
     let Answer { agreed_time, body: names, .. } = server.backend.names(&format!("{start}{rest}"));
     // Each is a title to read, and the first is paid for.
-    if let Err(later) = server.rates.take(client, names.len().saturating_sub(1) as u32) {
+    if let Err(later) = server.rates.admit(client, names.len().saturating_sub(1) as u32, Budget::Rdap) {
         return too_many(&later);
     }
     let is_exact = |found: &Name| name.contains('*') || parse(&name).as_ref() == Some(found);
     let site = Site::new(server.backend.address(), &headers);
-    let titles = names.iter().filter(|found| is_exact(found)).filter_map(|found| server.backend.title(found).body);
+    let titles = names
+        .iter()
+        .filter(|found| is_exact(found))
+        .filter_map(|found| with_name_servers(&*server.backend, found).body);
     let found: Vec<Value> = titles.map(|title| site.domain(&title, None, agreed_time)).collect();
     let is_cut = found.len() == MAX_NAMES_FOUND;
     let mut results = json!({ "domainSearchResults": found });
@@ -352,10 +357,37 @@ fn of_type<'t>(title: &'t TitleReport, rtype: &'t str) -> impl Iterator<Item = (
     })
 }
 
-/// The title that `name` lies within.
-fn enclosing<E: Explorer>(backend: &E, name: &Name) -> Option<TitleReport> {
-    let above = (1..=name.label_count()).rev().filter_map(|labels| name.suffix(labels));
-    above.into_iter().find_map(|name| backend.title(&name).body)
+/// The name of the title that contains `name`.
+fn enclosing<E: Explorer>(backend: &E, name: &Name) -> Option<Name> {
+    ancestors(name).find(|name| backend.title_at(name, &BTreeSet::new()).body.is_some())
+}
+
+/// `name` and the names above it, without the root.
+fn ancestors(name: &Name) -> impl Iterator<Item = Name> {
+    (1..=name.label_count()).rev().filter_map(|labels| name.suffix(labels))
+}
+
+/// A title with the records of a domain object: those at its own name and at its name servers.
+fn with_name_servers<E: Explorer>(backend: &E, name: &Name) -> Answer<Option<TitleReport>> {
+    let mut owners = BTreeSet::from([name.clone()]);
+    if let Some(slice) = backend.title_at(name, &owners).body {
+        owners.extend(of_type(&slice.title, "NS").filter_map(|(_, host)| Name::parse(host, None).ok()));
+    }
+    let Answer { height, agreed_time, body } = backend.title_at(name, &owners);
+    Answer { height, agreed_time, body: body.map(|slice| slice.title) }
+}
+
+/// A title with the addresses of `host` and the NS records that may name it. In a large title, these are the first
+/// records and the delegations above `host`; searching all of them would take too long.
+fn with_host<E: Explorer>(backend: &E, title: &Name, host: &Name) -> Option<TitleReport> {
+    let mut first = backend.title(title).body?;
+    if first.omitted > 0 {
+        let owners: BTreeSet<Name> = ancestors(host).collect();
+        let texts: BTreeSet<String> = owners.iter().map(Name::to_string).collect();
+        first.records.retain(|record| !texts.contains(owner_of(record)));
+        first.records.extend(backend.title_at(title, &owners).body?.title.records);
+    }
+    Some(first)
 }
 
 fn event(action: &str, at: Timestamp) -> Value {
@@ -438,12 +470,12 @@ fn unreadable(why: Unreadable) -> Response {
             StatusCode::SERVICE_UNAVAILABLE,
             "this replica's copy of the data is damaged and is being restored: query another replica",
         ),
-        Unreadable::Busy => too_many(&ComeLater(1)),
+        Unreadable::Busy => too_many(&Throttled::queue_full()),
     }
 }
 
-fn too_many(ComeLater(seconds): &ComeLater) -> Response {
-    let mut response = error(StatusCode::TOO_MANY_REQUESTS, &format!("rate limit exceeded: retry in {seconds} s"));
+fn too_many(Throttled { seconds, detail }: &Throttled) -> Response {
+    let mut response = error(StatusCode::TOO_MANY_REQUESTS, detail);
     response.headers_mut().insert(header::RETRY_AFTER, (*seconds).into());
     response
 }

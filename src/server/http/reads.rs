@@ -1,8 +1,7 @@
-//! What is told of the state is paid for by its length, by the network of clients that asked for it.
+//! Limits the response bytes per client prefix.
 //!
-//! To write a title out takes longer the more there is in it, and its reader nothing: 160 readers of one with 60 KB of
-//! records kept a core busy. How long an answer is shows when it is there. So each is sent whole, and whoever has spent
-//! more than there was is told when to come again, before anything is read for it.
+//! Formatting a reply costs the replica time in proportion to its length, which is known only afterwards. So the replica
+//! sends each reply whole, and refuses further requests until the client's bucket is out of debt.
 
 use std::sync::Arc;
 
@@ -14,10 +13,15 @@ use axum::response::Response;
 
 use super::Rates;
 use super::problem::Problem;
+use super::rates::Budget;
 use super::serve::Source;
 use crate::limits::READ_UNIT;
 
-/// The same endpoints, whose answers are taken from `reads`.
+/// A response extension: additional read units, for a short reply that took long to compute.
+#[derive(Clone, Copy)]
+pub(super) struct Surcharge(pub u64);
+
+/// Charges the replies of these routes to `reads`.
 pub(super) fn paid_by_length<S: Clone + Send + Sync + 'static>(router: Router<S>, reads: Arc<Rates>) -> Router<S> {
     router.route_layer(middleware::from_fn_with_state(reads, pay))
 }
@@ -28,9 +32,10 @@ async fn pay(
     request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    reads.check(client)?;
+    reads.check(client).map_err(|later| reads.explain(later, Budget::Reads))?;
     let answer = next.run(request).await;
-    let units = answer.body().size_hint().lower() / READ_UNIT;
+    let surcharge = answer.extensions().get().map_or(0, |Surcharge(units)| *units);
+    let units = answer.body().size_hint().lower() / READ_UNIT + surcharge;
     reads.charge(client, 1 + u32::try_from(units).unwrap_or(u32::MAX - 1));
     Ok(answer)
 }

@@ -29,6 +29,7 @@ impl Backend for Fake {
     async fn submit(&self, operation: Vec<u8>) -> Result<Digest, AdmissionError> {
         match operation.first() {
             Some(b'!') => Err(Refusal::BadSignature { signer: SecretKey::from_seed(&[1; 32]).public() }.into()),
+            Some(b'+') => Err(AdmissionError::GrowsTooFast),
             Some(b'#') => Err(AdmissionError::Busy),
             _ => Ok(Digest([operation.len() as u8; 32])),
         }
@@ -39,6 +40,14 @@ impl Backend for Fake {
             Some(b'!') => Err(AdmissionError::BadSeal),
             _ => Ok(Digest([0xee; 32])),
         }
+    }
+
+    fn names_owner(&self, operation: &[u8]) -> bool {
+        operation.ends_with(b"owner")
+    }
+
+    fn explain_outcome(&self, _: &Digest, title: Option<&Name>) -> Option<String> {
+        title.map(|title| format!("quota of {title}"))
     }
 
     fn has_envelope(&self, digest: &Digest) -> bool {
@@ -507,4 +516,63 @@ async fn a_network_that_submits_without_end_is_told_when_to_come_again() {
     let (_, over) =
         until_over(async |number| submit([127, 0, 1, 2], "/v1/sealed", &format!("new {number}")).await).await;
     assert_problem(&over, 429, "too-many");
+}
+
+async fn submit_to(address: SocketAddr, body: &str) -> String {
+    let head = "POST /v1/operations HTTP/1.1\r\nhost: x\r\nconnection: close";
+    let request = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+    exchange_over(TcpStream::connect(address).await.unwrap(), request).await
+}
+
+/// Submits `body` until the reply has status 429. Returns the number of earlier replies, and that reply.
+async fn until_throttled(address: SocketAddr, body: &str) -> (usize, String) {
+    for count in 0..2000 {
+        let answer = submit_to(address, body).await;
+        if answer.starts_with("HTTP/1.1 429 ") {
+            assert!(answer.contains("retry-after: ") && answer.contains("raise `submission_rate`"), "{answer}");
+            return (count, answer);
+        }
+    }
+    panic!("never throttled");
+}
+
+#[tokio::test]
+async fn owners_have_a_larger_budget_and_each_429_names_its_own_limit() {
+    let address = served(Fake::default(), Rates::new(NonZeroU32::new(1), Vec::new())).await;
+    let (_, answer) = until_throttled(address, "registration").await;
+    assert!(answer.contains("limit of 1 submissions per second"), "{answer}");
+    for _ in 0..100 {
+        assert!(submit_to(address, "owner").await.starts_with("HTTP/1.1 202 "));
+    }
+    let (_, answer) = until_throttled(address, &("x".repeat(limits::MAX_OPERATION - 5) + "owner")).await;
+    assert!(answer.contains("limit of 50 operations per second"), "{answer}");
+}
+
+#[tokio::test]
+async fn forging_an_owners_signature_does_not_earn_the_larger_budget() {
+    let address = served(Fake::default(), Rates::new(NonZeroU32::new(1), Vec::new())).await;
+    let (count, _) = until_throttled(address, "!owner").await;
+    assert!(count < 100, "{count}");
+}
+
+#[tokio::test]
+async fn an_exhausted_growth_quota_has_retry_after() {
+    let answer = post(b"+").await;
+    assert_problem(&answer, 429, "grows-too-fast");
+    assert!(answer.contains("retry-after: 60"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_refusal_is_explained_for_the_title_in_the_query() {
+    let path = format!("/v1/operations/{}?title=", "01".repeat(32));
+    assert!(get(&format!("{path}a.example")).await.contains(r#""message":"quota of a.example.""#));
+    assert_problem(&get(&format!("{path}a..b")).await, 400, "bad-query");
+}
+
+#[tokio::test]
+async fn the_owners_in_a_query_are_validated_and_bounded() {
+    let ask = async |query: String| get(&format!("/v1/titles/x.?{query}")).await;
+    assert_problem(&ask("owner=a..b".into()).await, 400, "bad-name");
+    assert_problem(&ask("owner=x&".repeat(limits::MAX_OWNERS_PER_READ)).await, 404, "no-such-title");
+    assert_problem(&ask("owner=x&".repeat(limits::MAX_OWNERS_PER_READ + 1)).await, 400, "bad-query");
 }

@@ -20,6 +20,7 @@ use axum::routing::{get, post};
 
 use super::api::{Unread, read_body};
 use super::problem::Problem;
+use super::rates::{Budget, Throttled};
 use super::serve::Source;
 use super::{Backend, Rates};
 use crate::limits::{COST_OF_TIME_STAMP, MAX_TIME_STAMP_QUERY};
@@ -55,10 +56,8 @@ async fn answer<B: Stamper>(
     Extension(Source(client)): Extension<Source>,
     request: Request,
 ) -> Response {
-    if let Err(later) = server.rates.take(client, COST_OF_TIME_STAMP) {
-        let text = format!("rate limit exceeded for your client prefix: retry in {} s", later.0);
-        let after = [(header::RETRY_AFTER, later.0.to_string())];
-        return (after, reply(StatusCode::TOO_MANY_REQUESTS, rejected(&Failure::SystemFailure(text)))).into_response();
+    if let Err(Throttled { seconds, detail }) = server.rates.admit(client, COST_OF_TIME_STAMP, Budget::Timestamps) {
+        return retry_later(StatusCode::TOO_MANY_REQUESTS, seconds, &Failure::SystemFailure(detail));
     }
     let query = match read_body(request, MAX_TIME_STAMP_QUERY).await {
         Ok(body) => Query::parse(&body),
@@ -73,9 +72,13 @@ async fn answer<B: Stamper>(
     };
     match answered {
         Ok(token) => reply(StatusCode::OK, granted(&token)),
-        Err(failure @ Failure::SystemFailure(_)) => reply(StatusCode::SERVICE_UNAVAILABLE, rejected(&failure)),
+        Err(failure @ Failure::SystemFailure(_)) => retry_later(StatusCode::SERVICE_UNAVAILABLE, 1, &failure),
         Err(failure) => reply(StatusCode::OK, rejected(&failure)),
     }
+}
+
+fn retry_later(status: StatusCode, seconds: u64, failure: &Failure) -> Response {
+    ([(header::RETRY_AFTER, seconds.to_string())], reply(status, rejected(failure))).into_response()
 }
 
 fn reply(status: StatusCode, response: Vec<u8>) -> Response {

@@ -1,6 +1,6 @@
 //! What the HTTP API has of the replica: the published snapshot to read, the core's channel to submit.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -15,6 +15,7 @@ use super::clock;
 use super::core::Input;
 use super::health::Credentials;
 use super::jobs::{Executed, Jobs};
+use super::listings::{explain_growth, explain_refusal};
 use super::live::Live;
 use super::metrics::{self, Latencies};
 use super::taken_in::TakenIn;
@@ -23,6 +24,7 @@ use crate::http::{Backend, NoReceipt, Unreadable, Until};
 use crate::limits;
 use crate::peer::MeshHandle;
 use torrens_client::report::jobs::Job;
+use torrens_client::report::pages::TitleSlice;
 use torrens_client::report::receipt::Subject;
 use torrens_client::report::terms::TermsReport;
 use torrens_client::report::{
@@ -38,6 +40,7 @@ use torrens_dns as dns;
 use torrens_machine::account_keys::Holder;
 use torrens_machine::machine::Snapshot;
 use torrens_order::evidence::{ACCUSATIONS, Accusation, proofs_of};
+use torrens_registry::directory::decide;
 use torrens_registry::directory::operation::SignedOperation;
 use torrens_registry::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
 use torrens_registry::directory::title::HistoryEntry;
@@ -258,6 +261,37 @@ impl Backend for Api {
             let terms = terms_of(snapshot, &title.zone).map(Box::new);
             Some(TitleReport { terms, ..TitleReport::from(&**title) })
         })
+    }
+
+    fn title_at(&self, name: &Name, owners: &BTreeSet<Name>) -> Answer<Option<TitleSlice>> {
+        self.answer(|snapshot| {
+            let title = snapshot.directory.title(name)?;
+            let mut slice = TitleSlice::new(title, owners);
+            slice.title.terms = terms_of(snapshot, &title.zone).map(Box::new);
+            Some(slice)
+        })
+    }
+
+    fn names_owner(&self, operation: &[u8]) -> bool {
+        let snapshot = self.snapshot();
+        let Ok(signed) = decide::read(operation, snapshot.rules.in_force()) else { return false };
+        let Some(title) = snapshot.directory.title(&signed.operation.title) else { return false };
+        let delegates = title.protected.iter().flat_map(|protected| &protected.protection.delegates);
+        let mut keys = title.owners().iter().chain(delegates.map(|delegate| &delegate.key));
+        keys.any(|key| signed.signer == *key || signed.others.iter().any(|(signer, _)| signer == key))
+    }
+
+    fn explain_rejection(&self, error: &AdmissionError, title: Option<&Name>) -> Option<String> {
+        match error {
+            AdmissionError::Refused(refusal) => Some(explain_refusal(&self.snapshot(), refusal, title)),
+            AdmissionError::GrowsTooFast => Some(explain_growth(&self.snapshot(), title)),
+            _ => None,
+        }
+    }
+
+    fn explain_outcome(&self, digest: &Digest, title: Option<&Name>) -> Option<String> {
+        let snapshot = self.snapshot();
+        Some(explain_refusal(&snapshot, snapshot.outcomes.get(digest)?.result.as_ref().err()?, Some(title?)))
     }
 
     fn waiting(&self, name: &Name) -> Answer<Vec<WaitingReport>> {

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::api::{Api, terms_of};
+use super::listings::certificate_line;
 use crate::http::Unreadable;
 use crate::http::page::{Explorer, Telling};
+use crate::limits::MAX_CERTIFICATE_LIST;
 use torrens_client::report::{Answer, CertificateLine, TitleReport, lines};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::certificate::to_pem;
-use torrens_registry::ca::crl::serial_text;
 use torrens_zone::name::Name;
 
 impl Explorer for Api {
@@ -31,15 +32,8 @@ impl Explorer for Api {
 
     fn certificates(&self, title: &Name) -> Answer<Vec<CertificateLine>> {
         self.answer(|snapshot| {
-            let all = snapshot.certificates.of_title(title);
-            let line = |(position, expires, issued)| {
-                let account = snapshot.certificates.account(position).map(str::to_owned);
-                let serial = snapshot.certificates.serial(position);
-                let revoked = serial.and_then(|serial| Some(snapshot.revocations.get(&serial)?.at));
-                let serial = serial.as_ref().map(serial_text).unwrap_or_default();
-                CertificateLine { position, expires, issued, account, serial, revoked }
-            };
-            all.map(line).collect()
+            let all = snapshot.certificates.of_title(title).take(MAX_CERTIFICATE_LIST + 1);
+            all.map(|entry| certificate_line(snapshot, entry)).collect()
         })
     }
 

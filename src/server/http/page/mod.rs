@@ -28,7 +28,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::rejection::QueryRejection;
-use axum::extract::{Path, Query, State};
+use axum::extract::{Extension, Path, Query, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -39,8 +39,9 @@ use tokio::sync::watch;
 pub use self::network::{Happening, NetworkReport, Recorder, ReplicaSeen, Sample, Telling, What, ZoneSeen};
 
 use super::problem::Problem;
-use super::reads::paid_by_length;
+use super::reads::{Surcharge, paid_by_length};
 use super::{Backend, Rates, Unreadable};
+use crate::limits::{CERTIFICATES_PER_READ_UNIT, MAX_CERTIFICATE_LIST};
 use torrens_client::report::{Answer, CertificateLine, TitleReport};
 use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -58,7 +59,7 @@ pub trait Explorer: Backend {
     /// The first titles whose names begin so.
     fn names(&self, start: &str) -> Answer<Vec<Name>>;
 
-    /// Certificates of a title that are valid or under way.
+    /// A title's unexpired and pending certificates. The list may end after [`MAX_CERTIFICATE_LIST`] + 1 entries.
     fn certificates(&self, title: &Name) -> Answer<Vec<CertificateLine>>;
 
     /// A signed certificate in PEM.
@@ -195,9 +196,18 @@ async fn zone<E: Explorer>(
 async fn certificates<E: Explorer>(
     State(backend): State<Arc<E>>,
     Path(name): Path<String>,
-) -> Result<Json<Answer<Vec<CertificateLine>>>, Problem> {
+) -> Result<Response, Problem> {
     shown(&*backend)?;
-    Ok(Json(backend.certificates(&parse(&name)?)))
+    let answer = backend.certificates(&parse(&name)?);
+    if answer.body.len() <= MAX_CERTIFICATE_LIST {
+        return Ok(Json(answer).into_response());
+    }
+    // This format cannot mark a list as partial.
+    let detail = format!(
+        "the title has more than {MAX_CERTIFICATE_LIST} certificates: use /v1/titles/{{name}}/certificates/page"
+    );
+    let surcharge = Surcharge(MAX_CERTIFICATE_LIST as u64 / CERTIFICATES_PER_READ_UNIT);
+    Ok((Extension(surcharge), Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "too-long", detail)).into_response())
 }
 
 fn parse(name: &str) -> Result<Name, Problem> {
@@ -217,7 +227,7 @@ async fn certificate_pem<E: Explorer>(
 }
 
 /// Whether the state may be shown.
-fn shown(backend: &impl Backend) -> Result<(), Problem> {
+pub(super) fn shown(backend: &impl Backend) -> Result<(), Problem> {
     match backend.withheld() {
         Some(why) => Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", why)),
         None => Ok(()),

@@ -16,11 +16,14 @@ export class Card {
     this.name = name;
     this.news = el("p.unseen", { role: "status" });
     this.timeline = new Timeline(name);
+    const redraw = () => this.refresh(this.network).catch(() => {});
+    this.records = new Pager(`${path(name)}/records`, "records", redraw);
+    this.certificates = new Pager(`${path(name)}/certificates/page`, "certificates", redraw);
     this.parts = {
       lead: el("p.lead"),
       facts: el("dl.facts"),
-      records: section("Records"),
-      certificates: section("Certificates"),
+      records: section("Records", el("div", null, el("div.content"), this.records.element)),
+      certificates: section("Certificates", el("div", null, el("div.content"), this.certificates.element)),
       history: section("History", this.timeline.element),
       claim: section("Register this name"),
       checks: section("Verify independently"),
@@ -31,8 +34,9 @@ export class Card {
   /** Looks the name up; `network` is the newest state, for the addresses in commands. */
   async refresh(network) {
     const { name } = this;
-    const [title, certificates] = await Promise.all([get(path(name)), get(`${path(name)}/certificates`)]);
-    if (title.ok) return this.held(title.body.body, certificates.body.body ?? [], network);
+    this.network = network;
+    const [title, certificates] = await Promise.all([get(`${path(name)}?owner=${absolute(name)}`), this.certificates.load()]);
+    if (title.ok) return this.held(title.body.body, certificates, network);
     if (title.status !== 404) return this.show({ lead: [title.body.detail] });
     const zone = await get(`/v1/zones/${absolute(name)}`);
     this.show(zone.body.body ? apex(zone.body.body, network) : nobody(name, network));
@@ -47,7 +51,8 @@ export class Card {
       this.head = title.head;
       if (isNews && fresh.length > 0) this.news.replaceChildren(...event(fresh.at(-1).event, title.name));
     }
-    this.show({ facts: holder(title), records: records(title), certificates: issued(certificates), history: true, checks: checks(title, certificates, network) });
+    const page = await this.records.load(title.head);
+    this.show({ facts: holder(title), records: records({ name: title.name, records: page }), certificates: issued(certificates), history: true, checks: checks(title, certificates, network) });
   }
 
   /** Parts that are not given are hidden. */
@@ -57,6 +62,43 @@ export class Card {
       element.hidden = !given || given.length === 0;
       if (Array.isArray(given)) renew(element.querySelector(".content") ?? element, ...given);
     }
+  }
+}
+
+/** One page of a long list, with buttons for the previous and the next page. */
+class Pager {
+  /** `field` is both the list's name in a page and its label. */
+  constructor(route, field, redraw) {
+    Object.assign(this, { route, field, cursors: [], items: [] });
+    const button = (label, move) => {
+      const element = el("button", { type: "button", hidden: true }, label);
+      element.addEventListener("click", () => {
+        move();
+        redraw();
+      });
+      return element;
+    };
+    this.back = button(`Previous ${field}`, () => this.cursors.pop());
+    this.forward = button(`Next ${field}`, () => this.next && this.next !== this.cursors.at(-1) && this.cursors.push(this.next));
+    this.element = el("div", null, this.back, " ", this.forward);
+  }
+
+  /** The items of the current page. It is fetched again unless `version` is given and unchanged. */
+  async load(version) {
+    const from = this.cursors.at(-1);
+    if (version && version === this.version && from === this.from) return this.items;
+    const reply = await get(from ? `${this.route}?from=${encodeURIComponent(from)}` : this.route);
+    // The reader may have moved to another page meanwhile.
+    if (!reply.ok || from !== this.cursors.at(-1)) return this.items;
+    const page = reply.body.body;
+    if (from && page[this.field].length === 0) {
+      this.cursors.pop();
+      return this.load(version);
+    }
+    Object.assign(this, { version, from, items: page[this.field], next: page.next });
+    this.back.hidden = !from;
+    this.forward.hidden = !page.next;
+    return this.items;
   }
 }
 
@@ -139,7 +181,7 @@ function term(told) {
   return [["Expired", el("span", null, time(told.ends), ". Its records are no longer published; it can be renewed until ", time(told.renewable_until))]];
 }
 
-function records({ name, records, omitted }) {
+function records({ name, records }) {
   if (!records.length) return [el("p.none", null, "None yet.")];
   const rows = records.map((line) => {
     const [owner, ttl, , type, ...data] = line.split(" ");
@@ -148,7 +190,7 @@ function records({ name, records, omitted }) {
   });
   const head = ["Name", "Type", "TTL", "Data"].map((text) => el("th", { scope: "col" }, text));
   const table = el("table.records", null, el("thead", null, el("tr", null, ...head)), el("tbody", null, ...rows));
-  return [el("div.wide", { tabindex: "0", role: "group", "aria-label": "Records" }, table), omitted > 0 && el("p.none", null, `And ${digits(omitted)} more RRsets.`)];
+  return [el("div.wide", { tabindex: "0", role: "group", "aria-label": "Records" }, table)];
 }
 
 function issued(certificates) {
