@@ -34,6 +34,8 @@ use torrens_core::crypto::digest::fingerprint;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::text::{self, layout};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::WITH_QUOTAS;
 use torrens_zone::master::{ZoneFile, parse_zone};
 use torrens_zone::name::Name;
 
@@ -117,6 +119,16 @@ impl Written {
             AssignError::NoSuchZone(zone) => Part::Policy.invalid(policy::line_of_zone(&self.policy, zone), &error),
             AssignError::TitleTooLarge { .. } => Part::Whole.invalid(None, &error),
         })?;
+        // Earlier protocol versions have fixed limits.
+        for (zone, policy) in zones.iter().filter(|_| self.rules < WITH_QUOTAS) {
+            if policy::initial_quota(zone).is_some() {
+                return Err(Part::Policy.invalid(None, format!("policy: quotas need protocol version {WITH_QUOTAS}")));
+            }
+            if policy.source == ZoneSource::Titles {
+                zone.check_titles()
+                    .map_err(|error| Part::Whole.invalid(None, format!("zone {}: {error}", zone.apex)))?;
+            }
+        }
         let plan = Plan {
             digest: Plan::digest_of(text),
             rules: self.rules,

@@ -10,6 +10,8 @@
 //! heartbeat = "off"
 //! ```
 
+mod quota;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -17,11 +19,15 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::Spanned;
 
+#[doc(hidden)]
+pub use self::quota::changed_quota;
+use self::quota::{Count, QuotaOptions};
 use super::ConfigError;
 use crate::limits::NAME_PRICE;
 use torrens_client::files::file;
 use torrens_registry::directory::delays::Delays;
 use torrens_registry::directory::primary::{TitleTooLarge, ZoneSource};
+use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::terms::{OpenTo, Terms};
 use torrens_registry::signing::policy::{Policy, PolicyError};
 use torrens_zone::master::{ZoneFile, parse_seconds};
@@ -30,8 +36,17 @@ use torrens_zone::name::Name;
 /// Policies by zone, and one for all others.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Policies {
-    default: Policy,
-    zones: BTreeMap<Name, Policy>,
+    default: Settings,
+    zones: BTreeMap<Name, Settings>,
+    /// What `"auto"` means for a quota, if it does not depend on who may register.
+    automatic_quota: Option<Quota>,
+}
+
+/// What one table of the file specifies.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+struct Settings {
+    policy: Policy,
+    quota: QuotaOptions,
 }
 
 /// Why policies and zones do not go together.
@@ -44,13 +59,26 @@ pub enum AssignError {
 }
 
 impl Policies {
-    /// Gives each zone its policy.
+    /// Uses `quota` wherever the policy sets none, regardless of who may register.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_automatic_quota(self, quota: Quota) -> Self {
+        Self { automatic_quota: Some(quota), ..self }
+    }
+
+    /// Pairs each zone with its policy. If the policy sets a quota, the zone gains a pseudo-record that carries it into
+    /// the genesis; [`initial_quota`] reads it.
     pub fn assign(mut self, zones: Vec<ZoneFile>) -> Result<Vec<(ZoneFile, Policy)>, AssignError> {
         let mut assigned = Vec::new();
-        for zone in zones {
-            let policy = self.zones.remove(&zone.apex).unwrap_or(self.default);
+        for mut zone in zones {
+            let Settings { policy, quota: options } = self.zones.remove(&zone.apex).unwrap_or(self.default);
+            let quota = options.or(self.automatic_quota.unwrap_or_else(|| Quota::default_for(policy.terms.open_to)));
             if policy.source == ZoneSource::Titles {
-                zone.check_titles().map_err(|error| AssignError::TitleTooLarge { zone: zone.apex.clone(), error })?;
+                zone.check_titles_within(quota.rrsets as usize, quota.bytes())
+                    .map_err(|error| AssignError::TitleTooLarge { zone: zone.apex.clone(), error })?;
+            }
+            if options != QuotaOptions::default() || self.automatic_quota.is_some() {
+                zone.records.insert((zone.apex.clone(), Quota::RTYPE), quota.to_rrset());
             }
             assigned.push((zone, policy));
         }
@@ -59,6 +87,12 @@ impl Policies {
             None => Ok(assigned),
         }
     }
+}
+
+/// The quota that [`Policies::assign`] gave to a zone, if the policy sets one.
+#[doc(hidden)]
+pub fn initial_quota(zone: &ZoneFile) -> Option<Quota> {
+    zone.records.get(&(zone.apex.clone(), Quota::RTYPE)).and_then(Quota::from_rrset)
 }
 
 /// The policies that a file describes. Refused unless every one of them can be kept.
@@ -88,10 +122,16 @@ pub fn changed(options: &str, base: Policy) -> Result<Policy, String> {
 #[doc(hidden)]
 pub fn changed_located(text: &str, base: Policy) -> Result<Policy, file::LineError> {
     let options: Spanned<Options> = file::parse_toml(text)?;
+    if let Some(option) = options.get_ref().title_rrsets.as_ref().or(options.get_ref().title_certificates.as_ref()) {
+        let cause =
+            "`title-rrsets` and `title-certificates` need a draft of their own: propose the other options separately";
+        return Err((Some(file::line_of(text, &option.span())), cause.into()));
+    }
     // A conflict between options concerns the whole table, not its first line.
     let table = options.span();
     let line = |span: Range<usize>| (span != table).then(|| file::line_of(text, &span));
-    let changed = meant(options, base).map_err(|(span, what)| (span.and_then(line), what))?;
+    let settings = Settings { policy: base, ..Settings::default() };
+    let changed = meant(options, settings).map_err(|(span, what)| (span.and_then(line), what))?.policy;
     if changed.source == base.source { Ok(changed) } else { Err((None, PolicyError::SourceIsFixed.to_string())) }
 }
 
@@ -135,6 +175,8 @@ struct Options {
     setup_time: Option<Spanned<Time>>,
     least_delay: Option<Spanned<Time>>,
     longest_delay: Option<Spanned<Time>>,
+    title_rrsets: Option<Spanned<Count>>,
+    title_certificates: Option<Spanned<Count>>,
 }
 
 /// A time as people write it.
@@ -149,7 +191,7 @@ type Fault = (Option<Range<usize>>, String);
 
 impl Written {
     fn meant(self) -> Result<Policies, Fault> {
-        let default = self.default.map_or(Ok(Policy::default()), |options| meant(options, Policy::default()))?;
+        let default = self.default.map_or(Ok(Settings::default()), |options| meant(options, Settings::default()))?;
         let mut zones = BTreeMap::new();
         for (text, options) in self.zone {
             let span = options.span();
@@ -158,12 +200,12 @@ impl Written {
                 return Err((Some(span), format!("duplicate table for {name}: remove one")));
             }
         }
-        Ok(Policies { default, zones })
+        Ok(Policies { default, zones, automatic_quota: None })
     }
 }
 
 /// What the options make of the policy that holds without them.
-fn meant(options: Spanned<Options>, base: Policy) -> Result<Policy, Fault> {
+fn meant(options: Spanned<Options>, Settings { policy: base, quota }: Settings) -> Result<Settings, Fault> {
     let span = options.span();
     let Options {
         validity,
@@ -187,6 +229,8 @@ fn meant(options: Spanned<Options>, base: Policy) -> Result<Policy, Fault> {
         setup_time,
         least_delay,
         longest_delay,
+        title_rrsets,
+        title_certificates,
     } = options.into_inner();
     let heartbeat = seconds_or("off", heartbeat, base.heartbeat)?;
     let term = seconds_or("for ever", term, base.terms.term)?;
@@ -225,7 +269,7 @@ fn meant(options: Spanned<Options>, base: Policy) -> Result<Policy, Fault> {
         delays,
     };
     policy.check().and_then(|()| policy.check_pace(0)).map_err(|error| (Some(span), error.to_string()))?;
-    Ok(policy)
+    Ok(Settings { policy, quota: quota.with(title_rrsets, title_certificates)? })
 }
 
 /// The same where there is a word for none.
@@ -255,6 +299,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use torrens_zone::rrset::{Rrset, Rtype};
 
     fn read(text: &str) -> Result<Policies, String> {
         let directory = tempfile::tempdir().unwrap();
@@ -290,6 +335,32 @@ mod tests {
     }
 
     #[test]
+    fn a_quota_reaches_the_zone_only_if_the_policy_sets_one() {
+        let text =
+            "[default]\ntitle-rrsets = 600\n[zone.b]\nopen-to = \"invited\"\n[zone.c]\ntitle-rrsets = \"auto\"\n";
+        let quotas = |policies: Policies| -> Vec<Option<Quota>> {
+            let assigned = policies.assign(["a.", "b.", "c."].map(zone).to_vec()).unwrap();
+            assigned.iter().map(|(zone, _)| initial_quota(zone)).collect()
+        };
+        let [open, managed] = [Quota::OPEN, Quota::MANAGED].map(|other| Quota::new(600, other.certificates).ok());
+        assert_eq!(quotas(read(text).unwrap()), [open, managed, None]);
+        let testbed = read(text).unwrap().with_automatic_quota(Quota::MANAGED);
+        assert_eq!(quotas(testbed), [managed, managed, Some(Quota::MANAGED)]);
+    }
+
+    #[test]
+    fn the_titles_in_a_zone_file_must_fit_the_zones_quota() {
+        let (mut zone, address) = (zone("a."), Rrset::new(Rtype::A, 60, vec![vec![0; 4]]));
+        for host in 0..600 {
+            zone.records.insert((Name::parse(&format!("h{host}.fleet.a."), None).unwrap(), Rtype::A), address.clone());
+        }
+        let assign =
+            |quota: &str| read(&format!("[default]\ntitle-rrsets = {quota}")).unwrap().assign(vec![zone.clone()]);
+        assert!(assign("600").is_ok() && assign("\"auto\"").is_ok());
+        assert!(matches!(assign("599"), Err(AssignError::TitleTooLarge { .. })));
+    }
+
+    #[test]
     fn operators_change_a_policy_by_the_same_options_but_not_who_keeps_the_names() {
         let terms = Terms { term: Some(86_400), ..Terms::default() };
         let base = Policy { heartbeat: Some(30), terms, ..Policy::default() };
@@ -299,6 +370,7 @@ mod tests {
         for (text, expected) in [
             ("source = \"primary\"", "was fixed when the cluster was created"),
             ("validity = \"1d\"", "renew them before they expire"),
+            ("price = 1\ntitle-rrsets = 600", "need a draft of their own"),
             ("cost = 1", "unknown field `cost`"),
         ] {
             let error = changed(text, base).unwrap_err();
@@ -318,6 +390,10 @@ mod tests {
                 "[zone.a]\nvalidity = \"1d\"",
                 "policy.toml:1: signatures are valid for 86400 s but renewed only after 86400 s",
             ),
+            ("[default]\ntitle-rrsets = 511", "policy.toml:2: a quota of 511 RRsets is out of range"),
+            ("[default]\n\ntitle-certificates = 1000001", "policy.toml:3: a quota of 1000001 certificates"),
+            ("[default]\ntitle-rrsets = \"many\"", "policy.toml:2: expected a number or \"auto\""),
+            ("[default]\ntitle-rrsets = -1", "policy.toml:2: expected a number or \"auto\""),
             ("[default]\nvalid = 1", "policy.toml:2: unknown field `valid`"),
             ("[default]\nopen-to = \"friends\"", "policy.toml:2: unknown variant `friends`"),
             ("[default]\nprice = \"2h\"", "policy.toml:1: a proof-of-work price of 7200 s"),
