@@ -43,6 +43,7 @@ mod passkeys;
 mod peer_corpus;
 mod protection;
 mod public_authority;
+mod quotas;
 mod receipts;
 mod recovery;
 mod reference;

@@ -157,7 +157,7 @@ Examples:
     )]
     #[cfg(feature = "server")]
     Operator(operator::Command),
-    /// Create invitations to register names in a zone
+    /// Create invitations to register names in a zone, or raise a title's quota
     #[command(subcommand, after_help = "Example:\n  torrens registry invite names.example. --key registry.key")]
     Registry(registry::Command),
     /// Plan or join a multi-operator cluster, and change its protocol version or zone policy
@@ -205,7 +205,7 @@ impl Command {
             Self::Operator(command) => command.run(),
             #[cfg(feature = "server")]
             Self::Network(command) => command.run().await,
-            Self::Registry(command) => command.run(),
+            Self::Registry(command) => command.run().await,
             #[cfg(feature = "server")]
             Self::Testbed(_) | Self::Replica(_) => unreachable!("servers are run by `main`"),
         }

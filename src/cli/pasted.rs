@@ -8,7 +8,7 @@ use torrens_client::input::{self, InputError};
 use torrens_core::text::{decode_lossy, normalize, token};
 
 /// Finds a token in another command's output, given as text or as the path of a file.
-pub(super) fn find<T>(text_or_path: &str, what: &str, parse: impl Fn(&str) -> Option<T>) -> Result<T, Failure> {
+pub(super) fn find<T>(text_or_path: &str, what: &str, parse: impl FnMut(&str) -> Option<T>) -> Result<T, Failure> {
     let path = Path::new(text_or_path);
     let is_file = path.exists();
     let text = if is_file { decode_lossy(&input::read_up_to(path, MAX_CONFIG_FILE)?) } else { normalize(text_or_path) };

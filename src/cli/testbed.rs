@@ -19,6 +19,7 @@ use torrens_client::probe::Probe;
 use torrens_client::report::jobs::Job;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::quota::Quota;
 use torrens_registry::signing::policy::Policy;
 use torrens_replica::recovery::stored_progress;
 use torrens_server::config;
@@ -152,7 +153,7 @@ impl TestbedArgs {
         if self.policy.is_none() {
             progress.tell("registration needs no proof of work here, unlike in clusters from `torrens network plan`; use --policy to change this");
         }
-        let zones = policies.assign(zones)?;
+        let zones = policies.with_automatic_quota(Quota::MANAGED).assign(zones)?;
         let https = self.https(&zones)?;
         let deal = Deal { directory: self.dir.clone(), committee, zones, port_base, primes: self.primes() };
         fs::create_dir_all(&self.dir).with_context(|| format!("cannot create {}", self.dir.display()))?;
