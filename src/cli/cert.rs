@@ -25,7 +25,7 @@ use torrens_client::{Client, Cluster};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Uses;
 use torrens_registry::ca::certificate::to_pem;
-use torrens_registry::ca::crl::{serial_of, serial_text};
+use torrens_registry::ca::crl::serial_of;
 use torrens_registry::directory::operation::{Action, Side};
 use torrens_registry::protocol::uses_of;
 use torrens_zone::name::Name;
@@ -186,8 +186,7 @@ impl IssueArgs {
 async fn is_revoked(client: &Client, title: &Name, chain: &Path) -> bool {
     let der = input::read_der(chain, &["CERTIFICATE"]).ok();
     let Some(serial) = der.and_then(|der| serial_of(&der)) else { return false };
-    let lines = client.certificates(title).await.map(|lines| lines.body).unwrap_or_default();
-    lines.iter().any(|line| line.revoked.is_some() && line.serial == serial_text(&serial))
+    client.find_certificate(title, &serial).await.ok().flatten().is_some_and(|line| line.revoked.is_some())
 }
 
 fn not_due(chain: &Path, still_good: due::StillGood) -> Report {

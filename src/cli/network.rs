@@ -25,6 +25,7 @@ use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::text::layout;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::rules::{self, Approval, Upgrade};
 use torrens_registry::directory::terms::OpenTo;
 use torrens_registry::signing::policy::Policy;
@@ -403,7 +404,16 @@ fn report(plan: &Plan, notes: &str) -> Report {
             }
             ZoneSource::Primary => "transferred from a hidden primary; owners cannot register names".into(),
         };
-        format!("  {} with {} RRsets; {who}\n{}", file.apex, file.records.len(), differences(policy))
+        let rrsets = file.records.keys().filter(|(_, rtype)| *rtype != Quota::RTYPE).count();
+        let quota = match config::policy::initial_quota(file) {
+            _ if plan.rules < rules::WITH_QUOTAS => Quota::MINIMUM,
+            quota => quota.unwrap_or_else(|| Quota::default_for(policy.terms.open_to)),
+        };
+        let quota = match policy.source {
+            ZoneSource::Titles => format!("    quota per title: {quota}\n"),
+            ZoneSource::Primary => String::new(),
+        };
+        format!("  {} with {rrsets} RRsets; {who}\n{quota}{}", file.apex, differences(policy))
     };
     let dealer = plan.name(plan.authority_dealer);
     let authorities = if plan.authority_keys() == 1 {

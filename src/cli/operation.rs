@@ -24,6 +24,7 @@ use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, SignedOperation};
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_QUOTAS;
 use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
@@ -132,7 +133,7 @@ impl Owner {
         let mut operation = if action == Action::Register {
             self.registration(&zone).await?
         } else {
-            let title = self.client.title(&self.name).await?;
+            let title = self.client.title_at(&self.name, &[]).await?;
             let Some(last) = &title.body else { return Ok(Done::Told(no_such_title(cluster, &self.name))) };
             let place = (last.sequence.saturating_add(1), last.head);
             self.client.operation(&zone, &self.name, place, title.agreed_time, action)
@@ -158,7 +159,7 @@ impl Owner {
 
     /// Who decides over the title now; none if nobody holds it.
     pub async fn protection(&self) -> Result<Option<Protection>, Failure> {
-        let Some(title) = self.client.title(&self.name).await?.body else { return Ok(None) };
+        let Some(title) = self.client.title_at(&self.name, &[]).await?.body else { return Ok(None) };
         let Some(told) = &title.protection else { return Ok(Some(Protection::none(title.owner))) };
         let unknown =
             || Failure::Usage("this release does not support the title's protection settings: upgrade torrens".into());
@@ -276,6 +277,27 @@ impl Accepted {
         let mut json = json!(self.confirmed.outcome);
         json["visible"] = self.confirmed.visible.into();
         json
+    }
+}
+
+/// The position of a policy or quota change, or the report of its refusal.
+pub fn position_if_accepted(submission: Submission) -> Result<u64, Report> {
+    match submission {
+        Submission::Refused(Refused { code, message }) => Err(Report::refused(&code, &message)),
+        Submission::Confirmed(confirmed) => match confirmed.outcome.result {
+            OperationResult::Refused { code, message } => Err(Report::refused(&code, &message)),
+            OperationResult::Accepted { .. } => Ok(confirmed.position),
+        },
+    }
+}
+
+/// Fails unless the active protocol version has quotas. Replicas would answer a change with "retry later".
+pub async fn require_quotas(client: &Client) -> Result<(), Failure> {
+    match client.status().await?.cluster.body.rules {
+        WITH_QUOTAS.. => Ok(()),
+        rules => Err(Failure::Usage(format!(
+            "in protocol version {rules}, quotas are fixed. Activate version {WITH_QUOTAS} first with `torrens network upgrade`"
+        ))),
     }
 }
 

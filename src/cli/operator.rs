@@ -17,6 +17,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_machine::genesis::Genesis;
+use torrens_registry::directory::quota::change::ZoneChange;
 use torrens_registry::directory::rules::{self, Approval};
 use torrens_registry::directory::terms::change::{TermsApproval, TermsChange};
 use torrens_server::config::{RootShare, SecretBundle, member};
@@ -119,13 +120,27 @@ pub struct Approve {
     passphrase_file: Option<PathBuf>,
 }
 
+/// The output of `torrens network propose`.
+enum Draft {
+    Terms(Box<TermsChange>),
+    Quota(ZoneChange),
+}
+
 impl Approve {
     fn run(&self) -> Result<Report, Failure> {
         let Some(draft) = &self.draft else { return self.approve_rules().map_err(Failure::Usage) };
-        let change = find(draft, "policy draft", TermsChange::parse)?;
+        let parse = |token: &str| {
+            let terms = TermsChange::parse(token).map(|change| Draft::Terms(Box::new(change)));
+            terms.or_else(|| ZoneChange::parse(token).map(Draft::Quota))
+        };
+        let draft = find(draft, "policy draft", parse)?;
         let (network, id, identity) = self.member().map_err(Failure::Usage)?;
-        let words = change.in_words();
-        let approval = TermsApproval::new(&network, change, id, &identity).to_string();
+        let (words, approval) = match draft {
+            Draft::Terms(change) => {
+                (change.in_words(), TermsApproval::new(&network, *change, id, &identity).to_string())
+            }
+            Draft::Quota(change) => (change.describe(), change.approve(&network, id, &identity).to_string()),
+        };
         let text = format!("{approval}\n\n{id} approves this policy\n{words}\n");
         Ok(Report::accepted(text, json!({ "approval": approval, "replica": id.0 })))
     }

@@ -1,5 +1,7 @@
 //! `torrens registry`: what the registry of a zone does.
 
+mod quota;
+
 use std::path::PathBuf;
 
 use rand_core::OsRng;
@@ -19,6 +21,8 @@ use torrens_zone::name::Name;
 pub enum Command {
     /// Create invitation codes, each valid for one registration
     Invite(Invite),
+    /// Show or raise a title's quota of RRsets and certificates
+    Quota(quota::Args),
 }
 
 #[derive(Debug, clap::Args)]
@@ -48,8 +52,17 @@ pub struct Invite {
 }
 
 impl Command {
-    pub fn run(self) -> Result<Report, Failure> {
-        let Self::Invite(Invite { zone, key, count, valid, cluster }) = self;
+    pub async fn run(self) -> Result<Report, Failure> {
+        match self {
+            Self::Invite(invite) => invite.run(),
+            Self::Quota(args) => args.run().await,
+        }
+    }
+}
+
+impl Invite {
+    fn run(self) -> Result<Report, Failure> {
+        let Self { zone, key, count, valid, cluster } = self;
         let (registry, network) = (keyfile::load(&key)?, cluster.client()?.cluster().network);
         let until = Timestamp(local_time().0 + 1000 * u64::from(valid));
         let code = |_| {

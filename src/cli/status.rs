@@ -13,6 +13,7 @@ use super::output::{Failure, Report, date, table};
 use torrens_client::health::Check;
 use torrens_client::liars::{Liars, Lie};
 use torrens_client::report::Misbehaviour;
+use torrens_client::report::quota::ZoneQuotaReport;
 use torrens_client::troubles::{Trouble, troubles};
 use torrens_client::{ReplicaWord, Status};
 use torrens_core::committee::ReplicaId;
@@ -50,18 +51,22 @@ impl Args {
                 status.cluster.body.network
             )));
         }
-        let checks = client.health_checks(&status).await;
+        let (checks, quotas) = tokio::join!(client.health_checks(&status), client.zone_quotas());
+        // The status matters most when reads fail, so it is shown without the quotas then.
+        let quotas = quotas.unwrap_or_default();
         let mut troubles = troubles(&status, client.cluster(), local_time());
         troubles.extend(checks.iter().filter_map(Check::trouble));
-        let text = text(&status, &client.cluster().fingerprint())
+        let text = text(&status, &quotas, &client.cluster().fingerprint())
             + &checks::text(&checks)
             + &in_words(&troubles)
             + &lies(client.liars());
-        Ok(Report::accepted(text, to_json(&status, &checks, &troubles)))
+        let mut json = to_json(&status, &checks, &troubles);
+        json["quotas"] = json!(quotas);
+        Ok(Report::accepted(text, json))
     }
 }
 
-fn text(status: &Status, fingerprint: &str) -> String {
+fn text(status: &Status, quotas: &[ZoneQuotaReport], fingerprint: &str) -> String {
     let agreed = &status.cluster;
     let (height, time) = (agreed.height, date(agreed.agreed_time));
     let mut text = format!("cluster {fingerprint}, height {height}, consensus time {time}\n\n");
@@ -75,6 +80,13 @@ fn text(status: &Status, fingerprint: &str) -> String {
     for (zone, terms) in terms.filter(|(_, terms)| terms.is_said()) {
         let _ = writeln!(text, "\nSigning and registration policy of {zone}:");
         terms.lines().for_each(|line| text += &format!("  {line}\n"));
+    }
+    if !quotas.is_empty() {
+        text += "\nQuota per title:\n";
+    }
+    for ZoneQuotaReport { zone, quota, announced, .. } in quotas {
+        let next = announced.map(|next| format!("; from {} on: {}", date(next.from), next.quota)).unwrap_or_default();
+        let _ = writeln!(text, "  {zone} {quota}{next}");
     }
     text += "\nReplicas (self-reported):\n";
     let header = ["replica", "zones", "height", "round", "peers", "to sign", "version"];

@@ -8,11 +8,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use x509_cert::der::Decode;
-use x509_cert::ext::pkix::SubjectAltName;
-use x509_cert::ext::pkix::name::GeneralName;
 
 use super::TrustAnchor;
 use torrens_client::input;
+use torrens_client::report::pages::host_names;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
@@ -39,7 +38,7 @@ pub fn still_good(
     authority.check(&leaf, public_key, names, now).map_err(of)?;
     let parsed = x509_cert::Certificate::from_der(&leaf).map_err(|error| of(format!("cannot be read: {error}")))?;
     let wanted: BTreeSet<String> = names.iter().map(|name| name.to_string().trim_end_matches('.').to_owned()).collect();
-    if held(&parsed) != Some(wanted) {
+    if host_names(&leaf) != Some(wanted) {
         return Err(of("covers a different set of names".to_owned()));
     }
     let validity = parsed.tbs_certificate().validity();
@@ -51,16 +50,6 @@ pub fn still_good(
     }
     let at = |seconds: u64| Timestamp(seconds.saturating_mul(1000));
     Ok(StillGood { until: at(last), due: at(due) })
-}
-
-/// The names that it is for, if all are host names.
-pub fn held(certificate: &x509_cert::Certificate) -> Option<BTreeSet<String>> {
-    let (_, SubjectAltName(names)) = certificate.tbs_certificate().get_extension::<SubjectAltName>().ok()??;
-    let host = |name: &GeneralName| match name {
-        GeneralName::DnsName(name) => Some(name.as_str().to_owned()),
-        _ => None,
-    };
-    names.iter().map(host).collect()
 }
 
 #[cfg(test)]

@@ -5,13 +5,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use x509_cert::der::Decode;
 
-use super::due::held;
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::output::{Failure, Report, date, table};
 use torrens_client::Client;
 use torrens_client::report::CertificateLine;
+use torrens_client::report::pages::{ListedCertificate, host_names};
 use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
@@ -49,13 +48,12 @@ struct Listed {
 }
 
 impl Listed {
-    async fn read(client: &Client, line: CertificateLine) -> Result<Self, Failure> {
-        let mut names = BTreeSet::new();
-        if line.issued {
-            let der = client.certificate(line.position).await?.body.der;
-            names = x509_cert::Certificate::from_der(&der).ok().as_ref().and_then(held).unwrap_or_default();
+    /// Fetches the certificate if the listing does not have its names.
+    async fn read(client: &Client, ListedCertificate { line, mut names }: ListedCertificate) -> Result<Self, Failure> {
+        if line.issued && names.is_none() {
+            names = host_names(&client.certificate(line.position).await?.body.der);
         }
-        Ok(Self { line, names })
+        Ok(Self { line, names: names.unwrap_or_default() })
     }
 
     /// Whether it is for this name or any beneath. As long as it is being signed, it may be.
@@ -104,8 +102,8 @@ impl Args {
             Err(report) => return Ok(report),
         };
         let mut all = Vec::new();
-        for line in client.certificates(&title).await?.body {
-            all.push(Listed::read(&client, line).await?);
+        for listed in client.certificates_with_names(&title).await? {
+            all.push(Listed::read(&client, listed).await?);
         }
         all.retain(|listed| listed.is_for(&self.name));
         let json = json!({ "certificates": all.iter().map(Listed::json).collect::<Vec<_>>() });
@@ -134,7 +132,7 @@ impl WatchArgs {
                     let known = known.get_or_insert_default();
                     for line in answer.body.into_iter().filter(|line| line.issued) {
                         if known.insert(line.position) && !first_look {
-                            let listed = Listed::read(&client, line).await?;
+                            let listed = Listed::read(&client, ListedCertificate { line, names: None }).await?;
                             if listed.is_for(&name) {
                                 println!("{}", listed.row().join("  "));
                             }

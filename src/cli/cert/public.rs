@@ -58,7 +58,7 @@ impl Args {
 
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
-        let title = owner.client.title(&owner.name).await?;
+        let title = owner.client.title_at(&owner.name, std::slice::from_ref(&owner.name)).await?;
         let Some(title) = title.body else { return Ok(no_such_title(owner.client.cluster(), &owner.name)) };
         let beginning = format!("{} ", owner.name);
         let other = |line: &&String| {

@@ -3,20 +3,24 @@
 
 use std::path::Path;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Failure, Report, find, wrong};
 use crate::cli::cluster::{ClusterArgs, absolute_name};
 use crate::cli::local_time;
+use crate::cli::operation::{position_if_accepted, require_quotas};
+use torrens_client::files::file::LineError;
 use torrens_client::input::InputError;
-use torrens_client::report::OperationResult;
 use torrens_client::report::protection::in_units;
 use torrens_client::report::terms::TermsReport;
-use torrens_client::{Submission, input};
+use torrens_client::{Client, Submission, input};
 use torrens_core::text::decode_lossy;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::policy::Policy;
+use torrens_registry::directory::quota::Quota;
+use torrens_registry::directory::quota::change::{SignedChange, ZoneApproval, ZoneChange};
 use torrens_registry::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
+use torrens_registry::directory::terms::Terms;
 use torrens_registry::directory::terms::change::{ApprovedTerms, TermsApproval, TermsChange};
 use torrens_server::config::policy;
 use torrens_zone::master::parse_seconds;
@@ -31,10 +35,14 @@ Options use the syntax of policy.toml. Every option except `source` can be chang
 omit keep their values. Existing registrations keep their current term. Existing DNSSEC signatures
 stay valid until they expire and are replaced before then.
 
+`title-rrsets` and `title-certificates` need a draft without other options. A higher quota needs no
+notice and takes effect when the approvals are submitted.
+
 This command only prints a draft. Each operator reviews the draft and signs it with
 `torrens operator approve`.
 
-Example:
+Examples:
+  torrens network propose names.example. title-rrsets=200000 > draft
   torrens network propose names.example. 'price = \"on\"' 'heartbeat = \"1m\"' > draft
   torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens > st-marys.approval
   torrens network change st-marys.approval university.approval archive.approval")]
@@ -95,19 +103,22 @@ impl<'a> Options<'a> {
     }
 
     fn apply(&self, base: Policy) -> Result<Policy, Failure> {
-        policy::changed_located(&self.text, base).map_err(|(line, cause)| {
-            match line.and_then(|line| *self.origins.get(line - 1)?) {
-                Some((file, line)) => InputError::new(file, Some(line), cause).into(),
-                None => wrong(cause),
-            }
-        })
+        policy::changed_located(&self.text, base).map_err(|error| self.locate(error))
+    }
+
+    fn locate(&self, (line, cause): LineError) -> Failure {
+        match line.and_then(|line| *self.origins.get(line - 1)?) {
+            Some((file, line)) => InputError::new(file, Some(line), cause).into(),
+            None => wrong(cause),
+        }
     }
 }
 
 impl ProposeArgs {
     pub async fn run(self) -> Result<Report, Failure> {
         let options = Options::read(&self.options)?;
-        let status = self.cluster.client()?.status().await?.cluster;
+        let client = self.cluster.client()?;
+        let status = client.status().await?.cluster;
         let Some(zone) = status.body.zones.into_iter().find(|status| status.zone == self.zone) else {
             return Err(wrong(format!(
                 "{} is not a zone of this cluster: `torrens status` lists the zones",
@@ -115,14 +126,11 @@ impl ProposeArgs {
             )));
         };
         let notice = zone.terms.as_ref().map_or(Policy::default().terms.notice, |terms| terms.now.notice);
-        if let Some(after) = self.after.filter(|after| notice > 0 && *after <= notice) {
-            return Err(wrong(format!(
-                "--after {}: {} has a notice period of {}, which starts after the operators approve. Use a longer duration, or omit --after",
-                in_units(after),
-                self.zone,
-                in_units(notice)
-            )));
+        if policy::changed_quota(&options.text, Quota::MINIMUM, Quota::MINIMUM).is_some() {
+            let terms = zone.terms.as_ref().map_or_else(Terms::default, |terms| terms.now);
+            return self.draft_quota(&client, &options, terms, status.agreed_time).await;
         }
+        let [from, hand_in] = self.schedule(notice, status.agreed_time)?;
         let is_known = |known: fn(&TermsReport) -> bool| zone.terms.as_deref().is_some_and(known);
         let (has_policy, has_delays) = (is_known(|it| it.policy.is_some()), is_known(|it| it.delays.is_some()));
         let (before, number) = zone.terms.map_or((Policy::default(), 0), |terms| (terms.last(), terms.changes));
@@ -140,18 +148,14 @@ impl ProposeArgs {
                 "in protocol version {rules}, {what}. Activate version {version} first with `torrens network upgrade`"
             )));
         }
-        let after = self.after.unwrap_or(notice + TIME_TO_SIGN);
-        let now = status.agreed_time.max(local_time());
-        let [from, hand_in] = [after, after - notice].map(|seconds| Timestamp(now.0 + 1000 * u64::from(seconds)));
         let change = TermsChange { zone: self.zone, number, from, terms, policy, delays };
         let mut rest = change.policy.as_ref().map_or_else(String::new, |_| format!("\nbefore: {before}"));
         rest += &change.delays.map_or_else(String::new, |_| format!("\nbefore: {}", before.delays));
         let text = format!(
-            "{change}\n\n{}\nbefore: {}{rest}\n\nSave this output as `draft`. Each operator reviews and signs it:\n  \
-             torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens\n\
-             Submit the approvals with `torrens network change` by {hand_in}, or the notice period will be too short.\n",
+            "{change}\n\n{}\nbefore: {}{rest}\n\n{}",
             change.in_words(),
-            before.terms
+            before.terms,
+            next_steps(Some(hand_in))
         );
         let json = json!({
             "draft": change.to_string(), "change": change, "policy": change.policy, "before": before.terms,
@@ -159,24 +163,95 @@ impl ProposeArgs {
         });
         Ok(Report::accepted(text, json))
     }
+
+    /// When a change that needs notice takes effect, and the last time at which it can be submitted.
+    fn schedule(&self, notice: u32, consensus_time: Timestamp) -> Result<[Timestamp; 2], Failure> {
+        if let Some(after) = self.after.filter(|after| notice > 0 && *after <= notice) {
+            return Err(wrong(format!(
+                "--after {}: {} has a notice period of {}, which starts after the operators approve. Use a longer duration, or omit --after",
+                in_units(after),
+                self.zone,
+                in_units(notice)
+            )));
+        }
+        let after = self.after.unwrap_or(notice + TIME_TO_SIGN);
+        Ok([after, after - notice].map(|seconds| consensus_time.max(local_time()).later_by(seconds.into())))
+    }
+
+    /// Drafts a change to the zone's quota. `options` has quota options only.
+    async fn draft_quota(
+        &self,
+        client: &Client,
+        options: &Options<'_>,
+        terms: Terms,
+        consensus_time: Timestamp,
+    ) -> Result<Report, Failure> {
+        require_quotas(client).await?;
+        let current = client.zone_quotas().await?.into_iter().find(|quota| quota.zone == self.zone);
+        let current = current.ok_or_else(|| wrong(format!("the replicas report no quota for {}", self.zone)))?;
+        let before = current.announced.map_or(current.quota, |next| next.quota);
+        let changed = policy::changed_quota(&options.text, before, Quota::default_for(terms.open_to));
+        let quota = changed.unwrap_or(Ok(before)).map_err(|error| options.locate(error))?;
+        let (from, deadline) = match self.after {
+            _ if quota.is_lower_than(current.quota) => {
+                let [from, deadline] = self.schedule(terms.notice, consensus_time)?;
+                (from, Some(deadline))
+            }
+            Some(after) => (consensus_time.max(local_time()).later_by(after.into()), None),
+            None => (consensus_time, None),
+        };
+        let change = ZoneChange { zone: self.zone.clone(), number: current.changes, from, quota };
+        let text = format!("{change}\n\n{}\nbefore: {before}\n\n{}", change.describe(), next_steps(deadline));
+        Ok(Report::accepted(text, json!({ "draft": change.to_string(), "change": change, "before": before })))
+    }
+}
+
+fn next_steps(deadline: Option<Timestamp>) -> String {
+    let deadline =
+        deadline.map(|time| format!(" by {time}, or the notice period will be too short")).unwrap_or_default();
+    format!(
+        "Save this output as `draft`. Each operator reviews and signs it:\n  \
+         torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens\n\
+         Submit the approvals with `torrens network change`{deadline}.\n"
+    )
 }
 
 impl ChangeArgs {
     pub async fn run(self) -> Result<Report, Failure> {
-        let approvals = self.approvals.iter().map(|it| find(it, "policy approval", TermsApproval::parse));
-        let approvals: Vec<TermsApproval> = approvals.collect::<Result<_, _>>()?;
-        let approved = ApprovedTerms::new(&approvals).ok_or_else(|| wrong("the approvals are for different drafts"))?;
-        let refused = match self.cluster.client()?.change_terms(&approved).await? {
-            Submission::Refused(refused) => (refused.code, refused.message),
-            Submission::Confirmed(confirmed) => match confirmed.outcome.result {
-                OperationResult::Refused { code, message } => (code, message),
-                OperationResult::Accepted { .. } => {
-                    let text = format!("ordered at position {}\n{}\n", confirmed.position, approved.change.in_words());
-                    let json = json!({ "result": "accepted", "position": confirmed.position, "change": approved.change, "policy": approved.change.policy, "delays": approved.change.delays });
-                    return Ok(Report::accepted(text, json));
-                }
-            },
-        };
-        Ok(Report::refused(&refused.0, &refused.1))
+        let (mut terms, mut quotas) = (Vec::new(), Vec::new());
+        for text in &self.approvals {
+            let parse = |token: &str| {
+                let is_terms = TermsApproval::parse(token).map(|approval| terms.push(approval));
+                is_terms.or_else(|| ZoneApproval::parse(token).map(|approval| quotas.push(approval)))
+            };
+            find(text, "policy approval", parse)?;
+        }
+        let different = || wrong("the approvals are for different drafts");
+        if let Some(first) = quotas.first() {
+            let signed = SignedChange::approved(&quotas).filter(|_| terms.is_empty()).ok_or_else(different)?;
+            let submission = self.cluster.client()?.change_quota(&signed).await?;
+            return Ok(ordered(submission, &first.change().describe(), json!({ "change": first.change() })));
+        }
+        let approved = ApprovedTerms::new(&terms).ok_or_else(different)?;
+        let (submission, change) = (self.cluster.client()?.change_terms(&approved).await?, &approved.change);
+        let json = json!({ "change": change, "policy": change.policy, "delays": change.delays });
+        Ok(ordered(submission, &change.in_words(), json))
+    }
+}
+
+fn ordered(submission: Submission, change: &str, mut json: Value) -> Report {
+    match position_if_accepted(submission) {
+        Ok(position) => {
+            (json["result"], json["position"]) = ("accepted".into(), position.into());
+            Report::accepted(
+                format!(
+                    "ordered at position {position}
+{change}
+"
+                ),
+                json,
+            )
+        }
+        Err(refusal) => refusal,
     }
 }

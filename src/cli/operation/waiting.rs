@@ -11,7 +11,7 @@ use torrens_zone::name::Name;
 impl Accepted {
     /// The report of what may be a decision over the title `name`. If it waits, that comes first, with how it need not.
     pub async fn decision(&self, client: &Client, name: &Name, next: &str) -> Report {
-        let title = client.title(name).await.ok().and_then(|answer| answer.body);
+        let title = client.title_at(name, &[]).await.ok().and_then(|answer| answer.body);
         let Some((protection, waiting)) = title.as_ref().and_then(|title| asked_for(title, self)) else {
             return self.report(next);
         };

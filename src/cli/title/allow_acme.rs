@@ -95,10 +95,10 @@ impl Args {
             let message = "this account key has been replaced: pass the current key or the account URL";
             return Ok(Report::refused("no-such-account", message));
         };
-        let title = owner.client.title(&owner.name).await?;
-        let Some(title) = title.body else { return Ok(no_such_title(owner.client.cluster(), &owner.name)) };
         let place = consent::place(&owner.name)
             .ok_or_else(|| Failure::Usage("the name is too long for a _validation-persist record".into()))?;
+        let title = owner.client.title_at(&owner.name, std::slice::from_ref(&place)).await?;
+        let Some(title) = title.body else { return Ok(no_such_title(owner.client.cluster(), &owner.name)) };
         let beginning = format!("{place} ");
         let is_text = |line: &&String| line.starts_with(&beginning) && line.contains(" IN TXT ");
         let others = title.records.iter().filter(is_text).filter(|line| !names(line, &account)).cloned();

@@ -1,6 +1,7 @@
 //! What `torrens title rekey`, `protect` and `complete` share: a name that gets other owners' keys loses its
 //! certificates, unless they keep them.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::cli::operation::{Done, Owner};
@@ -22,7 +23,14 @@ pub struct Keep {
 impl Keep {
     /// Has the owner do this, and says what the name lost by it.
     pub async fn act(&self, owner: &Owner, action: Action) -> Result<(Done, String), Failure> {
-        let before = owner.client.title(&owner.name).await?.body;
+        // A change of owners removes ACME authorizations at any name, so only then is the whole title needed.
+        let keeps_owners = match &action {
+            Action::Protect { protection } => {
+                owner.protection().await?.is_some_and(|now| now.owners == protection.owners)
+            }
+            _ => false,
+        };
+        let before = if keeps_owners { None } else { owner.client.title(&owner.name).await?.body };
         // By earlier rules they stay anyway, and nobody could read that they are to.
         let keeps = self.keep_certificates && owner.client.status().await?.cluster.body.rules >= WITH_REKEY_REVOKING;
         let action = match action {
@@ -53,8 +61,8 @@ async fn lost(client: &Client, before: &TitleReport, at: Timestamp) -> String {
         return format!("To check the status of the name's certificates:\n  torrens cert list {name}\n");
     };
     let revoked = certificates.body.iter().filter(|line| line.revoked == Some(at)).count();
-    let records = now.body.map(|title| title.records).unwrap_or_default();
-    let is_gone = |line: &&String| line.starts_with(CONSENT_LABEL) && !records.contains(line);
+    let records: BTreeSet<String> = now.body.into_iter().flat_map(|title| title.records).collect();
+    let is_gone = |line: &&String| line.starts_with(CONSENT_LABEL) && !records.contains(*line);
     let accounts = before.records.iter().filter(is_gone).count();
     let mut text = String::new();
     if revoked > 0 {

@@ -70,7 +70,7 @@ impl CancelArgs {
 
 /// What waits, and whether one can say which of it is meant.
 async fn waiting(owner: &Owner) -> Result<(Vec<WaitingReport>, bool), Failure> {
-    let Some(title) = owner.client.title(&owner.name).await?.body else { return Ok(Default::default()) };
+    let Some(title) = owner.client.title_at(&owner.name, &[]).await?.body else { return Ok(Default::default()) };
     let can_name = title.terms.is_some_and(|terms| terms.delays.is_some());
     Ok((title.protection.map(|protection| protection.waiting).unwrap_or_default(), can_name))
 }

@@ -56,7 +56,7 @@ impl Args {
 
 /// That its owner had better name a second key, while that need not wait.
 async fn second_key(owner: &Owner, repeated: &str) -> String {
-    let title = owner.client.title(&owner.name).await.ok().and_then(|answer| answer.body);
+    let title = owner.client.title_at(&owner.name, &[]).await.ok().and_then(|answer| answer.body);
     let Some((delay, from)) = title.and_then(|title| title.wait_of_one_key()) else { return String::new() };
     let later = Period(delay.unwrap_or(MAX_PROTECTION_DELAY));
     format!(

@@ -50,7 +50,7 @@ impl Args {
             Done::Told(report) => report,
             Done::Accepted(accepted) => {
                 let (name, cluster) = (&owner.name, self.owner.cluster.option());
-                let owned = owner.client.title(name).await?.body.is_some_and(|title| title.owner == public);
+                let owned = owner.client.title_at(name, &[]).await?.body.is_some_and(|title| title.owner == public);
                 accepted.report(&if owned {
                     format!("{name} belongs to {public}\n{lost}")
                 } else {

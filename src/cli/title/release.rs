@@ -44,7 +44,7 @@ impl ReleaseArgs {
             Done::Told(report) => report,
             Done::Accepted(accepted) => {
                 let name = &owner.name;
-                let title = owner.client.title(name).await.ok().and_then(|answer| answer.body);
+                let title = owner.client.title_at(name, &[]).await.ok().and_then(|answer| answer.body);
                 accepted.report(&match title.and_then(|title| title.protection) {
                     None => format!("{name} is released and available for registration\n"),
                     Some(_) => format!(

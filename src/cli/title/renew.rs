@@ -31,7 +31,7 @@ impl Args {
 
 /// Until when the owner has the name, if it has an end; nothing if nobody says so.
 pub async fn end_of_term(owner: &Owner) -> String {
-    let title = owner.client.title(&owner.name).await.ok().and_then(|answer| answer.body);
+    let title = owner.client.title_at(&owner.name, &[]).await.ok().and_then(|answer| answer.body);
     let ends = title.and_then(|title| title.expiry).map(|expiry| date(expiry.ends));
     ends.map_or_else(String::new, |ends| {
         format!("{} is registered until {ends}; extend it with `torrens title renew`\n", owner.name)

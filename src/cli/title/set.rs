@@ -1,18 +1,27 @@
 //! `torrens title set`
 
+mod batches;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 
-use crate::cli::operation::{Done, OwnerArgs};
+use crate::cli::operation::{Done, Owner, OwnerArgs};
 use crate::cli::output::{Failure, Report};
 use crate::cli::seams;
+use crate::limits::MAX_RECORD_FILE;
+use torrens_client::input::{self, InputError};
 use torrens_client::report::TitleReport;
+use torrens_client::report::pages::owner_of;
 use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_zone::master::{check_record_file, redaction, text_from_bytes};
 use torrens_zone::name::Name;
-use torrens_zone::rrset::Rtype;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Seconds that a record is cached if its line does not say.
 const DEFAULT_TTL: u32 = 3600;
+/// The command prints the resulting records only if it changed at most this many names.
+const MAX_NAMES_SHOWN: usize = 100;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -20,17 +29,25 @@ Records use zone file syntax, except that `;` does not start a comment. Names wi
 are relative to NAME, and @ is NAME itself. The default TTL is 3600. The given records replace the
 RRset of the same name and type; other RRsets are unchanged.
 
+The file given to --file is a zone file: it may have comments, $ORIGIN, $TTL and $GENERATE. A change
+that exceeds one operation (about 1,500 hosts) is split into several and is then not atomic, although
+each owner name changes at once. If it is interrupted, run the same command again to apply the rest.
+
 Examples:
   torrens title set alice.names.example. --key alice.key --cluster cluster.toml \\
       '@ 300 A 192.0.2.1' '@ 300 AAAA 2001:db8::1' 'www 300 CNAME alice.names.example.'
   torrens title set alice.names.example. --key alice.key --cluster cluster.toml --delete www CNAME
+  torrens title set alice.names.example. --key alice.key --cluster cluster.toml --file hosts.zone
   torrens title set alice.names.example. --key alice.key --cluster cluster.toml --sealed '@ 300 A 192.0.2.9'")]
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
     /// Record to set, such as 'www 300 A 192.0.2.1'
-    #[arg(value_name = "RECORD", required_unless_present = "delete")]
+    #[arg(value_name = "RECORD", required_unless_present_any = ["delete", "file"])]
     records: Vec<String>,
+    /// Read the records to set from this zone file
+    #[arg(long, value_name = "FILE", conflicts_with = "records")]
+    file: Option<PathBuf>,
     /// Delete the RRset with this name and type; repeat for several
     #[arg(long, num_args = 2, value_names = ["NAME", "TYPE"], action = clap::ArgAction::Append)]
     delete: Vec<String>,
@@ -39,30 +56,81 @@ pub struct Args {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
-        let (changes, warnings) = match changes(&self.records, &self.delete, &owner.name) {
-            Ok(changes) => changes,
+        let parsed = match &self.file {
+            Some(path) => changes_in_file(path, &read(path)?, &self.delete, &owner.name),
+            None => changes(&self.records, &self.delete, &owner.name),
+        };
+        let (changes, findings) = match parsed {
+            Ok(parsed) => parsed,
             Err(what) => return Ok(Report::refused("bad-record", &what)),
         };
-        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        let lines = lines(&changes);
-        let set = lines.iter().map(|line| format!("  {line}\n")).collect::<String>();
-        let first = changes.first().cloned();
         let names: BTreeSet<Name> = changes.iter().map(|change| change.name().clone()).collect();
-        Ok(match owner.act(Action::Set { changes }).await? {
-            Done::Told(report) => report,
-            Done::Accepted(accepted) => {
-                let replica = &owner.client.cluster().replicas[accepted.confirmed.by.index()];
-                let look_up = first.map_or_else(String::new, |change| look_up(&change, replica.dns));
-                // What was there before and is not named still stands, and belongs to what people rely on.
-                let title = owner.client.title(&owner.name).await.ok().and_then(|answer| answer.body);
-                let published = title.map_or(set, |title| published(&title, &names));
-                let mut report = accepted.report(&(published + &look_up));
-                report.json["records"] = lines.into();
-                report.json["warnings"] = warnings.iter().map(ToString::to_string).collect();
-                report
-            }
-        })
+        let names: Vec<Name> = names.into_iter().collect();
+        let warnings: Vec<String> =
+            findings.iter().map(ToString::to_string).chain(doubled_title(&names, &owner.name)).collect();
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        let mut report = match batches::fits_one_operation(&changes) {
+            true => set_at_once(&owner, changes, &names).await?,
+            false => batches::set(&owner, changes, &names).await?,
+        };
+        report.json["warnings"] = warnings.into();
+        Ok(report)
     }
+}
+
+async fn set_at_once(owner: &Owner, changes: Vec<RecordChange>, names: &[Name]) -> Result<Report, Failure> {
+    let (lines, first, count) = (lines(&changes), changes.first().cloned(), changes.len());
+    let accepted = match owner.act(Action::Set { changes }).await? {
+        Done::Told(report) => return Ok(report),
+        Done::Accepted(accepted) => accepted,
+    };
+    let replica = &owner.client.cluster().replicas[accepted.confirmed.by.index()];
+    let look_up = first.map_or_else(String::new, |change| look_up(&change, replica.dns));
+    let result = if names.len() > MAX_NAMES_SHOWN {
+        format!(
+            "Set or deleted {count} RRsets at {} names.
+",
+            names.len()
+        )
+    } else {
+        // The other RRsets at these names remain, so show them too.
+        match owner.client.title_at(&owner.name, names).await.ok().and_then(|answer| answer.body) {
+            Some(title) => published_at(&title, names),
+            None => lines
+                .iter()
+                .map(|line| {
+                    format!(
+                        "  {line}
+"
+                    )
+                })
+                .collect(),
+        }
+    };
+    let mut report = accepted.report(&(result + &look_up));
+    report.json["records"] = lines.into();
+    Ok(report)
+}
+
+fn read(path: &Path) -> Result<String, InputError> {
+    let bytes = input::read_up_to(path, MAX_RECORD_FILE)?;
+    text_from_bytes(bytes.to_vec()).map_err(|cause| InputError::new(path, None, cause))
+}
+
+/// A warning if owner names end in the title twice, as they do when a fully qualified name lacks its trailing dot.
+pub(super) fn doubled_title(owners: &[Name], title: &Name) -> Option<String> {
+    let doubled = Name::parse(&title.to_host(), Some(title)).ok()?;
+    let mut affected = owners.iter().filter(|owner| owner.is_within(&doubled));
+    let first = affected.next()?.to_string();
+    let written = first.strip_suffix(&format!(".{title}"))?;
+    let others = match affected.count() {
+        0 => String::new(),
+        count => format!(" (and {count} more like it)"),
+    };
+    Some(format!(
+        "the owner name {written} has no trailing dot, so it expands to {first}: write {written}. if it is fully \
+         qualified{others}"
+    ))
 }
 
 pub(in crate::cli) fn changes(
@@ -71,6 +139,27 @@ pub(in crate::cli) fn changes(
     title: &Name,
 ) -> Result<(Vec<RecordChange>, seams::Findings), String> {
     let (puts, warnings) = seams::check_records(records, title, DEFAULT_TTL).map_err(|errors| errors.to_string())?;
+    Ok((with_deletions(puts, delete, title)?, warnings))
+}
+
+fn changes_in_file(
+    path: &Path,
+    text: &str,
+    delete: &[String],
+    title: &Name,
+) -> Result<(Vec<RecordChange>, seams::Findings), String> {
+    let file = path.display().to_string();
+    let (puts, warnings) = check_record_file(text, &file, title, DEFAULT_TTL).map_err(|mut errors| {
+        // The file could be a key that was passed by mistake.
+        if let Some(message) = redaction(text) {
+            errors.redact(&file, message);
+        }
+        errors.to_string()
+    })?;
+    Ok((with_deletions(puts, delete, title)?, warnings))
+}
+
+fn with_deletions(puts: Vec<(Name, Rrset)>, delete: &[String], title: &Name) -> Result<Vec<RecordChange>, String> {
     let mut changes: Vec<RecordChange> =
         puts.into_iter().map(|(name, rrset)| RecordChange::Put { name, rrset }).collect();
     for pair in delete.chunks_exact(2) {
@@ -79,14 +168,14 @@ pub(in crate::cli) fn changes(
             .ok_or_else(|| format!("{}: unknown record type; expected a type such as A, MX or TYPE65280", pair[1]))?;
         changes.push(RecordChange::Delete { name, rtype });
     }
-    Ok((changes, warnings))
+    Ok(changes)
 }
 
-/// All that there is now at these names.
-fn published(title: &TitleReport, names: &BTreeSet<Name>) -> String {
+/// The records at each of these names.
+pub(super) fn published_at(title: &TitleReport, names: &[Name]) -> String {
     let at = |name: &Name| {
-        let beginning = format!("{name} ");
-        let records = title.records.iter().filter(|line| line.starts_with(&beginning));
+        let owner = name.to_string();
+        let records = title.records.iter().filter(|line| owner_of(line) == owner);
         let lines: String = records.map(|line| format!("  {line}\n")).collect();
         match (lines.is_empty(), title.omitted) {
             (true, 0) if *name == title.name => format!("Published at {name} now: only the owner's KEY record\n"),
@@ -168,6 +257,31 @@ mod tests {
         assert_eq!(line, "alice.names.example. 3600 MX 10 mail.example.org.alice.names.example.");
         assert!(warning.contains("write mail.example.org. if it is fully qualified"), "{warning}");
         assert_eq!(shown("@ MX 10 mail").1, "");
+    }
+
+    #[test]
+    fn an_owner_name_that_repeats_the_title_gets_one_warning() {
+        let title = Name::parse("alice.names.example.", None).unwrap();
+        let warning = |owners: &[&str]| {
+            let owners: Vec<Name> = owners.iter().map(|owner| Name::parse(owner, Some(&title)).unwrap()).collect();
+            doubled_title(&owners, &title)
+        };
+        assert_eq!(warning(&["@", "www", "www.alice.names.example.", "malice.names.example"]), None);
+        let text = warning(&["www.alice.names.example", "mail", "alice.names.example"]).unwrap();
+        assert!(text.contains("write www.alice.names.example. if") && text.ends_with("1 more like it)"), "{text}");
+    }
+
+    #[test]
+    fn a_file_has_comments_and_directives_and_its_errors_have_lines() {
+        let title = Name::parse("alice.names.example.", None).unwrap();
+        let parse = |text: &str| changes_in_file(Path::new("f"), text, &[], &title).map(|(changes, _)| lines(&changes));
+        let parsed = parse("; hosts\n@ A 192.0.2.1\n$TTL 60\n$GENERATE 1-2 h$ A 192.0.2.$\n").unwrap();
+        assert_eq!((parsed.len(), &*parsed[2]), (3, "h2.alice.names.example. 60 A 192.0.2.2"));
+        for second in ["b A 192.0.2", "$INCLUDE other", "b NSEC c A"] {
+            let error = parse(&format!("a A 192.0.2.1\n{second}\n")).unwrap_err();
+            assert!(error.starts_with("f:2: "), "{error}");
+        }
+        assert!(!parse("hunter2 hunter2\n").unwrap_err().contains("hunter2"));
     }
 
     #[test]

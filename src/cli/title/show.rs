@@ -7,53 +7,107 @@ use std::path::Path;
 use serde_json::json;
 
 use super::renew::reminder;
+use super::set::{doubled_title, published_at};
 use crate::cli::cluster::{ClusterArgs, absolute_name, anchors_file};
 use crate::cli::operation::no_such_title;
 use crate::cli::output::{Failure, Report, date};
+use torrens_client::Listing;
 use torrens_client::report::protection::{DelegateReport, Keys, ProtectionReport, WaitingReport, in_units};
+use torrens_client::report::quota::TitleQuotaReport;
 use torrens_client::report::{CertificateLine, TitleReport};
 use torrens_registry::directory::terms::Period;
 use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  torrens title show alice.names.example. --cluster cluster.toml")]
+#[command(after_help = "\
+Examples:
+  torrens title show alice.names.example. --cluster cluster.toml
+  torrens title show alice.names.example. --at @ --at www
+  torrens title show alice.names.example. --summary")]
 pub struct Args {
     /// Domain name; the trailing dot is optional
     #[arg(value_parser = absolute_name)]
     name: Name,
+    /// Show only the records at this owner name, which is relative to NAME, and no certificates; repeat for several
+    #[arg(long, value_name = "OWNER")]
+    at: Vec<String>,
+    /// Show the owner and quota, but no records or certificates
+    #[arg(long, conflicts_with = "at")]
+    summary: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
+        let (name, owners) = (&self.name, self.owners()?);
         let client = self.cluster.client()?;
-        let answer = client.title(&self.name).await?;
-        let Some(title) = &answer.body else { return Ok(no_such_title(client.cluster(), &self.name)) };
-        let (name, certificates) = (&self.name, client.certificates(&self.name).await?.body);
-        let trust = anchors_file(&self.cluster.file()?);
-        let text = format!(
-            "{}\n{}{}\n{}; at height {}, consensus time {}\n",
-            card(title),
-            reminder(title, answer.agreed_time).map_or_else(String::new, |what| format!("{name}: {what}\n\n")),
-            in_words(&certificates),
-            without_this_tool(title, client.cluster().replicas[0].dns, &trust),
-            answer.height,
-            date(answer.agreed_time)
-        );
-        let json = json!({
+        let Listing { title: answer, changed } = client.list_title(name, owners.as_deref()).await?;
+        let Some(title) = &answer.body else { return Ok(no_such_title(client.cluster(), name)) };
+        if changed {
+            tracing::warn!(
+                "{name} changed while it was being read: some records may be newer than the latest operation shown"
+            );
+        }
+        let quota = client.title_quota(name).await?.map(|quota| quota.body);
+        let mut json = json!({
             "height": answer.height,
             "agreed_time": answer.agreed_time,
             "title": title,
-            "certificates": certificates,
+            "quota": quota,
+            "changed_while_reading": changed,
         });
+        let mut text = header(title, quota.as_ref());
+        match &owners {
+            None => text += &published(title),
+            Some(owners) if owners.is_empty() => {}
+            Some(owners) => {
+                text += &format!(
+                    "
+{}",
+                    published_at(title, owners)
+                )
+            }
+        }
+        text += "
+";
+        if let Some(what) = reminder(title, answer.agreed_time) {
+            let _ = writeln!(
+                text,
+                "{name}: {what}
+"
+            );
+        }
+        if owners.is_none() {
+            let certificates = client.certificates(name).await?.body;
+            let _ = writeln!(text, "{}", in_words(&certificates));
+            json["certificates"] = json!(certificates);
+        }
+        text += &without_this_tool(title, client.cluster().replicas[0].dns, &anchors_file(&self.cluster.file()?));
+        let _ = writeln!(text, "; at height {}, consensus time {}", answer.height, date(answer.agreed_time));
         Ok(Report::accepted(text, json))
+    }
+
+    /// The owner names to show, or `None` for all.
+    fn owners(&self) -> Result<Option<Vec<Name>>, Failure> {
+        let parse = |text: &String| match Name::parse(text, Some(&self.name)) {
+            Ok(owner) if owner.is_within(&self.name) => Ok(owner),
+            Ok(owner) => Err(Failure::Usage(format!("--at {text}: {owner} is outside {}", self.name))),
+            Err(error) => Err(Failure::Usage(format!("--at {text}: {error}"))),
+        };
+        let owners = self.at.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        doubled_title(&owners, &self.name).iter().for_each(|warning| tracing::warn!("{warning}"));
+        Ok((self.summary || !owners.is_empty()).then_some(owners))
     }
 }
 
-/// Whose the name is, and what is published there.
+/// A title's ownership and records.
 pub fn card(title: &TitleReport) -> String {
-    let TitleReport { name, since, sequence, head, records, .. } = title;
+    header(title, None) + &published(title)
+}
+
+fn header(title: &TitleReport, quota: Option<&TitleQuotaReport>) -> String {
+    let TitleReport { name, since, sequence, head, .. } = title;
     let mut text = format!("{name}\n  belongs to  {}\n  since       {}\n", owners(title), date(*since));
     if let Some(to) = title.offered_to {
         let _ = writeln!(text, "  offered to  {to} (not accepted yet)");
@@ -76,7 +130,15 @@ pub fn card(title: &TitleReport) -> String {
     for line in title.terms.iter().flat_map(|terms| terms.lines()) {
         let _ = writeln!(text, "  policy      {line}");
     }
+    if let Some(quota) = quota {
+        let _ = writeln!(text, "  quota       {}", quota.describe());
+    }
     let _ = writeln!(text, "  operations  {}, latest {head}", sequence + 1);
+    text
+}
+
+fn published(title: &TitleReport) -> String {
+    let (records, mut text) = (&title.records, String::new());
     if title.expiry.is_some_and(|expiry| expiry.published_until.is_none()) {
         text += "\nPublished: nothing, until the name is renewed\n";
     } else if records.is_empty() && title.omitted == 0 {

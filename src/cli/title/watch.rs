@@ -58,7 +58,7 @@ impl Args {
 
     /// What happened since the last look.
     async fn look(&self, client: &Client, last: &mut Seen) -> Result<Vec<(Timestamp, String)>, NotConfirmed> {
-        let answer = client.title(&self.name).await?;
+        let answer = client.title_at(&self.name, &[]).await?;
         let (title, now) = (answer.body, answer.agreed_time);
         let count = title.as_ref().map_or(0, |title| title.sequence + 1);
         let seen = *last.operations.get_or_insert(count);
