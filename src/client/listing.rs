@@ -163,6 +163,20 @@ impl Client {
         Ok(listing(Some(title), changed))
     }
 
+    /// The records at the title's first owner name that is `from` or follows it in canonical order.
+    #[doc(hidden)]
+    pub async fn first_records_from(&self, name: &Name, from: &Name) -> Result<Vec<String>, NotConfirmed> {
+        let path = format!("/v1/titles/{}/records?from={}&limit=1", escaped(name), escaped(from));
+        let vote = |page: Option<RecordPage>| Some(page.map(|page| page.records).unwrap_or_default());
+        if let Some(agreed) = self.read_if_supported(path, vote).await? {
+            return Ok(agreed.body);
+        }
+        let records = self.title(name).await?.body.map(|title| title.records).unwrap_or_default();
+        let owner = |record: &String| Name::parse(owner_of(record), None).ok();
+        let first = records.iter().filter_map(owner).find(|owner| owner >= from);
+        Ok(records.into_iter().filter(|record| owner(record) == first).collect())
+    }
+
     /// All unexpired and pending certificates of a title, in order of expiry. A certificate that is issued or expires
     /// during a long listing may be missing; every other one is listed once.
     pub async fn certificates(&self, title: &Name) -> Result<Agreed<Vec<CertificateLine>>, NotConfirmed> {

@@ -96,7 +96,7 @@ async fn serve_title(State(mock): State<Mock>, Query(query): Query<Vec<(String, 
 }
 
 async fn serve_records(State(mock): State<Mock>, Query(query): Query<BTreeMap<String, String>>) -> Json<Value> {
-    let page = RecordPage::new(&mock.title, &name(&query["from"]));
+    let page = RecordPage::new(&mock.title, &name(&query["from"]), query.get("limit").map(|it| it.parse().unwrap()));
     let count = mock.pages.fetch_add(1, Ordering::Relaxed) + 1;
     answer(match mock.kind {
         Kind::Truncating => RecordPage { next: None, ..page },
@@ -202,6 +202,17 @@ async fn what_the_previous_release_cannot_list_is_reported_as_omitted() {
     for (owners, is_complete) in [(vec![], true), (vec![host(169)], true), (vec![host(170)], false)] {
         let read = client.title_at(&title.name, &owners).await.unwrap().body.unwrap();
         assert_eq!(read.omitted == 0, is_complete, "{owners:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_name_after_a_gap_is_found_by_either_release() {
+    let title = fleet(100);
+    for kind in [Kind::Current, Kind::Released] {
+        let client = client(&title, [kind; 4]).await;
+        let after = async |from: &str| client.first_records_from(&title.name, &name(from)).await.unwrap();
+        assert_eq!(after("host0007x.fleet.example.").await, records(&title, |owner| *owner == host(8)));
+        assert_eq!(after("z.fleet.example.").await, [""; 0]);
     }
 }
 

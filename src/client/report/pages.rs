@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::num::NonZeroUsize;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,7 @@ pub struct TitleSlice {
 
 impl TitleSlice {
     pub fn new(title: &Title, owners: &BTreeSet<Name>) -> Self {
-        let (records, next) = fill(owners.iter().map(|owner| (owner, title.records.at(owner))));
+        let (records, next) = fill(owners.iter().map(|owner| (owner, title.records.at(owner))), None);
         let rest = next.iter().flat_map(|next| owners.range::<Name, _>(next..));
         let omitted = rest.map(|owner| title.records.at(owner).len() as u64).sum();
         Self { title: TitleReport { records, omitted, ..TitleReport::header(title) }, next }
@@ -55,18 +56,22 @@ pub struct RecordPage {
 }
 
 impl RecordPage {
-    /// The page that starts at the owner name `from`, or at the next one that has records.
-    pub fn new(title: &Title, from: &Name) -> Self {
-        let (records, next) = fill(title.records.names_from(from));
+    /// The page that starts at the owner name `from`, or at the next one that has records. It has at most `limit`
+    /// owner names.
+    pub fn new(title: &Title, from: &Name, limit: Option<NonZeroUsize>) -> Self {
+        let (records, next) = fill(title.records.names_from(from), limit);
         Self { since: title.since, sequence: title.sequence, head: title.head, records, next }
     }
 }
 
 /// Formats whole names until the page is full. Also returns the first name left out.
-fn fill<'a>(names: impl Iterator<Item = (&'a Name, &'a [Entry])>) -> (Vec<String>, Option<Name>) {
+fn fill<'a>(
+    names: impl Iterator<Item = (&'a Name, &'a [Entry])>,
+    limit: Option<NonZeroUsize>,
+) -> (Vec<String>, Option<Name>) {
     let (mut records, mut bytes) = (Vec::new(), 0);
-    for (name, entries) in names.filter(|(_, entries)| !entries.is_empty()) {
-        if bytes >= RECORD_PAGE_BYTES {
+    for (count, (name, entries)) in names.filter(|(_, entries)| !entries.is_empty()).enumerate() {
+        if bytes >= RECORD_PAGE_BYTES || limit.is_some_and(|limit| count == limit.get()) {
             return (records, Some(name.clone()));
         }
         for line in entries.iter().flat_map(|(_, rrset)| lines(name, rrset)) {

@@ -1,12 +1,13 @@
 //! Paged listings and quotas.
 //!
 //! ```text
-//! GET /v1/titles/{name}/records?from=              Answer<RecordPage>
+//! GET /v1/titles/{name}/records?from=              Answer<RecordPage>; also ?limit=
 //! GET /v1/titles/{name}/certificates/page?from=    Answer<CertificatePage>; also ?names=true and ?serial=
 //! GET /v1/titles/{name}/quota                      Answer<TitleQuotaReport>
 //! GET /v1/quotas                                   Answer<[ZoneQuotaReport]>
 //! ```
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use axum::extract::rejection::QueryRejection;
@@ -29,7 +30,7 @@ use torrens_zone::name::Name;
 
 /// What these routes need from a replica.
 pub(crate) trait Listings: Backend {
-    fn records(&self, title: &Name, from: &Name) -> Answer<Option<RecordPage>>;
+    fn records(&self, title: &Name, from: &Name, limit: Option<NonZeroUsize>) -> Answer<Option<RecordPage>>;
 
     /// A page of the title's certificates, with their host names if `with_names` is set.
     fn certificate_page(&self, title: &Name, selection: Selection, with_names: bool) -> Answer<CertificatePage>;
@@ -59,6 +60,7 @@ pub(crate) fn router<L: Listings>(backend: Arc<L>, reads: Arc<Rates>) -> Router 
 #[derive(Deserialize)]
 struct RecordQuery {
     from: Option<Name>,
+    limit: Option<NonZeroUsize>,
 }
 
 async fn records<L: Listings>(
@@ -68,8 +70,9 @@ async fn records<L: Listings>(
 ) -> Result<Response, Problem> {
     shown(&*backend)?;
     let name = parse_name(&name)?;
-    let Query(query) = query.map_err(|_| Problem::bad_request("bad-query", "from must be a domain name"))?;
-    let page = backend.records(&name, query.from.as_ref().unwrap_or(&name));
+    let Query(query) = query
+        .map_err(|_| Problem::bad_request("bad-query", "from must be a domain name, and limit a positive number"))?;
+    let page = backend.records(&name, query.from.as_ref().unwrap_or(&name), query.limit);
     Ok(found(page, "no-such-title", || format!("{name} is not registered")))
 }
 

@@ -1,5 +1,7 @@
 //! Reads pages and quotas from the published snapshot, and explains refusals that concern a quota.
 
+use std::num::NonZeroUsize;
+
 use super::api::Api;
 use crate::http::listings::{Listings, Selection};
 use torrens_client::report::pages::{CertificatePage, RecordPage, host_names};
@@ -15,8 +17,8 @@ use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_zone::name::Name;
 
 impl Listings for Api {
-    fn records(&self, title: &Name, from: &Name) -> Answer<Option<RecordPage>> {
-        self.answer(|snapshot| snapshot.directory.title(title).map(|title| RecordPage::new(title, from)))
+    fn records(&self, title: &Name, from: &Name, limit: Option<NonZeroUsize>) -> Answer<Option<RecordPage>> {
+        self.answer(|snapshot| snapshot.directory.title(title).map(|title| RecordPage::new(title, from, limit)))
     }
 
     fn certificate_page(&self, title: &Name, selection: Selection, with_names: bool) -> Answer<CertificatePage> {
