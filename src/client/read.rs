@@ -169,6 +169,7 @@ impl Client {
                 until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
             }
         }
+        self.linger(questions.tasks);
         match &agreed {
             Some(agreed) => self.seen.raise(agreed.height),
             None if committee.is_kernel(unsupported) => {}
@@ -185,7 +186,7 @@ impl Client {
             let (id, host) = (replica.id, replica.api.clone());
             tasks.spawn(ask(self.transport.clone(), id, host, path.clone(), answered.clone()));
         }
-        Questions { replies, _tasks: tasks }
+        Questions { replies, tasks }
     }
 }
 
@@ -217,7 +218,7 @@ impl<T: DeserializeOwned> Reply<T> {
 /// Replies as they arrive. Dropping it stops the requests.
 struct Questions<T> {
     replies: mpsc::Receiver<(ReplicaId, Reply<T>)>,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 /// Asks one replica until nobody listens.
@@ -230,7 +231,7 @@ async fn ask<T: DeserializeOwned>(
 ) {
     let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
     let mut backoff = Backoff::new();
-    loop {
+    while !answered.is_closed() {
         let answer = transport.get(&host, &path, limits::MAX_ANSWER, within).await;
         if let Some(reply) = answer.and_then(|(status, body)| Reply::parse(status, &body))
             && answered.send((id, reply)).await.is_err()
