@@ -35,7 +35,11 @@ impl Client {
                     let body = reply.filter(|(status, _)| *status == StatusCode::OK).map(|(_, body)| body);
                     let report = body.and_then(|body| serde_json::from_slice::<OutcomeReport>(&body).ok());
                     let serves = report.is_some_and(|report| report.digest == operation && report.visible);
-                    if (serves || is_unreachable) && sender.send((id, serves)).await.is_err() || serves {
+                    if serves || is_unreachable {
+                        // The receiver outlives this task.
+                        let _ = sender.send((id, serves)).await;
+                    }
+                    if serves {
                         return;
                     }
                     backoff.pause().await;
