@@ -24,6 +24,7 @@ use torrens::client::Cluster;
 use torrens::client::cluster::Zone;
 use torrens::crypto::ed25519::SecretKey;
 use torrens::limits::{BENCH_PORT_BASE, BENCH_WARM_UP_S};
+use torrens::zone::name::Name;
 
 use self::attacks::{ATTACKS, Kind};
 
@@ -100,6 +101,7 @@ impl Args {
             "after",
             "memory MiB",
             "disk MiB",
+            "attacker changes",
             "recovery s",
             "",
         ];
@@ -168,10 +170,18 @@ impl Scene {
         Room { memory, disk: disk.unwrap_or(0) as f64 / 1024.0 / 1024.0 }
     }
 
+    /// The published changes of the Byzantine replica's own title. Each one sets the address to its sequence number.
+    async fn byzantine_changes(&self) -> u32 {
+        let name = Name::parse(&format!("host0.byzantine-{}", crate::REPLICAS - 1), Some(&self.zone.name));
+        let (Ok(name), Ok(mut resolver)) = (name, Resolver::new().await) else { return 0 };
+        let addresses = resolver.addresses(self.cluster.replicas[0].dns, &self.zone, &name).await;
+        addresses.ok().and_then(|addresses| addresses.first().copied()).map_or(0, u32::from)
+    }
+
     /// Measures, is attacked, and waits until all is as before.
     async fn suffer(self: &Arc<Self>, kind: &Kind, seconds: u64, bar: &ProgressBar) -> Run {
         let before = self.rates(pass(seconds, bar)).await;
-        let room = self.room();
+        let (room, earlier_changes) = (self.room(), self.byzantine_changes().await);
         let attack = tokio::spawn((kind.attack)(Arc::clone(self)));
         let during = self.rates(pass(seconds, bar)).await;
         let then = self.room();
@@ -179,13 +189,14 @@ impl Scene {
         // Whatever it holds open is closed when it is gone.
         let _ = attack.await;
         let ended = Instant::now();
+        let changes = self.byzantine_changes().await.saturating_sub(earlier_changes);
         let mut after = self.rates(sleep(Duration::from_secs(1))).await;
         while !after.are_like(before) && ended.elapsed() < PATIENCE {
             after = self.rates(sleep(Duration::from_secs(1))).await;
         }
         let over = after.are_like(before).then(|| ended.elapsed().as_secs_f64() - 1.0);
         let grown = Room { memory: then.memory - room.memory, disk: then.disk - room.disk };
-        Run { name: kind.name, before, during, after, grown, over }
+        Run { name: kind.name, before, during, after, grown, changes, over }
     }
 }
 
@@ -203,6 +214,8 @@ struct Run {
     during: Rates,
     after: Rates,
     grown: Room,
+    /// Valid changes that the Byzantine replica got published.
+    changes: u32,
     /// Seconds from its end until all was as before.
     over: Option<f64>,
 }
@@ -212,7 +225,7 @@ impl Run {
         self.during.are_like(self.before) && self.over.is_some()
     }
 
-    fn row(&self) -> [String; 11] {
+    fn row(&self) -> [String; 12] {
         let Rates { updates, answers } = self.before;
         let figures =
             [updates, self.during.updates, self.after.updates, answers, self.during.answers, self.after.answers];
@@ -220,7 +233,7 @@ impl Run {
         let [memory, disk] = [self.grown.memory, self.grown.disk].map(|figure| round(figure, 10.0).to_string());
         let over = self.over.map_or("never".to_owned(), |seconds| round(seconds, 10.0).to_string());
         let verdict = if self.is_borne() { "pass" } else { "FAIL" };
-        [self.name.to_owned(), a, b, c, d, e, f, memory, disk, over, verdict.to_owned()]
+        [self.name.to_owned(), a, b, c, d, e, f, memory, disk, self.changes.to_string(), over, verdict.to_owned()]
     }
 
     fn json(&self) -> Value {
@@ -232,6 +245,7 @@ impl Run {
             "after": rates(self.after),
             "memory_mib": round(self.grown.memory, 10.0),
             "disk_mib": round(self.grown.disk, 10.0),
+            "attacker_changes": self.changes,
             "over_after_s": self.over.map(|seconds| round(seconds, 10.0)),
             "borne": self.is_borne(),
         })

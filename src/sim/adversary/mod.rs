@@ -360,7 +360,9 @@ impl Mind {
         let BlockRef { round, digest, .. } = block.reference();
         // Shown again, it is the same: to equivocate is another strategy.
         if self.instead.get(&round).is_none_or(|instead| instead.core != digest) {
-            let payload = payload(self);
+            // The first block may have been sent before the attack began. Altering it would start a second chain, which
+            // the other replicas never accept.
+            let payload = if self.instead.is_empty() { block.payload().to_vec() } else { payload(self) };
             let mut header = block.header().clone();
             for parent in &mut header.parents {
                 let sent = self.instead.get(&parent.round).filter(|sent| sent.core == parent.digest);

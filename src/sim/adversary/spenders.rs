@@ -59,9 +59,8 @@ pub struct Spender {
     remaining: usize,
     /// The executed operation that `chain` follows.
     base: Option<(u64, Digest)>,
+    /// The operations in its blocks that are not executed yet.
     chain: VecDeque<Link>,
-    /// How many of `chain` are in its blocks.
-    sent: usize,
     /// Blocks since the title last changed.
     stalled: u64,
 }
@@ -69,7 +68,6 @@ pub struct Spender {
 struct Link {
     sequence: u64,
     digest: Digest,
-    bytes: Vec<u8>,
     cost: u64,
 }
 
@@ -84,7 +82,6 @@ impl Spender {
             remaining: usize::MAX,
             base: None,
             chain: VecDeque::new(),
-            sent: 0,
             stalled: 0,
         }
     }
@@ -99,20 +96,22 @@ impl Spender {
         Self { remaining: 32, ..Self::endless(true, rng.chance(1, 3)) }
     }
 
-    /// Drops the executed operations, and sends the others again if they seem to have been deferred.
+    /// Drops the executed operations, and starts a new chain if the others seem to have been deferred or refused.
     fn follow(&mut self, last: Option<(u64, Digest)>) {
         self.stalled += 1;
         if last != self.base {
             let position = self.chain.iter().position(|link| Some((link.sequence, link.digest)) == last);
             let executed = position.map_or(self.chain.len(), |position| position + 1);
             self.chain.drain(..executed);
-            (self.base, self.sent, self.stalled) = (last, self.sent.saturating_sub(executed), 0);
+            (self.base, self.stalled) = (last, 0);
         } else if self.stalled >= REPROPOSE_ROUNDS {
-            (self.sent, self.stalled) = (0, 0);
+            self.chain.clear();
+            self.stalled = 0;
         }
     }
 
-    fn sign_next(&mut self, mind: &mut Mind, now: Timestamp) {
+    /// Appends an operation to the chain, and returns its bytes and cost.
+    fn sign_next(&mut self, mind: &mut Mind, now: Timestamp) -> (Vec<u8>, u64) {
         let last = self.chain.back().map(|link| (link.sequence, link.digest)).or(self.base);
         let (sequence, previous) = last.map_or((0, Digest::ZERO), |(sequence, digest)| (sequence + 1, digest));
         let title = title_of(mind.me, &mind.zone);
@@ -131,27 +130,22 @@ impl Spender {
             bytes = envelope::seal(&bytes, &mind.sealed_to.key(), &mut mind.rng.generator());
         }
         let cost = if self.is_sealed { cost::estimate_sealed(&bytes) } else { cost::estimate(&bytes) };
-        self.chain.push_back(Link { sequence, digest, bytes, cost });
+        self.chain.push_back(Link { sequence, digest, cost });
         self.remaining -= 1;
+        (bytes, cost)
     }
 
     /// The operations for the next block.
     fn take(&mut self, mind: &mut Mind, now: Timestamp) -> Vec<Vec<u8>> {
         self.follow(mind.observed.last);
         let debt = mind.observed.debt.filter(|_| self.is_paced);
-        let mut in_flight: u64 = self.chain.iter().take(self.sent).map(|link| link.cost).sum();
+        let mut in_flight: u64 = self.chain.iter().map(|link| link.cost).sum();
         let mut taken = Vec::new();
-        while taken.len() < self.per_block && debt.is_none_or(|debt| debt + in_flight < BUDGET_LIMIT_US) {
-            if self.sent == self.chain.len() {
-                if self.remaining == 0 || self.sent == WINDOW {
-                    break;
-                }
-                self.sign_next(mind, now);
-            }
-            let link = &self.chain[self.sent];
-            in_flight += link.cost;
-            taken.push(link.bytes.clone());
-            self.sent += 1;
+        let most = self.per_block.min(self.remaining).min(WINDOW - self.chain.len());
+        while taken.len() < most && debt.is_none_or(|debt| debt + in_flight < BUDGET_LIMIT_US) {
+            let (bytes, cost) = self.sign_next(mind, now);
+            in_flight += cost;
+            taken.push(bytes);
         }
         taken
     }
