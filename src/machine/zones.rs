@@ -91,6 +91,8 @@ pub struct ZoneMachine {
     /// What the version will be, once its signatures are known. Not agreed state.
     foreseen: Option<Foreseen>,
     renewals: Renewals,
+    /// Whether no version may start in this commit ([`super::anticipation`]).
+    pub(super) is_held: bool,
 }
 
 /// A version that is being signed.
@@ -165,6 +167,7 @@ impl ZoneMachine {
             version: None,
             foreseen: None,
             renewals: Renewals::new(policy),
+            is_held: false,
         }
     }
 
@@ -364,7 +367,7 @@ impl ZoneMachine {
     pub(super) fn start(&mut self, directory: &Directory, progress: Progress, scheduler: &mut Scheduler) -> Vec<Row> {
         let mut rows = Vec::new();
         let now = progress.agreed_time;
-        if self.version.is_none() && self.next_start() <= now {
+        if self.version.is_none() && !self.is_held && self.next_start() <= now {
             let has_changed = directory.policies().has_changed(&self.apex);
             let most = if has_changed { self.policy.renewals_at_once() } else { MAX_RENEWALS_PER_VERSION };
             let due = self.renewals.due(now, most);
