@@ -112,7 +112,7 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_budget = values![
         BUDGET_ACTIVE_MS BUDGET_ACTIVE_ROUNDS BUDGET_ALONE_PER_ROUND_US BUDGET_DEFERRAL_ROUNDS BUDGET_LIMIT_US
         BUDGET_PER_MS_US BUDGET_PER_ROUND_US BUDGET_SLACK_US CHANGE_OUTCOMES_KEPT MAX_OUTCOMES_PRUNED
-        MIN_CHANGE_OUTCOME_MS PRUNING_INTERVAL_MS
+        ANTICIPATION_ROUNDS MIN_CHANGE_OUTCOME_MS PRUNING_INTERVAL_MS
     ];
     let prices = PRICES.map(|price| ("PRICES", price));
     let of_budget = of_budget.iter().chain(&prices).filter(|_| rules >= WITH_COST_BUDGET);
