@@ -11,7 +11,7 @@
 //! the next. Debt is therefore a proposer's lead over a virtual time, as in start-time fair queueing, and three things
 //! advance that time:
 //!
-//! 1. **Rounds.** Each round repays [`BUDGET_PER_ROUND_US`], about half of what an empty round costs a replica. Rounds
+//! 1. **Rounds.** Each round repays [`BUDGET_PER_ROUND_US`], about a third of what an empty round costs. Rounds
 //!    slow down when the processor is busy, so this share scales with the hardware. If network latency paces the rounds
 //!    instead, the processor is mostly idle, and the proposers split [`BUDGET_PER_MS_US`] of consensus time.
 //! 2. **Other proposers.** Let the *level* be the highest debt that f + 1 proposers have reached. One of them is
@@ -29,7 +29,8 @@
 //! is also cancelled from a correct proposer's debt. Apart from one burst, its work is therefore at most B + H, and
 //! Byzantine proposers cannot raise each other's share. With one of them the period takes at most R + H + B + H, which
 //! is less than twice R + H because B < R. One sequential client, for which R dominates, keeps half its rate, and so do
-//! many concurrent clients, for which H dominates. The bound is only as accurate as the prices.
+//! many concurrent clients, for which H dominates. The bound is only as accurate as the prices, and it covers
+//! processor time. [`crate::anticipation`] keeps a proposer from delaying the zone versions that clients wait for.
 //!
 //! The state machine cannot tell a busy correct proposer from a Byzantine one. Next to a lightly loaded proposer, it
 //! also gets B + H. Its excess moves to the backup proposers that clients submit to, which raises the level.

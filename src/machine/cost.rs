@@ -28,7 +28,7 @@ const RRSIG: u64 = 120;
 const BACKGROUND_RRSIG: u64 = 30;
 const FOREGROUND_RRSIGS: u64 = 16;
 /// Building a certificate or timestamp and combining its shares. The shares are computed at low priority.
-const CA_SIGNATURE: u64 = 2000;
+const CA_SIGNATURE: u64 = 1000;
 /// Validating and decrypting a sealed operation takes 6 ms. The rest is for the rounds that later commits wait.
 pub const SEALED: u64 = 16_000;
 /// Rows that a typical request writes.

@@ -9,6 +9,7 @@
 
 pub mod account_keys;
 mod admitted;
+mod anticipation;
 pub mod authorities;
 pub mod authorizations;
 #[doc(hidden)]

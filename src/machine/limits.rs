@@ -136,10 +136,10 @@ pub const BUDGET_LIMIT_US: u64 = 256_000;
 pub const BUDGET_TARGET_US: u64 = 160_000;
 /// Debt that proposers may have in common before it is cancelled for all.
 pub const BUDGET_SLACK_US: u64 = 16_000;
-/// Debt that each round repays: about half of what an empty round costs a replica.
-pub const BUDGET_PER_ROUND_US: u64 = 400;
+/// Debt that each round repays: about a third of what an empty round costs a replica.
+pub const BUDGET_PER_ROUND_US: u64 = 250;
 /// Debt that a millisecond of consensus time repays if rounds are slow, divided among all proposers.
-pub const BUDGET_PER_MS_US: u64 = 250;
+pub const BUDGET_PER_MS_US: u64 = 200;
 /// Debt that each round repays for the only active proposer. It bounds how much slower the rounds are for a new client.
 pub const BUDGET_ALONE_PER_ROUND_US: u64 = 16_000;
 /// A proposer is active until both have passed since its last operation. They span a sequential client's pauses.
@@ -147,6 +147,8 @@ pub const BUDGET_ACTIVE_ROUNDS: u64 = 32;
 pub const BUDGET_ACTIVE_MS: u64 = 500;
 /// Rounds after a deferral in which the proposer may still have successors of that operation in flight.
 pub const BUDGET_DEFERRAL_ROUNDS: u64 = 64;
+/// Rounds that a zone version may wait for a sequential client's next change, which is ordered about three rounds late.
+pub const ANTICIPATION_ROUNDS: u64 = 6;
 
 // --- Outcomes ---
 

@@ -45,6 +45,7 @@ use std::sync::Arc;
 
 use super::account_keys::AccountKeys;
 use super::admitted::Admitted;
+use super::anticipation::Anticipation;
 use super::authorizations::Authorizations;
 use super::budget::{BUDGET_ROW, Budget};
 use super::carriers::{CARRIERS_ROW, Carriers, legacy};
@@ -129,6 +130,7 @@ pub struct Machine {
     /// A running count of the names that operations changed. Only its differences matter, so it is not stored.
     changed_names: usize,
     pruning: Pruning,
+    anticipation: Anticipation,
     admitted: Admitted,
     /// Which operations were of use in whose blocks lately. For this replica's allowances: no state.
     credited: BTreeSet<(Digest, ReplicaId)>,
@@ -256,6 +258,7 @@ impl Machine {
             budget: Budget::default(),
             changed_names: 0,
             pruning: Pruning::default(),
+            anticipation: Anticipation::default(),
             admitted: Admitted::default(),
             credited: BTreeSet::new(),
         })
@@ -318,6 +321,7 @@ impl Machine {
         machine.carriers = Carriers::load(meta.get(CARRIERS_ROW)).ok_or_else(|| missing("carriers"))?;
         machine.budget = Budget::load(meta.get(BUDGET_ROW)).ok_or_else(|| missing("execution budgets"))?;
         machine.pruning = Pruning::load(&meta).ok_or_else(|| missing("pruned outcomes"))?;
+        machine.anticipation = Anticipation::load(&meta).ok_or_else(|| missing("proposers of zone versions"))?;
         let (versions, differences) = (table(Table::Version), table(Table::Difference));
         for (apex, zone) in &mut machine.zones {
             let published = zones.remove(apex).ok_or_else(|| missing("published zone"))?;
@@ -673,8 +677,13 @@ impl Machine {
 
     fn start_versions(&mut self, executed: &mut Executed) {
         self.begin_policies(executed);
-        for zone in self.zones.values_mut() {
+        for (apex, zone) in &mut self.zones {
+            let is_idle = zone.signing().is_none();
+            zone.is_held = is_idle && self.anticipation.waits(apex, self.progress.round, &self.committee);
             let rows = zone.start(&self.directory, self.progress, &mut self.scheduler);
+            if is_idle && zone.signing().is_some() {
+                self.anticipation.on_version_started(apex);
+            }
             executed.rows.extend(rows);
             executed.rows.extend(zone.ask_in_bulk(&mut self.scheduler));
         }
@@ -685,6 +694,7 @@ impl Machine {
         executed.rows.extend(self.scheduler.take_rows());
         executed.rows.extend(self.carriers.take_row());
         executed.rows.extend(self.budget().map(Budget::row));
+        executed.rows.extend(self.anticipation.take_row());
         executed.rows.push(Row::put(Table::Meta, PROGRESS_ROW, codec::encode(&self.progress)));
     }
 }

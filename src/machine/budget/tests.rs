@@ -5,7 +5,7 @@ use super::*;
 
 /// Price of one operation, and of an empty round.
 const OPERATION: u64 = 400;
-const ROUND: u64 = 2 * BUDGET_PER_ROUND_US;
+const ROUND: u64 = 800;
 const GREEDY: u64 = 1024;
 const ROUNDS: u64 = 20_000;
 

@@ -315,6 +315,9 @@ impl Machine {
         if let Some(growth) = self.growth.get_mut(&applied.zone).filter(|_| places > 0) {
             executed.rows.push(growth.add(carrier, self.progress.agreed_time, places));
         }
+        if self.is_metered() && !applied.dirty.is_empty() {
+            self.anticipation.on_change(&applied.zone, carrier);
+        }
         executed.rows.append(&mut applied.rows);
         applied
     }
