@@ -89,8 +89,8 @@ impl Client {
         self.carry_until(false, bytes, digest, Some(&signed.operation.title), "/v1/operations").await
     }
 
-    /// The same as [`Self::submit`], unreadable for everybody before its place in the order is fixed. What was refused on admission may be
-    /// submitted again: it is sealed anew.
+    /// Like [`Self::submit`], but keeps the operation encrypted until it is ordered. An operation that was refused on
+    /// admission may be submitted again, since each call seals it afresh.
     pub async fn submit_sealed(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
         let envelope = Bytes::from(envelope::seal(&signed.to_bytes(), &self.cluster.sealing, &mut OsRng));
         let digest = envelope::digest_of_bytes(&envelope);
