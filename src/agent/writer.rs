@@ -92,9 +92,12 @@ impl Writer {
             }
             let updates: Vec<&Update> = group.iter().map(|pending| &pending.update).collect();
             let attempt = async {
+                let started = Instant::now();
                 let (snapshot, header) = self.read(zone, title, &updates).await?;
+                let read = started.elapsed();
                 let batch = merger.next_batch(updates.iter().copied(), snapshot);
                 let verdict = self.submit(header, &batch).await?;
+                tracing::debug!(%title, waiting = updates.len(), ?read, commit = ?started.elapsed() - read, "batch");
                 Ok::<_, Refusal>((batch, verdict))
             };
             let (batch, verdict) = match attempt.await {
