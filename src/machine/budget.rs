@@ -16,7 +16,7 @@
 //!    instead, the processor is mostly idle, and the proposers split [`BUDGET_PER_MS_US`] of consensus time.
 //! 2. **Other proposers.** Let the *level* be the highest debt that f + 1 proposers have reached. One of them is
 //!    correct, so real clients asked for that much. Whatever the level exceeds [`BUDGET_SLACK_US`] by is cancelled for
-//!    all proposers. Load that is spread over f + 1 proposers is thus never limited. The slack lets proposers that take
+//!    all proposers. Load that is even across f + 1 proposers is thus never limited. The slack lets proposers that take
 //!    turns advance the level together, and not once each.
 //! 3. **Spare capacity.** A proposer is *alone* if no other has had an operation executed for [`BUDGET_ACTIVE_ROUNDS`]
 //!    and [`BUDGET_ACTIVE_MS`]. Each round then repays [`BUDGET_ALONE_PER_ROUND_US`], far more than a round costs, so a

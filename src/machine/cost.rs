@@ -172,7 +172,8 @@ mod tests {
         let mut rng = ChaCha20Rng::seed_from_u64(1);
         let operation = Owner::new("alice").set("www A 192.0.2.1");
         for _ in 0..2000 {
-            let mut bytes = if rng.next_u32() % 2 == 0 { operation.clone() } else { SignedUpdate::to_bytes(&[0; 12]) };
+            let mut bytes =
+                if rng.next_u32().is_multiple_of(2) { operation.clone() } else { SignedUpdate::to_bytes(&[0; 12]) };
             let position = rng.next_u32() as usize % bytes.len();
             bytes[position] = rng.next_u32() as u8;
             bytes.truncate(1 + rng.next_u32() as usize % (2 * bytes.len()));

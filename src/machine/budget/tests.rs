@@ -60,7 +60,7 @@ impl Model {
 #[test]
 fn honest_clients_keep_half_their_rate_next_to_a_greedy_proposer() {
     let loads: [fn(u64) -> [u64; 3]; 4] =
-        [|round| [u64::from(round % 12 == 0), 0, 0], |_| [2, 2, 1], |_| [5, 0, 0], |_| [40, 20, 20]];
+        [|round| [u64::from(round.is_multiple_of(12)), 0, 0], |_| [2, 2, 1], |_| [5, 0, 0], |_| [40, 20, 20]];
     for load in loads {
         let run = |attack| Model::new(4).run(ROUNDS, |round| [&load(round)[..], &[attack]].concat());
         let (before, during) = (run(0), run(GREEDY));
@@ -71,15 +71,23 @@ fn honest_clients_keep_half_their_rate_next_to_a_greedy_proposer() {
 
 #[test]
 fn spread_load_and_a_lone_proposer_are_never_deferred() {
-    for load in [[3, 2, 2, 1], [200, 200, 150, 0], [0, 0, BUDGET_ALONE_PER_ROUND_US / OPERATION, 0]] {
+    for load in [[3, 3, 2, 1], [200, 200, 150, 0], [0, 0, BUDGET_ALONE_PER_ROUND_US / OPERATION, 0]] {
         let model = Model::new(4).run(2000, |_| load.to_vec());
         assert_eq!(model.executed, load.map(|offered| 2000 * offered));
     }
 }
 
 #[test]
+fn the_busiest_proposer_gets_as_much_as_the_next_plus_its_base_share() {
+    let model = Model::new(4).run(2000, |_| vec![3, 2, 2, 1]);
+    assert!(model.executed[0] >= 2000 * (2 * OPERATION + BUDGET_PER_ROUND_US) / OPERATION, "{:?}", model.executed);
+    assert_eq!(model.executed[1..], [4000, 4000, 2000]);
+}
+
+#[test]
 fn colluding_proposers_do_not_raise_each_others_share() {
-    let model = Model::new(7).run(ROUNDS, |round| vec![u64::from(round % 12 == 0), 0, 0, 0, 0, GREEDY, GREEDY]);
+    let model =
+        Model::new(7).run(ROUNDS, |round| vec![u64::from(round.is_multiple_of(12)), 0, 0, 0, 0, GREEDY, GREEDY]);
     // The first round contains two bursts, and is slow enough to be repaid by time.
     let first_round = 2 * BUDGET_LIMIT_US / 1000 * BUDGET_PER_MS_US / 7;
     let bound = BUDGET_LIMIT_US + first_round + ROUNDS * BUDGET_PER_ROUND_US + (model.executed[0] + 1) * OPERATION;
@@ -98,9 +106,10 @@ fn slow_rounds_give_a_share_of_consensus_time() {
 fn any_schedule_stays_within_the_bound() {
     for seed in 0..20 {
         let (mut rng, mut model) = (ChaCha20Rng::seed_from_u64(seed), Model::new(4));
-        for round in 0..2000 {
-            let mut draw = |one_in: u64, most: u64| u64::from(rng.next_u64() % one_in == 0) * (rng.next_u64() % most);
-            model.round(&[u64::from(round % 16 == 0), draw(3, 4), draw(50, 900), draw(1 + seed, GREEDY)]);
+        for round in 0..2000u64 {
+            let mut draw =
+                |one_in: u64, most: u64| u64::from(rng.next_u64().is_multiple_of(one_in)) * (rng.next_u64() % most);
+            model.round(&[u64::from(round.is_multiple_of(16)), draw(3, 4), draw(50, 900), draw(1 + seed, GREEDY)]);
             let repaid = model.round * BUDGET_PER_ROUND_US + model.micros / 1000 * BUDGET_PER_MS_US / 4;
             let honest = model.executed[..3].iter().sum::<u64>() * OPERATION;
             assert!(model.executed[3] * OPERATION <= BUDGET_LIMIT_US + OPERATION + repaid + honest, "seed {seed}");

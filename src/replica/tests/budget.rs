@@ -114,7 +114,7 @@ fn invalid_ciphertexts_are_paid_for_before_they_are_validated() {
     for round in 0..ROUNDS {
         let sealed = (0..MAX_SEALED_PER_BLOCK as u8).map(|index| vec![round as u8, index]).collect();
         let mut payloads = vec![(LIAR, Payload { sealed, ..Payload::default() })];
-        if round % 12 == 0 {
+        if round.is_multiple_of(12) {
             let operation = if owner.is_new() { owner.act(Action::Register) } else { owner.set("@ A 192.0.2.1") };
             payloads.push((ReplicaId(0), carrying(vec![operation])));
         }
