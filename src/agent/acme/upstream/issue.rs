@@ -74,6 +74,8 @@ impl Upstream {
             order = self.complete_challenges(&mut session, &url, &order, &wanted.names).await?;
         }
         let order = expect(order, "ready")?;
+        verify::check_order(&order.finalize, wanted.profile.as_deref(), local_time())
+            .map_err(|why| Fault::failed(format!("sent an order that {why}")))?;
         let finalize = json!({ "csr": BASE64URL_NOPAD.encode(&wanted.csr) }).to_string();
         let mut order: Order = parse(&session.submit(&order.finalize, &finalize).await?)?;
         if order.status == "processing" {

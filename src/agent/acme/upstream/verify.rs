@@ -1,13 +1,33 @@
-//! Checks that a certificate from a replica is the one that was ordered.
+//! Checks that a replica's order and certificate are the ones that the client asked for.
 
 use std::collections::BTreeSet;
 
 use super::Wanted;
-use crate::limits::{CERTIFICATE_BACKDATE_S, GATEWAY_CLOCK_SKEW_S, MAX_CERTIFICATE_VALIDITY_S};
+use crate::limits::{
+    CERTIFICATE_BACKDATE_S, GATEWAY_CLOCK_SKEW_S, MAX_CERTIFICATE_VALIDITY_S, MAX_OPERATION_VALIDITY_MS,
+};
 use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::request::order_in;
 use torrens_registry::ca::certificate::{subject, verify_signature};
 use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::ca::{Authority, Uses};
+
+/// Checks the order that a finalize URL encodes, before the gateway signs that URL. Otherwise a replica could keep the
+/// signed request, and have a long-lived certificate issued months later. The error completes the phrase "an order that".
+pub fn check_order(finalize: &str, profile: Option<&str>, now: Timestamp) -> Result<(), &'static str> {
+    let order = order_in(finalize).ok_or("has a malformed URL")?;
+    if order.until > now.later_by(MAX_OPERATION_VALIDITY_MS / 1000 + GATEWAY_CLOCK_SKEW_S) {
+        return Err("expires too late, unless this machine's clock is wrong");
+    }
+    let (is_long, uses) = match profile {
+        None | Some("shortlived") => (false, None),
+        Some("longlived") => (true, None),
+        Some("tlsserver") => (false, Some(Uses::Servers)),
+        Some("tlsclient") => (false, Some(Uses::Clients)),
+        Some(_) => return Ok(()),
+    };
+    if (order.days.is_some(), order.uses) == (is_long, uses) { Ok(()) } else { Err("has another profile") }
+}
 
 /// The error completes the phrase "a certificate that".
 pub fn check(leaf: &[u8], wanted: &Wanted, authority: &Authority, ordered: Timestamp) -> Result<(), &'static str> {
@@ -45,6 +65,7 @@ mod tests {
     use super::*;
     use crate::acme::x509::Key;
     use torrens_core::text::pem;
+    use torrens_registry::ca::acme::Order;
     use torrens_zone::name::Name;
 
     #[test]
@@ -72,5 +93,20 @@ mod tests {
             changed[at] ^= 1;
             assert!(check(&changed, &wanted(), &authority, now).is_err(), "byte {at}");
         }
+    }
+
+    #[test]
+    fn an_order_for_a_later_time_or_another_profile_is_not_signed() {
+        let now = Timestamp(1_800_000_000_000);
+        let check = |seconds, days, profile| {
+            let names = vec![torrens_zone::name::Name::parse("alice.names.example.", None).unwrap()];
+            let order = Order { names, until: now.later_by(seconds), number: [0; 16], days, uses: None };
+            check_order(&format!("https://ca.example/acme/order/{}/finalize", order.id()), profile, now).is_ok()
+        };
+        assert!(check(3600, None, None) && check(3600, Some(47), Some("longlived")));
+        assert!(!check(86_400, None, None));
+        assert!(!check(3600, Some(47), None) && !check(3600, None, Some("longlived")));
+        assert!(!check(3600, None, Some("tlsserver")));
+        assert!(check_order("https://ca.example/acme/order/x/finalize", None, now).is_err());
     }
 }

@@ -101,7 +101,8 @@ impl Finalization {
 }
 
 /// The order whose URL to finalize it this is (§7.4).
-fn order_in(url: &str) -> Option<Order> {
+#[doc(hidden)]
+pub fn order_in(url: &str) -> Option<Order> {
     let (_, path) = url.split_once("/acme/order/")?;
     Order::of_id(path.strip_suffix("/finalize")?)
 }
