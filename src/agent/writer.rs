@@ -1,8 +1,8 @@
 //! Applies a group of updates to one title: reads the names that they refer to, submits each [`Batch`] as an operation,
 //! and reports the results.
 //!
-//! An operation names its predecessor, so replicas refuse it if the title changed after the read. The updates are then
-//! evaluated again.
+//! An operation names its predecessor, so replicas refuse it if the title changed after the read, and the updates are then
+//! evaluated again. The exception is a protected title, where another key's change does not invalidate an operation.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

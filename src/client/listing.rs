@@ -72,8 +72,7 @@ impl Client {
     /// The title with all its records, or `None` if the name is not registered.
     ///
     /// A large title is read in pages. If it keeps changing meanwhile, the records at each owner name are still
-    /// complete, and at least as new as the title's `sequence`. Replicas refuse an operation that follows such an
-    /// outdated sequence number. `omitted` is nonzero only if the replicas are too old to serve pages.
+    /// complete, and at least as new as the title's `sequence`. `omitted` is nonzero only if the replicas are too old to serve pages.
     pub async fn title(&self, name: &Name) -> Result<Agreed<Option<TitleReport>>, NotConfirmed> {
         Ok(self.list_title(name, None).await?.title)
     }
