@@ -339,7 +339,7 @@ fn others_are_refused(bed: &Testbed) {
     bed.run_with(&set, &["@ NOTYPE x"]).refused("NOTYPE");
     bed.run_with(&set, &["@ CNAME www.names.example."]).refused("CNAME");
     bed.run_with(&set, &["@ SOA . . 1 1 1 1 1"]).refused("SOA");
-    let many: Vec<String> = (0..900).map(|at| format!("n{at} TXT {}", "x".repeat(80))).collect();
+    let many: Vec<String> = (0..90).map(|at| format!("n TXT {at}{0} {0} {0}", "x".repeat(240))).collect();
     bed.run_with(&set, &many.iter().map(String::as_str).collect::<Vec<_>>()).refused("bytes");
     bed.run("title show carol.names.example.").refused("is not registered");
     let refused = bed.run(&format!("title register {ALICE} --key bob.key --json"));

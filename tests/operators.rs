@@ -254,7 +254,7 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     deploy(&mut network, |plan| plan);
 
     let policy = guide("zone-policy");
-    network.run(CLIENT, &policy.command("torrens network propose")).ok();
+    network.run(CLIENT, &policy.command("torrens network propose names.example. 'price")).ok();
     (0..3).for_each(|host| _ = fs::copy(network.file(CLIENT, "draft"), network.file(host, "draft")).unwrap());
     approve(&network, &policy.command("torrens operator approve"));
     network.run(CLIENT, &policy.command("torrens network change")).ok();

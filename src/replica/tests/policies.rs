@@ -127,7 +127,7 @@ fn what_an_owner_changes_at_a_time_is_shown_at_a_time_while_another_policy_takes
     world.run_until_quiet();
     let (network, mut alice) = (world.fixture().genesis.network(), Owner::new("alice"));
     let host = |label: &str| Name::parse(label, Some(alice.title())).unwrap();
-    let (www, last) = (host("www"), host("host59"));
+    let (www, last) = (host("www"), host("host199"));
     let first = [
         alice.act_in(network, Action::Register),
         alice.act_in(network, set(alice.title(), &["www 300 A 192.0.2.1".into()])),
@@ -140,7 +140,8 @@ fn what_an_owner_changes_at_a_time_is_shown_at_a_time_while_another_policy_takes
     let act = ordered(&world, 0, 5_000, Policy { max_ttl: 120, terms, ..Policy::default() });
     (0..2).for_each(|door| world.submit(1, door, &act));
     world.run_for(4_700);
-    let records = (0..60).map(|at| format!("host{at} 300 A 192.0.2.1")).chain(["www 300 A 192.0.2.7".into()]);
+    // Too large for one version, so that it is still being signed when the policy takes over.
+    let records = (0..200).map(|at| format!("host{at} 300 A 192.0.2.1")).chain(["www 300 A 192.0.2.7".into()]);
     let change = alice.act_in(network, set(alice.title(), &records.collect::<Vec<_>>()));
     (0..2).for_each(|door| world.submit(1, door, &change));
     let ttls = Cell::new(0);

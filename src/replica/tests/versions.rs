@@ -68,23 +68,28 @@ pub fn the_first_signing_of_a_zone_tells_what_is_done_and_left() {
 #[test]
 #[ignore = "long"]
 pub fn the_first_version_of_a_large_zone_grows_over_restarts_and_is_shown_whole() {
-    let mut world = World::of_large_zone(2, &[0, 1, 2, 3]);
-    let zone = &world.fixture().genesis.zones[0];
     let signing = |world: &World, id: u8| {
         let machine = world.replica(id).machine();
         machine.long_signings().next().map(|(_, done, total)| (done, total))
     };
-    let (_, total) = signing(&world, 0).unwrap();
-    assert!(total > BULK_FROM);
-    for _ in 0..2 {
-        let before = signing(&world, 1).unwrap().0;
-        world.run_until(|world| signing(world, 1).is_none_or(|(done, _)| done > before));
-        assert!(signing(&world, 1).is_some_and(|(done, _)| done < total), "no power cut came in between");
-        assert!(!world.rows(1, Table::Signed, &[]).is_empty());
-        assert!((0..4).all(|id| world.replica(id).view().zones.is_empty()));
-        (0..4).for_each(|id| drop(world.remove(id)));
-        (0..4).for_each(|id| world.start(id));
-    }
+    // In some schedules, signing finishes before the second power cut.
+    let interrupted = (0..16).find_map(|seed| {
+        let mut world = World::of_large_zone(seed, &[0, 1, 2, 3]);
+        let (_, total) = signing(&world, 0).unwrap();
+        assert!(total > BULK_FROM);
+        for _ in 0..2 {
+            let before = signing(&world, 1).unwrap().0;
+            world.run_until(|world| signing(world, 1).is_none_or(|(done, _)| done > before));
+            signing(&world, 1).filter(|(done, _)| *done < total)?;
+            assert!(!world.rows(1, Table::Signed, &[]).is_empty());
+            assert!((0..4).all(|id| world.replica(id).view().zones.is_empty()));
+            (0..4).for_each(|id| drop(world.remove(id)));
+            (0..4).for_each(|id| world.start(id));
+        }
+        Some((world, total))
+    });
+    let (mut world, total) = interrupted.expect("no power cut came in between");
+    let zone = &world.fixture().genesis.zones[0];
     world.run_until_quiet();
     world.assert_agreement();
     let view = world.replica(0).view();
