@@ -54,8 +54,14 @@ impl World {
     /// others may have been behind.
     pub(super) fn all_is_executed(&self) -> bool {
         let up_to_date = |replica: &Replica| {
-            let executed = replica.machine().progress().position >= self.submitted;
-            executed && self.has_last_version(replica) && replica.absence().is_none()
+            let (machine, progress) = (replica.machine(), replica.machine().progress());
+            // A zone version that is due may wait a few rounds before its signing starts.
+            let is_due = machine.next_due().is_some_and(|due| due <= progress.agreed_time);
+            let is_held = is_due && machine.scheduler().pending() == 0;
+            progress.position >= self.submitted
+                && !is_held
+                && self.has_last_version(replica)
+                && replica.absence().is_none()
         };
         let behind = (0..self.processes.len())
             .filter(|&at| self.is_correct(at))
