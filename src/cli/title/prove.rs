@@ -81,6 +81,8 @@ impl Args {
         if let Subject::Title(name) | Subject::History(name) = &subject {
             check_name(name, client.cluster()).map_err(|error| Failure::Usage(error.to_string()))?;
             names = selected(&self.at, name)?;
+            let owners: Vec<_> = names.iter().cloned().collect();
+            super::set::doubled_title(&owners, name).iter().for_each(|warning| tracing::warn!("{warning}"));
         }
         let file = Replacement::open(&self.out)?;
         let (text, mut report) = match &subject {

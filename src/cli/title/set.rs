@@ -66,8 +66,13 @@ impl Args {
         };
         let names: BTreeSet<Name> = changes.iter().map(|change| change.name().clone()).collect();
         let names: Vec<Name> = names.into_iter().collect();
-        let warnings: Vec<String> =
-            findings.iter().map(ToString::to_string).chain(doubled_title(&names, &owner.name)).collect();
+        let doubled = doubled_title(&names, &owner.name);
+        // One missing dot in a file can misplace thousands of records.
+        if let (Some(path), Some(why)) = (&self.file, &doubled) {
+            let message = format!("{}: {why}. Also check that $ORIGIN ends with a dot", path.display());
+            return Ok(Report::refused("bad-record", &message));
+        }
+        let warnings: Vec<String> = findings.iter().map(ToString::to_string).chain(doubled).collect();
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let mut report = match batches::fits_one_operation(&changes) {
             true => set_at_once(&owner, changes, &names).await?,

@@ -183,7 +183,9 @@ async fn submit(owner: &Owner, batches: Vec<Vec<RecordChange>>, mut tally: Tally
         match owner.act(Action::Set { changes }).await {
             Ok(Done::Accepted(accepted)) => last = Some(accepted),
             Ok(Done::Told(mut report)) => {
-                report.text += &(tally.stopped() + "\n");
+                if tally.applied > 0 {
+                    report.text += &(tally.stopped() + "\n");
+                }
                 return Ok(tally.add_to(report));
             }
             Err(Failure::Usage(why)) => return Err(Failure::Usage(format!("{why}\n{}", tally.stopped()))),
