@@ -90,7 +90,7 @@ test-long: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
 check: lint
 	cargo test --lib
 
-# Integration tests spend much of their time waiting for servers, so more of them run at once than there are cores.
+# One more thread than cores keeps the processor busy while an integration test waits for a server.
 test test-long: export RUST_TEST_THREADS ?= $(shell echo $$(( $$(nproc) + 1 )))
 
 # Selecting a test gives the dependencies the same features as in `make test`, so that they are compiled only once.

@@ -20,7 +20,7 @@
 //! 2. A replica includes it in a block (`Order::propose`), syncs the block to disk and broadcasts it (`Shell::perform`).
 //! 3. The other replicas add the block to their DAG (`Order::receive`) until a committed leader orders it.
 //! 4. Every replica executes the commit (`Machine::execute`). [`directory::decide::decide`] accepts or refuses the
-//!    operation, and `Directory::apply` changes the state.
+//!    operation, and `Directory::apply` changes the state. An operation beyond its proposer's budget is deferred.
 //! 5. The zone batches changes into a new version (`ZoneMachine::start`), and the scheduler assigns signers
 //!    (`Scheduler::step`). Their signature shares (`Signer::sign`) travel in later blocks.
 //! 6. A replica serves the version as soon as it has received all shares (`ZoneMachine::foresee`). The version becomes
@@ -46,7 +46,7 @@
 //! | `registry` | [`directory`], [`ca`], [`signing`] | Rules for titles (name ownership), certificates and signing |
 //! | `dns` | [`dns`] | Authoritative DNS server |
 //! | `client` | [`client`] | Client library, which trusts no single replica |
-//! | `agent` | [`agent`] | Local RFC 2136 gateway for name owners |
+//! | `agent` | [`agent`] | Local RFC 2136 and ACME gateway for name owners |
 //! | `store` † | [`store`] | Storage in RocksDB or memory, and the Merkle tree over the state |
 //! | `machine` † | [`replica::machine`] and its siblings | Replicated state machine, which executes commits |
 //! | `ceremony` † | [`ceremony`] | Key generation for a new cluster |
@@ -60,7 +60,8 @@
 //!   They turn inputs into effects, which [`node`] or [`sim`] performs.
 //! - A replica's own block is on disk before any peer sees it, so a restart cannot cause equivocation ([`replica`]).
 //! - The sequence of commits depends only on the DAG ([`order`]).
-//! - Every ordered operation has an outcome, and none causes a panic ([`replica::machine`]).
+//! - Every ordered operation is executed, deferred or ignored deterministically, and none causes a panic
+//!   ([`replica::machine`]).
 //! - A signing nonce is used at most once ([`signing`]).
 //! - A certificate is signed only after its encoded form has passed the linter ([`ca`]).
 //! - Transfers of a zone with the same serial contain identical data ([`replica::zones`]).

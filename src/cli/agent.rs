@@ -20,7 +20,7 @@ use torrens_zone::name::Name;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The agent is a DNS server that accepts dynamic updates (RFC 2136) and zone transfers (AXFR), both authenticated with \
-TSIG. It signs each update with your key, submits it to the cluster, and responds once the replicas serve the change. \
+TSIG. It signs each update with your key, submits it to the cluster, and responds once the change is committed. \
 It generates the TSIG secret on first start and never sends it to the replicas. On startup it prints its address and \
 an example command for each client.
 

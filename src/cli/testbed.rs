@@ -50,7 +50,7 @@ Examples:
 
 Replica i listens on 127.0.0.1: DNS on port P + 20·i, DoT and DoQ 1 port higher, DoH 2 higher, the API (HTTP and HTTPS) 4
 higher, and peers 5 higher. Pass DIR/cluster.toml to other commands with --cluster. DIR/trust has the files for clients: a
-copy of cluster.toml, a trust anchor for each zone, unbound.conf for a validating resolver, and ca.pem. That file has the
+trust anchor for each zone, unbound.conf for a validating resolver, and ca.pem. That file has the
 cluster's root certificate and a second root that covers only localhost, 127.0.0.1 and ::1.")]
 pub struct TestbedArgs {
     /// Directory for keys and databases; created if missing

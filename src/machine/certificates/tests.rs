@@ -130,7 +130,7 @@ fn a_renewal_takes_the_place_of_what_it_renews_up_to_a_bound_on_all() {
     assert_eq!(ask(&hosts(most), &[], VALID), full(all - most), "the last of the first set ends next");
 }
 
-/// Whoever sold a title could have its buyer wait for a certificate until his own had ended: up to 47 days.
+/// A seller's revoked certificates must not block the buyer until they expire, which can take 47 days.
 #[test]
 fn who_has_few_certificates_gets_one_each_hour_however_many_were_revoked() {
     const HOUR: u64 = 3_600_000;
