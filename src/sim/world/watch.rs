@@ -54,14 +54,10 @@ impl World {
     /// others may have been behind.
     pub(super) fn all_is_executed(&self) -> bool {
         let up_to_date = |replica: &Replica| {
-            let (machine, progress) = (replica.machine(), replica.machine().progress());
-            // A zone version that is due may wait a few rounds before its signing starts.
-            let is_due = machine.next_due().is_some_and(|due| due <= progress.agreed_time);
-            let is_held = is_due && machine.scheduler().pending() == 0;
-            progress.position >= self.submitted
-                && !is_held
-                && self.has_last_version(replica)
-                && replica.absence().is_none()
+            let executed = replica.machine().progress().position >= self.submitted;
+            // A zone version can wait a few rounds before its signing starts.
+            let is_published = || replica.snapshot().unshown.values().all(|titles| titles.is_empty());
+            executed && is_published() && self.has_last_version(replica) && replica.absence().is_none()
         };
         let behind = (0..self.processes.len())
             .filter(|&at| self.is_correct(at))
