@@ -85,6 +85,8 @@ fn the_policy_sets_a_quota_and_the_registry_and_the_operators_change_it() {
 fn a_large_file_is_set_in_batches_resumes_and_is_listed_in_pages() {
     let bed = start("");
     let set = format!("title set {OWNER} --file hosts");
+    fs::write(bed.file("hosts"), format!("$ORIGIN {}\nwww A 192.0.2.1\n", TITLE.trim_end_matches('.'))).unwrap();
+    bed.run(&set).refused("$ORIGIN ends with a dot");
     fs::write(bed.file("hosts"), "$GENERATE 1000-3499 h$ A 192.0.2.1\n").unwrap();
     // This record conflicts with the last batch.
     bed.run_with(&format!("title set {OWNER}"), &["h3499 CNAME example.org."]).ok();
