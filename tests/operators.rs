@@ -271,7 +271,8 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     };
     let commands = |section| encrypted.section(section).commands().iter().map(|it| fill_in(it)).collect::<Vec<_>>();
     network.follow(0, &commands("Get a certificate"));
-    let (_, listeners) = encrypted.blocks().find(|(language, _)| *language == "toml").unwrap();
+    let section = encrypted.section("Enable the listeners");
+    let (_, listeners) = section.blocks().find(|(language, _)| *language == "toml").unwrap();
     let config = network.file(0, "var/lib/torrens/replica.toml");
     fs::write(&config, fs::read_to_string(&config).unwrap().replacen("[dns]\n", &fill_in(listeners), 1)).unwrap();
     network.follow(0, &commands("Enable the listeners"));
