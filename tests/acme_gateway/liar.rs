@@ -14,9 +14,11 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio_rustls::TlsAcceptor;
-use torrens::client::Cluster;
+use torrens::ca::acme::Order;
 use torrens::client::tls::server_config_for_owners;
+use torrens::client::{Cluster, local_time};
 use torrens::crypto::ed25519::SecretKey;
+use torrens::zone::name::Name;
 
 use super::Fleet;
 use super::client::{Account, curl, leaf, resource};
@@ -25,14 +27,16 @@ use crate::support::owner::NAME;
 /// Answers every order with `chain`, postpones renewals, and pretends to revoke.
 fn lie(path: &str, chain: &str) -> Response<String> {
     let url = |name: &str| format!("https://liar.example/acme/{name}");
-    let order = |status: &str| json!({ "status": status, "authorizations": [], "finalize": url("finalize"), "certificate": url("chain") });
+    let (names, until) = (vec![Name::parse(NAME, None).unwrap()], local_time().later_by(1800));
+    let finalize = format!("order/{}/finalize", Order { names, until, number: [0; 16], days: None, uses: None }.id());
+    let order = |status: &str| json!({ "status": status, "authorizations": [], "finalize": url(&finalize), "certificate": url("chain") });
     let body = match path.trim_start_matches("/acme/") {
         "directory" => json!({
             "newNonce": url("nonce"), "newAccount": url("account"), "newOrder": url("order"),
             "revokeCert": url("revoke"), "renewalInfo": url("renewal"), "meta": { "profiles": { "invented": "" } },
         }),
         "order" => order("ready"),
-        "finalize" => order("valid"),
+        path if path.ends_with("/finalize") => order("valid"),
         _ => json!({ "suggestedWindow": { "start": "2999-01-01T00:00:00Z", "end": "2999-01-02T00:00:00Z" } }),
     };
     let body = if path.ends_with("/chain") { chain.to_owned() } else { body.to_string() };
