@@ -57,4 +57,9 @@ def check(writer, reader, titles_per_hour):
     change_policy(reader, [approve(cli, draft, replica) for replica, cli in enumerate((writer, reader, writer))])
 
     fingerprint = founding.plan(writer, f"{label}.plan")["fingerprint"]
-    expect(reader(f"network show {label}.plan")["fingerprint"], fingerprint, "the plan's fingerprint")
+    if reader.name == "old":
+        # A new plan uses the newest protocol version, which the release must refuse by name.
+        refusal = reader(f"network show {label}.plan", exit_code=2)["message"]
+        assert "version 15" in refusal, refusal
+    else:
+        expect(reader(f"network show {label}.plan")["fingerprint"], fingerprint, "the plan's fingerprint")

@@ -111,6 +111,26 @@ def upgrade(cluster, old, new, writers):
     cluster.stop(2)
     check_stage("restored", (old, new), writers)
 
+    step("activating the newest protocol version")
+    cluster.start(2, new)
+    cluster.await_ready()
+    approvals = [new(f"operator approve --dir replica-{replica}")["approval"] for replica in (0, 1, 3)]
+    eventually(lambda: new("network upgrade", *approvals))
+    expect(cluster.get(0, "/v1/status")["body"]["cluster"]["rules"], 15, "the active protocol version")
+    check_stage("activated", (old, new), writers)
+    check_refusals((old, new))
+
+    step("growing a title beyond the old limit, across a restart")
+    large = f"large.{ZONE}"
+    new(f"title register {large} --key carol.key")
+    (cluster / "hosts.zone").write_text("$GENERATE 1-600 h$ A 192.0.2.1\n")
+    new(f"title set {large} --key carol.key --file hosts.zone")
+    cluster.stop(1)
+    cluster.start(1, new)
+    cluster.await_ready()
+    records.check_dns(new, f"h600.{large}", "A", "192.0.2.1")
+    records.check_write(old, "large")
+
 
 def check_upgrade(cluster, old, new):
     step("founding a cluster with the old binary")
