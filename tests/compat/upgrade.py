@@ -158,9 +158,8 @@ def check_upgrade(cluster, old, new):
         step(f"{writer.cli.name} CLI: {len(writer.confirmed)} confirmed writes kept, {writer.unconfirmed} timeouts")
 
 
-def check_mixed_founding(cluster, planner, old, new):
-    step(f"founding a cluster of 2 old + 2 new members from a plan by the {planner.name} binary")
-    members = [old, new, old, new]
+def check_founding(cluster, planner, members):
+    step(f"founding a cluster from a plan by the {planner.name} binary: {', '.join(cli.name for cli in members)}")
     founding.found(cluster, planner, members)
     for replica, cli in zip(REPLICAS, members):
         cluster.start(replica, cli)
@@ -171,8 +170,9 @@ def check_mixed_founding(cluster, planner, old, new):
 def main(old_binary, new_binary, port_base):
     scenarios = [
         check_upgrade,
-        lambda cluster, old, new: check_mixed_founding(cluster, old, old, new),
-        lambda cluster, old, new: check_mixed_founding(cluster, new, old, new),
+        lambda cluster, old, new: check_founding(cluster, old, [old, new, old, new]),
+        # The old release refuses a new plan's protocol version; see exchange.py.
+        lambda cluster, old, new: check_founding(cluster, new, [new] * 4),
     ]
     for scenario in scenarios:
         with tempfile.TemporaryDirectory() as directory, Cluster(directory, int(port_base)) as cluster:
