@@ -1,6 +1,6 @@
 //! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
-pub use torrens_order::limits::*;
+pub use torrens_link::limits::*;
 pub use torrens_registry::limits::*;
 
 // --- Certificates and ACME ---

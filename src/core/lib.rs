@@ -12,6 +12,7 @@
 pub mod codec;
 pub mod committee;
 pub mod crypto;
+pub mod label;
 pub mod limits;
 pub mod metrics;
 pub mod mutants;

@@ -1,6 +1,5 @@
 //! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
-pub use torrens_order::limits::*;
 pub use torrens_registry::limits::*;
 
 // --- Re-signing with a new key ---

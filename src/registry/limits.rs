@@ -1,5 +1,6 @@
 //! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
+pub use torrens_state::limits::*;
 pub use torrens_zone::limits::*;
 
 // --- Certificates and ACME ---

@@ -1,7 +1,7 @@
 //! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
 
+pub use torrens_driver::limits::*;
 pub use torrens_machine::limits::*;
-pub use torrens_store::limits::*;
 
 // --- Peer links ---
 

@@ -1,0 +1,18 @@
+//! The names under which a service knows its threshold keys.
+
+use std::fmt::{Debug, Display};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Names a threshold key. Its encoding and its order are part of the replicated state.
+pub trait Label: Clone + Ord + Debug + Display + Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// The label of the generated key with this number. No key of a genesis may have it.
+    fn numbered(number: u64) -> Self;
+
+    /// The inverse of [`Self::numbered`].
+    fn number(&self) -> Option<u64>;
+
+    /// Bytes that differ between any two labels, for hashes and the keys of rows.
+    fn to_key(&self) -> Vec<u8>;
+}

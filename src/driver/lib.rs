@@ -1,0 +1,4 @@
+//! The replication driver of any service.
+
+#[doc(hidden)]
+pub mod limits;

@@ -1,0 +1,4 @@
+//! Authenticated links between replicas.
+
+#[doc(hidden)]
+pub mod limits;

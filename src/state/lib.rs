@@ -1,0 +1,4 @@
+//! The service trait, and the replicated state that every service shares.
+
+#[doc(hidden)]
+pub mod limits;

@@ -1,0 +1,4 @@
+//! Threshold signing and key generation through the log.
+
+#[doc(hidden)]
+pub mod limits;

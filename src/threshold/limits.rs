@@ -1,0 +1,3 @@
+//! Limits of this crate, each with its unit and reason, and those of the crates that it depends on.
+
+pub use torrens_core::limits::*;
