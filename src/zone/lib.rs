@@ -17,6 +17,8 @@ pub mod access;
 pub mod differences;
 mod frozen_text;
 #[doc(hidden)]
+pub mod label;
+#[doc(hidden)]
 pub mod limits;
 pub mod master;
 pub mod name;

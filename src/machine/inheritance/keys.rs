@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::KEY_RING_ROW;
 use crate::genesis::Genesis;
-use crate::keygen::{Key, Keys, Public, Purpose, Stage};
+use crate::keygen::{self, Key, Public, Purpose, Stage};
 use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_registry::protocol::progress::DamagedState;
@@ -41,7 +41,7 @@ pub fn zone_keys(
         Some(row) => codec::decode::<(KeyRing, KeySet)>(row, MAX_META_ROW).map_err(|_| unreadable())?.0.labels(),
         None => vec![apex.clone()],
     };
-    let mut keys = Keys::founding(genesis);
+    let mut keys = keygen::founding(genesis);
     keys.load(meta, &mut genesis.scheduler()).ok_or_else(unreadable)?;
     let key = |label: Name| {
         let public = keys.signing_key(&label)?.clone();

@@ -1,0 +1,46 @@
+//! Threshold ECDSA at an epoch change.
+//!
+//! Presignatures depend on the sharing of their key and on the seats, so all are discarded. Unsigned messages wait for new
+//! ones. Batch and binding numbers continue, and a batch's number is part of the name of every coin that it uses. No coin name
+//! repeats, and a late message from the previous epoch refers to nothing.
+
+use std::sync::Arc;
+
+use super::members::Members;
+use super::stored::Part;
+use super::{Ecdsa, Participant};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinPublic;
+use torrens_core::crypto::ecdsa::EcdsaSecret;
+use torrens_core::label::Label;
+
+impl<L: Label> Ecdsa<L> {
+    pub(crate) fn set_coin(&mut self, coin: &CoinPublic) {
+        self.coin = Arc::new(coin.clone());
+    }
+
+    /// Discards all batches, bindings, enrolments and suspensions.
+    pub(crate) fn reset(&mut self) {
+        while let Some(&number) = self.batches.keys().next() {
+            self.discard(number);
+        }
+        self.members = Members::default();
+        self.expected.clear();
+        self.dirty.insert(Part::Header);
+    }
+}
+
+impl<L: Label> Participant<L> {
+    pub(crate) fn share(&self, label: &L) -> Option<&EcdsaSecret> {
+        self.keys.get(label)
+    }
+
+    /// Erases all secrets, and continues as `seat`.
+    pub fn enter_epoch(&mut self, seat: ReplicaId) {
+        let _previous = std::mem::replace(self, Self::new(seat));
+        #[cfg(any(test, debug_assertions))]
+        {
+            (self.cheat, self.uses) = (_previous.cheat, _previous.uses);
+        }
+    }
+}

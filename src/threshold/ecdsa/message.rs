@@ -1,0 +1,29 @@
+//! The messages of threshold ECDSA, and how a block carries them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::task::{Share, ShareEntry, TaskId};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinShare;
+use torrens_core::crypto::dealing::{Complaint, TransportKey};
+use torrens_core::crypto::ecdsa::{Answer, Dealing, Phase};
+
+/// The payload's encoding is frozen, so a message is the opaque share of this task, which is never opened.
+pub const CARRIER: TaskId = TaskId(u64::MAX);
+
+/// The order of the variants is part of the encoding.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Message {
+    Enrol(TransportKey),
+    Deal { batch: u64, phase: Phase, dealing: Dealing },
+    Complain { batch: u64, phase: Phase, dealer: ReplicaId, complaint: Complaint },
+    Toss { binding: u64, shares: Vec<CoinShare> },
+    Answer { binding: u64, answers: Vec<Answer> },
+}
+
+impl Message {
+    pub fn to_entry(&self) -> ShareEntry {
+        ShareEntry { task: CARRIER, attempt: 0, share: Share::Rsa(codec::encode(self)) }
+    }
+}

@@ -1,0 +1,323 @@
+//! One process's secrets, and the messages that it owes. Nothing here is ever stored.
+
+use std::collections::BTreeMap;
+
+use rand_core::CryptoRngCore;
+use zeroize::Zeroizing;
+
+use super::batches::OpenBatch;
+use super::bindings::Binding;
+use super::message::Message;
+use super::{Bug, Ecdsa, planted};
+use crate::limits::{ECDSA_RESEND_ROUNDS, MAX_ECDSA_BATCH};
+use crate::task::ShareEntry;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::{CoinName, CoinSecret};
+use torrens_core::crypto::dealing::{TransportKey, TransportSecret};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ecdsa::{EcdsaSecret, FactorShares, Phase, PresignatureShare};
+use torrens_core::label::Label;
+
+/// How a participant cheats, in tests. Only debug builds can set it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cheat {
+    /// Deals an invalid share to the next member.
+    Share(Phase),
+    /// Claims a product that it cannot prove.
+    Product,
+    /// Complains about a valid share.
+    Complaint,
+    /// Sends its share of another coin.
+    Coin,
+    /// Sends invalid signature shares.
+    Answer,
+    /// Releases coin shares for any binding, which no replica can detect.
+    Fork,
+    /// Deals invalid product shares, and sends invalid signature shares.
+    Everything,
+}
+
+impl Cheat {
+    /// The cheats that are detected.
+    pub const ALL: [Self; 7] = [
+        Self::Share(Phase::Factors),
+        Self::Share(Phase::Products),
+        Self::Product,
+        Self::Complaint,
+        Self::Coin,
+        Self::Answer,
+        Self::Everything,
+    ];
+}
+
+/// An answer that a participant gave: the presignature, the message's hash and the coin.
+pub type Use = (Digest, [u8; 32], [u8; 32]);
+
+/// What a message is about. The order is that of urgency.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Topic {
+    Answer(u64),
+    Toss(u64),
+    Complain(u64),
+    Deal(u64, Phase),
+}
+
+enum Shares {
+    None,
+    Factors(FactorShares),
+    Presignatures(Zeroizing<Vec<PresignatureShare>>),
+    /// A dealing was invalid.
+    Refused,
+}
+
+/// What the process knows of one batch.
+struct Holding {
+    shares: Shares,
+    /// The digest of the binding that it has seen for each position, and whether it has answered.
+    bound: BTreeMap<usize, (Digest, bool)>,
+}
+
+pub struct Participant<L> {
+    me: ReplicaId,
+    pub(super) keys: BTreeMap<L, EcdsaSecret>,
+    transport: Option<(Box<TransportSecret>, TransportKey)>,
+    /// The round of its last enrolment message.
+    enrolled: Option<u64>,
+    /// By the digest of the batch's parameters.
+    holdings: BTreeMap<Digest, Holding>,
+    /// The messages that the state does not show yet, and when each was last sent.
+    sent: BTreeMap<Topic, (ShareEntry, u64)>,
+    #[cfg(any(test, debug_assertions))]
+    pub cheat: Option<Cheat>,
+    /// Every answer, if a test asked to record them.
+    #[cfg(any(test, debug_assertions))]
+    pub uses: Option<Vec<Use>>,
+}
+
+impl<L: Label> Participant<L> {
+    pub fn new(me: ReplicaId) -> Self {
+        Self {
+            me,
+            keys: BTreeMap::new(),
+            transport: None,
+            enrolled: None,
+            holdings: BTreeMap::new(),
+            sent: BTreeMap::new(),
+            #[cfg(any(test, debug_assertions))]
+            cheat: None,
+            #[cfg(any(test, debug_assertions))]
+            uses: None,
+        }
+    }
+
+    /// Adds the share of a key, or erases it. The transport key is erased with it, because it decrypts that key's products in the log.
+    pub fn set_share(&mut self, label: L, share: Option<EcdsaSecret>) {
+        if let Some(share) = share {
+            self.keys.insert(label, share);
+        } else if self.keys.remove(&label).is_some() {
+            (self.transport, self.enrolled) = (None, None);
+            self.holdings.clear();
+        }
+    }
+
+    /// The enrolment for a block of `round`, if one is due. It is never a reason to make a block. The first call draws the
+    /// transport key, from both `fresh`, which is system randomness, and the process's generator.
+    pub fn enrolment(
+        &mut self,
+        state: &Ecdsa<L>,
+        round: u64,
+        fresh: &[u8; 32],
+        rng: &mut impl CryptoRngCore,
+    ) -> Option<ShareEntry> {
+        let me = self.me;
+        let (_, key) = self.transport.get_or_insert_with(|| {
+            let mut entropy = Zeroizing::new([*fresh; 2]);
+            rng.fill_bytes(&mut entropy[0]);
+            let entropy = if planted(Bug::TransportKeyKept) { &[] } else { entropy.as_flattened() };
+            let seed = Zeroizing::new(hash("torrens v1 ecdsa transport seed", &[entropy, &[me.0]]).0);
+            let secret = Box::new(TransportSecret::derive("torrens v1 ecdsa transport key", &seed));
+            let key = secret.key();
+            (secret, key)
+        });
+        let is_due = state.members.may_enrol(me, key, round)
+            && !state.members.suspended().contains(me)
+            && self.enrolled.is_none_or(|sent| round >= sent + ECDSA_RESEND_ROUNDS);
+        is_due.then(|| {
+            self.enrolled = Some(round);
+            Message::Enrol(*key).to_entry()
+        })
+    }
+
+    /// The new messages that the state asks for, and those that seem lost. Deals a bounded number of presignatures in one call.
+    pub fn messages(&mut self, state: &Ecdsa<L>, coin: &CoinSecret, round: u64, fresh: &[u8; 32]) -> Vec<ShareEntry> {
+        let me = self.me;
+        self.sent.retain(|topic, _| is_wanted(state, me, *topic));
+        let own: Vec<_> = state.batches.iter().filter(|(_, it)| self.can_decrypt(it)).collect();
+        let mut kept = BTreeMap::new();
+        for digest in own.iter().map(|(_, batch)| batch.parameters.digest()) {
+            let new = || Holding { shares: Shares::None, bound: BTreeMap::new() };
+            kept.insert(digest, self.holdings.remove(&digest).unwrap_or_else(new));
+        }
+        self.holdings = kept;
+        if state.members.suspended().contains(me) {
+            return Vec::new();
+        }
+        let mut new = Vec::new();
+        for &(&number, batch) in &own {
+            new.extend(self.open(number, batch).map(|complaint| (Topic::Complain(number), complaint)));
+        }
+        for (&id, binding) in &state.bindings {
+            new.extend(self.sign(state, id, binding, coin));
+        }
+        let mut dealt = 0;
+        for &(&number, batch) in &own {
+            if dealt < MAX_ECDSA_BATCH
+                && let Some(dealing) = self.deal(number, batch, fresh)
+            {
+                new.push(dealing);
+                dealt += batch.header.size;
+            }
+        }
+        let lost = self.sent.values_mut().filter(|(_, sent)| round >= *sent + ECDSA_RESEND_ROUNDS);
+        let resend = |(entry, sent): &mut (ShareEntry, u64)| {
+            *sent = round;
+            entry.clone()
+        };
+        let mut entries: Vec<_> = lost.map(resend).collect();
+        for (topic, message) in new {
+            let entry = self.alter(message, state).to_entry();
+            self.sent.insert(topic, (entry.clone(), round));
+            entries.push(entry);
+        }
+        entries
+    }
+
+    fn can_decrypt(&self, batch: &OpenBatch<L>) -> bool {
+        self.transport.as_ref().is_some_and(|(_, key)| batch.header.recipients.get(&self.me) == Some(key))
+    }
+
+    /// Decrypts the shares of each finished phase. Returns a complaint if one is invalid.
+    fn open(&mut self, number: u64, batch: &OpenBatch<L>) -> Option<Message> {
+        let (me, parameters, (transport, _)) = (self.me, &batch.parameters, self.transport.as_ref()?);
+        let shares = &mut self.holdings.get_mut(&parameters.digest())?.shares;
+        let (phase, dealer) = loop {
+            let (phase, opened) = match (&*shares, &batch.factors, &batch.ready) {
+                (Shares::None, Some(factors), _) => {
+                    (Phase::Factors, factors.open(parameters, me, transport).map(Shares::Factors))
+                }
+                (Shares::Factors(factors), _, Some(ready)) => {
+                    (Phase::Products, ready.open(parameters, me, transport, factors).map(Shares::Presignatures))
+                }
+                _ => return None,
+            };
+            match opened {
+                Ok(opened) => *shares = opened,
+                Err(dealer) => break (phase, dealer),
+            }
+        };
+        *shares = Shares::Refused;
+        let complaint = batch.dealing(phase, dealer)?.complain(parameters, me, transport)?;
+        Some(Message::Complain { batch: number, phase, dealer, complaint })
+    }
+
+    fn deal(&self, number: u64, batch: &OpenBatch<L>, fresh: &[u8; 32]) -> Option<(Topic, Message)> {
+        let is_due =
+            |phase: &Phase| batch.wants(*phase, self.me) && !self.sent.contains_key(&Topic::Deal(number, *phase));
+        let phase = [Phase::Factors, Phase::Products].into_iter().find(is_due)?;
+        let (parameters, (transport, _)) = (&batch.parameters, self.transport.as_ref()?);
+        let seed = Zeroizing::new(hash("torrens v1 ecdsa dealing seed", &[&*transport.to_bytes(), fresh]).0);
+        let dealing = match (&batch.factors, &self.holdings.get(&parameters.digest())?.shares) {
+            (None, _) => parameters.deal_factors(self.me, &seed),
+            (Some(factors), Shares::Factors(shares)) => {
+                parameters.deal_products(factors, shares, self.keys.get(&batch.header.label)?, &seed)
+            }
+            _ => return None,
+        };
+        Some((Topic::Deal(number, phase), Message::Deal { batch: number, phase, dealing }))
+    }
+
+    /// The coin share or the answers for a binding, unless the process has seen another binding of one of its presignatures.
+    fn sign(&mut self, state: &Ecdsa<L>, id: u64, binding: &Binding, coin: &CoinSecret) -> Option<(Topic, Message)> {
+        let is_due = |topic: &Topic| is_wanted(state, self.me, *topic) && !self.sent.contains_key(topic);
+        let topic = [Topic::Toss(id), Topic::Answer(id)].into_iter().find(is_due)?;
+        let (record, batch) = (&binding.record, state.batches.get(&binding.record.batch)?);
+        let positions = record.first..record.first + record.items.len();
+        let is_reckless = planted(Bug::StrangerTosses) || self.cheats_by(Cheat::Fork);
+        let mut holding = self.holdings.get_mut(&batch.parameters.digest());
+        (holding.is_some() || is_reckless).then_some(())?;
+        if let Some(Holding { bound, .. }) = holding.as_mut().filter(|_| !planted(Bug::PresignatureTwice)) {
+            bound.range(positions.clone()).all(|(_, seen)| *seen == (binding.digest, false)).then_some(())?;
+            bound.extend(positions.clone().map(|position| (position, (binding.digest, false))));
+        }
+        if topic == Topic::Toss(id) {
+            let shares = coin.shares(&CoinName::of_binding(&binding.digest));
+            return Some((topic, Message::Toss { binding: id, shares }));
+        }
+        let Holding { shares: Shares::Presignatures(shares), bound } = holding? else { return None };
+        binding.is_coin_proven(&state.coin).then_some(())?;
+        bound.extend(positions.clone().map(|position| (position, (binding.digest, true))));
+        let shares = shares.get_mut(positions)?.iter_mut();
+        let answers = binding.instances.iter().zip(shares).map(|(instance, share)| instance.answer(share)).collect();
+        #[cfg(any(test, debug_assertions))]
+        if let (Some(uses), Some(ready), Some(coin)) = (&mut self.uses, &batch.ready, record.coin) {
+            let positions = (record.first..).zip(&record.items);
+            uses.extend(positions.map(|(position, (_, hash))| (ready.fingerprint(position), *hash, coin)));
+        }
+        Some((topic, Message::Answer { binding: id, answers }))
+    }
+
+    #[cfg(not(any(test, debug_assertions)))]
+    fn cheats_by(&self, _: Cheat) -> bool {
+        false
+    }
+
+    #[cfg(any(test, debug_assertions))]
+    fn cheats_by(&self, cheat: Cheat) -> bool {
+        self.cheat == Some(cheat)
+    }
+
+    #[cfg(not(any(test, debug_assertions)))]
+    fn alter(&self, message: Message, _: &Ecdsa<L>) -> Message {
+        message
+    }
+
+    #[cfg(any(test, debug_assertions))]
+    fn alter(&self, mut message: Message, state: &Ecdsa<L>) -> Message {
+        let Some(cheat) = self.cheat else { return message };
+        match (&mut message, cheat) {
+            (Message::Deal { batch, phase: Phase::Products, .. }, Cheat::Complaint) => {
+                let complain = || {
+                    let open = state.batches.get(batch)?;
+                    let (&dealer, dealing) =
+                        open.dealings.get(&Phase::Factors)?.iter().find(|(id, _)| **id != self.me)?;
+                    let complaint = dealing.complain(&open.parameters, self.me, &self.transport.as_ref()?.0)?;
+                    Some(Message::Complain { batch: *batch, phase: Phase::Factors, dealer, complaint })
+                };
+                return complain().unwrap_or(message);
+            }
+            (Message::Deal { phase: Phase::Products, dealing, .. }, Cheat::Product) => dealing.corrupt_proof(),
+            (Message::Deal { phase: Phase::Products, dealing, .. }, Cheat::Everything) => dealing.corrupt(0),
+            (Message::Deal { batch, phase, dealing }, Cheat::Share(cheated)) if *phase == cheated => {
+                dealing.corrupt((self.me.index() + 1) % state.batches[batch].header.recipients.len());
+            }
+            (Message::Toss { shares, .. }, Cheat::Coin) => {
+                let other = CoinSecret::from_bytes(&[&[self.me.0][..], &[1; 32]].concat());
+                *shares = other.map(|other| other.shares(&CoinName::of_binding(&Digest::ZERO))).unwrap_or_default();
+            }
+            (Message::Answer { answers, .. }, Cheat::Answer | Cheat::Everything) => {
+                answers.iter_mut().for_each(|answer| answer.corrupt());
+            }
+            _ => {}
+        }
+        message
+    }
+}
+
+fn is_wanted<L: Label>(state: &Ecdsa<L>, me: ReplicaId, topic: Topic) -> bool {
+    match topic {
+        Topic::Answer(id) => state.bindings.get(&id).is_some_and(|binding| binding.wants_answers(me)),
+        Topic::Toss(id) => state.bindings.get(&id).is_some_and(|binding| binding.wants_coin_shares(me)),
+        Topic::Complain(number) => state.batches.contains_key(&number),
+        Topic::Deal(number, phase) => state.batches.get(&number).is_some_and(|batch| batch.wants(phase, me)),
+    }
+}

@@ -1,0 +1,102 @@
+//! The rows of threshold ECDSA, in [`Table::Meta`]. They contain no secret that the log does not.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::Ecdsa;
+use super::batches::{BatchHeader, OpenBatch};
+use super::bindings::{Binding, Record};
+use super::tasks::Item;
+use crate::task::TaskId;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ecdsa::{Dealing, Phase};
+use torrens_core::label::Label;
+use torrens_core::rows::{Row, Table};
+
+/// Precedes an encoded [`Part`].
+const PREFIX: &[u8] = b"ecdsa/";
+
+/// Names a row. Each part sorts after those that it depends on.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Part {
+    Header,
+    Task(TaskId),
+    Signature(Item),
+    Batch(u64),
+    Dealing(u64, Phase, ReplicaId),
+    Binding(u64),
+}
+
+impl<L: Label> Ecdsa<L> {
+    /// Appends the rows that changed since the last call.
+    pub(crate) fn take_rows(&mut self, rows: &mut Vec<Row>) {
+        self.dirty.append(&mut self.tasks.dirty);
+        for part in std::mem::take(&mut self.dirty) {
+            rows.push(Row {
+                table: Table::Meta,
+                key: [PREFIX, &codec::encode(&part)].concat(),
+                value: self.value(part),
+            });
+        }
+    }
+
+    fn value(&self, part: Part) -> Option<Vec<u8>> {
+        Some(match part {
+            Part::Header => codec::encode(&(self.next, &self.members)),
+            Part::Task(id) => codec::encode(self.tasks.task(id)?),
+            Part::Signature(item) => self.tasks.signature(item)?.clone(),
+            Part::Batch(number) => codec::encode(&self.batches.get(&number)?.header),
+            Part::Dealing(number, phase, dealer) => {
+                codec::encode(self.batches.get(&number)?.dealing(phase, dealer)?.dealing())
+            }
+            Part::Binding(id) => codec::encode(&self.bindings.get(&id)?.record),
+        })
+    }
+
+    /// Reads the state from all of [`Table::Meta`], after the keys were set. Returns `None` if a row is damaged.
+    pub(super) fn load(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
+        let rows = meta.range(PREFIX.to_vec()..).map_while(|(key, value)| Some((key.strip_prefix(PREFIX)?, value)));
+        for (key, value) in rows {
+            self.load_part(decode(key)?, value)?;
+        }
+        self.tasks.dirty.clear();
+        // Messages that were asked for before the restart may still arrive.
+        self.expect(if self.batches.is_empty() { 0 } else { crate::limits::MAX_ECDSA_EXPECTED_BYTES });
+        Some(())
+    }
+
+    fn load_part(&mut self, part: Part, value: &[u8]) -> Option<()> {
+        match part {
+            Part::Header => (self.next, self.members) = decode(value)?,
+            Part::Task(id) => self.tasks.load_task(id, decode(value)?)?,
+            Part::Signature(item) => self.tasks.load_signature(item, value)?,
+            Part::Batch(number) => {
+                let header = decode(value).filter(|it: &BatchHeader<L>| it.size <= crate::limits::MAX_ECDSA_BATCH)?;
+                let key = self.keys.get(&header.label)?;
+                self.batches.insert(number, OpenBatch::new(header, key)?);
+            }
+            Part::Dealing(number, phase, dealer) => {
+                let batch = self.batches.get_mut(&number)?;
+                (batch.factors.is_some() == (phase == Phase::Products)).then_some(())?;
+                batch.add(phase, dealer, decode::<Dealing>(value)?.decode(&batch.parameters, phase, dealer)?);
+            }
+            Part::Binding(id) => {
+                let record: Record = decode(value)?;
+                let batch = self.batches.get(&record.batch)?;
+                (record.first.checked_add(record.items.len())? <= batch.header.size).then_some(())?;
+                if !batch.is_partial(&self.members) {
+                    record.items.iter().for_each(|(item, _)| self.tasks.set_bound(*item, true));
+                }
+                self.bindings.insert(id, Binding::new(record, batch.ready.as_ref()?));
+            }
+        }
+        Some(())
+    }
+}
+
+fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    codec::decode(bytes, usize::MAX).ok()
+}

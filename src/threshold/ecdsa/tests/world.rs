@@ -1,0 +1,307 @@
+//! A log with adversarial delays and losses, one replicated state, and the checkers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rand_chacha::ChaCha20Rng;
+use rand_core::{RngCore, SeedableRng};
+
+use crate::ecdsa::{Cheat, Participant};
+use crate::keys::KeyNumber;
+use crate::scheduler::{Event, Scheduler};
+use crate::stored::META_KEY;
+use crate::task::{KeyId, ShareEntry, TaskId};
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::coin::{self, CoinPublic, CoinSecret};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ecdsa::{EcdsaPublic, EcdsaSecret, testing};
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Violation {
+    /// Correct processes opened one presignature for two messages or two coins.
+    PresignatureReused,
+    InvalidSignature,
+    CorrectMemberBlamed,
+    CheatUnnoticed,
+    Stuck,
+}
+
+type Entries = Vec<(ReplicaId, ShareEntry)>;
+type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+
+struct Keys {
+    public: Arc<EcdsaPublic>,
+    shares: Vec<EcdsaSecret>,
+    coin: CoinPublic,
+    coin_shares: Vec<CoinSecret>,
+}
+
+pub struct World {
+    pub label: KeyNumber,
+    pub scheduler: Scheduler<KeyNumber>,
+    pub processes: Vec<(ReplicaId, Participant<KeyNumber>)>,
+    /// The meta table.
+    pub rows: Rows,
+    pub messages: BTreeMap<TaskId, Vec<Vec<u8>>>,
+    pub signed: Vec<TaskId>,
+    pub blamed: ReplicaSet,
+    /// The message hash and coin of each presignature that a correct process has opened.
+    pub uses: BTreeMap<Digest, ([u8; 32], [u8; 32])>,
+    pub rounds_per_commit: u64,
+    /// Whether the state is not the one that the other members answer for, so that it may blame them.
+    pub is_diverged: bool,
+    /// Whether enrolments are delayed for ever.
+    pub delays_enrolments: bool,
+    keys: Arc<Keys>,
+    byzantine: BTreeMap<ReplicaId, Option<Cheat>>,
+    in_flight: Entries,
+    round: u64,
+    rng: ChaCha20Rng,
+}
+
+impl World {
+    pub fn new(n: usize, seed: u64) -> Self {
+        let (committee, mut rng) = (Committee::new(n).unwrap(), ChaCha20Rng::seed_from_u64(seed));
+        let ((public, shares), (coin, coin_shares)) =
+            (testing::deal(&committee, &mut rng), coin::deal(&committee, &mut rng));
+        let mut world =
+            Self::with(Arc::new(Keys { public: Arc::new(public), shares, coin, coin_shares }), Rows::new(), rng);
+        committee.ids().for_each(|id| world.add_process(id));
+        world
+    }
+
+    fn with(keys: Arc<Keys>, rows: Rows, rng: ChaCha20Rng) -> Self {
+        let label = KeyNumber(u64::MAX);
+        Self {
+            scheduler: load(&keys, &label, &rows),
+            label,
+            processes: Vec::new(),
+            rows,
+            messages: BTreeMap::new(),
+            signed: Vec::new(),
+            blamed: ReplicaSet::EMPTY,
+            uses: BTreeMap::new(),
+            rounds_per_commit: 5,
+            is_diverged: false,
+            delays_enrolments: false,
+            keys,
+            byzantine: BTreeMap::new(),
+            in_flight: Vec::new(),
+            round: 0,
+            rng,
+        }
+    }
+
+    pub fn draw(&mut self, below: usize) -> usize {
+        self.rng.next_u32() as usize % below
+    }
+
+    fn fresh(&mut self) -> [u8; 32] {
+        let mut bytes = [0; 32];
+        self.rng.fill_bytes(&mut bytes);
+        bytes
+    }
+
+    fn start(&self, id: ReplicaId) -> (ReplicaId, Participant<KeyNumber>) {
+        let mut process = Participant::new(id);
+        let share = EcdsaSecret::from_bytes(id, &self.keys.shares[id.index()].to_bytes(), &self.keys.public);
+        process.set_share(self.label.clone(), share);
+        (process.cheat, process.uses) = (self.byzantine.get(&id).copied().flatten(), Some(Vec::new()));
+        (id, process)
+    }
+
+    pub fn add_process(&mut self, id: ReplicaId) {
+        self.processes.push(self.start(id));
+    }
+
+    pub fn restart(&mut self, process: usize) {
+        self.processes[process] = self.start(self.processes[process].0);
+    }
+
+    /// Makes a member Byzantine. The log orders its messages first.
+    pub fn corrupt(&mut self, id: ReplicaId, cheat: Option<Cheat>) {
+        self.byzantine.insert(id, cheat);
+        self.restart(id.index());
+    }
+
+    pub fn restore(&mut self, rows: Rows) {
+        self.scheduler = load(&self.keys, &self.label, &rows);
+        self.rows = rows;
+    }
+
+    /// Moves a process to its own copy of the state. The Byzantine members take part in both.
+    pub fn split_off(&mut self, process: usize) -> Self {
+        let mut other = Self::with(Arc::clone(&self.keys), self.rows.clone(), ChaCha20Rng::from_seed(self.fresh()));
+        (other.round, other.byzantine) = (self.round, self.byzantine.clone());
+        other.processes.push(self.processes.remove(process));
+        self.byzantine.keys().for_each(|id| other.add_process(*id));
+        other
+    }
+
+    /// Starts an epoch of `n` members with new keys. The existing processes take the first seats, in reverse order.
+    pub fn change_seats(&mut self, n: usize) {
+        self.keys = Self::new(n, self.rng.next_u64()).keys;
+        self.scheduler.set_ecdsa_key(self.label.clone(), Arc::clone(&self.keys.public));
+        self.scheduler.change_seats(&self.keys.coin, []);
+        self.store();
+        self.round += 1 << 40;
+        self.byzantine.clear();
+        self.blamed = ReplicaSet::EMPTY;
+        self.in_flight.retain(|(author, _)| author.index() < n);
+        let mut staying = std::mem::take(&mut self.processes);
+        for id in (0..n as u8).map(ReplicaId) {
+            let mut process = staying.pop().unwrap_or_else(|| self.start(id)).1;
+            process.enter_epoch(id);
+            process.cheat = None;
+            let share = EcdsaSecret::from_bytes(id, &self.keys.shares[id.index()].to_bytes(), &self.keys.public);
+            process.set_share(self.label.clone(), share);
+            self.processes.push((id, process));
+        }
+    }
+
+    /// Opens tasks for random messages.
+    pub fn open(&mut self, count: usize) -> Vec<TaskId> {
+        let open = |_| {
+            let message = self.fresh().to_vec();
+            let task = self.scheduler.open(KeyId::Zone(self.label.clone()), message.clone()).unwrap();
+            self.messages.insert(task, vec![message]);
+            task
+        };
+        (0..count).map(open).collect()
+    }
+
+    /// What all processes say now.
+    pub fn speak(&mut self) -> Entries {
+        let mut entries = Vec::new();
+        for process in 0..self.processes.len() {
+            let (fresh, state) = (self.fresh(), self.scheduler.ecdsa().unwrap());
+            let (id, process) = &mut self.processes[process];
+            let said = process.messages(state, &self.keys.coin_shares[id.index()], self.round, &fresh);
+            entries.extend(
+                process
+                    .enrolment(state, self.round, &fresh, &mut self.rng)
+                    .filter(|_| !self.delays_enrolments)
+                    .into_iter()
+                    .chain(said)
+                    .map(|entry| (*id, entry)),
+            );
+        }
+        entries.sort_by_key(|(author, _)| !self.byzantine.contains_key(author));
+        entries
+    }
+
+    /// Orders and executes these messages, and checks the result.
+    pub fn commit(&mut self, entries: Entries) -> Result<(), Violation> {
+        for (_, process) in self.processes.iter_mut().filter(|(id, _)| !self.byzantine.contains_key(id)) {
+            for (presignature, hash, coin) in process.uses.iter_mut().flat_map(std::mem::take) {
+                if *self.uses.entry(presignature).or_insert((hash, coin)) != (hash, coin) {
+                    return Err(Violation::PresignatureReused);
+                }
+            }
+        }
+        self.round += self.rounds_per_commit;
+        for (author, entry) in entries {
+            for event in self.scheduler.on_shares(author, self.round, vec![entry]) {
+                let Event::Signed { task, signature } = event else {
+                    unreachable!("only FROST and RSA have such faults")
+                };
+                let (messages, signatures) = (self.messages.remove(&task).unwrap(), signature.as_chunks().0);
+                let is_valid = |(message, signature): (&Vec<u8>, _)| self.keys.public.verify(message, signature);
+                if messages.len() != signatures.len() || !messages.iter().zip(signatures).all(is_valid) {
+                    return Err(Violation::InvalidSignature);
+                }
+                self.signed.push(task);
+            }
+        }
+        self.scheduler.take_ecdsa_faults().into_iter().for_each(|(culprit, _)| _ = self.blamed.insert(culprit));
+        if !self.is_diverged && !self.blamed.iter().all(|id| self.byzantine.contains_key(&id)) {
+            return Err(Violation::CorrectMemberBlamed);
+        }
+        let coin = self.fresh();
+        self.scheduler.step(self.round, &coin, ReplicaSet::EMPTY);
+        self.store();
+        Ok(())
+    }
+
+    pub fn store(&mut self) {
+        for row in self.scheduler.take_rows() {
+            match row.value {
+                Some(value) => self.rows.insert(row.key, value),
+                None => self.rows.remove(&row.key),
+            };
+        }
+    }
+
+    /// One commit in which correct members' messages may be late or lost. Sometimes the state is read back from its rows.
+    pub fn step(&mut self) -> Result<(), Violation> {
+        let mut due = Vec::new();
+        for (author, entry) in [self.speak(), std::mem::take(&mut self.in_flight)].concat() {
+            match if self.byzantine.contains_key(&author) { 15 } else { self.draw(16) } {
+                0 => {}
+                1..6 => self.in_flight.push((author, entry)),
+                _ => due.push((author, entry)),
+            }
+        }
+        self.commit(due)?;
+        if self.draw(3) == 0 {
+            let status = self.scheduler.ecdsa_status();
+            self.restore(self.rows.clone());
+            assert_eq!(self.scheduler.ecdsa_status(), status);
+        }
+        Ok(())
+    }
+
+    /// Runs until every message is signed.
+    pub fn run(&mut self) -> Result<(), Violation> {
+        for _ in 0..300 {
+            self.step()?;
+            if self.messages.is_empty() {
+                return Ok(());
+            }
+        }
+        Err(Violation::Stuck)
+    }
+
+    /// The same without delays. Returns the number of commits.
+    pub fn run_promptly(&mut self) -> Result<usize, Violation> {
+        for commits in 1..50 {
+            let entries = self.speak();
+            self.commit(entries)?;
+            if self.messages.is_empty() {
+                return Ok(commits);
+            }
+        }
+        Err(Violation::Stuck)
+    }
+
+    /// Runs until every message is signed and no process has anything more to say.
+    pub fn settle(&mut self) -> Result<(), Violation> {
+        self.run()?;
+        for _ in 0..10 {
+            if self.is_idle()? {
+                return Ok(());
+            }
+        }
+        Err(Violation::Stuck)
+    }
+
+    /// Whether nobody says anything for longer than the delay of a resend.
+    pub fn is_idle(&mut self) -> Result<bool, Violation> {
+        let mut is_idle = true;
+        for _ in 0..8 {
+            let entries = [self.speak(), std::mem::take(&mut self.in_flight)].concat();
+            is_idle &= entries.is_empty();
+            self.commit(entries)?;
+        }
+        Ok(is_idle)
+    }
+}
+
+fn load(keys: &Keys, label: &KeyNumber, rows: &Rows) -> Scheduler<KeyNumber> {
+    let mut scheduler = Scheduler::new(keys.coin.committee().clone(), BTreeMap::new(), None);
+    scheduler.enable_ecdsa(Digest::ZERO, keys.coin.clone());
+    scheduler.set_ecdsa_key(label.clone(), Arc::clone(&keys.public));
+    scheduler.load(rows.get(META_KEY).map(Vec::as_slice), &Default::default(), &Default::default()).unwrap();
+    scheduler.load_ecdsa(rows).unwrap();
+    scheduler
+}

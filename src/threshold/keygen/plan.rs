@@ -1,0 +1,133 @@
+//! What a sharing is for, whom it goes to, and where its secret comes from.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use torrens_core::committee::Committee;
+use torrens_core::crypto::bls::dealing::PublicKeys;
+use torrens_core::crypto::bls::{HeadPublic, SealingPublic};
+use torrens_core::crypto::coin::CoinPublic;
+use torrens_core::crypto::dealing::bivariate::{Bivariate, Scheme};
+use torrens_core::crypto::dealing::{DealtKey, Edwards, Ristretto};
+use torrens_core::crypto::ecdsa::{EcdsaPublic, P256};
+use torrens_core::crypto::frost::FrostPublic;
+use torrens_core::crypto::lsss::Sharing;
+use torrens_core::label::Label;
+
+/// Identifies a key across its sharings.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Purpose<L> {
+    Coin,
+    Heads,
+    Sealing,
+    /// The key that the scheduler knows under this label.
+    Signing(L),
+}
+
+impl<L: Label> Purpose<L> {
+    /// The keys without which a member cannot vote.
+    pub const CONSENSUS: [Self; 3] = [Self::Coin, Self::Heads, Self::Sealing];
+}
+
+/// The epoch that a sharing belongs to.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Stage {
+    /// Only the state root key is kept, for the closing checkpoint.
+    Previous,
+    Current,
+    Next,
+}
+
+/// Determines a key's group and access structure.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Kind {
+    Ed25519,
+    P256,
+    Coin,
+    Heads,
+    Sealing,
+}
+
+/// The part of a sharing that never changes.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Plan<L> {
+    pub purpose: Purpose<L>,
+    pub kind: Kind,
+    /// The recipients.
+    pub committee: Committee,
+    /// `None` for a new key, whose recipients are also its dealers.
+    pub source: Option<Source>,
+}
+
+/// The sharing whose holders deal their shares again.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Source {
+    pub committee: Committee,
+    /// The encoded verification share of each row.
+    pub rows: Vec<Vec<u8>>,
+}
+
+/// A signing key with the commitments to its shares.
+#[derive(Clone)]
+pub enum Public {
+    Ed25519(Arc<FrostPublic>),
+    P256(Arc<EcdsaPublic>),
+}
+
+/// Any key with the commitments to its shares.
+#[derive(Clone)]
+pub(super) enum Shared {
+    Signing(Public),
+    Coin(Arc<CoinPublic>),
+    Heads(Arc<HeadPublic>),
+    Sealing(Arc<SealingPublic>),
+}
+
+impl Kind {
+    pub fn sharing(self, committee: &Committee) -> Sharing {
+        match self {
+            Self::Ed25519 => FrostPublic::sharing(committee),
+            Self::P256 => EcdsaPublic::sharing(committee),
+            Self::Coin => CoinPublic::sharing(committee),
+            Self::Heads => HeadPublic::sharing(committee),
+            Self::Sealing => SealingPublic::sharing(committee),
+        }
+    }
+
+    pub fn scheme(self, committee: &Committee) -> Arc<dyn Scheme> {
+        let sharing = self.sharing(committee);
+        match self {
+            Self::Ed25519 => Arc::new(Bivariate::<Edwards>::new(sharing, committee)),
+            Self::P256 => Arc::new(Bivariate::<P256>::new(sharing, committee)),
+            Self::Coin => Arc::new(Bivariate::<Ristretto>::new(sharing, committee)),
+            Self::Heads | Self::Sealing => Arc::new(Bivariate::<PublicKeys>::new(sharing, committee)),
+        }
+    }
+
+    pub fn public(self, committee: &Committee, dealt: &DealtKey) -> Option<Shared> {
+        Some(match self {
+            Self::Ed25519 => Shared::Signing(Public::Ed25519(FrostPublic::from_dealt(committee, dealt).ok()?.into())),
+            Self::P256 => Shared::Signing(Public::P256(EcdsaPublic::from_dealt(committee, dealt)?.into())),
+            Self::Coin => Shared::Coin(CoinPublic::from_dealt(committee, dealt).ok()?.into()),
+            Self::Heads => Shared::Heads(HeadPublic::from_dealt(committee, dealt).ok()?.into()),
+            Self::Sealing => Shared::Sealing(SealingPublic::from_dealt(committee, dealt).ok()?.into()),
+        })
+    }
+}
+
+impl Public {
+    pub(super) fn kind(&self) -> Kind {
+        match self {
+            Self::Ed25519(_) => Kind::Ed25519,
+            Self::P256(_) => Kind::P256,
+        }
+    }
+
+    pub(super) fn to_dealt(&self) -> DealtKey {
+        match self {
+            Self::Ed25519(key) => key.to_dealt(),
+            Self::P256(key) => key.to_dealt(),
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Recovers a share without the log.
+//!
+//! A cluster orders nothing unless a quorum has coin shares. If the Byzantine members fall silent, that quorum includes
+//! members that were absent or cheated during the handover. Such a member sends a fresh transport key to the others, who
+//! return the same pieces of its rows as they would through the log. It verifies them against the commitments in its copy
+//! of the state, and any kernel's pieces give its share. It gets its columns through the log afterwards.
+//!
+//! The pieces are values that the recipient is entitled to, and the caller must authenticate its transport key.
+
+use super::{Key, Secrets};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::dealing::bivariate::{Content, Route, Scalars};
+use torrens_core::crypto::dealing::ciphertext::Ciphertext;
+use torrens_core::crypto::dealing::{TransportKey, TransportSecret};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::label::Label;
+
+/// Verified pieces from one member. Wiped when dropped.
+pub struct Pieces(Route, Scalars);
+
+/// All ids are seats of this sharing.
+impl<L: Label> Key<L> {
+    /// Whether these secrets have what pieces are computed from.
+    pub fn can_help(&self, secrets: &Secrets) -> bool {
+        self.holding(secrets).is_some_and(|holding| holding.columns.is_some())
+    }
+
+    /// The pieces that `me` has of the rows of `to`, encrypted to `transport`.
+    pub fn encrypt_pieces(
+        &self,
+        me: ReplicaId,
+        secrets: &Secrets,
+        to: ReplicaId,
+        transport: &TransportKey,
+    ) -> Option<Ciphertext> {
+        let route = Route { to, from: me, content: Content::RowPieces };
+        let pieces = self.scheme.pieces(self.holding(secrets)?, route)?;
+        Ciphertext::encrypt(&pieces, transport, &self.link_context(route))
+    }
+
+    /// Decrypts the pieces that `from` sent to `me`. Returns `None` if they do not match the commitments.
+    pub fn decrypt_pieces(
+        &self,
+        me: ReplicaId,
+        transport: &TransportSecret,
+        from: ReplicaId,
+        ciphertext: &Ciphertext,
+    ) -> Option<Pieces> {
+        let route = Route { to: me, from, content: Content::RowPieces };
+        let pieces = ciphertext.decrypt(transport, &self.link_context(route))?;
+        self.scheme.verify(&self.commitments(route)?, route, &pieces).then_some(Pieces(route, pieces))
+    }
+
+    /// What `me` should store in place of `secrets`, if the pieces determine its share.
+    pub fn rebuild(&self, me: ReplicaId, secrets: &Secrets, pieces: &[Pieces]) -> Option<Secrets> {
+        let pieces: Vec<_> = pieces.iter().map(|Pieces(route, values)| (*route, values.clone())).collect();
+        let rebuilt = self.scheme.rebuild(me, &pieces).filter(|holding| holding.shares.is_some())?;
+        let holding = self.holding(secrets).cloned().unwrap_or_default().or(rebuilt);
+        Some(Secrets { seed: secrets.seed.clone(), digest: Some(self.header.selection?.digest), holding })
+    }
+
+    fn link_context(&self, route: Route) -> Digest {
+        hash("torrens v1 share recovery", &[&self.network.0, &codec::encode(&(self.number, route))])
+    }
+}

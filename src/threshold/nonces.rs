@@ -1,0 +1,202 @@
+//! Pools of FROST nonce commitments, one per replica. Ordered batches fill a pool, and attempts consume it in order.
+//!
+//! # Each commitment is used once
+//!
+//! Three shares computed with one nonce reveal the signer's key share to anyone who reads the blocks. A correct replica
+//! derives each nonce from its position in its batches ([`super::Signer::make_batch`]), so equal commitments have equal
+//! positions. Each position is accepted once, because the boot counter and batch number must increase. Remembering
+//! these two numbers protects against reuse indefinitely.
+//!
+//! To protect a replica that derives nonces differently, such as an old or faulty release, the pool also remembers the
+//! commitments themselves across restarts: all unused ones and the last [`MAX_REMEMBERED_NONCES`] used. If a process
+//! starts with the same nonces as its predecessor, they are rejected, unless the predecessor has signed thousands of
+//! times since using them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{MAX_NONCE_BATCH, MAX_REMEMBERED_NONCES, MAX_UNUSED_NONCES};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::frost::NonceCommitment;
+use torrens_core::mutants::{Mutant, planted};
+
+/// A replica's commitments to nonces, as they ride in its block.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NonceBatch {
+    /// Grows with each start of the author's process. A new one voids all commitments of earlier ones: their nonces
+    /// died with the process that made them.
+    pub boot: u64,
+    /// Number of the batch within this boot. Only a higher one than before counts; a batch may be missing, since a
+    /// block may be left out of the order for good.
+    pub index: u64,
+    pub commitments: Vec<NonceCommitment>,
+}
+
+/// Where a nonce stands in its author's batches.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct NonceRef {
+    pub boot: u64,
+    pub index: u64,
+    pub offset: u32,
+}
+
+/// Boot and index of a batch.
+pub(crate) type BatchId = (u64, u64);
+
+/// What came of a batch.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) enum Refill {
+    Accepted,
+    /// Accepted, and the author's process is another one than before: all it owed is void.
+    NewBoot {
+        forgotten: Vec<BatchId>,
+    },
+    /// Seen before, of an earlier process, empty, or not needed. A correct author's batch may become that.
+    Ignored,
+    /// More than a batch may hold.
+    Oversize,
+    /// A commitment that is known from another place.
+    Repeated,
+}
+
+/// The commitments of one author that nobody has used yet, and those used last.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct Pool {
+    /// Number of the author's process; none before its first batch.
+    pub boot: Option<u64>,
+    /// Batches below this number no longer count.
+    pub next_index: u64,
+    /// Batches of this boot below this number are used up.
+    pub first_index: u64,
+    /// Commitments of the first batch that are used already.
+    pub cursor: u32,
+    /// Batches with unused commitments, as they were stored when they came.
+    batches: VecDeque<(BatchId, StoredBatch)>,
+    /// Batches that are used up or of earlier boots, as far as they are remembered.
+    spent: VecDeque<(BatchId, StoredBatch)>,
+    unused: usize,
+    /// All commitments of both.
+    known: BTreeSet<NonceCommitment>,
+}
+
+/// A batch as its row holds it: written once, deleted when it is forgotten.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct StoredBatch {
+    /// Round of the block that carried it, to name the block as evidence.
+    pub round: u64,
+    pub commitments: Vec<NonceCommitment>,
+}
+
+/// The next unused commitment of a pool.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Taken {
+    pub nonce: NonceRef,
+    pub forgotten: Vec<BatchId>,
+}
+
+impl Pool {
+    pub fn unused(&self) -> usize {
+        self.unused
+    }
+
+    pub fn refill(&mut self, round: u64, batch: NonceBatch) -> Refill {
+        if batch.commitments.len() > MAX_NONCE_BATCH {
+            return Refill::Oversize;
+        }
+        let same_boot = self.boot == Some(batch.boot);
+        let is_old = self.boot > Some(batch.boot) || (same_boot && batch.index < self.next_index);
+        let Some(next_index) = batch.index.checked_add(1).filter(|_| !is_old && !batch.commitments.is_empty()) else {
+            return Refill::Ignored;
+        };
+        let fresh: BTreeSet<_> = batch.commitments.iter().copied().collect();
+        if fresh.len() < batch.commitments.len() || !fresh.is_disjoint(&self.known) {
+            return Refill::Repeated;
+        }
+        let mut outcome = Refill::Accepted;
+        if !same_boot {
+            self.spent.append(&mut self.batches);
+            (self.boot, self.first_index, self.cursor, self.unused) = (Some(batch.boot), 0, 0, 0);
+            outcome = Refill::NewBoot { forgotten: self.forget() };
+        }
+        self.next_index = next_index;
+        let mut commitments = batch.commitments;
+        commitments.truncate(MAX_UNUSED_NONCES.saturating_sub(self.unused()));
+        if !commitments.is_empty() {
+            let is_new = self.push((batch.boot, batch.index), StoredBatch { round, commitments });
+            debug_assert!(is_new, "its number is above all others");
+        }
+        outcome
+    }
+
+    /// Puts a batch at the end: one accepted, or read back at the start when the numbers are set. False if it cannot
+    /// have been in the pool.
+    #[must_use]
+    pub fn push(&mut self, id: BatchId, batch: StoredBatch) -> bool {
+        self.known.extend(&batch.commitments);
+        if Some(id) < self.boot.map(|boot| (boot, self.first_index)) {
+            self.spent.push_back((id, batch));
+            return true;
+        }
+        let used = if self.batches.is_empty() { self.cursor as usize } else { 0 };
+        let left = batch.commitments.len().saturating_sub(used);
+        self.unused += left;
+        self.batches.push_back((id, batch));
+        left > 0 && self.boot == Some(id.0)
+    }
+
+    /// The next unused commitment, and the round of the block that carried it.
+    pub fn peek(&self) -> Option<(NonceCommitment, u64)> {
+        let (_, batch) = self.batches.front()?;
+        Some((batch.commitments[self.cursor as usize], batch.round))
+    }
+
+    pub fn take(&mut self) -> Option<Taken> {
+        let (&(boot, index), size) = self.batches.front().map(|(id, batch)| (id, batch.commitments.len()))?;
+        let nonce = NonceRef { boot, index, offset: self.cursor };
+        let mut forgotten = Vec::new();
+        let step = if planted(Mutant::NonceTwice) { 0 } else { 1 };
+        self.cursor += step;
+        self.unused -= step as usize;
+        if self.cursor as usize == size {
+            (self.first_index, self.cursor) = (index.saturating_add(1), 0);
+            self.spent.extend(self.batches.pop_front());
+            forgotten = self.forget();
+        }
+        Some(Taken { nonce, forgotten })
+    }
+
+    /// Lets go of the oldest batches that are beyond what is remembered, and gives them.
+    fn forget(&mut self) -> Vec<BatchId> {
+        let mut used: usize = self.spent.iter().map(|(_, batch)| batch.commitments.len()).sum();
+        let mut forgotten = Vec::new();
+        while used > MAX_REMEMBERED_NONCES
+            && let Some((id, batch)) = self.spent.pop_front()
+        {
+            used -= batch.commitments.len();
+            for commitment in &batch.commitments {
+                self.known.remove(commitment);
+            }
+            forgotten.push(id);
+        }
+        forgotten
+    }
+
+    /// The batches that have a row.
+    pub fn batch_ids(&self) -> impl Iterator<Item = BatchId> {
+        self.spent.iter().chain(&self.batches).map(|(id, _)| *id)
+    }
+
+    /// The batch as it is stored, if it is.
+    pub fn stored(&self, id: BatchId) -> Option<&StoredBatch> {
+        self.batches
+            .iter()
+            .rev()
+            .chain(self.spent.iter().rev())
+            .find(|(stored, _)| *stored == id)
+            .map(|(_, batch)| batch)
+    }
+}
+
+/// All pools by author.
+pub(crate) type Pools = BTreeMap<ReplicaId, Pool>;

@@ -1,0 +1,201 @@
+//! RSA signature shares. Threshold RSA needs neither nonces nor a fixed signer set.
+//!
+//! The scheduler asks a kernel of replicas, and then all the others if some miss the deadline. Any kernel of valid
+//! shares yields the signature. When shares carry no proof, and are therefore cheap, f more replicas are asked from the
+//! start. Otherwise one replica could delay every signature by responding at the last moment, and would be
+//! indistinguishable from a busy one.
+//!
+//! # Proofs
+//!
+//! A share can carry a proof of correctness, which costs four times as much to compute as the share. Every share of a task
+//! from [`Scheduler::open`] has one. With [`Scheduler::open_unproven`], the first attempt has none ([`Proofs::Spared`]):
+//!
+//! 1. Unproven shares are combined as soon as there is a kernel of them. This almost always yields the signature.
+//! 2. If it does not, one of them is invalid. The shares are kept, and all replicas are asked again, with proofs.
+//! 3. Once the proven shares yield the signature, they also identify the earlier invalid share
+//!    ([`RsaCombiner::liars`]).
+//!
+//! A Byzantine replica can thus add one consensus latency to the few RSA tasks in progress, and is demoted for it.
+//! It is identified even if it stays silent in the second attempt, responds correctly there, or another replica
+//! responds first with an invalid proof, because a signature ends the search only once there is a kernel of valid
+//! proofs. Lateness alone causes no demotion here. Each demotion lengthens the time until the replica is asked again
+//! (`standing`).
+//!
+//! Once a replica is identified in one task, other failed tasks that included its share are not searched for further
+//! culprits, because a search costs every replica a kernel of proofs. A correct replica is never blamed, since its
+//! share is the same in both attempts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::assign::AT_ONCE;
+use super::rsa_key::RsaKey;
+use super::scheduler::{Event, Liars, RsaCombiner, Scheduler, UnknownKey};
+use super::shares::bad_share;
+use super::task::{FailedShare, KeyId, Message, OrderedShare, Proofs, RsaState, State, TaskId};
+use crate::limits::{MAX_CERTIFICATES_AT_ONCE, MAX_RSA_SHARE, MAX_UNPROVEN_CERTIFICATES_AT_ONCE};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::label::Label;
+
+impl<L: Label> Scheduler<L> {
+    /// Opens an RSA task whose shares need no proof at first.
+    pub fn open_unproven(&mut self, message: Vec<u8>) -> Result<TaskId, UnknownKey<L>> {
+        let id = self.insert(KeyId::Authority, Message::Known(message.into()))?;
+        self.rsa(id).proofs = Proofs::Spared;
+        Ok(id)
+    }
+
+    /// How many replicas are asked for a share at first.
+    pub(crate) fn rsa_signer_count(&self, id: TaskId) -> usize {
+        let enough = self.rsa_key().threshold();
+        match &self.book.tasks[&id].state {
+            State::Rsa(RsaState { proofs: Proofs::Spared, .. }) => enough + self.committee.faults(),
+            _ => enough,
+        }
+    }
+
+    /// How many may be under way when this one is.
+    pub(crate) fn max_rsa_tasks_with(&self, id: TaskId) -> usize {
+        match &self.book.tasks[&id].state {
+            State::Rsa(RsaState { proofs: Proofs::Spared, .. }) => MAX_UNPROVEN_CERTIFICATES_AT_ONCE,
+            _ => MAX_CERTIFICATES_AT_ONCE,
+        }
+    }
+
+    fn rsa(&mut self, id: TaskId) -> &mut RsaState {
+        match self.book.tasks.get_mut(&id).map(|task| &mut task.state) {
+            Some(State::Rsa(state)) => state,
+            _ => unreachable!("the caller saw an RSA task"),
+        }
+    }
+
+    pub(crate) fn rsa_key(&self) -> &RsaKey {
+        self.authority.as_ref().expect("RSA tasks open only if there is one")
+    }
+
+    /// A share that `author` owes.
+    pub(crate) fn on_rsa_share(
+        &mut self,
+        author: ReplicaId,
+        id: TaskId,
+        number: u32,
+        mut ordered: OrderedShare<Vec<u8>>,
+        events: &mut Vec<Event>,
+    ) {
+        self.dirty.tasks.insert(id);
+        self.book.settle(author, id, number);
+        let message = self.book.tasks[&id].message.known().expect("RSA tasks have their message");
+        let (message, combiner) = (Arc::clone(message), self.rsa_key().clone());
+        let state = self.rsa(id);
+        let is_too_long = ordered.share.len() > MAX_RSA_SHARE;
+        if is_too_long {
+            ordered.share = Vec::new();
+        }
+        state.shares.insert(author, ordered);
+        let present: ReplicaSet = state.shares.keys().copied().collect();
+        if state.proofs == Proofs::Spared {
+            if combiner.can_sign(present) {
+                match combiner.combine_unproven(&message, &plain(&state.shares)) {
+                    Some(signature) => self.finish(id, signature, events),
+                    None => self.ask_for_proofs(id),
+                }
+            }
+            return;
+        }
+        let culprits = if is_too_long {
+            vec![author]
+        } else if !combiner.can_sign(present) {
+            return;
+        } else {
+            match combiner.combine(&message, &plain(&state.shares)) {
+                Ok(signature) => {
+                    // Who lied before shows only by a kernel of good proofs: what stands in for one is set aside.
+                    let with_false_proofs = self.look_for_liars(id, &message, events);
+                    if with_false_proofs.is_empty() {
+                        self.finish(id, signature, events);
+                        return;
+                    }
+                    with_false_proofs
+                }
+                Err(culprits) => culprits,
+            }
+        };
+        self.refute(id, culprits, events);
+    }
+
+    fn finish(&mut self, id: TaskId, signature: Vec<u8>, events: &mut Vec<Event>) {
+        self.book.finish_rsa(id);
+        events.push(Event::Signed { task: id, signature });
+    }
+
+    /// These gave proofs that do not hold. Everybody who was not asked yet is, at the end of this commit.
+    fn refute(&mut self, id: TaskId, culprits: Vec<ReplicaId>, events: &mut Vec<Event>) {
+        for culprit in culprits {
+            let state = self.rsa(id);
+            let Some(OrderedShare { round, share }) = state.shares.remove(&culprit) else { continue };
+            state.refuted.insert(culprit);
+            let answer_to = (id, state.asked[&culprit]);
+            self.convict(culprit);
+            events.push(bad_share(culprit, round, answer_to, share));
+        }
+        let state = self.rsa(id);
+        // Once that is done, there is no deadline any more.
+        if let Some(deadline) = state.deadline.replace(AT_ONCE) {
+            self.book.deadlines.remove(&(deadline, id));
+            self.book.deadlines.insert((AT_ONCE, id));
+        } else {
+            state.deadline = None;
+        }
+    }
+
+    /// The shares that came make no signature: at the end of this commit everybody is asked for one with a proof.
+    fn ask_for_proofs(&mut self, id: TaskId) {
+        let state = self.rsa(id);
+        let asked = std::mem::take(&mut state.asked);
+        let shares = std::mem::take(&mut state.shares).into_iter();
+        let failed = shares.map(|(author, ordered)| (author, FailedShare { attempt: asked[&author], ordered }));
+        state.proofs = Proofs::Asked { failed: failed.collect() };
+        if let Some(deadline) = state.deadline.replace(AT_ONCE) {
+            self.book.deadlines.remove(&(deadline, id));
+        }
+        self.book.deadlines.insert((AT_ONCE, id));
+        for (signer, attempt) in asked {
+            self.book.settle(signer, id, attempt);
+        }
+    }
+
+    /// Who is to blame that a task which can be signed now needed proofs, unless that is known. Gives those whose
+    /// proofs are false.
+    fn look_for_liars(&mut self, id: TaskId, message: &[u8], events: &mut Vec<Event>) -> Vec<ReplicaId> {
+        let combiner = self.rsa_key().clone();
+        let RsaState { shares, proofs: Proofs::Asked { failed }, .. } = self.rsa(id).clone() else { return Vec::new() };
+        if failed.is_empty() {
+            return Vec::new();
+        }
+        let unproven = failed.iter().map(|(&author, share)| (author, share.ordered.share.clone())).collect();
+        let Liars { proven, unproven } = combiner.liars(message, &plain(&shares), &unproven);
+        let without = unproven.into_iter().map(|liar| (liar, failed[&liar].attempt, &failed[&liar].ordered));
+        for (liar, attempt, OrderedShare { round, share }) in without {
+            self.convict(liar);
+            events.push(bad_share(liar, *round, (id, attempt), share.clone()));
+        }
+        proven
+    }
+
+    /// Demotes a liar. Whatever else failed with a share of it is explained by that.
+    fn convict(&mut self, liar: ReplicaId) {
+        self.to_demote.insert(liar);
+        for id in self.book.asked_rsa.clone() {
+            if let Proofs::Asked { failed } = &mut self.rsa(id).proofs
+                && failed.contains_key(&liar)
+            {
+                failed.clear();
+                self.dirty.tasks.insert(id);
+            }
+        }
+    }
+}
+
+fn plain(shares: &BTreeMap<ReplicaId, OrderedShare<Vec<u8>>>) -> BTreeMap<ReplicaId, Vec<u8>> {
+    shares.iter().map(|(&id, ordered)| (id, ordered.share.clone())).collect()
+}

@@ -1,0 +1,174 @@
+//! What an ordered share does: nothing, a signature, or a fault.
+
+use std::sync::Arc;
+
+use super::early::FIRST;
+use super::ecdsa;
+use super::scheduler::{Event, Fault, FaultKind, Scheduler};
+use super::task::{Attempt, KeyId, OrderedShare, Share, ShareEntry, State, TaskId};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::Signature;
+use torrens_core::crypto::frost::{self, FrostPublic, FrostShare};
+use torrens_core::label::Label;
+
+/// What became of an attempt when a share was put in.
+pub(crate) enum Outcome {
+    Waiting,
+    /// The demoted replica that the attempt is a probe of has served.
+    Served,
+    Signed(Signature),
+    /// Shares that are bad, with their authors; none if new nonces are all that is needed.
+    Spoilt(Vec<(ReplicaId, OrderedShare<FrostShare>)>),
+}
+
+impl<L: Label> Scheduler<L> {
+    /// Ordered shares, from the block of `author` in `round`.
+    pub fn on_shares(&mut self, author: ReplicaId, round: u64, entries: Vec<ShareEntry>) -> Vec<Event> {
+        let mut events = Vec::new();
+        if !self.committee.contains(author) {
+            return events;
+        }
+        for ShareEntry { task, attempt, share } in entries {
+            if let (ecdsa::CARRIER, Share::Rsa(bytes), Some(ecdsa)) = (task, &share, &mut self.ecdsa)
+                && ecdsa.is_in_use()
+            {
+                ecdsa.receive(author, round, bytes, &mut events);
+                continue;
+            }
+            let asked = self.book.owed[&author].contains(&(task, attempt));
+            let is_frost = self.book.frost(task).is_some();
+            match share {
+                Share::Frost(share) if asked && is_frost => {
+                    self.on_frost_share(author, task, attempt, OrderedShare { round, share }, &mut events);
+                }
+                Share::Rsa(share) if asked && !is_frost => {
+                    self.on_rsa_share(author, task, attempt, OrderedShare { round, share }, &mut events);
+                }
+                Share::Bulk(share) if self.bulks.owes(author, task, attempt) => {
+                    self.on_bulk_share(author, round, task, share, &mut events);
+                }
+                _ => self.on_unassigned_share(author, task, attempt),
+            }
+        }
+        events
+    }
+
+    /// Late answers to what is settled by now are nothing special; the rest nobody can have asked for.
+    fn on_unassigned_share(&mut self, author: ReplicaId, task: TaskId, attempt: u32) {
+        let may_be_late = match self.book.tasks.get(&task) {
+            Some(task) => attempt < task.attempts_made,
+            None => task.0 < self.book.next_task,
+        };
+        if !may_be_late {
+            let standing = self.book.standing(author);
+            standing.unassigned = standing.unassigned.saturating_add(1);
+            self.dirty.cursors = true;
+        }
+    }
+
+    /// A share that `author` owes.
+    fn on_frost_share(
+        &mut self,
+        author: ReplicaId,
+        id: TaskId,
+        number: u32,
+        ordered: OrderedShare<FrostShare>,
+        events: &mut Vec<Event>,
+    ) {
+        self.dirty.tasks.insert(id);
+        self.book.settle(author, id, number);
+        let task = self.book.tasks.get_mut(&id).expect("shares are owed to tasks that exist");
+        let (KeyId::Zone(label), State::Frost(state)) = (&task.key, &mut task.state) else {
+            unreachable!("the caller saw a FROST task")
+        };
+        let attempt = state.live.get_mut(&number).expect("shares are owed to live attempts");
+        let mut outcome = attempt.put(&self.keys[label], task.message.known(), author, ordered);
+        let is_whole = !state.done && attempt.is_complete() && task.message.known().is_some();
+        let has_served = matches!(outcome, Outcome::Served);
+        if is_whole && !matches!(outcome, Outcome::Spoilt(_)) {
+            outcome = self.conclude(id, number);
+        }
+        if has_served && !matches!(outcome, Outcome::Spoilt(_)) {
+            self.restore(author, id, number);
+        }
+        self.settle(id, number, outcome, events);
+    }
+
+    /// What the shares of an attempt make, which has all of them.
+    pub(crate) fn conclude(&self, id: TaskId, number: u32) -> Outcome {
+        let task = &self.book.tasks[&id];
+        let (KeyId::Zone(label), State::Frost(state), Some(message)) = (&task.key, &task.state, task.message.known())
+        else {
+            unreachable!("the caller saw a FROST task with a message")
+        };
+        let attempt = &state.live[&number];
+        let shares = attempt.shares.iter().map(|(&id, ordered)| (id, ordered.share)).collect();
+        let early = if number == FIRST { self.early.recall(id, &shares) } else { None };
+        let sum = || frost::aggregate(&self.keys[label], &attempt.commitments(), message, &shares);
+        match early.map_or_else(sum, Ok) {
+            Ok(signature) => Outcome::Signed(signature),
+            Err(culprits) => {
+                Outcome::Spoilt(culprits.into_iter().map(|id| (id, attempt.shares[&id].clone())).collect())
+            }
+        }
+    }
+
+    /// What becomes of a task, and of its signers.
+    pub(crate) fn settle(&mut self, id: TaskId, number: u32, outcome: Outcome, events: &mut Vec<Event>) {
+        match outcome {
+            Outcome::Waiting | Outcome::Served => {}
+            Outcome::Signed(signature) => {
+                self.book.finish_frost(id);
+                self.early.forget(id);
+                if number != FIRST {
+                    self.void_early(id);
+                }
+                events.push(Event::Signed { task: id, signature: signature.to_bytes().to_vec() });
+            }
+            Outcome::Spoilt(culprits) => {
+                self.book.remove_attempt(id, number);
+                self.book.release_probe(id, number);
+                for (culprit, OrderedShare { round, share }) in culprits {
+                    self.to_demote.insert(culprit);
+                    events.push(bad_share(culprit, round, (id, number), codec::encode(&share)));
+                }
+            }
+        }
+    }
+
+    /// The author of a good share is restored if it was its probe: the last one only, so that answers cannot be
+    /// hoarded.
+    fn restore(&mut self, author: ReplicaId, id: TaskId, number: u32) {
+        if self.book.standing(author).probe != Some((id, number)) {
+            return;
+        }
+        self.book.standing(author).restore();
+        self.dirty.cursors = true;
+        self.book.release_probe(id, number);
+    }
+}
+
+impl Attempt {
+    /// Puts in a share of one of the signers. That of a probe is checked at once: there is a message by then.
+    fn put(
+        &mut self,
+        key: &FrostPublic,
+        message: Option<&Arc<[u8]>>,
+        author: ReplicaId,
+        ordered: OrderedShare<FrostShare>,
+    ) -> Outcome {
+        let share = ordered.share;
+        let probed = message.filter(|_| self.probe_of == Some(author));
+        let holds = |message: &Arc<[u8]>| frost::verify_share(key, &self.commitments(), message, author, &share);
+        if !share.is_canonical() || !probed.is_none_or(holds) {
+            return Outcome::Spoilt(vec![(author, ordered)]);
+        }
+        self.shares.insert(author, ordered);
+        if probed.is_some() { Outcome::Served } else { Outcome::Waiting }
+    }
+}
+
+pub(crate) fn bad_share(culprit: ReplicaId, round: u64, answer_to: (TaskId, u32), bytes: Vec<u8>) -> Event {
+    Event::Fault(Fault { culprit, kind: FaultKind::BadShare, round, answer_to: Some(answer_to), bytes })
+}

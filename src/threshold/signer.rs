@@ -1,0 +1,291 @@
+//! The secret side: this replica's shares of the keys and its unused nonces. Not replicated, never stored.
+//!
+//! A FROST share takes about 0.1 ms and is computed at once. An RSA share takes 4 ms, or 20 ms with a proof, so it is
+//! returned as an [`RsaJob`] that can run on another thread.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use rand_chacha::ChaCha20Rng;
+use rand_core::{CryptoRngCore, SeedableRng};
+use zeroize::Zeroizing;
+
+use super::bulk::{Run, Signers, lists};
+use super::ecdsa::Participant;
+use super::keys::KeyShare;
+use super::nonces::{NonceBatch, NonceRef};
+use super::scheduler::Scheduler;
+use super::task::{Assignment, KeyId, Role, Share, ShareEntry, TaskId};
+use crate::limits::{MAX_NONCE_BATCH, MAX_NONCES_KEPT, MAX_UNUSED_NONCES, SHARE_DEADLINE_ROUNDS};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::frost::bulk::BulkShare;
+use torrens_core::crypto::frost::{self, Commitments, FrostSecret, Nonce};
+use torrens_core::label::Label;
+use torrens_core::mutants::{Mutant, planted};
+
+/// This replica's share of the RSA key.
+pub trait RsaSigner: Send + Sync {
+    /// The share of the signature of `message`, `proven` with its proof; none if it fails its own check, which only a
+    /// fault of the machine can bring about.
+    fn sign_share(&self, message: &[u8], proven: bool, rng: &mut dyn CryptoRngCore) -> Option<Vec<u8>>;
+}
+
+/// Answers assignments. Holds the nonces of one process: make a new one, with a higher boot number, at each start.
+pub struct Signer<L> {
+    /// `None` while the replica has no seat.
+    me: Option<ReplicaId>,
+    boot: u64,
+    frost: BTreeMap<L, FrostSecret>,
+    authority: Option<Arc<dyn RsaSigner>>,
+    ecdsa: Participant<L>,
+    nonces: BTreeMap<(u64, u32), Nonce>,
+    next_index: u64,
+    /// Round in which the last batch was made.
+    refilled: u64,
+    #[cfg(debug_assertions)]
+    misbehaves: bool,
+    /// The assignments that it has answered, if a test asked to record them.
+    #[cfg(any(test, debug_assertions))]
+    #[doc(hidden)]
+    pub answered: Option<Vec<Assignment<L>>>,
+}
+
+impl<L: Label> Signer<L> {
+    pub fn new(
+        me: ReplicaId,
+        boot: u64,
+        frost: BTreeMap<L, FrostSecret>,
+        authority: Option<Arc<dyn RsaSigner>>,
+    ) -> Self {
+        Self {
+            me: Some(me),
+            boot,
+            frost,
+            authority,
+            ecdsa: Participant::new(me),
+            nonces: BTreeMap::new(),
+            next_index: 0,
+            refilled: 0,
+            #[cfg(debug_assertions)]
+            misbehaves: false,
+            #[cfg(any(test, debug_assertions))]
+            answered: None,
+        }
+    }
+
+    /// Adds the share of a generated key, or erases it.
+    #[doc(hidden)]
+    pub fn set_share(&mut self, label: L, share: Option<KeyShare>) {
+        match share {
+            Some(KeyShare::Ed25519(share)) => _ = self.frost.insert(label, share),
+            Some(KeyShare::P256(share)) => self.ecdsa.set_share(label, Some(share)),
+            None => {
+                self.frost.remove(&label);
+                self.ecdsa.set_share(label, None);
+            }
+        }
+    }
+
+    /// The share of the key with this label, for resharing it.
+    #[doc(hidden)]
+    pub fn share_bytes(&self, label: &L) -> Option<Zeroizing<Vec<u8>>> {
+        let frost = || self.frost.get(label).map(|share| Zeroizing::new(share.to_bytes().to_vec()));
+        self.ecdsa.share(label).map(|share| share.to_bytes()).or_else(frost)
+    }
+
+    /// Erases all nonces, presignatures and shares but the RSA one. Batch numbers continue, so no nonce position repeats.
+    #[doc(hidden)]
+    pub fn enter_epoch(&mut self, seat: Option<ReplicaId>) {
+        // Without a seat the participant has no key, and is never asked.
+        self.ecdsa.enter_epoch(seat.unwrap_or(ReplicaId(0)));
+        self.me = seat;
+        self.frost.clear();
+        self.nonces.clear();
+    }
+
+    /// This process's part in threshold ECDSA.
+    #[doc(hidden)]
+    pub fn ecdsa(&mut self) -> &mut Participant<L> {
+        &mut self.ecdsa
+    }
+
+    /// A liar for tests: its shares are of other messages, so none of them holds.
+    #[cfg(debug_assertions)]
+    pub fn misbehaving(mut self) -> Self {
+        self.ecdsa.cheat = Some(super::ecdsa::Cheat::Everything);
+        Self { misbehaves: true, ..self }
+    }
+
+    /// A batch for our block of `round`, if no more than half of `target` nonces of ours are ordered and unused, or on
+    /// their way. Commitments in the order that an earlier process made do not count: after a start the first batch is
+    /// due at once, and until it is ordered we are asked for nonces that are dead.
+    pub fn refill(
+        &mut self,
+        scheduler: &Scheduler<L>,
+        target: usize,
+        round: u64,
+        fresh: &[u8; 32],
+    ) -> Option<NonceBatch> {
+        let (me, target) = (self.me?, target.min(MAX_UNUSED_NONCES));
+        self.outlive(scheduler.boot_of(me));
+        let (mut unused, mut next_index) = (0, 0);
+        if scheduler.boot_of(me) == Some(self.boot) {
+            (unused, next_index) = (scheduler.unused_nonces(me), scheduler.next_index_of(me));
+        }
+        // Batches may be lost with their blocks. None is relied on if the last was made long ago, nor if the order has
+        // none of ours left.
+        let is_lost = round >= self.refilled.saturating_add(SHARE_DEADLINE_ROUNDS);
+        let on_their_way = if is_lost { 0 } else { self.nonces.range((next_index, 0)..).count() };
+        let ready = unused + on_their_way;
+        let wanted = if unused == 0 && on_their_way < 2 * target { target } else { target.saturating_sub(ready) };
+        if wanted == 0 || wanted * 2 < target {
+            return None;
+        }
+        let batch = self.make_batch(wanted, fresh);
+        self.refilled = round;
+        (!batch.commitments.is_empty()).then_some(batch)
+    }
+
+    /// Fresh nonces, and the commitments to put in a block; at most as many as a batch holds. Those of a batch that is
+    /// never ordered are dropped in the end. `fresh` is the system's randomness of this moment. Each nonce takes in its
+    /// place, too: two processes with the same memory and the same randomness, as of a machine that is started twice
+    /// from one image, do not commit to one nonce at two places.
+    pub fn make_batch(&mut self, count: usize, fresh: &[u8; 32]) -> NonceBatch {
+        let mut batch = NonceBatch { boot: self.boot, index: self.next_index, commitments: Vec::new() };
+        let Some(hedge) = self.frost.values().next() else { return batch };
+        self.next_index += 1;
+        for offset in 0..count.min(MAX_NONCE_BATCH) {
+            let place = NonceRef { boot: batch.boot, index: batch.index, offset: offset as u32 };
+            let place = if planted(Mutant::NonceWithoutPlace) { codec::encode(&offset) } else { codec::encode(&place) };
+            let (nonce, commitment) = frost::commit(hedge, &place, fresh);
+            self.nonces.insert((batch.index, offset as u32), nonce);
+            batch.commitments.push(commitment);
+        }
+        while self.nonces.len() > MAX_NONCES_KEPT {
+            self.nonces.pop_first();
+        }
+        batch
+    }
+
+    /// The nonces of `batch` get a part of small order each, as no correct replica's have.
+    #[cfg(test)]
+    pub fn mix_orders(&mut self, batch: &mut NonceBatch, rng: &mut impl CryptoRngCore) {
+        for (offset, commitment) in batch.commitments.iter_mut().enumerate() {
+            let small = rng.next_u32() as usize;
+            let key = (batch.index, offset as u32);
+            let nonce = self.nonces.remove(&key).expect("of this batch").of_mixed_order(small % 8, small / 8 % 8);
+            *commitment = nonce.commitment();
+            self.nonces.insert(key, nonce);
+        }
+    }
+
+    /// Takes a boot number above the last one that the order knows of this replica. After a lost disk the own count
+    /// starts again below it, and batches with a lower one are ignored for good; a machine that is started again from
+    /// an image may begin with the number that it had before.
+    fn outlive(&mut self, known: Option<u64>) {
+        let is_new = self.next_index == 0;
+        if let Some(known) = known.filter(|&known| known > self.boot || is_new && known == self.boot) {
+            self.boot = known.saturating_add(1);
+            self.nonces.clear();
+            self.next_index = 0;
+        }
+    }
+
+    /// This replica's FROST share. `None` if it is not asked, or if the nonce is used or was lost in a restart.
+    pub fn sign(&mut self, assignment: &Assignment<L>) -> Option<ShareEntry> {
+        if let (Role::Bulk(signers, messages), KeyId::Zone(label)) = (&assignment.role, &assignment.key) {
+            let share = Share::Bulk(self.sign_bulk(label, signers, &messages.to_vec())?);
+            #[cfg(any(test, debug_assertions))]
+            if let Some(answered) = &mut self.answered {
+                answered.push(assignment.clone());
+            }
+            return Some(ShareEntry { task: assignment.task, attempt: assignment.attempt, share });
+        }
+        let message = self.message(assignment);
+        let (Role::Frost(signers), KeyId::Zone(label)) = (&assignment.role, &assignment.key) else { return None };
+        let (nonce, _) = signers.get(&self.me?)?;
+        // Taken first: whatever happens next, it is not used again.
+        let nonce = self.take(*nonce)?;
+        let commitments: Commitments = signers.iter().map(|(&id, (_, checked))| (id, *checked)).collect();
+        let secret = self.frost.get(label)?;
+        let share = Share::Frost(frost::sign(secret, nonce, &commitments, &message).ok()?);
+        #[cfg(any(test, debug_assertions))]
+        if let Some(answered) = &mut self.answered {
+            answered.push(assignment.clone());
+        }
+        Some(ShareEntry { task: assignment.task, attempt: assignment.attempt, share })
+    }
+
+    /// Our shares of the signatures of many messages. Their nonces are taken first.
+    fn sign_bulk(&mut self, label: &L, signers: &Signers, messages: &[&[u8]]) -> Option<BulkShare> {
+        let mut nonces = Vec::with_capacity(messages.len());
+        for Run { first, commitments } in signers.get(&self.me?)? {
+            let places = (first.offset..).take(commitments.len()).map(|offset| NonceRef { offset, ..*first });
+            nonces.extend(places.filter_map(|place| self.take(place)));
+        }
+        let share = frost::bulk::sign(self.frost.get(label)?, nonces, &lists(signers), messages)?;
+        #[cfg(debug_assertions)]
+        let share = if self.misbehaves { share.spoilt() } else { share };
+        Some(share)
+    }
+
+    /// The job that computes this replica's RSA share, or `None` if it is not asked.
+    pub fn certificate_share(&self, assignment: &Assignment<L>, rng: &mut impl CryptoRngCore) -> Option<RsaJob> {
+        let &Role::Rsa { asked, proven } = &assignment.role else { return None };
+        let signer = self.authority.as_ref().filter(|_| self.me.is_some_and(|me| asked.contains(me)))?;
+        let mut seed = Zeroizing::new([0; 32]);
+        rng.fill_bytes(&mut *seed);
+        let (task, attempt, message) = (assignment.task, assignment.attempt, self.message(assignment));
+        Some(RsaJob { task, attempt, message, proven, signer: Arc::clone(signer), seed })
+    }
+
+    /// What to sign: a position's bytes, as the state has them.
+    fn message(&self, assignment: &Assignment<L>) -> Arc<[u8]> {
+        #[cfg(debug_assertions)]
+        if self.misbehaves {
+            return [&assignment.message[..], b" and what was never ordered"].concat().into();
+        }
+        Arc::clone(&assignment.message)
+    }
+
+    fn take(&mut self, nonce: NonceRef) -> Option<Nonce> {
+        if nonce.boot != self.boot {
+            return None;
+        }
+        self.nonces.remove(&(nonce.index, nonce.offset))
+    }
+}
+
+/// An RSA signature share that is yet to be computed.
+pub struct RsaJob {
+    task: TaskId,
+    attempt: u32,
+    message: Arc<[u8]>,
+    proven: bool,
+    signer: Arc<dyn RsaSigner>,
+    seed: Zeroizing<[u8; 32]>,
+}
+
+impl RsaJob {
+    /// None if the share fails its own check.
+    pub fn compute(self) -> Option<ShareEntry> {
+        let Self { task, attempt, message, proven, signer, seed } = self;
+        let share = signer.sign_share(&message, proven, &mut ChaCha20Rng::from_seed(*seed))?;
+        Some(ShareEntry { task, attempt, share: Share::Rsa(share) })
+    }
+}
+
+impl fmt::Debug for RsaJob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "RsaJob({:?}, attempt {})", self.task, self.attempt)
+    }
+}
+
+impl<L: Label> fmt::Debug for Signer<L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seat = self.me.map_or_else(|| "no seat".into(), |me| me.to_string());
+        write!(f, "Signer({seat}, boot {}, {} nonces [redacted])", self.boot, self.nonces.len())
+    }
+}

@@ -1,0 +1,182 @@
+//! What is signed before its message is an ordered fact, and what is signed in bulk.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand_chacha::ChaCha20Rng;
+use rand_core::SeedableRng;
+
+use super::world::{Conduct, World, label};
+use crate::keys::KeyNumber;
+use crate::{KeyId, Scheduler, Signer};
+use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::frost;
+use torrens_core::rows::Table;
+
+/// Some load, then time to finish, where each commit's tasks are followed by one whose message is made of their
+/// signatures.
+fn run_chained(replicas: usize, seed: u64, conduct: &[(u8, Conduct)]) -> World {
+    let mut world = World::new(replicas, seed, conduct);
+    world.chained = true;
+    for commit in 0..16 {
+        world.commit(1 + commit % 3, usize::from(commit % 5 == 0));
+    }
+    world.run_until_signed(400);
+    world
+}
+
+#[test]
+fn what_follows_from_signatures_is_signed_before_they_are_facts() {
+    for (replicas, seed) in [(4, 31), (7, 32)] {
+        let world = run_chained(replicas, seed, &[]);
+        assert_eq!(world.culprits(), BTreeSet::new());
+        assert!(world.veteran.demoted().is_empty());
+        assert!(world.asked_early >= 16 * world.committee.signing_threshold(), "{}", world.asked_early);
+        assert!(world.table(Table::Task).is_empty());
+    }
+}
+
+/// Of two shares the first counts, in the order and before it: a liar would lose nothing by a second one.
+#[test]
+fn who_answers_twice_keeps_nobody_from_knowing_a_signature_early() {
+    let asked_early = |conduct: &[(u8, Conduct)]| {
+        let world = run_chained(4, 33, conduct);
+        assert_eq!(world.culprits(), BTreeSet::new());
+        world.asked_early
+    };
+    assert_eq!(asked_early(&[(1, Conduct::SecondThoughts)]), asked_early(&[]));
+}
+
+/// Whoever answers early is not blamed for what others do: first attempts fail, other signatures stand, and what
+/// followed from the first is void. The world sees to it that no nonce answers two messages.
+#[test]
+fn first_attempts_that_fail_void_what_follows_from_them() {
+    let conducts = [
+        (Conduct::Silent, false),
+        (Conduct::BadShares, true),
+        (Conduct::FalseSums, true),
+        (Conduct::Garbage, true),
+        (Conduct::MixedNonces, true),
+        (Conduct::Restarts, false),
+        (Conduct::FromImage, false),
+        (Conduct::BootsAlways, false),
+        (Conduct::ProbesOnly, false),
+        (Conduct::NoNonces, false),
+    ];
+    for (seed, (conduct, is_fault)) in (40..).zip(conducts) {
+        for replicas in [4, 7] {
+            let world = run_chained(replicas, seed, &[(1, conduct)]);
+            assert_eq!(world.culprits(), is_fault.then_some(1).into_iter().collect(), "{conduct:?}");
+            assert!(world.veteran.demoted().difference([ReplicaId(1)].into_iter().collect()).is_empty(), "{conduct:?}");
+        }
+    }
+}
+
+/// Whoever lies about a bulk is named, whatever it says, and nobody else is.
+#[test]
+fn bulks_are_signed_whatever_one_replica_does() {
+    let liars = [
+        (Conduct::Correct, false),
+        (Conduct::Silent, false),
+        (Conduct::BadShares, true),
+        (Conduct::Garbage, true),
+        (Conduct::BadNonces, true),
+        (Conduct::MixedNonces, true),
+        (Conduct::NoNonces, false),
+        (Conduct::Restarts, false),
+        (Conduct::BootsAlways, false),
+    ];
+    for (seed, (conduct, is_caught)) in (40..).zip(liars) {
+        for (replicas, liar) in [(4, 0), (4, 3), (7, 2)] {
+            let mut world = World::new(replicas, seed, &[(liar, conduct)]);
+            for _ in 0..5 {
+                world.open_bulk(9);
+                world.commit(1, 0);
+            }
+            for _ in 0..600 {
+                if world.veteran.pending() > 0 {
+                    world.commit(0, 0);
+                }
+            }
+            assert_eq!((world.bulks.len(), world.veteran.pending()), (0, 0), "{conduct:?} of {liar}");
+            assert!(world.table(Table::Bulk).is_empty());
+            let expected = if is_caught { [liar].into() } else { BTreeSet::new() };
+            assert_eq!(world.culprits(), expected, "{conduct:?}");
+        }
+    }
+}
+
+/// A bulk waits until there are nonces for all of it, so a few that are left are as good as none.
+#[test]
+fn a_bulk_gets_its_nonces_though_blocks_with_some_were_lost() {
+    let mut world = World::new(4, 50, &[(0, Conduct::NoNonces)]);
+    (0..5).for_each(|_| world.commit(0, 0));
+    world.open_bulk(50);
+    world.alive = [ReplicaId(0), ReplicaId(3)].into_iter().collect();
+    (0..5).for_each(|_| world.commit(0, 0));
+    world.alive = world.committee.ids().collect();
+    (0..100).for_each(|_| world.commit(0, 0));
+    assert_eq!(world.veteran.pending(), 0);
+}
+
+/// It never answers and was found out. Whenever correct replicas were short of nonces for a moment, it was asked for
+/// bulks again, and all waited for a deadline that doubled.
+#[test]
+fn a_demoted_replica_is_not_asked_for_bulks_while_others_make_nonces() {
+    let mut found = Vec::new();
+    for seed in 0..3 {
+        let run = |conduct: Conduct| {
+            let mut world = World::new(4, 70 + seed, &[(0, conduct)]);
+            (0..5).for_each(|_| world.commit(0, 0));
+            // It is found out first.
+            while conduct == Conduct::Silent && !world.veteran.demoted().contains(ReplicaId(0)) {
+                world.commit(2, 0);
+            }
+            world.run_until_signed(200);
+            let (before, began) = (world.history.len(), world.round);
+            let mut left = 60;
+            for _ in 0..2000 {
+                while left > 0 && world.bulks.len() < 20 {
+                    world.open_bulk(9);
+                    left -= 1;
+                }
+                if world.veteran.pending() == 0 {
+                    break;
+                }
+                world.commit(0, 0);
+            }
+            assert_eq!((left, world.veteran.pending()), (0, 0));
+            let asked = world.history[before..].iter().filter(|it| it.signers().contains(ReplicaId(0))).count();
+            let last = world.history[before..].iter().map(|it| it.attempt()).max().unwrap();
+            (asked, last, world.round - began)
+        };
+        found.push((run(Conduct::NoNonces), run(Conduct::Silent)));
+    }
+    assert!(found.iter().all(|(_, (asked, ..))| *asked == 0), "{found:?}");
+}
+
+/// A correct replica threw nonces away whose commitments were on their way, and was put behind the others for it.
+#[test]
+fn whoever_commits_to_a_nonce_still_has_it_when_it_is_ordered() {
+    let mut rng = ChaCha20Rng::seed_from_u64(33);
+    let committee = Committee::new(4).unwrap();
+    let (public, mut secrets) = frost::deal(&committee, &mut rng);
+    let keys = BTreeMap::from([(label(), public)]);
+    let mut scheduler = Scheduler::new(committee.clone(), keys, None);
+    let mut signers: Vec<Signer<KeyNumber>> =
+        (0..2).map(|id| Signer::new(ReplicaId(id), 1, [(label(), secrets.remove(0))].into(), None)).collect();
+    // The first block when there is little to do, and then blocks while thousands of signatures are due.
+    let mut batches = Vec::new();
+    for target in [512].into_iter().chain([4096; 10]) {
+        for signer in &mut signers {
+            batches.extend(signer.refill(&scheduler, target, 1, &[1; 32]));
+        }
+    }
+    for (at, batch) in batches.into_iter().enumerate() {
+        assert_eq!(scheduler.on_nonces(ReplicaId(at as u8 % 2), 1, batch), []);
+    }
+    scheduler.open(KeyId::Zone(label()), b"message".to_vec()).unwrap();
+    let step = scheduler.step(2, &[0; 32], committee.ids().collect());
+    for signer in &mut signers {
+        assert!(signer.sign(&step.assignments[0]).is_some(), "it has thrown the nonce away");
+    }
+}

@@ -1,0 +1,5 @@
+mod early;
+mod epochs;
+mod rsa;
+mod scenarios;
+mod world;
