@@ -1,4 +1,4 @@
-//! Threshold cryptography on BLS12-381: signatures on state roots (*heads*), and encryption of sealed operations.
+//! Threshold cryptography on BLS12-381: signatures on state roots (*heads*), sealed operations and blind signatures.
 //!
 //! This is the only module that uses `threshold_crypto`, and the `ff`, `group` and `pairing` crates that it re-exports.
 //! Each purpose has its own key and types, so a key that signs state roots cannot decrypt.
@@ -11,6 +11,7 @@
 //!   plaintext, and anyone can verify this before producing a decryption share. Any kernel can decrypt, under any
 //!   adversary structure, because the key is shared linearly over the kernels ([`super::lsss`]). State roots always use
 //!   a plain threshold.
+//! - [`blind`]: Boldyreva's blind signatures, also from PKC 2003. Any kernel can sign.
 //!
 //! # Division of work with `threshold_crypto`
 //!
@@ -28,6 +29,7 @@
 //! Known weakness: the crate's multiplication by a secret scalar is not constant-time. Each share is computed once per
 //! message, in the node's own loop, and is sent inside a block, so an attacker cannot time an individual computation.
 
+pub mod blind;
 pub mod dealing;
 mod group;
 pub mod heads;

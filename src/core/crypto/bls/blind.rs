@@ -1,0 +1,312 @@
+//! Blind threshold BLS signatures (Boldyreva, *Threshold Signatures, Multisignatures and Blind Signatures Based on the
+//! Gap-Diffie-Hellman-Group Signature Scheme*, PKC 2003).
+//!
+//! The key is Y = xG in G1, and the signature of a message m is x·H(Y, m) in G2.
+//!
+//! 1. A user draws a scalar r and sends B = r·H(Y, m) ([`BlindKey::blind`]).
+//! 2. Replica i answers with x_i·B ([`BlindSecret::sign`]). The shares of any kernel give xB ([`BlindPublic::combine`]).
+//! 3. The user multiplies that by 1/r and verifies the result ([`Blinding::unblind`]).
+//!
+//! # Properties
+//!
+//! * *Blindness.* B is uniform among the points other than the identity, whatever m is, and a message has only one valid
+//!   signature. So not even all replicas together can link a signature to its B. They could still tell users apart by
+//!   giving them different keys, or by when and from where they connect.
+//! * *Unforgeability.* Signatures of k + 1 messages need more than k blinded messages to be signed, under the chosen-target
+//!   Diffie–Hellman assumption with H as a random oracle. This fails if anyone knows the discrete logarithm of H(Y, m).
+//!   `threshold_crypto` seeds a generator with the input, draws x-coordinates until one is on the curve, and clears the
+//!   cofactor, which reveals no logarithm. It is not the hash of RFC 9380, so other BLS libraries cannot verify these
+//!   signatures, and its running time depends on the message.
+//!
+//! # The key must have no other use
+//!
+//! A signer multiplies any point by its secret, so under the state root key it would sign any state root. Such an oracle
+//! also weakens the key by up to half a bit for each doubling of the number of signatures (Cheon, EUROCRYPT 2006). This key
+//! therefore has its own types and its own sharing. A point outside the prime-order subgroup would reveal the secret modulo
+//! a small number, so a [`BlindedMessage`] cannot hold one.
+
+use std::fmt;
+
+use rand_core::CryptoRngCore;
+use serde::{Deserialize, Serialize};
+use threshold_crypto::group::CurveAffine;
+use threshold_crypto::{Fr, G1Affine, G2Affine};
+use zeroize::Zeroizing;
+
+use super::dealing::PublicKeys;
+use super::group::{
+    G1Bytes, G2Bytes, combination, decode, decode_on_curve, encode_g1, encode_g2, hash_to_g2, negated, pairings_cancel,
+};
+use super::keys::{Element, EncodedPublic, PublicShares, Secret, purpose};
+use crate::committee::{Committee, ReplicaId};
+use crate::crypto::dealing::Group;
+use crate::crypto::digest::hash;
+use crate::crypto::lsss::Field;
+use crate::limits::MAX_SHARES_PER_REPLICA;
+
+/// One replica's share of a blind signing key. Wiped when dropped.
+pub struct BlindSecret(Secret);
+
+/// A blind signing key with the commitments to its shares.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(try_from = "EncodedPublic", into = "EncodedPublic")]
+pub struct BlindPublic(PublicShares);
+
+/// The public key that verifies blind signatures. Resharing does not change it.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "G1Bytes", into = "G1Bytes")]
+pub struct BlindKey(G1Affine);
+
+/// What the signers see of a message: a point of the prime-order subgroup other than the identity.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "G2Bytes", into = "G2Bytes")]
+pub struct BlindedMessage(G2Affine);
+
+/// The secret that links a [`BlindedMessage`] to its message. Wiped when dropped.
+pub struct Blinding(Zeroizing<Element>);
+
+/// One replica's share of a [`BlindedSignature`]: 96 unchecked bytes for each of its shares of the key.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Vec<G2Bytes>", into = "Vec<G2Bytes>")]
+pub struct BlindShare(Vec<G2Bytes>);
+
+/// The signers' answer to a [`BlindedMessage`]: 96 unchecked bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlindedSignature(G2Bytes);
+
+/// The signature of a message after unblinding: 96 unchecked bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlindSignature(G2Bytes);
+
+purpose!(BlindPublic, BlindSecret, Committee::kernel_formula, 0..=MAX_SHARES_PER_REPLICA);
+
+impl BlindKey {
+    /// The compressed point.
+    pub fn to_bytes(&self) -> [u8; 48] {
+        encode_g1(&self.0).as_flattened().try_into().expect("2 times 24 bytes")
+    }
+
+    /// Returns `None` unless the bytes encode a point of the prime-order subgroup other than the identity.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        decode(bytes).map(Self)
+    }
+
+    /// Hides `message` from the signers. Send them the first result, and keep the second to unblind their answer.
+    pub fn blind(&self, message: &[u8], rng: &mut impl CryptoRngCore) -> (BlindedMessage, Blinding) {
+        let factor = loop {
+            let factor = Zeroizing::new(Element::random(rng));
+            if *factor != Element::zero() {
+                break factor;
+            }
+        };
+        (BlindedMessage(combination([(factor.0, self.point_of(message))])), Blinding(factor))
+    }
+
+    /// Whether `signature` is this key's signature of `message`.
+    #[must_use]
+    pub fn verify(&self, message: &[u8], signature: &BlindSignature) -> bool {
+        is_signed(self.0, self.point_of(message), &signature.0)
+    }
+
+    /// Whether `signature` is this key's answer to `message`.
+    #[must_use]
+    pub fn verify_blinded(&self, message: &BlindedMessage, signature: &BlindedSignature) -> bool {
+        is_signed(self.0, message.0, &signature.0)
+    }
+
+    fn point_of(&self, message: &[u8]) -> G2Affine {
+        hash_to_g2(&hash("torrens v1 blind signature", &[&self.to_bytes(), message]).0)
+    }
+}
+
+/// Whether `signature` is `point` times the discrete logarithm of `key`.
+fn is_signed(key: G1Affine, point: G2Affine, signature: &G2Bytes) -> bool {
+    decode(signature.as_flattened())
+        .is_some_and(|signature| pairings_cancel(&[(key, point), (negated(G1Affine::one()), signature)]))
+}
+
+impl Blinding {
+    /// The signature of `message`, or `None` unless `answer` is the key's answer to the message under this blinding.
+    pub fn unblind(&self, key: &BlindKey, message: &[u8], answer: &BlindedSignature) -> Option<BlindSignature> {
+        let inverse = Zeroizing::new(self.0.inverse()?);
+        // A component outside the subgroup would make the outcome depend on the blinding, so it is refused first.
+        let answer: G2Affine = decode(answer.0.as_flattened())?;
+        let signature = BlindSignature(encode_g2(&combination([(inverse.0, answer)])));
+        key.verify(message, &signature).then_some(signature)
+    }
+
+    /// The big-endian scalar, for a user that must survive a restart while it waits for the answer.
+    pub fn to_bytes(&self) -> Zeroizing<[u8; 32]> {
+        PublicKeys::scalar_to_bytes(&self.0)
+    }
+
+    /// Returns `None` if the scalar is zero or not reduced.
+    pub fn from_bytes(bytes: &[u8; 32]) -> Option<Self> {
+        let factor = Zeroizing::new(PublicKeys::scalar_from_bytes(bytes)?);
+        (*factor != Element::zero()).then(|| Self(factor))
+    }
+}
+
+impl BlindSecret {
+    /// This replica's share of the answer to `message`. It is deterministic.
+    pub fn sign(&self, message: &BlindedMessage) -> BlindShare {
+        let points = self.0.scalars.iter().map(|scalar| scalar.sign_g2(message.0).to_bytes());
+        BlindShare(points.map(|bytes| nested(&bytes).expect("a signature has 96 bytes")).collect())
+    }
+}
+
+impl BlindPublic {
+    pub fn key(&self) -> BlindKey {
+        BlindKey(self.0.key)
+    }
+
+    /// Whether `share` is `author`'s share of the answer to `message`.
+    #[must_use]
+    pub fn verify_share(&self, author: ReplicaId, message: &BlindedMessage, share: &BlindShare) -> bool {
+        let keys = self.0.of(author);
+        self.committee().contains(author)
+            && keys.len() == share.0.len()
+            && keys.iter().zip(&share.0).all(|(key, point)| is_signed(*key, message.0, point))
+    }
+
+    /// Combines the shares of distinct authors that form a kernel. Only the result is verified, so the shares need not be.
+    /// Returns `None` if there are too few, or if one is invalid; [`Self::verify_share`] then tells which.
+    pub fn combine(&self, message: &BlindedMessage, shares: &[(ReplicaId, BlindShare)]) -> Option<BlindedSignature> {
+        let authors: Vec<ReplicaId> = shares.iter().map(|(author, _)| *author).collect();
+        let term = |(author, row, coefficient): (usize, usize, Fr)| {
+            let (_, BlindShare(points)) = &shares[author];
+            Some((coefficient, decode_on_curve(points.get(row)?.as_flattened())?))
+        };
+        let terms = self.0.combination(&authors)?.into_iter().map(term).collect::<Option<Vec<(Fr, G2Affine)>>>()?;
+        let signature = BlindedSignature(encode_g2(&combination(terms)));
+        self.key().verify_blinded(message, &signature).then_some(signature)
+    }
+}
+
+impl BlindedMessage {
+    /// The compressed point.
+    pub fn to_bytes(&self) -> [u8; 96] {
+        flat(&encode_g2(&self.0))
+    }
+
+    /// Returns `None` unless the bytes encode a point of the prime-order subgroup other than the identity.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        decode(bytes).map(Self)
+    }
+}
+
+impl BlindedSignature {
+    pub fn to_bytes(&self) -> [u8; 96] {
+        flat(&self.0)
+    }
+
+    /// Accepts any 96 bytes. [`Blinding::unblind`] checks them.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        nested(bytes).map(Self)
+    }
+}
+
+impl BlindSignature {
+    pub fn to_bytes(&self) -> [u8; 96] {
+        flat(&self.0)
+    }
+
+    /// Accepts any 96 bytes. [`BlindKey::verify`] checks them.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        nested(bytes).map(Self)
+    }
+}
+
+fn flat(bytes: &G2Bytes) -> [u8; 96] {
+    bytes.as_flattened().try_into().expect("3 times 32 bytes")
+}
+
+fn nested(bytes: &[u8]) -> Option<G2Bytes> {
+    let (chunks, []) = bytes.as_chunks() else { return None };
+    chunks.try_into().ok()
+}
+
+impl TryFrom<G1Bytes> for BlindKey {
+    type Error = &'static str;
+
+    fn try_from(bytes: G1Bytes) -> Result<Self, Self::Error> {
+        Self::from_bytes(bytes.as_flattened()).ok_or("a blind signing key is not a point in its group")
+    }
+}
+
+impl From<BlindKey> for G1Bytes {
+    fn from(key: BlindKey) -> Self {
+        encode_g1(&key.0)
+    }
+}
+
+impl TryFrom<G2Bytes> for BlindedMessage {
+    type Error = &'static str;
+
+    fn try_from(bytes: G2Bytes) -> Result<Self, Self::Error> {
+        Self::from_bytes(bytes.as_flattened()).ok_or("a blinded message is not a point in its group")
+    }
+}
+
+impl From<BlindedMessage> for G2Bytes {
+    fn from(message: BlindedMessage) -> Self {
+        encode_g2(&message.0)
+    }
+}
+
+impl TryFrom<Vec<G2Bytes>> for BlindShare {
+    type Error = &'static str;
+
+    fn try_from(points: Vec<G2Bytes>) -> Result<Self, Self::Error> {
+        (points.len() <= MAX_SHARES_PER_REPLICA).then_some(Self(points)).ok_or("more shares than a replica can have")
+    }
+}
+
+impl From<BlindShare> for Vec<G2Bytes> {
+    fn from(share: BlindShare) -> Self {
+        share.0
+    }
+}
+
+fn abbreviate(f: &mut fmt::Formatter<'_>, name: &str, bytes: &[u8]) -> fmt::Result {
+    write!(f, "{name}({}…)", data_encoding::HEXLOWER.encode(&bytes[..bytes.len().min(4)]))
+}
+
+impl fmt::Debug for BlindKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        abbreviate(f, "BlindKey", &self.to_bytes())
+    }
+}
+
+impl fmt::Debug for BlindedMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        abbreviate(f, "BlindedMessage", &self.to_bytes())
+    }
+}
+
+impl fmt::Debug for BlindShare {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        abbreviate(f, "BlindShare", self.0.as_flattened().as_flattened())
+    }
+}
+
+impl fmt::Debug for BlindedSignature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        abbreviate(f, "BlindedSignature", self.0.as_flattened())
+    }
+}
+
+impl fmt::Debug for BlindSignature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        abbreviate(f, "BlindSignature", self.0.as_flattened())
+    }
+}
+
+impl fmt::Debug for Blinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Blinding([redacted])")
+    }
+}
+
+#[cfg(test)]
+mod tests;
