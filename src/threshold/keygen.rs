@@ -77,13 +77,14 @@ use imbl::OrdMap;
 use self::handover::Handover;
 pub use self::key::Key;
 pub use self::participant::{Checked, Secrets, Share};
-use self::plan::{Kind, Plan};
+use self::plan::{Kind, Plan, Shared};
 pub use self::plan::{Public, Purpose, Stage};
 pub use self::recovery::Pieces;
 pub use self::statement::{KeyGeneration, Step};
 use crate::Scheduler;
 use crate::keys::{GeneratedKey, KeyAlgorithm, KeyNumber, KeyStatus};
 use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::crypto::bls::blind::BlindPublic;
 use torrens_core::crypto::bls::{HeadPublic, SealingPublic};
 use torrens_core::crypto::coin::CoinPublic;
 use torrens_core::crypto::digest::Digest;
@@ -166,11 +167,19 @@ impl<L: Label> Keys<L> {
 
     /// Starts the generation of a key. P-256 needs a committee that `EcdsaPublic::supports`.
     pub fn request(&mut self, algorithm: KeyAlgorithm) -> KeyNumber {
-        let (number, committee) = (self.reserve(), self.committee().clone());
-        let kind = match algorithm {
+        self.generate(match algorithm {
             KeyAlgorithm::Ed25519 => Kind::Ed25519,
             KeyAlgorithm::P256 => Kind::P256,
-        };
+        })
+    }
+
+    /// Starts the generation of a key for [blind signatures](crate::blind). The scheduler never learns of it.
+    pub fn request_blind(&mut self) -> KeyNumber {
+        self.generate(Kind::Blind)
+    }
+
+    fn generate(&mut self, kind: Kind) -> KeyNumber {
+        let (number, committee) = (self.reserve(), self.committee().clone());
         let plan = Plan { purpose: Purpose::Signing(number.label()), kind, committee, source: None };
         self.put(number, Some(Key::new(self.network, number, plan)));
         number
@@ -190,6 +199,12 @@ impl<L: Label> Keys<L> {
             Some(key) => key.ready(),
             None => self.founding.signing.get(label).filter(|_| !self.record.retired.contains(label)),
         }
+    }
+
+    /// The current sharing of the blind signing key with this label, once a quorum has durable shares.
+    pub fn blind_key(&self, label: &L) -> Option<&BlindPublic> {
+        let key = self.sharing(Stage::Current, &Purpose::Signing(label.clone())).filter(|key| key.header.is_ready)?;
+        if let Some(Shared::Blind(public)) = &key.public { Some(public) } else { None }
     }
 
     /// What the key waits for, or `None` if it was retired or never requested.

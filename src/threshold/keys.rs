@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::task::KeyId;
 use torrens_core::committee::ReplicaSet;
+use torrens_core::crypto::bls::blind::BlindSecret;
 use torrens_core::crypto::ecdsa::EcdsaSecret;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::crypto::frost::FrostSecret;
@@ -42,10 +43,6 @@ impl Label for KeyNumber {
     fn number(&self) -> Option<u64> {
         Some(self.0)
     }
-
-    fn to_key(&self) -> Vec<u8> {
-        self.0.to_be_bytes().to_vec()
-    }
 }
 
 impl fmt::Display for KeyNumber {
@@ -76,6 +73,7 @@ pub enum GeneratedKey {
 pub enum KeyShare {
     Ed25519(FrostSecret),
     P256(EcdsaSecret),
+    Blind(BlindSecret),
 }
 
 /// How far the generation of a key has come. `Display` says what it waits for.

@@ -14,7 +14,8 @@
 //!
 //! A *task* is one message to sign. A *kernel* is a set of replicas that must contain a correct one, normally f + 1.
 //!
-//! Tasks for P-256 keys follow their own protocol ([`ecdsa`]). The rest of this page is about FROST and RSA.
+//! Tasks for P-256 keys ([`ecdsa`]) and blind signatures ([`blind`]) have their own protocols. The rest of this page is about
+//! FROST and RSA.
 //!
 //! # Scheduling FROST through the consensus log
 //!
@@ -65,6 +66,7 @@
 //!   first and RSA tasks a few at a time.
 
 pub mod assign;
+pub mod blind;
 mod book;
 pub mod bulk;
 pub mod early;

@@ -11,6 +11,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{CryptoRngCore, SeedableRng};
 use zeroize::Zeroizing;
 
+use super::blind::{BlindSigner, BlindTasks, BlindVote};
 use super::bulk::{Run, Signers, lists};
 use super::ecdsa::Participant;
 use super::keys::KeyShare;
@@ -40,6 +41,7 @@ pub struct Signer<L> {
     frost: BTreeMap<L, FrostSecret>,
     authority: Option<Arc<dyn RsaSigner>>,
     ecdsa: Participant<L>,
+    blind: BlindSigner<L>,
     nonces: BTreeMap<(u64, u32), Nonce>,
     next_index: u64,
     /// Round in which the last batch was made.
@@ -65,6 +67,7 @@ impl<L: Label> Signer<L> {
             frost,
             authority,
             ecdsa: Participant::new(me),
+            blind: BlindSigner::new(),
             nonces: BTreeMap::new(),
             next_index: 0,
             refilled: 0,
@@ -81,8 +84,10 @@ impl<L: Label> Signer<L> {
         match share {
             Some(KeyShare::Ed25519(share)) => _ = self.frost.insert(label, share),
             Some(KeyShare::P256(share)) => self.ecdsa.set_share(label, Some(share)),
+            Some(KeyShare::Blind(share)) => self.blind.set_share(label, Some(share)),
             None => {
                 self.frost.remove(&label);
+                self.blind.set_share(label.clone(), None);
                 self.ecdsa.set_share(label, None);
             }
         }
@@ -92,7 +97,7 @@ impl<L: Label> Signer<L> {
     #[doc(hidden)]
     pub fn share_bytes(&self, label: &L) -> Option<Zeroizing<Vec<u8>>> {
         let frost = || self.frost.get(label).map(|share| Zeroizing::new(share.to_bytes().to_vec()));
-        self.ecdsa.share(label).map(|share| share.to_bytes()).or_else(frost)
+        self.ecdsa.share(label).map(|share| share.to_bytes()).or_else(frost).or_else(|| self.blind.share_bytes(label))
     }
 
     /// Erases all nonces, presignatures and shares but the RSA one. Batch numbers continue, so no nonce position repeats.
@@ -102,7 +107,24 @@ impl<L: Label> Signer<L> {
         self.ecdsa.enter_epoch(seat.unwrap_or(ReplicaId(0)));
         self.me = seat;
         self.frost.clear();
+        self.blind = BlindSigner::new();
         self.nonces.clear();
+    }
+
+    /// The votes for our block of `round`: those that `tasks` awaits from us, unless a recent block has them.
+    pub fn blind_votes(&mut self, tasks: &BlindTasks<L>, round: u64) -> Vec<BlindVote> {
+        let votes = self.blind.votes(tasks, round);
+        #[cfg(debug_assertions)]
+        if self.misbehaves {
+            let spoil = |vote| Some(BlindVote { share: vec![Default::default()].try_into().ok()?, ..vote });
+            return votes.into_iter().filter_map(spoil).collect();
+        }
+        votes
+    }
+
+    /// Whether [`Self::blind_votes`] would return any.
+    pub fn has_blind_votes(&self, tasks: &BlindTasks<L>, round: u64) -> bool {
+        self.blind.has_votes(tasks, round)
     }
 
     /// This process's part in threshold ECDSA.

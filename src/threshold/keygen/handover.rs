@@ -132,6 +132,9 @@ impl<L: Label> Keys<L> {
         let supports_p256 = EcdsaPublic::supports(&handover.committee);
         let start = |purpose: Purpose<L>| match (&purpose, self.sharing(Stage::Next, &purpose)) {
             (Purpose::Signing(label), None) => {
+                if let Some(dealt) = self.blind_key(label).map(|key| key.to_dealt()) {
+                    return Some((purpose, Kind::Blind, dealt));
+                }
                 let key = self.signing_key(label).filter(|key| supports_p256 || key.kind() != Kind::P256)?;
                 Some((purpose, key.kind(), key.to_dealt()))
             }

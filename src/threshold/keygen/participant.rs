@@ -14,6 +14,7 @@ use crate::keys::KeyShare;
 use crate::limits::KEY_STATEMENT_BYTES;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::blind::BlindSecret;
 use torrens_core::crypto::bls::{HeadSecret, SealingSecret};
 use torrens_core::crypto::coin::CoinSecret;
 use torrens_core::crypto::dealing::bivariate::{Content, Holding, Matrix, Route, Scalars};
@@ -255,6 +256,9 @@ impl<L: Label> Key<L> {
             }
             Shared::Signing(Public::P256(key)) => {
                 Share::Signing(KeyShare::P256(EcdsaSecret::from_bytes(me, scalars, key)?))
+            }
+            Shared::Blind(key) => {
+                Share::Signing(KeyShare::Blind(BlindSecret::from_bytes(&with_seat).filter(|it| key.matches(it))?))
             }
             Shared::Coin(key) => Share::Coin(CoinSecret::from_bytes(&with_seat).filter(|it| key.matches(it))?),
             Shared::Heads(key) => Share::Heads(HeadSecret::from_bytes(&with_seat).filter(|it| key.matches(it))?),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use torrens_core::committee::Committee;
+use torrens_core::crypto::bls::blind::BlindPublic;
 use torrens_core::crypto::bls::dealing::PublicKeys;
 use torrens_core::crypto::bls::{HeadPublic, SealingPublic};
 use torrens_core::crypto::coin::CoinPublic;
@@ -21,7 +22,7 @@ pub enum Purpose<L> {
     Coin,
     Heads,
     Sealing,
-    /// The key that the scheduler knows under this label.
+    /// The signing key, blind or not, that has this label.
     Signing(L),
 }
 
@@ -47,6 +48,7 @@ pub(super) enum Kind {
     Coin,
     Heads,
     Sealing,
+    Blind,
 }
 
 /// The part of a sharing that never changes.
@@ -82,6 +84,7 @@ pub(super) enum Shared {
     Coin(Arc<CoinPublic>),
     Heads(Arc<HeadPublic>),
     Sealing(Arc<SealingPublic>),
+    Blind(Arc<BlindPublic>),
 }
 
 impl Kind {
@@ -92,6 +95,7 @@ impl Kind {
             Self::Coin => CoinPublic::sharing(committee),
             Self::Heads => HeadPublic::sharing(committee),
             Self::Sealing => SealingPublic::sharing(committee),
+            Self::Blind => BlindPublic::sharing(committee),
         }
     }
 
@@ -101,7 +105,7 @@ impl Kind {
             Self::Ed25519 => Arc::new(Bivariate::<Edwards>::new(sharing, committee)),
             Self::P256 => Arc::new(Bivariate::<P256>::new(sharing, committee)),
             Self::Coin => Arc::new(Bivariate::<Ristretto>::new(sharing, committee)),
-            Self::Heads | Self::Sealing => Arc::new(Bivariate::<PublicKeys>::new(sharing, committee)),
+            Self::Heads | Self::Sealing | Self::Blind => Arc::new(Bivariate::<PublicKeys>::new(sharing, committee)),
         }
     }
 
@@ -112,6 +116,7 @@ impl Kind {
             Self::Coin => Shared::Coin(CoinPublic::from_dealt(committee, dealt).ok()?.into()),
             Self::Heads => Shared::Heads(HeadPublic::from_dealt(committee, dealt).ok()?.into()),
             Self::Sealing => Shared::Sealing(SealingPublic::from_dealt(committee, dealt).ok()?.into()),
+            Self::Blind => Shared::Blind(BlindPublic::from_dealt(committee, dealt).ok()?.into()),
         })
     }
 }

@@ -4,12 +4,15 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
+use crate::blind::BlindTasks;
 use crate::keygen::tests::{Conduct, general, honest, set};
 use crate::keygen::{Checked, Founding, Pieces, Public, Secrets, Share};
 use crate::keygen::{KeyGeneration, Step};
 use crate::keys::{KeyAlgorithm, KeyNumber};
 use crate::limits::MAX_OPERATION;
+use crate::{Event, Signer};
 use torrens_core::codec;
+use torrens_core::crypto::bls::blind::BlindedSignature;
 use torrens_core::crypto::bls::{HeadSecret, heads, sealing};
 use torrens_core::crypto::dealing::{Edwards, Group, TransportSecret};
 use torrens_core::crypto::digest::Digest;
@@ -227,6 +230,44 @@ fn keys_survive_growing_and_shrinking() {
     cluster.keys.retire(&number.label());
     cluster.commit();
     assert!(cluster.keys.is_retired(number) && !cluster.keys.has_p256_keys());
+}
+
+#[test]
+fn a_blind_key_is_generated_recovered_and_reshared() {
+    let mut cluster = Cluster::new(&threshold(4), 3);
+    let number = cluster.keys.request_blind();
+    cluster.commit();
+    assert!(cluster.keys.blind_key(&number).is_none());
+    cluster.run(set(&[0, 1, 2]), &honest);
+    let key = cluster.keys.blind_key(&number).unwrap().key();
+    assert!(cluster.keys.public_key(number).is_none() && key.to_bytes() != cluster.keys.heads().key().to_bytes());
+    let (blinded, blinding) = key.blind(b"token", &mut cluster.rng);
+    let sign = |cluster: &Cluster, seats: [u8; 2]| {
+        let (mut tasks, purpose) = (BlindTasks::default(), Purpose::Signing(number));
+        tasks.open(number, blinded).unwrap();
+        for seat in seats.map(ReplicaId) {
+            let sharing = cluster.keys.sharing(Stage::Current, &purpose).unwrap();
+            let Some(Share::Signing(share)) = cluster.share(seat, sharing) else { panic!("{seat} has no share") };
+            let mut signer = Signer::new(seat, 0, BTreeMap::new(), None);
+            signer.set_share(number, Some(share));
+            assert_eq!(signer.share_bytes(&number).as_deref(), cluster.scalars(seat, &purpose).as_ref());
+            let votes = signer.blind_votes(&tasks, 1);
+            tasks.on_votes(seat, 1, &votes);
+            signer.enter_epoch(Some(seat));
+            assert!(signer.share_bytes(&number).is_none());
+        }
+        let events = tasks.step(|label| cluster.keys.blind_key(label));
+        let [Event::Signed { signature, .. }] = &events[..] else { panic!("{events:?}") };
+        blinding.unblind(&key, b"token", &BlindedSignature::from_bytes(signature).unwrap()).unwrap()
+    };
+    let signature = sign(&cluster, [0, 1]);
+    cluster.run(cluster.everybody(), &honest);
+    assert_eq!(sign(&cluster, [2, 3]), signature);
+    cluster.hand_over(&threshold(4), &[4, 0, 1, 2]);
+    assert_eq!(sign(&cluster, [0, 3]), signature);
+    cluster.keys.retire(&number);
+    cluster.commit();
+    assert!(cluster.keys.blind_key(&number).is_none());
 }
 
 #[test]
