@@ -12,7 +12,4 @@ pub trait Label: Clone + Ord + Debug + Display + Serialize + DeserializeOwned + 
 
     /// The inverse of [`Self::numbered`].
     fn number(&self) -> Option<u64>;
-
-    /// Bytes that differ between any two labels, for hashes and the keys of rows.
-    fn to_key(&self) -> Vec<u8>;
 }

@@ -23,10 +23,6 @@ impl Label for Name {
         let digits = std::str::from_utf8(self.labels().next()?).ok()?;
         digits.parse().ok().filter(|&number| Self::numbered(number) == *self)
     }
-
-    fn to_key(&self) -> Vec<u8> {
-        self.as_wire().to_vec()
-    }
 }
 
 #[cfg(test)]

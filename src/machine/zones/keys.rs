@@ -211,7 +211,7 @@ impl ZoneMachine {
         }
         if let Some(number) = ring.generating()
             && let Some(key) = keys.public_key(number)
-            && !ring.on_generated(key.dnskey(), now)
+            && !ring.on_generated(Algorithm::dnskey_of(&key), now)
         {
             keys.retire(&number.label());
         }

@@ -98,14 +98,12 @@ impl Algorithm {
             }
         }
     }
-}
 
-impl GeneratedKey {
-    /// Its DNSKEY RDATA as a combined signing key.
-    pub fn dnskey(&self) -> Vec<u8> {
-        match self {
-            Self::Ed25519(key) => Algorithm::Ed25519.dnskey(&key.0),
-            Self::P256(point) => Algorithm::EcdsaP256Sha256.dnskey(&point.0),
+    /// The DNSKEY RDATA of a generated key, as a combined signing key.
+    pub fn dnskey_of(key: &GeneratedKey) -> Vec<u8> {
+        match key {
+            GeneratedKey::Ed25519(key) => Self::Ed25519.dnskey(&key.0),
+            GeneratedKey::P256(point) => Self::EcdsaP256Sha256.dnskey(&point.0),
         }
     }
 }
