@@ -51,7 +51,7 @@ use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::HeadKey;
 use torrens_core::crypto::bls::sealing::SealingKey;
 use torrens_core::crypto::digest::Digest;
-use torrens_registry::governance::{Configuration, Member};
+use torrens_registry::governance::{Configuration, Member, Membership};
 use torrens_registry::protocol::head::Head;
 use torrens_registry::signing::keyring::{Algorithm, TrustAnchor};
 
@@ -135,7 +135,7 @@ impl ProvenConfiguration {
     /// otherwise its first key-signing key, preferably of Ed25519. A zone is omitted until it has such a key.
     pub fn apply_to(&self, anchor: &Cluster) -> Cluster {
         let mut cluster = anchor.clone();
-        let Configuration { epoch, committee, members, sealing_key, .. } = &self.configuration;
+        let Membership { epoch, committee, members, sealing_key, .. } = &self.configuration.membership;
         let committee = committee.as_ref().unwrap_or(&anchor.committee);
         if committee.len() == members.len() {
             let replicas = committee.ids().zip(members).map(|(seat, member)| replica(anchor, *epoch, seat, member));
@@ -211,7 +211,7 @@ fn replica(anchor: &Cluster, epoch: u64, seat: ReplicaId, member: &Member) -> Re
     Replica {
         id: seat,
         api: member.http.clone().or_else(|| Some(listed?.api.clone())).unwrap_or_else(|| nowhere.to_string()),
-        dns: member.dns.or_else(|| Some(listed?.dns)).unwrap_or(nowhere),
+        dns: member.service.or_else(|| Some(listed?.dns)).unwrap_or(nowhere),
         identity: listed.filter(|_| epoch == 0).map_or(member.block_key, |listed| listed.identity),
         link: member.link_key,
     }

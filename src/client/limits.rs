@@ -14,8 +14,6 @@ pub const MAX_CRL: usize = MAX_CRL_ENTRIES * 56 + 4096;
 pub const MAX_ANSWER: usize = 8 * 1024 * 1024;
 /// Bytes of the file that describes a network: 64 replicas and as many zones as a plan has.
 pub const MAX_CLUSTER_FILE: usize = 256 * 1024;
-/// Bytes of a configuration with its proof, in JSON: a row of 1 MiB and a bucket of 16,000 rows.
-pub const MAX_CONFIGURATION_PROOF: usize = 3 * 1024 * 1024;
 /// Milliseconds between requests for a configuration that a replica claims to have but does not prove.
 pub const CONFIGURATION_RETRY_MS: u64 = 1_000;
 /// Milliseconds after learning of an epoch in which a client waits for its members to present their new link keys.

@@ -1,7 +1,7 @@
 //! The state that a new cluster takes over from an earlier one.
 //!
 //! An [`Inheritance`] holds the rows that describe owners and their rights. It has nothing that depends on the earlier
-//! cluster's members or keys, so zones are signed again. It can be large, and the genesis contains only its digest, in a
+//! cluster's members or keys, so zones are signed again. It can be large, and the genesis contains only its digest and size, in a
 //! [`Predecessor`]. Every replica keeps the rows in [`FILE`] and starts from them with
 //! [`Machine::succeeding`](crate::machine::Machine::succeeding).
 //!
@@ -210,6 +210,8 @@ pub struct Predecessor {
     pub root: Option<SignedHead>,
     /// The digest of the [`Inheritance`].
     pub inheritance: Digest,
+    /// The size of the encoded [`Inheritance`]. It bounds a download, whose digest can be checked only at the end.
+    pub bytes: u64,
 }
 
 impl Predecessor {
@@ -218,7 +220,7 @@ impl Predecessor {
     pub const RTYPE: Rtype = Rtype(141);
 
     pub fn new(network: Digest, root: Option<SignedHead>, inheritance: &Inheritance) -> Self {
-        Self { network, root, inheritance: inheritance.digest() }
+        Self { network, root, inheritance: inheritance.digest(), bytes: inheritance.to_bytes().len() as u64 }
     }
 
     pub fn to_rrset(&self) -> Rrset {

@@ -8,6 +8,7 @@
 //! This crate has no clock, I/O or threads, and does not know about peers or storage. `torrens_replica` drives it.
 
 pub mod account_keys;
+pub mod admission;
 mod admitted;
 mod anticipation;
 pub mod authorities;
@@ -39,6 +40,7 @@ mod recovery;
 pub mod revocations;
 pub mod rsa;
 pub mod sealed;
+pub mod service;
 mod tally;
 pub mod time_stamps;
 #[doc(hidden)]

@@ -76,13 +76,8 @@ pub const MAX_CHALLENGE_ALIASES: usize = 8;
 
 // --- Key ceremony ---
 
-/// Bytes of what a member says at a time: dealings of so many zones' keys among 64 members are 700 kB.
-pub const MAX_CEREMONY_MESSAGE: usize = 1024 * 1024;
-
 // --- Key generation in a running cluster ---
 
-/// Bytes of the steps in one statement. The largest step is a dealing, with a member's columns and its row.
-pub const KEY_STATEMENT_BYTES: usize = 64 * 1024;
 const _: () = assert!(32 * (MAX_SHARES_PER_REPLICA * MAX_REPLICAS / 2 + MAX_SHARING_ROWS) + 256 < KEY_STATEMENT_BYTES);
 const _: () = assert!(KEY_STATEMENT_BYTES + 1024 <= MAX_OPERATION);
 
@@ -114,32 +109,9 @@ pub const MAX_PREVIEWED_RRSETS: usize = 50;
 
 // --- Replication ---
 
-/// Operations in one block: bounds the work that one block can make everybody do.
-pub const MAX_OPERATIONS_PER_BLOCK: usize = 1024;
-/// Signature shares in one block. The genesis of a large zone needs thousands, in a few blocks.
-pub const MAX_SHARES_PER_BLOCK: usize = 4096;
-/// Rounds after which an operation that is in the DAG but not ordered is proposed again: several waves.
-pub const REPROPOSE_ROUNDS: u64 = 30;
 /// Operations, none of them large, whose signatures were verified on admission and are not verified again: those of a
 /// second.
 pub const MAX_ADMITTED_REMEMBERED: usize = 1024;
-/// Bytes from which on an operation is large: it changes more than a few records.
-pub const LARGE_OPERATION: usize = 4 * 1024;
-/// Envelopes in one block. Each costs every replica some 6 ms to check and open: with 4, what one liar puts in a round
-/// takes 25 ms, and full rounds carry more than a hundred registrations a second.
-pub const MAX_SEALED_PER_BLOCK: usize = 4;
-/// Envelopes of one author's blocks that are ordered and not executed: those of eight full blocks, as many as come
-/// while the first of them is opened.
-pub const MAX_SEALED_WAITING: usize = 8 * MAX_SEALED_PER_BLOCK;
-/// Decryption shares in one block: 64 replicas open what all of them sealed in a round in four blocks.
-pub const MAX_OPENINGS_PER_BLOCK: usize = 64;
-/// Bytes of one author's blocks that wait behind what is sealed: four of the largest. At 64 replicas, 256 MiB at most.
-pub const MAX_BACKLOG_BYTES: usize = 4 * MAX_PAYLOAD;
-/// Bytes that a waiting block counts beyond its contents.
-pub const BACKLOG_BLOCK_OVERHEAD: usize = 64;
-/// Envelopes that passed the check on admission and are remembered until they are ordered: 5 MiB if all are of the
-/// largest.
-pub const MAX_CHECKED_ENVELOPES: usize = 64;
 /// Milliseconds of agreed time in which a replica makes up for one refused operation that it carried. At four a second
 /// one liar takes everybody 0.1 % of a core, and what they remember of it for an hour is some 25 MB.
 pub const VAIN_OPERATION_MS: u64 = 250;
@@ -147,8 +119,6 @@ pub const VAIN_OPERATION_MS: u64 = 250;
 pub const MAX_VAIN_MS: u64 = MAX_OPERATIONS_PER_BLOCK as u64 * VAIN_OPERATION_MS;
 /// Up to protocol version 14: operations examined per block of a proposer that has exhausted its quota of refusals.
 pub const MAX_DOUBTFUL_OPERATIONS: usize = 4;
-/// Refused operations that an envelope in vain costs as much as: six milliseconds, and two outcomes.
-pub const COST_OF_VAIN_ENVELOPE: u64 = 32;
 /// In protocol version 14: how long an invalid ciphertext suspends its proposer's sealed operations.
 pub const FALSE_ENVELOPE_MS: u64 = 60_000;
 /// Commits between the one that executes an operation and one that carries it again, at most, if its carrier did not

@@ -1,89 +1,36 @@
-//! What a block carries for the state machine: owners' operations, open and sealed; nonce commitments, signature
-//! shares, decryption shares; votes on versions of zones that come from a primary, and parts of their changes.
-
-use serde::{Deserialize, Serialize};
+//! What a block carries for the registry. Its attachments are votes on versions of zones that come from a primary, and parts of
+//! their changes.
 
 use super::primary::{Part, Vote};
-use super::sealed::Opening;
-use crate::limits::{
-    CHANGE_PART, MAX_CHANGE_PARTS_PER_BLOCK, MAX_ENVELOPE, MAX_OPENINGS_PER_BLOCK, MAX_OPERATION,
-    MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD, MAX_SEALED_PER_BLOCK, MAX_SHARES_PER_BLOCK, MAX_VOTES_PER_BLOCK,
-};
-use torrens_core::codec::{self, CodecError};
-use torrens_registry::signing::{NonceBatch, ShareEntry};
+use crate::limits::{CHANGE_PART, MAX_CHANGE_PARTS_PER_BLOCK, MAX_VOTES_PER_BLOCK};
+use torrens_state::payload::Attachment;
+pub use torrens_state::payload::PayloadError;
 
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub struct Payload {
-    /// Encoded signed operations, unchecked.
-    #[serde(with = "torrens_core::codec::bytes")]
-    pub operations: Vec<Vec<u8>>,
-    /// Commitments to nonces that the block's author will sign with.
-    pub nonces: Option<NonceBatch>,
-    /// Signature shares of the block's author.
-    pub shares: Vec<ShareEntry>,
-    /// Sealed operations ([`torrens_registry::protocol::envelope`]), unchecked.
-    #[serde(with = "torrens_core::codec::bytes")]
-    pub sealed: Vec<Vec<u8>>,
-    /// Decryption shares of the block's author, for envelopes ordered before.
-    pub openings: Vec<Opening>,
-    /// What the block's author has transferred from registries' primaries.
-    pub votes: Vec<Vote>,
-    /// Changes of zones that are voted for.
-    pub parts: Vec<Part>,
+pub type Payload = torrens_state::payload::Payload<Vote, Part>;
+
+impl Attachment for Vote {
+    const MAX_PER_BLOCK: usize = MAX_VOTES_PER_BLOCK;
+
+    fn is_bounded(&self) -> bool {
+        self.candidate.is_bounded()
+    }
 }
 
-#[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum PayloadError {
-    #[error(transparent)]
-    Codec(#[from] CodecError),
-    #[error("the block exceeds the limit on operations, sealed operations, shares, votes or parts")]
-    TooMany,
-}
+impl Attachment for Part {
+    const MAX_PER_BLOCK: usize = MAX_CHANGE_PARTS_PER_BLOCK;
 
-impl Payload {
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    /// Bytes that this takes in a block, at most, with room for the number of shares.
-    pub fn size_bound(&self) -> usize {
-        const LENGTH: usize = 5;
-        let bytes: usize = self.operations.iter().chain(&self.sealed).map(|bytes| bytes.len() + LENGTH).sum();
-        bytes
-            + codec::encode(&(&self.nonces, &self.shares, &self.openings, &self.votes, &self.parts)).len()
-            + 4 * LENGTH
-    }
-
-    /// The bytes for a block; none at all if there is nothing to carry.
-    pub fn to_bytes(&self) -> Vec<u8> {
-        if self.is_empty() { Vec::new() } else { codec::encode(self) }
-    }
-
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, PayloadError> {
-        if bytes.is_empty() {
-            return Ok(Self::default());
-        }
-        let payload: Self = codec::decode(bytes, MAX_PAYLOAD)?;
-        let fits = payload.operations.len() <= MAX_OPERATIONS_PER_BLOCK
-            && payload.operations.iter().all(|operation| operation.len() <= MAX_OPERATION)
-            && payload.shares.len() <= MAX_SHARES_PER_BLOCK
-            && payload.sealed.len() <= MAX_SEALED_PER_BLOCK
-            && payload.sealed.iter().all(|envelope| envelope.len() <= MAX_ENVELOPE)
-            && payload.openings.len() <= MAX_OPENINGS_PER_BLOCK
-            && payload.votes.len() <= MAX_VOTES_PER_BLOCK
-            && payload.votes.iter().all(|vote| vote.candidate.is_bounded())
-            && payload.parts.len() <= MAX_CHANGE_PARTS_PER_BLOCK
-            && payload.parts.iter().all(|part| part.bytes.len() <= CHANGE_PART);
-        if fits { Ok(payload) } else { Err(PayloadError::TooMany) }
+    fn is_bounded(&self) -> bool {
+        self.bytes.len() <= CHANGE_PART
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::MAX_CHANGE_PARTS;
+    use crate::limits::{MAX_CHANGE_PARTS, MAX_ENVELOPE, MAX_OPENINGS_PER_BLOCK, MAX_PAYLOAD, MAX_SEALED_PER_BLOCK};
     use crate::primary::Candidate;
-    use crate::sealed::Ticket;
+    use crate::sealed::{Opening, Ticket};
+    use torrens_core::codec;
     use torrens_core::crypto::digest::Digest;
     use torrens_zone::name::Name;
 

@@ -76,8 +76,6 @@ pub const OPERATION_VALIDITY_MS: u64 = 600_000;
 
 // --- Cryptography ---
 
-/// Bytes of an envelope: the ciphertext's two points and the message.
-pub const MAX_ENVELOPE: usize = 48 + 96 + MAX_SEALED_MESSAGE;
 
 // --- Titles and operations ---
 
@@ -97,12 +95,6 @@ pub const MAX_TITLE_ROW: usize = 8 * 1024 * 1024;
 const _: () = assert!(2 * MAX_LABEL_BYTES + 16 * MAX_RRSETS_PER_LABEL < MAX_TITLE_ROW);
 /// Bytes of an upgrade of the rules: a signature of 64 bytes for each of 128 replicas, which is more than there are.
 pub const MAX_UPGRADE: usize = 16 * 1024;
-/// Milliseconds that an operation's validity may reach beyond agreed time: how long outcomes must be kept to know a
-/// replay.
-pub const MAX_OPERATION_VALIDITY_MS: u64 = 3_600_000;
-/// Milliseconds after its validity during which an operation that is ordered is refused, and its owner hears why. Later
-/// it is void, and nothing is said.
-pub const LATE_OPERATION_MS: u64 = 60_000;
 /// subjectAltName entries in one certificate.
 pub const MAX_SANS: usize = 32;
 /// Bytes of a SubjectPublicKeyInfo: RSA-8192 fits.
@@ -228,8 +220,6 @@ pub const MAX_ROOT_DOCUMENTS: usize = 32;
 /// Bytes of all roots and issuers, beyond which none is added. A rollover adds about 2 KiB.
 #[doc(hidden)]
 pub const MAX_AUTHORITY_SET: usize = 512 * 1024;
-/// Milliseconds for which a replica's statement is valid.
-pub const STATEMENT_VALIDITY_MS: u64 = 600_000;
 
 // --- Members and epochs ---
 
@@ -241,13 +231,6 @@ pub const MAX_OPERATOR_NAME: usize = 64;
 pub const MAX_HOST_NAME: usize = 255;
 /// Digits in the name of a member, so that it cannot hold what looks like a fingerprint.
 pub const MAX_NAME_DIGITS: usize = 6;
-/// Seconds that the members have for an epoch change, unless the proposal says otherwise.
-pub const TRANSITION_DEFAULT_S: u32 = 86_400;
-/// The longest time that a proposal can allow for an epoch change, in seconds.
-pub const MAX_TRANSITION_S: u32 = 30 * 86_400;
-/// Milliseconds that an epoch change waits for the remaining members once a quorum is ready. A member that misses it
-/// keeps its block and link keys, and recovers its shares afterwards.
-pub const TRANSITION_GRACE_MS: u64 = 1_500;
 /// The shortest interval between scheduled refreshes, in seconds. It leaves time for a member to recover between two.
 pub const MIN_REFRESH_INTERVAL_S: u32 = 3_600;
 
@@ -300,29 +283,7 @@ pub const MAX_PUBLIC_SUFFIX_DEPTH: usize = 4;
 
 // --- Replication ---
 
-/// Bytes of the stored state machine's small rows.
-pub const MAX_META_ROW: usize = 1024 * 1024;
 
-/// Bytes of one threshold ECDSA message. Large clusters use smaller batches to stay within it.
-pub(crate) const MAX_ECDSA_MESSAGE: usize = 256 * 1024;
-/// Presignatures in one batch. This bounds the time for which a dealing holds up consensus.
-pub(crate) const MAX_ECDSA_BATCH: usize = 128;
-/// Batches in progress, for all keys and for one.
-pub(crate) const MAX_ECDSA_BATCHES: usize = 12;
-pub(crate) const MAX_ECDSA_BATCHES_PER_KEY: usize = 4;
-/// Presignatures that a key in use keeps ready for each unsigned message. A larger reserve is refilled in larger, cheaper batches.
-pub(crate) const ECDSA_RESERVE_PER_MESSAGE: usize = 4;
-/// Bounds on that reserve.
-pub(crate) const MIN_ECDSA_RESERVE: usize = 16;
-pub(crate) const MAX_ECDSA_RESERVE: usize = 256;
-/// Rounds between two enrolments of a member: several times what a batch takes.
-pub(crate) const ECDSA_ENROLMENT_ROUNDS: u64 = 128;
-/// Rounds for which a cheat is ignored. It can then waste the batches in progress once more.
-pub(crate) const ECDSA_SUSPENSION_ROUNDS: u64 = 20_000;
-/// Rounds after which a message that the state does not show is sent again.
-pub(crate) const ECDSA_RESEND_ROUNDS: u64 = 30;
-/// Bytes of ECDSA messages that a member can be credited in advance.
-pub(crate) const MAX_ECDSA_EXPECTED_BYTES: usize = 4 * MAX_ECDSA_BATCHES * MAX_ECDSA_MESSAGE;
 /// Bytes of a member's name in a proposal, as on a card.
 pub const MAX_MEMBER_NAME: usize = 64;
 /// Bytes of a member's host name (RFC 1035 §2.3.4).
@@ -335,44 +296,6 @@ pub const MAX_REFUSALS: usize = 10_000;
 
 // --- Signing ---
 
-/// Commitments of one replica that are used and still known, so that none of them counts again: what a machine uses
-/// that is started from the same image again and again within an hour of an ordinary load, at 128 KiB of state a
-/// replica.
-pub const MAX_REMEMBERED_NONCES: usize = 2 * MAX_NONCE_BATCH;
-/// Commitments in one batch of nonces: 64 bytes each, so that a full batch is a sixteenth of a block's payload.
-pub const MAX_NONCE_BATCH: usize = 1024;
-/// Commitments of one replica that are ordered and not yet used: enough to sign the real root zone at genesis in one go
-/// (2,800 RRsets, two signers of four), at 256 KiB of memory a replica.
-pub const MAX_UNUSED_NONCES: usize = 4096;
-/// Nonces that a replica keeps for its commitments: those ordered, twice as many on their way, and what was lost with
-/// blocks.
-pub const MAX_NONCES_KEPT: usize = 4 * MAX_UNUSED_NONCES;
-/// Rounds from an assignment to its first deadline. A share is ordered two wave lengths later if all goes well (one to
-/// see the commit, one to commit the share); half as much again for unequal links.
-pub const SHARE_DEADLINE_ROUNDS: u64 = 16;
-/// Certificates whose shares replicas are asked for at a time, with proofs: each keeps two of four replicas busy for
-/// 20 ms, so that the last of eight is there long before its deadline. The others wait their turn.
-pub const MAX_CERTIFICATES_AT_ONCE: usize = 8;
-/// The same where shares need no proof, which takes a fifth of that. If one lies, all of these are asked for again.
-pub const MAX_UNPROVEN_CERTIFICATES_AT_ONCE: usize = 16;
-/// Rounds from an assignment of a certificate to its deadline: its shares are made one after the other, and after those
-/// of zones.
-pub const CERTIFICATE_DEADLINE_ROUNDS: u64 = 64;
-/// Doublings of that distance, at most: 2¹⁹ rounds are more than an hour at the fastest pace.
-pub const MAX_DEADLINE_DOUBLINGS: u32 = 15;
-/// Attempts at one task whose late shares still count. Distances double, so the sixteenth is hours after the first.
-pub const MAX_LIVE_ATTEMPTS: usize = 16;
-/// Rounds from a demotion to the first probe: a few deadlines, so that what delayed the signer may have passed.
-pub const PROBE_ROUNDS: u64 = 64;
-/// Doublings of that distance, at most: a replica that is back after days is tried again within minutes.
-pub const MAX_PROBE_DOUBLINGS: u32 = 10;
-/// Rounds without a demotion after which an earlier one is forgotten.
-pub const STRIKE_DECAY_ROUNDS: u64 = 1 << 14;
-/// Bytes of a share of an RSA signature: RSA-4096 with a proof of twice that size fits.
-pub const MAX_RSA_SHARE: usize = 2048;
-/// Rounds from the assignment of a bulk to its deadline. The last of 32 is answered after the others, half a second
-/// later.
-pub const BULK_DEADLINE_ROUNDS: u64 = 64;
 /// Seconds that resolvers may keep the DNSKEY RRset.
 pub const DNSKEY_TTL: u32 = 3600;
 /// Seconds that a signature may hold: so long a replica that lies can show what was, and nobody can tell.
@@ -419,24 +342,6 @@ pub const MAX_DS_BYTES: usize = 68;
 
 // --- Storage and state sync ---
 
-/// Milliseconds of agreed time between two heads: at four a second they were a sixth of all that a busy replica
-/// computed, and a change waits for its proof no longer than a resolver waits for a retry.
-pub const HEAD_INTERVAL_MS: u64 = 500;
-/// Operations since the last head, from which on the next one comes after twice that time: what each costs is then
-/// saved for them.
-pub const MANY_FOR_A_HEAD: u64 = 32;
-/// Bytes of a signed head, or of a head with a share: nine numbers and digests, and 96 bytes.
-pub const MAX_HEAD_MESSAGE: usize = 512;
-/// Milliseconds of agreed time between two checkpoints.
-pub const CHECKPOINT_INTERVAL_MS: u64 = 60_000;
-/// Operations after which a checkpoint comes earlier, so that under load those who join have little to replay.
-pub const CHECKPOINT_OPERATIONS: u64 = 5_000;
-/// Milliseconds of agreed time between two checkpoints all the same: each writes the memory's rows to the disk, some 20
-/// ms.
-pub const CHECKPOINT_PAUSE_MS: u64 = 2_000;
-/// Rounds after which a checkpoint comes though nothing changed: a corrupt replica can keep rounds going with blocks
-/// that do nothing, and what is below a checkpoint can go.
-pub const CHECKPOINT_ROUNDS: u64 = ORDER_DEPTH;
 
 // --- Time-stamps ---
 

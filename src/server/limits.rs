@@ -5,6 +5,7 @@ use std::time::Duration;
 pub use torrens_ceremony::limits::*;
 pub use torrens_client::limits::*;
 pub use torrens_dns::limits::*;
+pub use torrens_runtime::limits::*;
 pub use torrens_sim::limits::*;
 
 // --- Certificates and ACME ---
@@ -238,46 +239,9 @@ pub const LOG_LINE_SECONDS: u64 = 10;
 pub const MAX_COOKIE_SECRETS: usize = 4;
 /// How often the testbed looks after its replicas.
 pub const TESTBED_POLL: Duration = Duration::from_millis(100);
-/// Inputs that wait for the core: peers' budgets and owners' operations.
-pub const CORE_INPUTS: usize = 4096;
-/// Inputs that the core takes before it looks whether a round is due: blocks of several rounds at once.
-pub const CORE_BATCH: usize = 256;
-/// Time for which writes that need no sync are gathered, at least: each is a system call. The next own block takes them
-/// along; a process that is killed reads the same from its peers again.
-pub const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
-/// Bytes of blocks with payloads that wait to be ordered, above which rounds keep a distance: what is under way at some
-/// 8,000 operations of 300 bytes a second.
-pub const PACED_ABOVE: usize = 32 * 1024;
-/// That distance. Without it four replicas on one machine of two cores make 500 rounds a second under load, each for
-/// 0.5 ms of every replica; p50 to commit is 5 rounds, thus below 15 ms still.
-pub const ROUND_DISTANCE: Duration = Duration::from_micros(2500);
-/// The distance while nothing is awaited but that shares of certificates are computed. Their deadlines count rounds.
-pub const SHARE_ROUND_DISTANCE: Duration = Duration::from_millis(20);
-/// The distance for each certificate that waits while there are other things to do: a part of what its shares take.
-pub const DISTANCE_PER_CERTIFICATE: Duration = Duration::from_millis(1);
-/// Certificates that it is counted for, at most: whoever asks for many holds up the updates of others by no more.
-pub const MAX_CERTIFICATES_PACED: usize = 8;
-/// Time after which the core asks again for what is missing: links lose messages only when they break.
-pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
-/// Requests for state of one peer that wait for the thread that answers them. A replica that copies has one under way
-/// with each peer; a second may follow when the first was given up.
-pub const STATE_REQUESTS_PER_PEER: usize = 2;
-/// Copies of the state that are open for others at a time: the newest, and the one before for who began with it.
-pub const STATE_COPIES_OPEN: usize = 2;
-/// Time that the threads which answer peers rest after an answer, at most: as long as it took, or this.
-pub const MAX_REST: Duration = Duration::from_secs(1);
-/// Requests for old blocks of one peer that wait for the thread that reads them: one for what is missing and one for
-/// the rest, and some more when many blocks come at once.
-pub const BLOCK_REQUESTS_PER_PEER: usize = 8;
-/// Time without a request after which the copy of a state that others took is closed.
-pub const STATE_IDLE: Duration = Duration::from_secs(30);
-/// Time that one copy is held for those who take it, at most: its files take room.
-pub const STATE_HELD: Duration = Duration::from_secs(1800);
 /// Time between two steps of the scrubber, of [`ROWS_AT_A_TIME`] rows each: a million rows are
 /// read in an hour, by 0.1 % of a core.
 pub const SCRUB_PAUSE: Duration = Duration::from_secs(15);
-/// Ticks of the core between two looks at what the blocks take on the disk.
-pub const BLOCK_BYTES_TICKS: u64 = 240;
 /// Time that tasks have to end when the process is told to stop.
 pub const STOP_WITHIN: Duration = Duration::from_secs(2);
 /// Time between two lines in the log about work that takes long.
@@ -296,34 +260,6 @@ pub const BENCH_REGISTER_WORKERS: usize = 32;
 
 // --- Peer links ---
 
-/// Bytes of the hello of another version of the peer protocol, which is read to say that it is another.
-pub const MAX_HELLO: usize = 1024;
-/// Bytes that a replica says of itself with a ping.
-pub const MAX_ABOUT: usize = 512;
-/// Bytes queued towards one peer. At 15 peers that are all gone, what is queued takes 60 MiB at most.
-pub const OUTBOX_BYTES: usize = 4 * 1024 * 1024;
-/// Bytes that a queued message counts beyond its own, for the memory around it.
-pub const OUTBOX_OVERHEAD: usize = 128;
-/// Bytes gathered into one write to a link, unless one message is longer.
-pub const WRITE_BATCH: usize = 64 * 1024;
-/// Messages of one peer that the node has not yet dealt with: enough to keep it busy, few enough to leave room for
-/// others.
-pub const INBOUND_MESSAGES: usize = 64;
-/// Bytes of one peer's messages that the node has not yet dealt with: two of the largest.
-pub const INBOUND_BYTES: usize = 2 * MAX_FRAME;
-/// Connections that have not shown a member's key yet. When there are more, the oldest is closed: a stranger who wants
-/// to keep members out must open this many within one round trip.
-pub const PENDING_HANDSHAKES: usize = 128;
-/// Announced configurations per second from one prefix. Verifying one takes about 2 ms, and one correct sender suffices.
-pub const ANNOUNCEMENT_RATE: u32 = 4;
-/// Bytes above which an announced configuration is large. Only [`PENDING_HANDSHAKES`] limits the number of others.
-pub const LARGE_ANNOUNCEMENT: usize = 256 * 1024;
-/// Large configurations being received at a time. When there are more, the oldest is dropped.
-pub const LARGE_ANNOUNCEMENT_READS: usize = 32;
-/// Announced configurations that wait for verification.
-pub const ANNOUNCEMENTS_QUEUED: usize = 4;
-/// How often a replica looks for a link key file that it could not read.
-pub const LINK_KEY_RETRY: Duration = Duration::from_secs(1);
 /// How often a newcomer asks the members whether its card has been approved.
 pub const JOIN_POLL: Duration = Duration::from_millis(500);
 /// How long it waits for each reply.
@@ -336,25 +272,9 @@ pub const MAX_PEER_HINTS: usize = 64 * 1024;
 pub const ORIGIN_PAGE: usize = 1024 * 1024;
 /// How long fetching one such page may take.
 pub const ORIGIN_PAGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Milliseconds for TCP connect, TLS handshake and hello, together.
-pub const HANDSHAKE_TIMEOUT_MS: u64 = 5_000;
-/// Milliseconds between pings. Releases whose own interval is 5,000 close a link on which they come faster than each
-/// 2,500.
-pub const PING_INTERVAL_MS: u64 = 2_600;
 /// Milliseconds after which whoever has sent nothing is said not to answer, to people: a ping, and some time for a busy
 /// machine. Nothing else depends on it.
 pub const SILENT_AFTER_MS: u64 = 4_000;
-/// Pings in a row that come in less than half that time, as they may after a stall; more are an attempt to keep us
-/// busy.
-pub const MAX_QUICK_PINGS: u32 = 16;
-/// Milliseconds without a whole frame after which a link counts as dead: eleven pings, or the largest frame at 70 kB/s.
-pub const LINK_IDLE_MS: u64 = 30_000;
-/// Milliseconds for one write to be taken by the peer. A dead process closes its links at once; this is for the others.
-pub const WRITE_TIMEOUT_MS: u64 = 30_000;
-/// Milliseconds before the second attempt to reach a peer.
-pub const RECONNECT_FIRST_MS: u64 = 50;
-/// Milliseconds between attempts, at most.
-pub const RECONNECT_LAST_MS: u64 = 2_000;
 
 // --- Hidden primaries ---
 
@@ -399,8 +319,6 @@ pub const NICE_OF_CERTIFICATES: i32 = 10;
 /// Rounds kept even if the blocks are large: what a replica [`SYNC_BEHIND_ROUNDS`] behind still needs, while the others
 /// move on.
 pub const MIN_BLOCKS_KEPT_ROUNDS: u64 = SYNC_BEHIND_ROUNDS + 2 * ORDER_DEPTH;
-/// Bytes of blocks on the disk beyond which no more than [`MIN_BLOCKS_KEPT_ROUNDS`] are kept.
-pub const STORE_BLOCKS: u64 = 64 * 1024 * 1024;
 
 // --- Auditing ---
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub use torrens_zone::limits::*;
+pub use torrens_core::limits::*;
 
 // --- Process ---
 
@@ -17,8 +17,8 @@ pub const STORE_BLOCK_CACHE: usize = 8 * 1024 * 1024;
 pub const STORE_WRITE_BUFFERS: usize = 32 * 1024 * 1024;
 /// Bytes of the write buffer of blocks: a few seconds at full speed.
 pub const STORE_WRITE_BUFFER: usize = 4 * 1024 * 1024;
-/// Bytes of that of rows. While a large zone is signed for the first time, much of what is written is deleted soon
-/// after, and what is deleted before the buffer is full never comes into a file.
+/// Bytes of the write buffer of rows. Bulk signing writes many short-lived rows, and a row that is deleted before the
+/// buffer is full never reaches a file.
 pub const STORE_ROWS_BUFFER: usize = 16 * 1024 * 1024;
 /// Bytes of rows in the files that new ones are merged with: each time all of them are written anew.
 pub const STORE_ROWS_MERGED: u64 = 32 * 1024 * 1024;

@@ -161,7 +161,7 @@ impl MemberReport {
     /// By seat.
     pub fn all(configuration: &Configuration) -> Vec<Self> {
         let report = |(id, member): (u8, &Member)| {
-            let Member { peer_id, joined, name, dns, http, peers, block_key, link_key, approval_key, .. } =
+            let Member { peer_id, joined, name, service: dns, http, peers, block_key, link_key, approval_key, .. } =
                 member.clone();
             Self { id, peer_id: peer_id.0, joined, name, dns, http, peers, block_key, link_key, approval_key }
         };

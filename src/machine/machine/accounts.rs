@@ -35,9 +35,9 @@ impl Machine {
     ) -> Option<Arc<Outcome>> {
         let until = response.authorization.until;
         self.execute_once((digest, until), carrier, moment, executed, |machine, executed| {
-            let holder = machine.check_response(response, machine.progress.agreed_time)?;
+            let holder = machine.check_response(response, machine.core.progress.agreed_time)?;
             let place = (holder.name().clone(), response.authorization.name.clone(), response.account.thumbprint());
-            let time = (machine.rules.in_force() >= WITH_ACME_ACCOUNTS).then_some(machine.progress.agreed_time);
+            let time = (machine.rules.in_force() >= WITH_ACME_ACCOUNTS).then_some(machine.core.progress.agreed_time);
             executed.rows.push(machine.authorizations.add(place, (until, response.challenge), time));
             Ok(machine.accept(holder.name()))
         })
@@ -50,7 +50,7 @@ impl Machine {
         check_validity(authorization.until, now)?;
         self.check_not_suspect(authorization.until)?;
         self.account_keys.check(account, key.as_ref())?;
-        if authorization.network != self.network {
+        if authorization.network != self.core.network {
             return Err(Refusal::WrongNetwork);
         }
         let (rules, thumbprint) = (self.rules.in_force(), account.thumbprint());
@@ -74,7 +74,7 @@ impl Machine {
         executed: &mut Executed,
     ) -> Option<Arc<Outcome>> {
         self.execute_once((digest, change.place.until), carrier, moment, executed, |machine, executed| {
-            let now = machine.progress.agreed_time;
+            let now = machine.core.progress.agreed_time;
             let title = machine.check_key_change(change, now)?.clone();
             executed.rows.extend(machine.account_keys.change(&change.account, &change.new, &title, now));
             Ok(machine.accept(&title))
@@ -88,7 +88,7 @@ impl Machine {
         check_validity(place.until, now)?;
         self.check_not_suspect(place.until)?;
         self.account_keys.check(account, key.as_ref())?;
-        if place.network != self.network {
+        if place.network != self.core.network {
             return Err(Refusal::WrongNetwork);
         }
         let is_free = self.account_keys.holder(new) == Holder::Itself

@@ -4,7 +4,7 @@ use super::{Executed, Machine};
 use crate::genesis::{Genesis, GenesisZone};
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::directory::state::ZoneRegistry;
-use torrens_registry::governance::{Configuration, Governance, Member, ZoneConfiguration};
+use torrens_registry::governance::{Configuration, Governance, Member, Membership, ZoneConfiguration};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::RrsetRef;
@@ -42,10 +42,11 @@ impl Machine {
 
     /// Passes the configuration to the parts that keep a copy.
     pub(super) fn follow_configuration(&mut self) {
-        let Configuration { members, joining, crl_urls, .. } = self.governance.configuration();
+        let Configuration { membership: Membership { members, joining, .. }, crl_urls, .. } =
+            self.governance.configuration();
         let block_keys = members.iter().chain(joining).map(|member| member.block_key).collect();
         let approval_keys = members.iter().map(|member| member.approval_key).collect();
-        self.rules.set_members(self.committee.clone(), block_keys, approval_keys);
+        self.rules.set_members(self.core.committee.clone(), block_keys, approval_keys);
         self.issuers.set_crl_urls(crl_urls);
     }
 
@@ -58,12 +59,12 @@ impl Machine {
         if self.rules.in_force() < WITH_PROPOSALS {
             return;
         }
-        let (Configuration { revision, zones: known, .. }, zones) = (self.configuration(), self.directory.zones());
+        let (Configuration { membership, zones: known, .. }, zones) = (self.configuration(), self.directory.zones());
         let is_current = |(apex, known): (&Name, &ZoneConfiguration)| {
             zones.get(apex).is_some_and(|zone| zone.source == known.source)
                 && self.dnskeys(apex).is_none_or(|keys| keys.rdatas().eq(known.dnskeys.iter().map(Vec::as_slice)))
         };
-        if *revision > 0 && known.len() == zones.len() && known.iter().all(is_current) {
+        if membership.revision > 0 && known.len() == zones.len() && known.iter().all(is_current) {
             return;
         }
         let describe = |zone: &ZoneRegistry| {
@@ -79,7 +80,7 @@ impl Machine {
         }
         for apex in &removed {
             executed.rows.extend(self.directory.forget_operator_names(apex));
-            self.governance.invalidate_zone(apex, self.progress.agreed_time, &mut executed.rows);
+            self.governance.invalidate_zone(apex, self.core.progress.agreed_time, &mut executed.rows);
         }
         self.configure(executed, |configuration| configuration.zones = current);
     }

@@ -55,12 +55,12 @@ impl Machine {
         let (account, rules, validator) = (&request.account, self.rules.in_force(), self.validator());
         account_keys.check(account, request.key.as_ref())?;
         match &request.target {
-            Target::Account { cluster, authorized_for } if *cluster == cluster_tag(&self.network) => {
+            Target::Account { cluster, authorized_for } if *cluster == cluster_tag(&self.core.network) => {
                 let accounts =
                     Accounts { validator, directory, certificates, revocations, authorizations, account_keys, rules };
                 accounts.title_to_charge(account, authorized_for, now)
             }
-            Target::Authorization(authorization) if authorization.network == self.network => {
+            Target::Authorization(authorization) if authorization.network == self.core.network => {
                 check_validity(authorization.until, now)?;
                 let name = &authorization.name;
                 let holder = self.check_account(account, std::slice::from_ref(name), (now, authorization.until))?;
@@ -76,7 +76,7 @@ impl Machine {
 
     /// Applies a deactivation, and returns the title whose limits it counts against.
     pub(super) fn deactivate(&mut self, request: &Deactivation, executed: &mut Executed) -> Name {
-        let (account, now) = (&request.account, self.progress.agreed_time);
+        let (account, now) = (&request.account, self.core.progress.agreed_time);
         let title = self.check_deactivation(request, now).expect("the caller checked it in this state");
         match &request.target {
             Target::Account { .. } => executed.rows.push(self.account_keys.deactivate(account, &title, now)),

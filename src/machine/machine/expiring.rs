@@ -18,14 +18,14 @@ impl Machine {
             let next = self.directory.sweeping(apex).find(|title| zone.has_room_for_sweep(title));
             let Some(title) = next.cloned() else { continue };
             let dirty = self.directory.sweep(&title, &mut executed.rows);
-            let _ = zone.gather(&self.directory, &title, self.progress.position + 1, dirty);
+            let _ = zone.gather(&self.directory, &title, self.core.progress.position + 1, dirty);
             executed.changed = true;
         }
     }
 
     /// Ends what is to be ended by now, of each zone as much as of every other one.
     pub(super) fn end_titles(&mut self, executed: &mut Executed) {
-        let Progress { agreed_time: now, position, .. } = self.progress;
+        let Progress { agreed_time: now, position, .. } = self.core.progress;
         if self.directory.next_end().is_none_or(|due| due > now) {
             return;
         }

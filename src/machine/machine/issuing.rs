@@ -41,7 +41,7 @@ impl Machine {
 
     /// The certificate that is asked for at the next position, if the title may have one more.
     pub(super) fn certificate(&self, request: &ca::Request, coin: &CoinValue) -> Result<Issuable, Refusal> {
-        let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
+        let (now, position) = (self.core.progress.agreed_time, self.core.progress.position + 1);
         let rules = self.rules.in_force();
         let (title, quota) = (request.title, self.directory.quota(request.title, now, rules));
         if rules >= WITH_QUOTAS {
@@ -63,7 +63,7 @@ impl Machine {
 
     /// Queues a certificate for signing. Before [`WITH_CERTIFICATE_QUEUE`], its signing task opens at once.
     pub(super) fn have_signed(&mut self, issuable: Issuable, title: Name, executed: &mut Executed) {
-        let (now, position) = (self.progress.agreed_time, self.progress.position + 1);
+        let (now, position) = (self.core.progress.agreed_time, self.core.progress.position + 1);
         let expires = if self.rules.in_force() >= WITH_LONG_LIVES {
             Timestamp(issuable.not_after().0 + 1000)
         } else {
@@ -75,9 +75,9 @@ impl Machine {
             return;
         }
         let task = if self.rules.in_force() >= WITH_UNPROVEN_SHARES {
-            self.scheduler.open_unproven(to_be_signed.clone())
+            self.core.scheduler.open_unproven(to_be_signed.clone())
         } else {
-            self.scheduler.open(KeyId::Authority, to_be_signed.clone())
+            self.core.scheduler.open(KeyId::Authority, to_be_signed.clone())
         };
         let task = task.expect("the scheduler was made with the authority's key");
         executed.rows.push(self.certificates.wait(position, title, expires, task, to_be_signed));
@@ -86,7 +86,7 @@ impl Machine {
     /// Opens signing tasks for the certificates at the head of the queue.
     pub(super) fn sign_queued(&mut self) -> Vec<Row> {
         let key = |position| self.issuers.set().issuer_at(position).key;
-        let open = |position, to_be_signed| open(&mut self.scheduler, key(position), to_be_signed);
+        let open = |position, to_be_signed| open(&mut self.core.scheduler, key(position), to_be_signed);
         self.certificates.start_signing(|position| key(position).algorithm(), open)
     }
 }

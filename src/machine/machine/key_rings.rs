@@ -37,7 +37,7 @@ impl Snapshot {
 impl Machine {
     pub(super) fn key_rings(&self) -> KeyRings {
         let rings = self.zones.iter().map(|(apex, zone)| {
-            let generation = zone.key_ring().generating().and_then(|number| self.keys.status(number));
+            let generation = zone.key_ring().generating().and_then(|number| self.core.keys.status(number));
             (apex.clone(), (Arc::clone(zone.key_ring()), Work { generation, resigned: zone.resigned() }))
         });
         KeyRings(rings.collect())
@@ -52,7 +52,7 @@ impl Machine {
     /// Stores a changed copy of the zone's key ring.
     pub(super) fn set_key_ring(&mut self, zone: &Name, ring: KeyRing, executed: &mut Executed) {
         let Some(zone) = self.zones.get_mut(zone) else { return };
-        executed.rows.extend(zone.set_key_ring(ring, &mut self.keys, self.progress.agreed_time));
+        executed.rows.extend(zone.set_key_ring(ring, &mut self.core.keys, self.core.progress.agreed_time));
         executed.changed = true;
     }
 
@@ -65,20 +65,20 @@ impl Machine {
         self.read_own_parents(executed);
         for (apex, zone) in &mut self.zones {
             let had_other_policy = self.directory.policies().has_changed(apex);
-            let mut rows = zone.step_introduction(&mut self.keys, self.progress.agreed_time);
-            rows.extend(zone.step_keys(&mut self.keys, had_other_policy, self.progress.agreed_time));
+            let mut rows = zone.step_introduction(&mut self.core.keys, self.core.progress.agreed_time);
+            rows.extend(zone.step_keys(&mut self.core.keys, had_other_policy, self.core.progress.agreed_time));
             // Readers see nothing of a zone before its first version.
             executed.changed |= !rows.is_empty() && zone.serial().is_some();
             executed.rows.extend(rows);
         }
         // A key that became ready in this commit signs the version that starts in it.
-        self.keys.update_scheduler(&mut self.scheduler);
+        self.core.keys.update_scheduler(&mut self.core.scheduler);
     }
 
     /// Due at once if a ring's new key is ready.
     pub(super) fn next_key_due(&self) -> Option<Timestamp> {
         let mut generating = self.zones.values().filter_map(|zone| zone.key_ring().generating());
-        generating.any(|number| self.keys.public_key(number).is_some()).then_some(Timestamp(0))
+        generating.any(|number| self.core.keys.public_key(number).is_some()).then_some(Timestamp(0))
     }
 
     /// Tells each zone that another of the cluster's zones delegates which DS records that one publishes.
@@ -88,7 +88,7 @@ impl Machine {
             Some((apex.clone(), KeyRing::clone(zone.key_ring()), set))
         });
         for (apex, mut ring, set) in news.collect::<Vec<_>>() {
-            ring.on_parent_serves(set, self.progress.agreed_time);
+            ring.on_parent_serves(set, self.core.progress.agreed_time);
             self.set_key_ring(&apex, ring, executed);
         }
     }
@@ -117,7 +117,13 @@ impl Handler for DsObservation {
 
     fn apply(&self, machine: &mut Machine, origin: Origin, executed: &mut Executed) {
         let Ok(mut ring) = machine.key_ring(&self.zone).cloned() else { return };
-        ring.on_report(origin.member, origin.made, self.set.clone(), &machine.committee, machine.progress.agreed_time);
+        ring.on_report(
+            origin.member,
+            origin.made,
+            self.set.clone(),
+            &machine.core.committee,
+            machine.core.progress.agreed_time,
+        );
         machine.set_key_ring(&self.zone, ring, executed);
     }
 }

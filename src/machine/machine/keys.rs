@@ -20,15 +20,7 @@ impl Machine {
     /// The threshold keys and their sharings.
     #[doc(hidden)]
     pub fn keys(&self) -> &Keys {
-        &self.keys
-    }
-
-    /// Updates the scheduler, and stores the keys that changed.
-    pub(super) fn finish_keys(&mut self, executed: &mut Executed) {
-        self.keys.update_scheduler(&mut self.scheduler);
-        let rows = self.keys.take_rows();
-        executed.changed |= !rows.is_empty();
-        executed.rows.extend(rows);
+        &self.core.keys
     }
 }
 
@@ -41,11 +33,11 @@ impl Snapshot {
 
 impl Handler for KeyGeneration {
     fn check(&self, machine: &Machine, origin: Origin, _: Timestamp) -> Result<(), String> {
-        machine.keys.check(origin.member, self)
+        machine.core.keys.check(origin.member, self)
     }
 
     fn apply(&self, machine: &mut Machine, origin: Origin, executed: &mut Executed) {
-        executed.faults.extend(machine.keys.apply(origin.member, self));
+        executed.faults.extend(machine.core.keys.apply(origin.member, self));
     }
 
     fn cost(&self) -> u64 {

@@ -17,15 +17,11 @@ use crate::genesis::{Genesis, GenesisZone};
 use crate::growth::Growth;
 use crate::inceptions::Inceptions;
 use crate::issuers::Issuers;
-use crate::keygen::Keys;
 use crate::limits::MAX_META_ROW;
 use crate::primary::Ballot;
 use crate::pruning::Pruning;
 use crate::recovery::Recovery;
 use crate::revocations::Revocations;
-use crate::sealed::Sealed;
-use crate::sealed::backlog::Backlog;
-use crate::sealed::stored::TICKET_ROW;
 use crate::time_stamps::TimeStamps;
 use crate::zone_set::ZoneSet;
 use crate::zone_set::rows::ZoneRows;
@@ -40,8 +36,8 @@ use torrens_registry::directory::rules::{self, RULES_ROW, Rules, WITH_PROPOSALS,
 use torrens_registry::directory::state::ZONES_ROW;
 use torrens_registry::directory::terms::{AllTerms, TERMS_ROW};
 use torrens_registry::protocol::outcome::Outcomes;
-use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW, Progress};
-use torrens_registry::signing::stored::META_KEY as SIGNING_ROW;
+use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW};
+use torrens_state::{Core, Machine as _};
 use torrens_zone::name::Name;
 use torrens_zone::signed::SignedZone;
 
@@ -77,7 +73,7 @@ impl Machine {
     /// Starts the zones' first versions and the CA. `rows` are those of the state so far.
     pub(super) fn begin(mut self, genesis: &Genesis, mut rows: Vec<Row>) -> (Self, Vec<Row>) {
         self.activate(genesis.rules);
-        self.progress.agreed_time = genesis.created;
+        self.core.progress.agreed_time = genesis.created;
         rows.push(order::first_cursor(genesis.created));
         for zone in genesis.zones.iter().filter(|_| genesis.rules >= WITH_PROPOSALS) {
             rows.extend(self.zones.get_mut(&zone.apex).and_then(|it| it.set_denial(zone.denial())));
@@ -86,7 +82,8 @@ impl Machine {
             zone.gather_whole(self.directory.names(apex));
             zone.gather_whole([apex.clone()]);
         }
-        let mut executed = Executed { rows, ..Executed::default() };
+        let mut executed = Executed::default();
+        executed.rows = rows;
         self.start_versions(&mut executed);
         self.step_issuers(&mut executed);
         self.update_configuration(&mut executed);
@@ -107,15 +104,13 @@ impl Machine {
         let (zones, growth) = (zones.collect(), growth.collect());
         let (network, committee) = (genesis.network(), genesis.committee.clone());
         Ok(Self {
-            network,
-            rules: Rules::new(genesis.rules, network, committee.clone(), genesis.identities.clone()),
+            core: Core::new(network, crate::keygen::founding(genesis), genesis.scheduler()),
+            rules: Rules::new(genesis.rules, network, committee, genesis.identities.clone()),
             known_rules: rules::NEWEST,
-            committee,
+            upgraded: None,
             issuers,
-            progress: Progress::default(),
             directory,
             governance: founding_governance(genesis),
-            epochs: Arc::default(),
             founding: Arc::new(Founding::of(genesis)),
             outcomes: Outcomes::default(),
             certificates: Certificates::default(),
@@ -124,15 +119,11 @@ impl Machine {
             revocations: Revocations::default(),
             time_stamps: TimeStamps::default(),
             inceptions: Inceptions::default(),
-            scheduler: genesis.scheduler(),
-            keys: Keys::founding(genesis),
             zones,
             zone_set: ZoneSet::default(),
             zone_rows: ZoneRows::default(),
             growth,
             ballots: ballots.collect(),
-            sealed: Sealed::new(genesis.sealing.clone()),
-            backlog: Backlog::default(),
             carriers: Carriers::default(),
             budget: Budget::default(),
             changed_names: 0,
@@ -154,15 +145,16 @@ impl Machine {
         table: impl Fn(Table) -> TableRows,
     ) -> Result<Option<Self>, DamagedState> {
         let meta: BTreeMap<Vec<u8>, Vec<u8>> = table(Table::Meta).into_iter().collect();
-        let Some(progress) = meta.get(PROGRESS_ROW) else { return Ok(None) };
+        if !meta.contains_key(PROGRESS_ROW) {
+            return Ok(None);
+        }
         let directory = load_directory(genesis, &meta, &table)?;
         let mut machine = Self::with(genesis, directory)?;
-        machine.progress = codec::decode(progress, MAX_META_ROW).map_err(|_| missing("progress"))?;
         if let Some(row) = meta.get(RULES_ROW) {
             machine.rules.go_over_to(codec::decode(row, MAX_META_ROW).map_err(|_| missing("rules"))?);
         }
         machine.governance.load(&meta).ok_or_else(|| missing("proposals"))?;
-        machine.load_epochs(&meta).ok_or_else(|| missing("epochs"))?;
+        machine.core.load_epochs(&meta, machine.governance.configuration())?;
         machine.load_zone_set(&meta, &mut zones).ok_or_else(|| missing("set of zones"))?;
         machine.activate(machine.rules.in_force());
 
@@ -180,18 +172,8 @@ impl Machine {
         machine.time_stamps = TimeStamps::load(&table(Table::TimeStamp)).ok_or_else(|| missing("time-stamps"))?;
         machine.inceptions =
             Inceptions::load(&table(Table::Inception)).ok_or_else(|| missing("latest SIG(0) inception times"))?;
-        machine.keys.load(&meta, &mut machine.scheduler).ok_or_else(|| missing("generated keys"))?;
-        machine.follow_seats();
-        machine
-            .scheduler
-            .load(meta.get(SIGNING_ROW).map(Vec::as_slice), &table(Table::Task), &table(Table::Nonces))
-            .map_err(|error| DamagedState(error.to_string()))?;
-        machine.scheduler.load_bulks(&table(Table::Bulk)).map_err(|error| DamagedState(error.to_string()))?;
-        machine.scheduler.load_ecdsa(&meta).ok_or_else(|| missing("presignatures"))?;
-        let next = meta.get(TICKET_ROW).map(Vec::as_slice);
-        machine.sealed = Sealed::load(machine.keys.sealing().clone(), next, &table(Table::Sealed))
-            .ok_or_else(|| missing("sealed operations"))?;
-        machine.backlog = Backlog::load(&table(Table::Backlog)).ok_or_else(|| missing("pending commits"))?;
+        machine.core.load_tasks(&meta, machine.governance.configuration(), &table)?;
+        machine.follow_growth();
         machine.carriers = Carriers::load(meta.get(CARRIERS_ROW)).ok_or_else(|| missing("carriers"))?;
         machine.budget = Budget::load(meta.get(BUDGET_ROW)).ok_or_else(|| missing("execution budgets"))?;
         machine.pruning = Pruning::load(&meta).ok_or_else(|| missing("pruned outcomes"))?;
@@ -202,14 +184,14 @@ impl Machine {
         machine.zone_rows.load(&meta, &versions, &differences);
         for (apex, zone) in &mut machine.zones {
             let published = zones.remove(apex).ok_or_else(|| missing("published zone"))?;
-            zone.load(&meta, published, &versions, &differences, machine.progress.agreed_time)
+            zone.load(&meta, published, &versions, &differences, machine.core.progress.agreed_time)
                 .ok_or_else(|| missing("zone version"))?;
         }
         for growth in machine.growth.values_mut() {
             growth.load(&meta).ok_or_else(|| missing("zone growth quota"))?;
         }
         for ballot in machine.ballots.values_mut() {
-            let loaded = ballot.load(&meta, &machine.directory, &machine.committee);
+            let loaded = ballot.load(&meta, &machine.directory, &machine.core.committee);
             loaded.ok_or_else(|| missing("zone transfer votes"))?;
         }
         Ok(Some(machine))
@@ -217,7 +199,7 @@ impl Machine {
 }
 
 fn missing(what: &str) -> DamagedState {
-    DamagedState(format!("{what}: missing or unreadable"))
+    DamagedState::missing(what)
 }
 
 /// Reads the directory from all of [`Table::Meta`], and from the other tables that `table` returns.

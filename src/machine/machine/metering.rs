@@ -37,20 +37,20 @@ impl Machine {
             return;
         }
         let now = Clock { round: commit.round, time: commit.agreed_time };
-        self.budget.advance(now, &self.committee, |proposer| !self.carriers.is_pressed(proposer, now.time));
+        self.budget.advance(now, &self.core.committee, |proposer| !self.carriers.is_pressed(proposer, now.time));
         for block in &commit.blocks {
             self.budget.charge_block(block.author(), cost::of_block(block.payload().len()));
         }
     }
 
     /// How many of a block's sealed operations are validated. They are paid for in advance, and the rest are deferred.
-    pub(super) fn meter_sealed(&mut self, proposer: ReplicaId, sealed: &[Vec<u8>], now: Timestamp) -> usize {
+    pub(super) fn charge_sealed(&mut self, proposer: ReplicaId, sealed: &[Vec<u8>], now: Timestamp) -> usize {
         if !self.is_metered() {
-            return legacy::sealed_per_block(&self.carriers, &self.sealed, proposer, now).min(sealed.len());
+            return legacy::sealed_per_block(&self.carriers, &self.core.sealed, proposer, now).min(sealed.len());
         }
         for (index, ciphertext) in sealed.iter().enumerate() {
             let digest = digest_of_bytes(ciphertext);
-            if self.sealed.has(&digest) || self.outcomes.knows(&digest) {
+            if self.core.sealed.has(&digest) || self.outcomes.knows(&digest) {
                 continue;
             }
             if self.budget.defers(proposer) {
@@ -66,7 +66,7 @@ impl Machine {
         if self.is_metered() {
             self.budget.defers(proposer)
         } else {
-            limits.defers(bytes, self.carriers.is_doubtful(proposer, self.progress.agreed_time))
+            limits.defers(bytes, self.carriers.is_doubtful(proposer, self.core.progress.agreed_time))
         }
     }
 

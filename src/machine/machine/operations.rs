@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Executed, Machine, Moment, Request, since_rules};
 use crate::carriers::legacy::{self, BlockLimits};
 use crate::limits::{MAX_CREDITED, SAME_TIME_COMMITS};
-use crate::sealed::Ticket;
+use crate::service::{Context, Registry, Source};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::digest::Digest;
@@ -23,40 +23,57 @@ use torrens_registry::directory::update::SignedUpdate;
 use torrens_registry::protocol::envelope::operation_of;
 use torrens_registry::protocol::outcome::{self, Accepted, Outcome};
 use torrens_registry::protocol::progress::Progress;
+use torrens_state::Service;
 
 impl Machine {
-    /// Executes what was in an envelope. Its outcome is kept under both digests: that of the operation, which its owner
-    /// alone knows before, and that of the envelope.
-    pub(super) fn execute_sealed(
+    /// Executes a decrypted envelope, and charges its proposer.
+    pub(super) fn execute_envelope(
         &mut self,
-        ticket: Ticket,
-        carrier: ReplicaId,
+        envelope: Digest,
+        message: &[u8],
+        proposer: ReplicaId,
         moment: &Moment,
         executed: &mut Executed,
     ) {
-        let (envelope, message) = self.sealed.take(ticket);
-        executed.operations.push(envelope);
-        let meter = self.start_meter(executed);
-        let now = self.progress.agreed_time;
-        let rules = self.rules.in_force();
-        let operation = operation_of(&message).ok_or(Refusal::NotAnOperation).and_then(|bytes| admit(bytes, rules));
+        let (meter, operation) = (self.start_meter(executed), operation_of(message));
+        let is_accepted = match operation {
+            Some(bytes) => {
+                let source = Source::Sealed(envelope);
+                Registry::execute(&mut Context { machine: self, source, proposer, moment, executed }, bytes)
+            }
+            None => self.execute_decrypted(Err(Refusal::NotAnOperation), envelope, proposer, moment, executed),
+        };
+        if is_accepted {
+            executed.carried(proposer).bytes_of_use += message.len();
+        } else {
+            executed.carried(proposer).in_vain += 1;
+            let refusals = legacy::refusals_per_sealed(self.rules.in_force());
+            self.carriers.in_vain(proposer, refusals, self.core.progress.agreed_time);
+        }
+        self.charge(proposer, operation.unwrap_or_default(), is_accepted, meter, executed);
+        executed.changed = true;
+    }
+
+    /// Returns whether the operation was accepted. Its outcome is stored under its own digest, which only its owner knew
+    /// before, and under that of the envelope.
+    pub(crate) fn execute_decrypted(
+        &mut self,
+        operation: Result<VerifiedOperation, Refusal>,
+        envelope: Digest,
+        proposer: ReplicaId,
+        moment: &Moment,
+        executed: &mut Executed,
+    ) -> bool {
         let (valid_until, outcome) = match operation {
             Ok(verified) => {
-                (verified.operation().valid_until, self.execute_operation(&verified, carrier, moment, executed))
+                (verified.operation().valid_until, self.execute_operation(&verified, proposer, moment, executed))
             }
             Err(refusal) => (Timestamp(0), Some(self.next_outcome(Err(refusal)))),
         };
         let is_accepted = outcome.as_ref().is_some_and(|outcome| outcome.result.is_ok());
-        if is_accepted {
-            executed.carried(carrier).bytes_of_use += message.len();
-        } else {
-            executed.carried(carrier).in_vain += 1;
-            self.carriers.in_vain(carrier, legacy::refusals_per_sealed(rules), now);
-        }
         // Stored even beyond the quota of refusals, so that no ciphertext is decrypted twice.
-        self.outcomes.insert(envelope, valid_until, now, outcome, &mut executed.rows);
-        self.charge(carrier, operation_of(&message).unwrap_or_default(), is_accepted, meter, executed);
-        executed.changed = true;
+        self.outcomes.insert(envelope, valid_until, self.core.progress.agreed_time, outcome, &mut executed.rows);
+        is_accepted
     }
 
     /// What a block of `author` carries openly.
@@ -73,7 +90,7 @@ impl Machine {
             let digest = SignedOperation::digest_of_bytes(&bytes);
             if self.outcomes.knows(&digest) {
                 // Carried by several at a time: as it should be, if nobody knew of the others.
-                let lately = |outcome: &Outcome| outcome.height + SAME_TIME_COMMITS > self.progress.height;
+                let lately = |outcome: &Outcome| outcome.height + SAME_TIME_COMMITS > self.core.progress.height;
                 if self.outcomes.get(&digest).is_some_and(lately) {
                     self.credit(author, digest, bytes.len(), executed);
                 }
@@ -85,7 +102,9 @@ impl Machine {
                 continue;
             }
             let meter = self.start_meter(executed);
-            let is_accepted = self.execute_bytes(&bytes, digest, author, moment, executed);
+            let mut context =
+                Context { machine: self, source: Source::Plain(digest), proposer: author, moment, executed };
+            let is_accepted = Registry::execute(&mut context, &bytes);
             self.charge(author, &bytes, is_accepted, meter, executed);
             if is_accepted {
                 self.credit(author, digest, bytes.len(), executed);
@@ -105,8 +124,8 @@ impl Machine {
         }
     }
 
-    /// Whether they did something.
-    fn execute_bytes(
+    /// Executes a request of any kind. Returns whether it was accepted.
+    pub(crate) fn execute_bytes(
         &mut self,
         bytes: &[u8],
         digest: Digest,
@@ -114,10 +133,10 @@ impl Machine {
         moment: &Moment,
         executed: &mut Executed,
     ) -> bool {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         match self.rules.read(bytes) {
             Some(Ok(rules)) => {
-                executed.upgraded = executed.upgraded.max(Some(rules));
+                self.upgraded = self.upgraded.max(Some(rules));
                 self.outcomes.insert(digest, Timestamp(u64::MAX), now, None, &mut executed.rows);
                 executed.operations.push(digest);
                 executed.changed = true;
@@ -199,7 +218,7 @@ impl Machine {
         moment: &Moment,
         executed: &mut Executed,
     ) -> Option<Arc<Outcome>> {
-        let (time, position) = (self.progress.agreed_time, self.progress.position + 1);
+        let (time, position) = (self.core.progress.agreed_time, self.core.progress.position + 1);
         // It is known by its number for ever, and by its digest as long as somebody may ask for its outcome.
         self.execute_unless_known((digest, time), carrier, moment, executed, |machine, executed| {
             machine.directory.check_terms(change, time)?;
@@ -229,7 +248,7 @@ impl Machine {
             machine.judge(verified, carrier, &moment.coin, executed)
         });
         if others > 0 && outcome.as_ref().is_none_or(|outcome| outcome.result.is_err()) {
-            self.carriers.in_vain(carrier, others, self.progress.agreed_time);
+            self.carriers.in_vain(carrier, others, self.core.progress.agreed_time);
         }
         outcome
     }
@@ -270,7 +289,7 @@ impl Machine {
         executed: &mut Executed,
         judge: impl FnOnce(&mut Self, &mut Executed) -> Result<Accepted, Refusal>,
     ) -> Option<Arc<Outcome>> {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         if self.outcomes.knows(&digest) {
             executed.operations.push(digest);
             return self.outcomes.shared(&digest);
@@ -297,8 +316,8 @@ impl Machine {
 
     /// The outcome of the operation at the next position.
     fn next_outcome(&mut self, result: Result<Accepted, Refusal>) -> Arc<Outcome> {
-        self.progress.position += 1;
-        let Progress { height, agreed_time: time, position, .. } = self.progress;
+        self.core.progress.position += 1;
+        let Progress { height, agreed_time: time, position, .. } = self.core.progress;
         Arc::new(Outcome { position, height, time, result: result.map_err(Refusal::without_reason) })
     }
 
@@ -309,7 +328,7 @@ impl Machine {
         coin: &CoinValue,
         executed: &mut Executed,
     ) -> Result<Accepted, Refusal> {
-        let change = decide(&self.directory, verified, self.context(self.progress.agreed_time))?;
+        let change = decide(&self.directory, verified, self.context(self.core.progress.agreed_time))?;
         self.check_operation_not_suspect(verified.operation())?;
         let certificate = change.certificate();
         let certificate = certificate.map(|asked| Ok::<_, Refusal>((self.asked(asked, coin)?, asked.title.clone())));
@@ -338,7 +357,7 @@ impl Machine {
         let places = self.directory.growth(&change);
         let mut applied = self.directory.apply(change);
         if let Some(growth) = self.growth.get_mut(&applied.zone).filter(|_| places > 0) {
-            executed.rows.push(growth.add(carrier, self.progress.agreed_time, places));
+            executed.rows.push(growth.add(carrier, self.core.progress.agreed_time, places));
         }
         if self.is_metered() && !applied.dirty.is_empty() {
             self.anticipation.on_change(&applied.zone, carrier);
@@ -349,7 +368,7 @@ impl Machine {
 
     /// Has what changed published. The serial of the first version that may show it.
     pub(super) fn gather(&mut self, applied: Applied) -> u32 {
-        let position = self.progress.position + 1;
+        let position = self.core.progress.position + 1;
         self.changed_names = self.changed_names.wrapping_add(applied.dirty.len());
         // The titles of a removed zone outlast it by a few commits.
         let Some(zone) = self.zones.get_mut(&applied.zone) else { return 0 };

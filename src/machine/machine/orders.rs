@@ -51,8 +51,9 @@ impl Machine {
         self.account_keys.check(finalization.account(), finalization.key())?;
         let (account, thumbprint) = (finalization.account(), finalization.account().thumbprint());
         let holder = self.check_account(account, &order.names, (now, order.until))?;
-        let is_deactivated =
-            |name: &&Name| self.authorizations.is_deactivated(&order.authorization(self.network, name), &thumbprint);
+        let is_deactivated = |name: &&Name| {
+            self.authorizations.is_deactivated(&order.authorization(self.core.network, name), &thumbprint)
+        };
         match order.names.iter().find(is_deactivated) {
             Some(name) => Err(holder.unauthorized(name, account)),
             None => Ok(holder),
@@ -88,7 +89,7 @@ impl Machine {
         finalization: &Finalization,
         pending: impl Iterator<Item = &'a PendingOrder>,
     ) -> Result<PendingOrder, AdmissionError> {
-        let (now, rules) = (self.progress.agreed_time, self.rules.in_force());
+        let (now, rules) = (self.core.progress.agreed_time, self.rules.in_force());
         let holder = self.would_finalize(finalization, now)?;
         let title = holder.name();
         let order = self.certificates.pending_order(title, finalization.order());
@@ -115,7 +116,7 @@ impl Machine {
             Holder::Transferred(name) => {
                 let zone = self.validator().transferred_zone(name);
                 let zone = zone.ok_or_else(|| Refusal::NoSuchTitle { name: name.clone() })?;
-                zone.check_issuance(finalization.account(), names, (self.progress.agreed_time, order.until))?;
+                zone.check_issuance(finalization.account(), names, (self.core.progress.agreed_time, order.until))?;
                 None
             }
         };
@@ -128,11 +129,11 @@ impl Machine {
         coin: &CoinValue,
         executed: &mut Executed,
     ) -> Result<Accepted, Refusal> {
-        let holder = self.check_order(finalization, self.progress.agreed_time)?;
+        let holder = self.check_order(finalization, self.core.progress.agreed_time)?;
         let issuable = self.ordered(finalization, &holder, coin)?;
         self.have_signed(issuable, holder.name().clone(), executed);
         let account = finalization.account().thumbprint();
-        let (position, rules) = (self.progress.position + 1, self.rules.in_force());
+        let (position, rules) = (self.core.progress.position + 1, self.rules.in_force());
         executed.rows.push(self.certificates.note_order(finalization.order(), account, position, rules));
         Ok(Accepted { certificate: true, ..self.accept(holder.name()) })
     }

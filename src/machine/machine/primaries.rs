@@ -5,7 +5,9 @@ use super::statements::Handler;
 use super::{Executed, Machine};
 use crate::limits::MAX_CHECK_FAILURE;
 use crate::primary::Taken;
+use crate::primary::{Part, Vote};
 use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::Update;
@@ -17,6 +19,32 @@ use torrens_registry::protocol::progress::Progress;
 use torrens_zone::name::Name;
 
 impl Machine {
+    pub(super) fn count_votes(
+        &mut self,
+        author: ReplicaId,
+        votes: Vec<Vote>,
+        parts: Vec<Part>,
+        executed: &mut Executed,
+    ) {
+        for vote in votes {
+            match self.ballots.get_mut(&vote.zone) {
+                Some(ballot) => ballot.vote(author, vote, &self.core.committee, &mut executed.rows),
+                // The zone may have been removed since the vote was cast.
+                None if self.zone_set.changes() > 0 => {}
+                None => executed.faults.push((author, format!("vote on {}, which has no primary", vote.zone))),
+            }
+        }
+        for Part { zone, bytes } in parts {
+            if let Some(ballot) = self.ballots.get_mut(&zone) {
+                let (size, rows) = (bytes.len(), executed.rows.len());
+                ballot.part(bytes, &mut executed.rows);
+                if executed.rows.len() > rows {
+                    executed.carried(author).bytes_of_use += size;
+                }
+            }
+        }
+    }
+
     /// Handles the versions whose last part was ordered, and adopts the pending versions that nothing holds any more.
     pub(super) fn take_from_primaries(&mut self, executed: &mut Executed) {
         for apex in self.ballots.keys().cloned().collect::<Vec<_>>() {
@@ -24,7 +52,7 @@ impl Machine {
             if let Some(taken) = ballot.and_then(|ballot| ballot.take(&self.directory, &mut executed.rows)) {
                 self.receive_version(&apex, taken, executed);
             }
-            let is_clear = |version: &&Pending| self.directory.obstacles(&apex, version).is_clear(&self.committee);
+            let is_clear = |version: &&Pending| self.directory.obstacles(&apex, version).is_clear(&self.core.committee);
             if let Some(id) = self.directory.holds(&apex).pending().iter().rfind(is_clear).map(|version| version.id) {
                 self.adopt_pending(&apex, &id, executed);
             }
@@ -42,7 +70,8 @@ impl Machine {
             }
         };
         // The height makes the id unique, so a release cannot apply to the same changes against another base.
-        let id = hash("torrens v1 pending zone version", &[&codec::encode(&(apex, self.progress.height, &candidate))]);
+        let id =
+            hash("torrens v1 pending zone version", &[&codec::encode(&(apex, self.core.progress.height, &candidate))]);
         let pending = self.governance.records().filter(|(_, record)| record.status.is_pending());
         let releases: Vec<Release> = pending
             .filter_map(|(_, record)| {
@@ -54,7 +83,8 @@ impl Machine {
                 })
             })
             .collect();
-        let (version, context) = ((id, candidate.serial, changes), (&self.committee, self.progress.agreed_time));
+        let (version, context) =
+            ((id, candidate.serial, changes), (&self.core.committee, self.core.progress.agreed_time));
         let is_pending = self.rules.in_force() >= WITH_PROPOSALS
             && self.directory.defer_version(apex, version, context, &releases, &mut executed.rows);
         if !is_pending {
@@ -81,7 +111,7 @@ impl Machine {
     }
 
     fn adopt(&mut self, apex: &Name, update: Update, executed: &mut Executed) {
-        let Progress { agreed_time: now, position, .. } = self.progress;
+        let Progress { agreed_time: now, position, .. } = self.core.progress;
         let (dirty, rows) = self.directory.apply_changes(update, now, position);
         executed.rows.extend(rows);
         self.directory.clear_holds(apex, None, &mut executed.rows);

@@ -35,9 +35,9 @@ impl Machine {
         action: &VerifiedAction,
         executed: &mut Executed,
     ) -> Result<Accepted, Refusal> {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         let notice = self.check_action(action, now)?;
-        self.governance.act(action, notice, &self.committee, now, &mut executed.rows);
+        self.governance.act(action, notice, &self.core.committee, now, &mut executed.rows);
         self.step_proposals(executed);
         let applied = self.governance.get(&action.id()).filter(|record| record.status == Status::Applied);
         Ok(self.accept_in(applied.and_then(|record| record.proposal.change.subject().zone)))
@@ -56,7 +56,7 @@ impl Machine {
 
     /// Expires proposals, and applies those whose notice period is over.
     pub(super) fn step_proposals(&mut self, executed: &mut Executed) {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         executed.changed |= self.governance.expire(now, &mut executed.rows);
         while let Some((id, proposal)) = self.governance.next_to_apply(now) {
             let checked = kind(&proposal.change).and_then(|kind| kind.check(self, now).map(|()| kind));

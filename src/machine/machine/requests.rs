@@ -91,7 +91,7 @@ impl Machine {
         proposer: ReplicaId,
         executed: &mut Executed,
     ) -> Result<Accepted, Refusal> {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         match request {
             Request::Quota(change) => {
                 self.check_request(request, now)?;
@@ -119,7 +119,9 @@ impl Machine {
         let apply = |machine: &mut Self, executed: &mut Executed| machine.apply_request(request, carrier, executed);
         match request.valid_until() {
             Some(valid_until) => self.execute_once((digest, valid_until), carrier, moment, executed, apply),
-            None => self.execute_unless_known((digest, self.progress.agreed_time), carrier, moment, executed, apply),
+            None => {
+                self.execute_unless_known((digest, self.core.progress.agreed_time), carrier, moment, executed, apply)
+            }
         }
     }
 }

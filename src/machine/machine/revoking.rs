@@ -26,7 +26,7 @@ impl Machine {
     pub(super) fn needs_crl(&self, issuer: &Issuer) -> bool {
         // Certificates that were dropped as expired while consensus time was ahead may still be in use.
         let longest = u64::from(MAX_CERTIFICATE_DAYS) * 86_400;
-        let may_be_in_use = |rewind: Rewind| self.progress.agreed_time < rewind.to.later_by(longest);
+        let may_be_in_use = |rewind: Rewind| self.core.progress.agreed_time < rewind.to.later_by(longest);
         issuer.status == IssuerStatus::Starting
             || self.certificates.has_any(self.authorities().positions(issuer))
             || self.revocations.list_of(issuer.number).is_some() && self.recovery.latest().is_some_and(may_be_in_use)
@@ -47,7 +47,7 @@ impl Machine {
 
     /// Starts signing the CRLs that are due.
     pub(super) fn list_revoked(&mut self) -> Vec<Row> {
-        let (set, now, mut rows) = (Arc::clone(self.issuers.set()), self.progress.agreed_time, Vec::new());
+        let (set, now, mut rows) = (Arc::clone(self.issuers.set()), self.core.progress.agreed_time, Vec::new());
         let retain_from = (self.rules.in_force() >= WITH_PROPOSALS).then(|| self.recovery.floor());
         for issuer in &set.issuers {
             if self.list_due(issuer).is_none_or(|due| due > now) {
@@ -55,8 +55,8 @@ impl Machine {
             }
             let Some(authority) = self.issuers.authority(issuer, &[], now) else { continue };
             let open = |to_be_signed| {
-                let task = open(&mut self.scheduler, issuer.key, to_be_signed);
-                self.scheduler.prioritize(task);
+                let task = open(&mut self.core.scheduler, issuer.key, to_be_signed);
+                self.core.scheduler.prioritize(task);
                 task
             };
             for serial in self.revocations.begin_list((issuer.number, authority), now, retain_from, open, &mut rows) {
@@ -78,8 +78,8 @@ impl Machine {
         let mut tasks = self.certificates.discard_unsigned(set.positions(issuer), rows);
         let is_revoked = |tsa: &[u8]| set.issuer_of_tsa(tsa).number == number;
         tasks.extend(self.time_stamps.discard(is_revoked, rows));
-        tasks.into_iter().for_each(|task| self.scheduler.cancel_ecdsa(task));
-        rows.extend(self.issuers.stop_certifying(number, &mut self.scheduler));
+        tasks.into_iter().for_each(|task| self.core.scheduler.cancel_ecdsa(task));
+        rows.extend(self.issuers.stop_certifying(number, &mut self.core.scheduler));
     }
 
     /// Whether the holder of `title` may revoke what he asks to.
@@ -124,7 +124,7 @@ impl Machine {
         expires: Timestamp,
         executed: &mut Executed,
     ) {
-        let revoked = Revoked { title: title.clone(), at: self.progress.agreed_time, reason, expires };
+        let revoked = Revoked { title: title.clone(), at: self.core.progress.agreed_time, reason, expires };
         let position = self.certificates.find(&serial).map_or(u64::MAX, |(position, ..)| position);
         self.revocations.revoke(self.authorities().issuer_at(position).number, serial, revoked, &mut executed.rows);
         self.certificates.set_revoked(&serial, true);
@@ -142,7 +142,7 @@ impl Machine {
     ) -> Option<Arc<Outcome>> {
         let until = moment.reached;
         self.execute_unless_known((digest, until), carrier, moment, executed, |machine, executed| {
-            let revoked = machine.check_acme_revocation(revocation, machine.progress.agreed_time)?;
+            let revoked = machine.check_acme_revocation(revocation, machine.core.progress.agreed_time)?;
             let (_, title, expires) = machine.certificates.find(&revoked).ok_or(Refusal::NoSuchCertificate)?;
             let title = title.clone();
             machine.revoke_one(revoked, &title, revocation.reason(), expires, executed);

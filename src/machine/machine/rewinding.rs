@@ -48,7 +48,7 @@ impl Machine {
 
     /// The time before which no used invitation can become valid again.
     pub(super) fn irrevocable_time(&self) -> Timestamp {
-        if self.rules.in_force() >= WITH_PROPOSALS { self.recovery.floor() } else { self.progress.agreed_time }
+        if self.rules.in_force() >= WITH_PROPOSALS { self.recovery.floor() } else { self.core.progress.agreed_time }
     }
 
     /// The earliest inception that the latest SIG(0) update of any key is assumed to have had. The real one may have been
@@ -66,8 +66,8 @@ impl Machine {
         };
         let rewind = Rewind { from: commit.agreed_time, to: reading.max(change.not_before) };
         let (now, rows) = (rewind.to, &mut executed.rows);
-        self.progress.agreed_time = now;
-        self.backlog.rewind(now, rows);
+        self.core.progress.agreed_time = now;
+        self.core.backlog.rewind(now, rows);
         self.recovery.rewind(rewind, change.jump, rows);
         self.governance.invalidate_all(now, rows);
         rows.extend(self.directory.rewind(rewind, self.recovery.upgraded()));
@@ -79,7 +79,7 @@ impl Machine {
         self.time_stamps.rewind(now, rows);
         self.authorizations.remove_validations(rows);
         for zone in self.zones.values_mut() {
-            rows.extend(zone.rewind(&mut self.keys, now));
+            rows.extend(zone.rewind(&mut self.core.keys, now));
         }
         for issuer in self.issuers.set().issuers.iter().filter(|issuer| issuer.status != IssuerStatus::Retired) {
             for serial in self.revocations.rewind(issuer.number, now, rows) {
@@ -97,7 +97,7 @@ impl Machine {
     /// Publishes some of the titles again that expired only because time was ahead. Like expiry, it leaves room for
     /// owners' changes.
     pub(super) fn restore_titles(&mut self, executed: &mut Executed) {
-        let (now, position, mut names) = (self.progress.agreed_time, self.progress.position, 0);
+        let (now, position, mut names) = (self.core.progress.agreed_time, self.core.progress.position, 0);
         while names < MAX_NAMES_ENDED
             && let Some(applied) = self.directory.restore_next(now, position, &mut executed.rows)
         {

@@ -23,9 +23,12 @@ impl Machine {
         executed.changed = true;
         for issuer in before.issuers.iter().filter(|issuer| issuer.status != IssuerStatus::Retired) {
             if self.authorities().issuers[issuer.number as usize].status == IssuerStatus::Retired {
-                executed.rows.extend(self.issuers.stop_certifying(issuer.number, &mut self.scheduler));
+                executed.rows.extend(self.issuers.stop_certifying(issuer.number, &mut self.core.scheduler));
                 self.revocations.close(issuer.number, &mut executed.rows);
-                [issuer.key, issuer.tsa_key].into_iter().filter_map(label).for_each(|label| self.keys.retire(&label));
+                [issuer.key, issuer.tsa_key]
+                    .into_iter()
+                    .filter_map(label)
+                    .for_each(|label| self.core.keys.retire(&label));
             }
         }
     }
@@ -44,8 +47,8 @@ impl Machine {
         }
         self.record_first_tsa_certificate(executed);
         self.step_pending(executed);
-        let (set, now) = (Arc::clone(self.issuers.set()), self.progress.agreed_time);
-        executed.rows.extend(self.issuers.certify_tsa(set.active(), now, &mut self.scheduler));
+        let (set, now) = (Arc::clone(self.issuers.set()), self.core.progress.agreed_time);
+        executed.rows.extend(self.issuers.certify_tsa(set.active(), now, &mut self.core.scheduler));
         let certificates = set.active().tsa_certificates.iter();
         if let Some(best) = certificates.max_by_key(|it| (it.lifetime.covers(now), it.lifetime.not_after)) {
             executed.changed |= self.time_stamps.switch_to(&best.der, &mut executed.rows);
@@ -62,7 +65,7 @@ impl Machine {
     }
 
     fn step_pending(&mut self, executed: &mut Executed) {
-        let (set, now) = (Arc::clone(self.issuers.set()), self.progress.agreed_time);
+        let (set, now) = (Arc::clone(self.issuers.set()), self.core.progress.agreed_time);
         let Some(pending @ &Issuer { number, .. }) = set.pending() else { return };
         if pending.status == IssuerStatus::Generating {
             if let [Some(key), Some(tsa_key)] = [pending.key, pending.tsa_key].map(|key| self.generated(key)) {
@@ -80,10 +83,10 @@ impl Machine {
         if status == IssuerStatus::Pending {
             return;
         }
-        executed.rows.extend(self.issuers.certify_tsa(pending, now, &mut self.scheduler));
+        executed.rows.extend(self.issuers.certify_tsa(pending, now, &mut self.core.scheduler));
         let has_tsa = !pending.tsa_certificates.is_empty() && !self.issuers.is_certifying(number);
         if has_tsa && self.revocations.is_current(number, now) {
-            let (previous, first) = (set.active().number, self.progress.position + 1);
+            let (previous, first) = (set.active().number, self.core.progress.position + 1);
             self.change_authorities(executed, |set| {
                 let previous = &mut set.issuers[previous as usize];
                 previous.status = IssuerStatus::Superseded;
@@ -97,7 +100,7 @@ impl Machine {
     /// The SubjectPublicKeyInfo of a generated key, once it can sign.
     fn generated(&self, key: IssuerKey) -> Option<Vec<u8>> {
         let IssuerKey::Generated(number) = key else { return None };
-        let GeneratedKey::P256(point) = self.keys.public_key(number)? else { return None };
+        let GeneratedKey::P256(point) = self.core.keys.public_key(number)? else { return None };
         Some(spki_der(&point))
     }
 
@@ -117,7 +120,7 @@ impl Machine {
 
     /// When a partly certified issuer stops waiting for other roots, because one of them or the active issuer expires.
     pub(super) fn next_issuer_due(&self) -> Option<Timestamp> {
-        let (set, now) = (self.authorities(), self.progress.agreed_time);
+        let (set, now) = (self.authorities(), self.core.progress.agreed_time);
         let pending = set.pending().filter(|it| it.status == IssuerStatus::Pending && !it.certificates.is_empty())?;
         let roots = pending.requests.iter().filter_map(|request| set.root(request.root));
         let ends = roots.map(|root| root.certificate.lifetime.not_after).chain(set.expires(set.active()));

@@ -39,7 +39,12 @@ impl Machine {
 
     /// What the next operation is judged against.
     pub(super) fn context(&self, now: Timestamp) -> Context {
-        Context { network: self.network, now, position: self.progress.position + 1, rules: self.rules.in_force() }
+        Context {
+            network: self.core.network,
+            now,
+            position: self.core.progress.position + 1,
+            rules: self.rules.in_force(),
+        }
     }
 
     /// The same of an operation that nobody can read: whether any zone could grow for it.

@@ -15,26 +15,16 @@
 //! served, since its signatures stay valid. None of this depends on the number of names.
 
 use super::{Executed, Machine};
-use torrens_core::committee::ReplicaId;
 use torrens_order::base_round;
-use torrens_registry::governance::{Configuration, Member, SeatMap};
+use torrens_registry::governance::{Membership, SeatMap};
 use torrens_registry::signing::keyring::KeyRing;
 
 impl Machine {
-    /// Passes the current committee and coin key to the parts that keep a copy. Loading calls this after the configuration, the
-    /// keys and the set of zones, and before the scheduler. Writes no row.
-    pub(super) fn follow_seats(&mut self) {
-        self.scheduler.set_seats(self.keys.coin(), self.founding_seats());
-        self.follow_growth();
-    }
-
     /// Runs at the close of an epoch, when the committee, the configuration and the keys are those of the next one.
-    pub(super) fn change_seats(&mut self, previous: &Configuration, executed: &mut Executed) {
+    pub(super) fn move_seats(&mut self, previous: &Membership, executed: &mut Executed) {
         let seats = SeatMap::between(previous, self.configuration());
-        let is_same_committee = seats.is_identity() && *self.scheduler.committee() == self.committee;
-        self.scheduler.change_seats(self.keys.coin(), self.founding_seats());
-        executed.assignments.clear();
-        self.sealed.set_key(self.keys.sealing().clone());
+        let is_same_committee =
+            seats.is_identity() && self.core.epochs.previous.as_ref().is_some_and(|(it, _)| *it == self.core.committee);
         self.carriers.change_seats(&seats);
         self.budget.change_seats(&seats);
         self.anticipation.forget_all();
@@ -51,26 +41,23 @@ impl Machine {
         self.follow_growth();
         executed.rows.extend(self.growth.values_mut().map(|growth| growth.change_seats(seats)));
         for (apex, ballot) in &mut self.ballots {
-            ballot.change_seats(seats, &self.committee, &mut executed.rows);
+            ballot.change_seats(seats, &self.core.committee, &mut executed.rows);
             self.directory.change_checker_seats(apex, seats, &mut executed.rows);
         }
         // A ring counts reports only when one arrives, so the remaining ones could form a quorum unnoticed.
         for zone in self.zones.values_mut() {
             let mut ring = KeyRing::clone(zone.key_ring());
             ring.forget_reports();
-            executed.rows.extend(zone.set_key_ring(ring, &mut self.keys, self.progress.agreed_time));
+            executed.rows.extend(zone.set_key_ring(ring, &mut self.core.keys, self.core.progress.agreed_time));
         }
         let in_use = self.uploads_in_use();
         self.zone_set.uploads.change_seats(seats, &in_use, &mut executed.rows);
     }
 
-    fn follow_growth(&mut self) {
+    /// Passes the current committee to the growth quotas. Writes no row.
+    pub(super) fn follow_growth(&mut self) {
         for (apex, growth) in &mut self.growth {
-            growth.keep_by(&self.directory.policies().of(apex), &self.committee);
+            growth.keep_by(&self.directory.policies().of(apex), &self.core.committee);
         }
-    }
-
-    fn founding_seats(&self) -> Vec<Option<ReplicaId>> {
-        self.configuration().members.iter().map(Member::founding_seat).collect()
     }
 }

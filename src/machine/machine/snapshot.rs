@@ -74,7 +74,7 @@ impl Snapshot {
 
 impl Machine {
     pub fn view(&self) -> View {
-        let Progress { height, agreed_time, .. } = self.progress;
+        let Progress { height, agreed_time, .. } = self.core.progress;
         let published = self.zones.iter().filter(|(_, zone)| zone.serial().is_some());
         let zones = published.map(|(apex, zone)| (apex.clone(), zone.published().clone()));
         let differences = self.zones.iter().map(|(apex, zone)| (apex.clone(), zone.differences().clone()));
@@ -91,10 +91,10 @@ impl Machine {
             Box::new(self.denial_chains()),
             // Proposals and the configuration.
             Box::new(self.governance.clone()),
-            Box::new(Arc::clone(&self.epochs)),
+            Box::new(Arc::clone(&self.core.epochs)),
             Box::new(Arc::clone(&self.founding)),
             Box::new(self.key_rings()),
-            Box::new(self.keys.clone()),
+            Box::new(self.core.keys.clone()),
             Box::new(self.zone_set.clone()),
             Box::new(self.issuers.set().clone()),
             Box::new(crate::recovery::Upgraded(self.recovery.upgraded())),
@@ -103,7 +103,7 @@ impl Machine {
 
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {
-            progress: self.progress,
+            progress: self.core.progress,
             rules: self.rules.with_attachments(self.attachments()),
             directory: self.directory.clone(),
             outcomes: self.outcomes.clone(),
@@ -120,9 +120,9 @@ impl Machine {
                 .filter_map(|(apex, zone)| Some((apex.clone(), zone.signed_until()?)))
                 .collect(),
             unshown: self.zones.iter().map(|(apex, zone)| (apex.clone(), zone.unshown())).collect(),
-            pending: self.scheduler.pending(),
-            unopened: self.sealed.unopened(),
-            held: self.backlog.len(),
+            pending: self.core.scheduler.pending(),
+            unopened: self.core.sealed.unopened(),
+            held: self.core.backlog.len(),
         }
     }
 }

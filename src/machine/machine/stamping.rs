@@ -33,8 +33,10 @@ impl Machine {
         let founding = self.issuers.founding().filter(|_| active.key == IssuerKey::Rsa);
         match (self.time_stamps.certificate(), founding) {
             _ if active.revoked.is_some() => self.time_stamps.discard_ordered(),
-            (Some(_), _) => self.time_stamps.sign(self.progress, active.tsa_key, &mut self.scheduler),
-            (None, Some(founding)) => self.time_stamps.certify(founding, &mut self.scheduler).into_iter().collect(),
+            (Some(_), _) => self.time_stamps.sign(self.core.progress, active.tsa_key, &mut self.core.scheduler),
+            (None, Some(founding)) => {
+                self.time_stamps.certify(founding, &mut self.core.scheduler).into_iter().collect()
+            }
             (None, None) => self.time_stamps.discard_ordered(),
         }
     }
@@ -48,7 +50,7 @@ impl Machine {
         moment: &Moment,
         executed: &mut Executed,
     ) -> bool {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         let request = Request::read(bytes).filter(|request| outcome::counts(request.until, now, moment.reached));
         if request.as_ref().is_some_and(|request| self.recovery.is_void(&digest, request.until)) {
             executed.operations.push(digest);
@@ -60,11 +62,11 @@ impl Machine {
             executed.passed_over.push(digest);
             return false;
         };
-        self.progress.position += 1;
+        self.core.progress.position += 1;
         self.note_executed(&digest, request.until);
         self.outcomes.insert(digest, request.until, now, None, &mut executed.rows);
         executed.operations.push(digest);
-        executed.rows.push(self.time_stamps.ask(digest, request, carrier, self.progress));
+        executed.rows.push(self.time_stamps.ask(digest, request, carrier, self.core.progress));
         true
     }
 }

@@ -42,7 +42,7 @@ impl Machine {
             return Err(Refusal::Expired { valid_until, now });
         }
         let is_for_newcomers = matches!(verified.statement(), Statement::Epoch(_) | Statement::KeyGeneration(_));
-        if !is_for_newcomers && !self.committee.contains(verified.origin().member) {
+        if !is_for_newcomers && !self.core.committee.contains(verified.origin().member) {
             return Err(Rejection::BadStatement.because("only members can make such a statement"));
         }
         let checked = handler(verified.statement())?.check(self, verified.origin(), now);
@@ -57,7 +57,7 @@ impl Machine {
     ) -> Result<Accepted, Refusal> {
         let handler = handler(verified.statement())?;
         self.budget.charge_operation(proposer, handler.cost());
-        self.check_statement(verified, self.progress.agreed_time)?;
+        self.check_statement(verified, self.core.progress.agreed_time)?;
         handler.apply(self, verified.origin(), executed);
         Ok(self.accept_in(None))
     }

@@ -62,7 +62,7 @@ impl Machine {
         replace_ds_records(genesis, &mut directory, &mut rows);
 
         let mut machine = Self::with(genesis, directory)?;
-        machine.progress.position = inheritance.position();
+        machine.core.progress.position = inheritance.position();
         machine.certificates =
             Certificates::load(inheritance.rows(Table::Certificate)).ok_or_else(|| damaged("certificates"))?;
         machine.revocations =
@@ -80,7 +80,7 @@ impl Machine {
         for (apex, zone) in &mut machine.zones {
             let mut ring = KeyRing::clone(zone.key_ring());
             if inheritance.key_policy(apex).is_some_and(|policy| ring.set_policy(policy).is_ok()) {
-                rows.extend(zone.set_key_ring(ring, &mut machine.keys, genesis.created));
+                rows.extend(zone.set_key_ring(ring, &mut machine.core.keys, genesis.created));
             }
         }
         Ok(machine.begin(genesis, rows))
@@ -96,7 +96,7 @@ impl Machine {
     pub(crate) fn check_not_inherited(&self, until: Timestamp) -> Result<(), Refusal> {
         match self.succeeded {
             Some(Succeeded { at, .. }) if until.0 < at.0.saturating_add(ORDER_VALIDITY_MS) => {
-                Err(Refusal::Expired { valid_until: at, now: self.progress.agreed_time })
+                Err(Refusal::Expired { valid_until: at, now: self.core.progress.agreed_time })
             }
             _ => Ok(()),
         }

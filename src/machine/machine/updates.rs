@@ -20,7 +20,7 @@ impl Machine {
         moment: &Moment,
         executed: &mut Executed,
     ) -> Option<Arc<Outcome>> {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         if update.is_too_early(moment.reached) {
             self.carriers.in_vain(carrier, 1, now);
             return None;
@@ -61,7 +61,7 @@ impl Machine {
         carrier: ReplicaId,
         executed: &mut Executed,
     ) -> Result<Accepted, Refusal> {
-        let now = self.progress.agreed_time;
+        let now = self.core.progress.agreed_time;
         let Decided { title, signer, change } = self.decide_update(update, now)?;
         executed.rows.push(self.inceptions.note(&title.name, &signer, update.inception()));
         let serial = match change {

@@ -19,6 +19,7 @@ use torrens_registry::governance::zones::content::decode;
 use torrens_registry::governance::zones::{Content, UploadId, ZonePart};
 use torrens_registry::governance::{Change, Origin};
 use torrens_registry::protocol::progress::Progress;
+use torrens_registry::signing::keyring::Algorithm;
 use torrens_registry::signing::keyring::parent::ds_of;
 use torrens_registry::signing::keys::GeneratedKey;
 use torrens_zone::name::Name;
@@ -65,10 +66,18 @@ impl Machine {
 
     fn install_zone(&mut self, apex: &Name, added: &Added) {
         let policy = self.directory.policies().of(apex);
-        let zone = ZoneMachine::with_key(apex, added.serial, added.key.label(), added.public_key.dnskey(), policy);
+        let zone = ZoneMachine::with_key(
+            apex,
+            added.serial,
+            added.key.label(),
+            Algorithm::dnskey_of(&added.public_key),
+            policy,
+        );
         self.zones.insert(apex.clone(), zone);
         match policy.source {
-            ZoneSource::Titles => _ = self.growth.insert(apex.clone(), Growth::new(apex, &policy, &self.committee)),
+            ZoneSource::Titles => {
+                _ = self.growth.insert(apex.clone(), Growth::new(apex, &policy, &self.core.committee))
+            }
             ZoneSource::Primary => _ = self.ballots.insert(apex.clone(), Ballot::at_serial(apex, added.serial)),
         }
     }
@@ -83,7 +92,7 @@ impl Machine {
     pub(super) fn step_zone_set(&mut self, executed: &mut Executed) {
         let mut used = Vec::new();
         for (apex, pending) in &self.zone_set.pending.clone() {
-            if let Some(key) = self.keys.public_key(pending.key) {
+            if let Some(key) = self.core.keys.public_key(pending.key) {
                 executed.rows.push(self.zone_set.set_pending(apex, None));
                 used.extend(pending.change.upload());
                 if self.activate_zone(pending, key, executed).is_none() {
@@ -99,7 +108,7 @@ impl Machine {
         }
         if !self.zone_set.uploads.is_empty() {
             let in_use = self.uploads_in_use();
-            self.zone_set.uploads.expire(&in_use, &used, self.progress.agreed_time, &mut executed.rows);
+            self.zone_set.uploads.expire(&in_use, &used, self.core.progress.agreed_time, &mut executed.rows);
         }
     }
 
@@ -118,7 +127,7 @@ impl Machine {
             Content::Uploaded(id) => decode(&self.zone_set.uploads.bytes(*id)?),
         }?;
         let added = Added { key: pending.key, public_key, serial: file.serial(), registry };
-        let Progress { agreed_time: now, position, .. } = self.progress;
+        let Progress { agreed_time: now, position, .. } = self.core.progress;
         let rules = self.rules.in_force();
         executed.rows.extend(self.directory.add_zone(file, (registry, policy), (now, position), rules).ok()?);
         executed.rows.extend(change.quota.map(|quota| self.directory.begin_quota(apex, quota)));
@@ -135,7 +144,7 @@ impl Machine {
 
     /// Undoes the approval of a zone that has not become active.
     pub(super) fn abandon_zone(&mut self, apex: &Name, pending: &Pending, executed: &mut Executed) {
-        self.keys.retire(&pending.key.label());
+        self.core.keys.retire(&pending.key.label());
         if self.directory.zone_beneath(apex).is_none() {
             self.undelegate(apex, executed);
         }
@@ -145,8 +154,8 @@ impl Machine {
     pub(super) fn remove_zone(&mut self, apex: &Name, executed: &mut Executed) {
         let Some(zone) = self.uninstall_zone(apex) else { return };
         for label in zone.key_labels() {
-            self.keys.retire(&label);
-            self.scheduler.remove_key(&label);
+            self.core.keys.retire(&label);
+            self.core.scheduler.remove_key(&label);
         }
         self.zone_rows.begin_deleting(zone.into_stored());
         self.anticipation.forget(apex);
@@ -157,7 +166,7 @@ impl Machine {
     }
 
     fn delete_zone_rows(&mut self, apex: &Name, executed: &mut Executed) {
-        let Progress { agreed_time: now, position, .. } = self.progress;
+        let Progress { agreed_time: now, position, .. } = self.core.progress;
         let titles = self.directory.delete_titles(apex, (now, position), &mut executed.rows);
         for title in titles.iter().flatten() {
             executed.rows.extend(self.authorizations.end(title));
@@ -242,7 +251,7 @@ impl Handler for ZonePart {
     }
 
     fn apply(&self, machine: &mut Machine, origin: Origin, executed: &mut Executed) {
-        let (in_use, now) = (machine.uploads_in_use(), machine.progress.agreed_time);
+        let (in_use, now) = (machine.uploads_in_use(), machine.core.progress.agreed_time);
         machine.zone_set.uploads.add((origin.member, self), &in_use, now, &mut executed.rows);
     }
 

@@ -53,7 +53,6 @@ pub mod rewind;
 pub mod rrsets;
 pub mod rules;
 mod search;
-pub(crate) mod seat_map;
 pub mod state;
 mod sweep;
 pub mod terms;

@@ -1,153 +1,110 @@
-//! Epochs: how the members, their shares and their keys change while the cluster runs.
-//!
-//! An epoch has fixed members, a failure structure, one sharing of every threshold key, and its own consensus graph. An
-//! [`EpochChange`] starts a [`Transition`] to the next one, during which the cluster keeps working:
-//!
-//! 1. **Announce.** Newcomers sync the state and follow the log as observers. Every member of the next epoch stores new
-//!    block and link keys and publishes them ([`EpochStep::NewKeys`]). Nothing is dealt until all newcomers have, so one
-//!    that is absent or cannot write its disk causes no copy of any key.
-//! 2. **Reshare.** The current members deal every key to the next ones, who also generate a new coin key
-//!    (`torrens_machine::keygen`). If former members could use the state root key and the sealing key, these are generated
-//!    anew, and a quorum of the current members endorses the new state root key ([`HeadKeyChain`]).
-//! 3. **Close.** Once every newcomer and a quorum of the next members have confirmed all their shares, sealed operations
-//!    get no more tickets. The first commit that leaves none to decrypt closes the epoch. It changes the
-//!    [`super::Configuration`], and its state root is a checkpoint that the outgoing members sign.
-//! 4. **Enter.** A replica that has executed that commit and has the signed checkpoint starts the next graph. It erases its
-//!    earlier shares and keys when the new epoch has signed a state root.
-//!
-//! A transition that is cancelled or expires before step 3 leaves the current epoch as it was.
-//!
-//! # Seats and peer ids
-//!
-//! A member's *seat* is its index in the committee: its replica id in blocks, proposals and secret sharing. Newcomers take
-//! vacated seats first. If the cluster shrinks, the members with the highest seats move into the gaps. A member's *peer id*
-//! identifies it on links and never changes.
+//! The proposals and reports about [epochs](torrens_state::epochs).
 
-mod change;
-mod exposure;
-mod head_keys;
 mod report;
-mod statement;
 #[cfg(test)]
 mod tests;
 
-use serde::{Deserialize, Serialize};
-
-pub use self::change::{CancelEpoch, EpochChange, RefreshSchedule, Roster};
-pub use self::exposure::{Exposure, Holders, KeyRange};
-pub use self::head_keys::{HeadKeyChain, HeadKeyLink};
 pub use self::report::{EpochReport, FailureReport, KeyExposure, MemberReport, TransitionReport};
-pub use self::statement::{EpochStatement, EpochStep, NewKeys};
-use super::Member;
-use crate::signing::keys::KeyNumber;
-use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
-use torrens_core::crypto::bls::{HeadShare, HeadSignature};
-use torrens_core::time::Timestamp;
+use super::card::Card;
+use super::{Describe, Member, Membership, Subject};
+use crate::directory::terms::Period;
+use crate::limits::MAX_REPLICAS;
+use torrens_core::committee::{Committee, ReplicaId};
+pub use torrens_state::epochs::*;
 
-/// The key of the row of [`Epochs`] in [`torrens_core::rows::Table::Meta`]. It is absent until a proposal needs it.
-pub const EPOCHS_ROW: &[u8] = b"epochs";
-
-/// The replicated state of epoch changes, beyond what clients need from the [`super::Configuration`].
-#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Epochs {
-    /// When the latest transition ended, or the schedule was set if that is later.
-    pub scheduled_from: Timestamp,
-    /// Seconds between automatic refreshes.
-    pub refresh_interval: Option<u32>,
-    pub transition: Option<Transition>,
-    /// Why the latest transition was abandoned, until another one starts.
-    pub failure: Option<Failure>,
-    pub exposure: Exposure,
-    /// When the state root key and the sealing key were generated, as a key number. `None` for those of the genesis.
-    pub head_key_number: Option<KeyNumber>,
-    /// The peer id that the latest newcomer got.
-    pub last_peer_id: Option<ReplicaId>,
-    /// The committee and the members of the previous epoch, who sign its closing checkpoint.
-    pub previous: Option<(Committee, Vec<Member>)>,
-    /// Whether a zone still has an exposed key.
-    pub is_rolling_zones: bool,
+/// [`EpochChange::roster`], with errors that name the commands to use.
+pub fn roster(
+    change: &EpochChange,
+    membership: &Membership,
+    committee: &Committee,
+    last_peer_id: Option<ReplicaId>,
+) -> Result<Roster, String> {
+    change.roster::<Card>(membership, committee, last_peer_id).map_err(|error| {
+        let advice = match error {
+            RosterError::UnknownSeat(_) => ": use a seat from `torrens status`",
+            RosterError::DuplicateCard { .. } => " from `torrens operator new`",
+            RosterError::TooFew(_) => ": use `replace-member`, or add a member first",
+            RosterError::NoStructure => " with --structure",
+            _ => "",
+        };
+        format!("{error}{advice}")
+    })
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Transition {
-    /// Identifies this attempt, and names the entry of the share store that has each member's new keys.
-    pub key_entry: KeyNumber,
-    pub committee: Committee,
-    /// By seat in the next epoch.
-    pub members: Vec<NextMember>,
-    pub expires: Timestamp,
-    /// Whether the state root key and the sealing key are replaced instead of reshared.
-    pub replaces_head_key: bool,
-    /// [`EpochChange::replace_keys`].
-    pub replaces_all_keys: bool,
-    pub phase: Phase,
-    /// The current members' shares of the endorsement, until it is complete.
-    pub endorsement_shares: Vec<(ReplicaId, HeadShare)>,
-    pub endorsement: Option<HeadSignature>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct NextMember {
-    pub peer_id: ReplicaId,
-    /// The id under which it makes statements in the current epoch.
-    pub speaker: ReplicaId,
-    pub new_keys: Option<NewKeys>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Phase {
-    Announcing,
-    Resharing,
-    /// Enough members are ready. The others have until this time.
-    Ready(Timestamp),
-    Closing,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Failure {
-    pub at: Timestamp,
-    pub was_cancelled: bool,
-    pub phase: Phase,
-    /// The members and newcomers that it was waiting for.
-    pub missing: Vec<Member>,
-}
-
-impl Epochs {
-    /// When the next automatic refresh starts.
-    pub fn next_refresh(&self) -> Option<Timestamp> {
-        let interval = self.refresh_interval.filter(|_| self.transition.is_none())?;
-        Some(self.scheduled_from.later_by(interval.into()))
-    }
-
-    /// When time alone changes this state.
-    pub fn next_due(&self) -> Option<Timestamp> {
-        let Some(transition) = &self.transition else { return self.next_refresh() };
-        Some(match transition.phase {
-            Phase::Announcing | Phase::Resharing => transition.expires,
-            Phase::Ready(until) => until,
-            Phase::Closing => Timestamp(0),
-        })
+impl MemberCard for Card {
+    fn read(text: &str) -> Result<(Member, String), String> {
+        let card = Self::parse(text).map_err(|error| error.to_string())?;
+        let (mut member, fingerprint) = (Member::new(card.identity, card.link), card.fingerprint());
+        let facts = card.facts;
+        (member.name, member.service) = (Some(facts.name), Some(facts.dns));
+        (member.http, member.peers) = (Some(facts.http), Some(facts.peers));
+        Ok((member, fingerprint))
     }
 }
 
-impl Transition {
-    /// The seats in the next epoch whose members satisfy `condition`.
-    pub fn seats(&self, condition: impl Fn(&NextMember) -> bool) -> ReplicaSet {
-        self.committee.ids().filter(|seat| condition(&self.members[seat.index()])).collect()
+impl Describe for EpochChange {
+    fn subject(&self) -> Subject {
+        Subject::of_cluster("members")
     }
 
-    pub fn member(&self, peer_id: ReplicaId) -> Option<&NextMember> {
-        self.members.iter().find(|member| member.peer_id == peer_id)
+    fn kind(&self) -> Option<&'static str> {
+        match (self.add.is_empty(), self.remove.is_empty()) {
+            (false, false) => Some("replace-member"),
+            (false, true) => Some("add-member"),
+            (true, false) => Some("remove-member"),
+            (true, true) => self.committee.as_ref().map(|_| "structure"),
+        }
+    }
+
+    fn summary(&self) -> String {
+        let name = |text: &String| Card::parse(text).map_or_else(|_| "an invalid card".into(), |card| card.facts.name);
+        let added = self.add.iter().take(MAX_REPLICAS).map(name).collect::<Vec<_>>().join(", ");
+        let removed = self.remove.iter().map(ReplicaId::to_string).collect::<Vec<_>>().join(", ");
+        match (self.add.is_empty(), self.remove.is_empty()) {
+            (false, false) => format!("replace {removed} with {added}"),
+            (false, true) => format!("add {added}"),
+            (true, false) => format!("remove {removed}"),
+            (true, true) if self.committee.is_some() => "change the failure structure".into(),
+            (true, true) => "refresh all shares".into(),
+        }
+    }
+
+    fn details(&self) -> Vec<String> {
+        let describe = |text: &String| match Card::parse(text) {
+            Ok(card) => {
+                let facts = &card.facts;
+                let addresses = format!("DNS {}, API {}, peers {}", facts.dns, facts.http, facts.peers);
+                format!("card {}: {}, {addresses}", card.fingerprint(), facts.name)
+            }
+            Err(error) => format!("invalid card: {error}"),
+        };
+        let mut lines: Vec<String> = self.add.iter().take(MAX_REPLICAS).map(describe).collect();
+        lines.extend(self.committee.iter().map(|committee| format!("structure: {committee}")));
+        lines.extend(self.replace_keys.then(|| "replace every key".into()));
+        lines.push(format!("abandoned unless complete within {}", Period(self.within)));
+        lines
     }
 }
 
-impl Phase {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Announcing => "announcing",
-            Self::Resharing | Self::Ready(_) => "resharing",
-            Self::Closing => "closing",
+impl Describe for CancelEpoch {
+    fn subject(&self) -> Subject {
+        Subject::of_cluster("members")
+    }
+
+    fn summary(&self) -> String {
+        format!("cancel epoch change {}", self.transition.0)
+    }
+}
+
+impl Describe for RefreshSchedule {
+    fn subject(&self) -> Subject {
+        Subject::of_cluster("refresh-schedule")
+    }
+
+    fn summary(&self) -> String {
+        match self.interval {
+            Some(interval) => format!("refresh all shares every {}", Period(interval)),
+            None => "stop scheduled refreshes".into(),
         }
     }
 }

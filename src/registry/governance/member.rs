@@ -97,14 +97,13 @@ impl MemberChange {
     }
 
     pub fn applied_to(&self, member: &Member) -> Member {
-        Member {
-            name: self.name.clone().or_else(|| member.name.clone()),
-            dns: self.dns.or(member.dns),
-            http: self.http.clone().or_else(|| member.http.clone()),
-            peers: self.peers.clone().or_else(|| member.peers.clone()),
-            link_key: self.link_key.map_or(member.link_key, |endorsed| endorsed.key),
-            ..member.clone()
-        }
+        let mut member = member.clone();
+        member.name = self.name.clone().or(member.name);
+        member.service = self.dns.or(member.service);
+        member.http = self.http.clone().or(member.http);
+        member.peers = self.peers.clone().or(member.peers);
+        member.link_key = self.link_key.map_or(member.link_key, |endorsed| endorsed.key);
+        member
     }
 
     pub fn check(&self, network: &Digest, configuration: &Configuration) -> Result<(), String> {
@@ -158,7 +157,7 @@ fn check_distinct<'a>(member: &Member, others: impl Iterator<Item = (ReplicaId, 
 
 /// All three services listen on TCP, so their addresses can conflict with each other.
 fn addresses(member: &Member) -> Vec<String> {
-    let all = [member.dns.map(|dns| dns.to_string()), member.http.clone(), member.peers.clone()];
+    let all = [member.service.map(|dns| dns.to_string()), member.http.clone(), member.peers.clone()];
     all.iter().flatten().map(|address| canonical_address(address)).collect()
 }
 

@@ -73,4 +73,4 @@ pub use self::configuration::{CONFIGURATION_ROW, Configuration, Member, ZoneConf
 pub use self::proposal::{Draft, Proposal};
 pub use self::state::{Governance, HISTORY_PREFIX, Record, Status, history_key};
 pub use self::statement::{Origin, SignedStatement, Statement, VerifiedStatement};
-pub use crate::directory::seat_map::SeatMap;
+pub use torrens_state::membership::{Membership, SeatMap};

@@ -1,9 +1,9 @@
 //! Types that clients and replicas must interpret identically.
 
 pub mod envelope;
-pub mod head;
+pub use torrens_state::head;
 pub mod outcome;
-pub mod progress;
+pub use torrens_state::progress;
 pub mod rank;
 pub mod refusal;
 

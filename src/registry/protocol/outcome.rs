@@ -33,6 +33,7 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
+pub use torrens_state::window::{counts, is_too_early, last_time};
 use torrens_zone::name::Name;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -52,25 +53,6 @@ pub struct Accepted {
     pub serial: u32,
     /// Whether a certificate follows, under the same position.
     pub certificate: bool,
-}
-
-/// Whether an operation with this end of its validity has an outcome if it is ordered now, and had none.
-///
-/// `executed` is the time of the commit that it stands in. `reached` is that of the commit ordered last, which is later
-/// if something sealed was waited for: whoever has an operation ordered at a time from before a quiet spell cannot make
-/// it seem too early once it is read.
-pub fn counts(valid_until: Timestamp, executed: Timestamp, reached: Timestamp) -> bool {
-    !is_too_early(valid_until, reached) && executed <= last_time(valid_until)
-}
-
-/// Whether the operation is valid for longer than any may be.
-pub fn is_too_early(valid_until: Timestamp, now: Timestamp) -> bool {
-    valid_until.0.saturating_sub(now.0) > MAX_OPERATION_VALIDITY_MS && !planted(Mutant::ExecutedTooEarly)
-}
-
-/// The last agreed time at which such an operation counts: late by a little, it is refused, and its owner hears why.
-pub fn last_time(valid_until: Timestamp) -> Timestamp {
-    Timestamp(valid_until.0.saturating_add(LATE_OPERATION_MS))
 }
 
 /// What is remembered of an operation.

@@ -187,7 +187,7 @@ impl Watcher {
             quorum: committee.is_quorum(answering),
             dns: configuration
                 .peer(api.me)
-                .and_then(|own| own.dns)
+                .and_then(|own| own.service)
                 .map_or_else(|| api.live.dns.clone(), |dns| dns.to_string()),
             replicas: members.map(|(seat, member)| seen(api, seat, member, height, answering)).collect(),
             zones: zones.collect(),

@@ -36,7 +36,7 @@ use torrens_client::fetch::get_plain;
 use torrens_core::committee::ReplicaId;
 use torrens_machine::genesis::Genesis;
 use torrens_registry::governance::member::check_address;
-use torrens_registry::governance::{Configuration, Member};
+use torrens_registry::governance::{Configuration, Member, Membership};
 use torrens_store::Store;
 use torrens_store::rocks::RocksStore;
 
@@ -166,7 +166,7 @@ impl Newcomer<'_> {
                 continue;
             }
             if let Some(proven) = &newest {
-                let Configuration { members, joining, former, .. } = proven.configuration();
+                let Membership { members, joining, former, .. } = &proven.configuration().membership;
                 if let Some(own) = members.iter().chain(joining).find(is_own) {
                     return Ok((proven.clone(), own.peer_id, apis));
                 }

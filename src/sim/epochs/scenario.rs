@@ -215,7 +215,7 @@ impl Scenario {
         let (configuration, genesis) = (cluster.configuration(), cluster.founders.genesis());
         let committee = configuration.committee.as_ref().unwrap_or(&genesis.committee);
         let last_peer_id = cluster.nodes.keys().next_back().copied();
-        change.roster(configuration, committee, last_peer_id).is_ok_and(|roster| {
+        torrens_registry::governance::epochs::roster(change, configuration, committee, last_peer_id).is_ok_and(|roster| {
             let correct =
                 roster.committee.ids().zip(&roster.members).filter(|(_, member)| !self.is_faulty(member.peer_id));
             let (seats, founders): (Vec<_>, Vec<_>) =

@@ -64,7 +64,7 @@ async fn replace_all(configuration: &mut Configuration, count: usize) -> Vec<Fak
     for (id, fake) in (10 * configuration.epoch as usize..).zip(&fakes) {
         let mut member = Member::new(link_key(id + 10).public(), link_key(id).public());
         (member.peer_id, member.joined) = (ReplicaId(id as u8), configuration.epoch);
-        (member.http, member.dns) = (Some(fake.listen(id).await), Some(([127, 0, 0, 1], 1).into()));
+        (member.http, member.service) = (Some(fake.listen(id).await), Some(([127, 0, 0, 1], 1).into()));
         configuration.members.push(member);
     }
     fakes

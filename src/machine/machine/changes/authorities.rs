@@ -50,7 +50,7 @@ fn no_key() -> IssuerKey {
 impl Kind for RollIssuer {
     fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
         RollIssuer::apply(self, &mut machine.authorities().clone(), &[], now, no_key)?;
-        if !self.keep_key && !EcdsaPublic::supports(&machine.committee) {
+        if !self.keep_key && !EcdsaPublic::supports(&machine.core.committee) {
             return Err("P-256 keys need a plain threshold, and this cluster has weights or classes: renew the RSA \
                         issuer with --keep-key"
                 .into());
@@ -59,9 +59,11 @@ impl Kind for RollIssuer {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let (urls, now) = (machine.configuration().crl_urls.clone(), machine.progress.agreed_time);
+        let (urls, now) = (machine.configuration().crl_urls.clone(), machine.core.progress.agreed_time);
         machine.apply_to_authorities(executed, |set, machine| {
-            RollIssuer::apply(self, set, &urls, now, || IssuerKey::Generated(machine.keys.request(KeyAlgorithm::P256)))
+            RollIssuer::apply(self, set, &urls, now, || {
+                IssuerKey::Generated(machine.core.keys.request(KeyAlgorithm::P256))
+            })
         });
     }
 
@@ -101,7 +103,7 @@ impl Kind for RevokeIssuer {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let now = machine.progress.agreed_time;
+        let now = machine.core.progress.agreed_time;
         machine.apply_to_authorities(executed, |set, _| RevokeIssuer::apply(self, set, now));
         machine.revoke_all_of(self.issuer, executed);
     }
@@ -136,7 +138,7 @@ impl Kind for AddRoot {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let (urls, now) = (machine.configuration().crl_urls.clone(), machine.progress.agreed_time);
+        let (urls, now) = (machine.configuration().crl_urls.clone(), machine.core.progress.agreed_time);
         machine.apply_to_authorities(executed, |set, _| AddRoot::apply(self, set, &urls, now));
     }
 
@@ -169,7 +171,7 @@ impl Kind for RetireRoot {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let now = machine.progress.agreed_time;
+        let now = machine.core.progress.agreed_time;
         machine.apply_to_authorities(executed, |set, _| RetireRoot::apply(self, set, now));
     }
 
@@ -198,7 +200,7 @@ impl Kind for RootSigned {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let now = machine.progress.agreed_time;
+        let now = machine.core.progress.agreed_time;
         machine.apply_to_authorities(executed, |set, _| set.install(&self.documents, now));
     }
 

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use super::{Kind, invalid};
 use crate::keygen::Keys;
 use crate::limits::{MAX_CERTIFICATE_DAYS, MIN_REFRESH_INTERVAL_S};
-use crate::machine::epochs::{Founding, exposure_after, keys_in_use, rsa_issuer};
+use crate::machine::epochs::{Founding, keys_in_use, rsa_issuer};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::terms::Period;
-use torrens_registry::governance::epochs::{CancelEpoch, EpochChange, MemberReport, RefreshSchedule, Roster};
+use torrens_registry::governance::epochs::{
+    CancelEpoch, EpochChange, Epochal, MemberReport, RefreshSchedule, Roster, roster,
+};
 use torrens_registry::governance::{Member, Preview};
 use torrens_registry::signing::keyring::Algorithm;
 
@@ -21,7 +23,7 @@ fn founders(roster: &Roster) -> usize {
 
 impl Kind for EpochChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
-        if let Some(transition) = &machine.epochs.transition {
+        if let Some(transition) = &machine.core.epochs.transition {
             return Err(format!(
                 "another epoch change is in progress until {} at the latest: wait for it, or end it with `torrens \
                  proposal new cancel-epoch`",
@@ -32,10 +34,10 @@ impl Kind for EpochChange {
         if machine.configuration().revision == 0 {
             return Err("the cluster has not stored its configuration yet: try again".into());
         }
-        let roster = self.roster(machine.configuration(), &machine.committee, machine.epochs.last_peer_id)?;
+        let roster = roster(self, machine.configuration(), &machine.core.committee, machine.core.epochs.last_peer_id)?;
         Keys::check_structure(&roster.committee)?;
         let mut algorithms = machine.zones.values().map(|zone| zone.key_ring().algorithm());
-        let needs_ecdsa = machine.keys.has_p256_keys() || algorithms.any(|it| it == Algorithm::EcdsaP256Sha256);
+        let needs_ecdsa = machine.core.keys.has_p256_keys() || algorithms.any(|it| it == Algorithm::EcdsaP256Sha256);
         if needs_ecdsa && !EcdsaPublic::supports(&roster.committee) {
             return Err("this cluster has P-256 keys, which need a plain threshold without weights or classes".into());
         }
@@ -57,7 +59,7 @@ impl Kind for EpochChange {
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
         let (configuration, committee) = (snapshot.configuration(), snapshot.rules.committee());
-        let roster = match self.roster(configuration, committee, snapshot.epochs().last_peer_id) {
+        let roster = match roster(self, configuration, committee, snapshot.epochs().last_peer_id) {
             Ok(roster) => roster,
             Err(reason) => return invalid(&reason),
         };
@@ -102,7 +104,7 @@ impl Kind for EpochChange {
 }
 
 fn note_exposure(snapshot: &Snapshot, roster: &Roster, replace_keys: bool, preview: &mut Preview) {
-    let exposure = exposure_after(&snapshot.held(), roster.members.iter().map(|it| it.peer_id), replace_keys);
+    let exposure = snapshot.held().exposure_after(roster.members.iter().map(|it| it.peer_id), replace_keys);
     let (exposed, shared): (Vec<_>, Vec<_>) = keys_in_use(snapshot, &exposure).into_iter().partition(|it| it.exposed);
     if let Some(most) = shared.iter().filter_map(|key| key.former_holders).max() {
         let keys = shared.iter().map(|key| key.key.as_str()).collect::<Vec<_>>().join(", ");
@@ -119,7 +121,7 @@ fn note_exposure(snapshot: &Snapshot, roster: &Roster, replace_keys: bool, previ
 
 impl Kind for CancelEpoch {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
-        let is_current = machine.epochs.transition.as_ref().is_some_and(|it| it.key_entry == self.transition);
+        let is_current = machine.core.epochs.transition.as_ref().is_some_and(|it| it.key_entry == self.transition);
         if is_current { Ok(()) } else { Err(format!("epoch change {} is not in progress", self.transition.0)) }
     }
 
@@ -140,7 +142,7 @@ impl Kind for RefreshSchedule {
         if self.interval.is_some_and(|interval| interval < MIN_REFRESH_INTERVAL_S) {
             return Err(format!("refreshes must be at least {} apart", Period(MIN_REFRESH_INTERVAL_S)));
         }
-        if self.interval == machine.epochs.refresh_interval {
+        if self.interval == machine.core.epochs.refresh_interval {
             Err("this is the current schedule".into())
         } else {
             Ok(())
@@ -148,9 +150,7 @@ impl Kind for RefreshSchedule {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let now = machine.progress.agreed_time;
-        machine
-            .change_epochs(executed, |epochs| (epochs.refresh_interval, epochs.scheduled_from) = (self.interval, now));
+        machine.schedule_refreshes(self.interval, executed);
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {

@@ -19,7 +19,7 @@ impl Kind for Introduction {
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         if let Some(zone) = machine.zones.get_mut(&self.zone) {
-            executed.rows.extend(zone.introduce(self, &mut machine.keys, machine.progress.agreed_time));
+            executed.rows.extend(zone.introduce(self, &mut machine.core.keys, machine.core.progress.agreed_time));
         }
     }
 

@@ -6,7 +6,7 @@ use torrens_registry::governance::{Member, Preview};
 
 impl Kind for MemberChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
-        MemberChange::check(self, &machine.network, machine.configuration())
+        MemberChange::check(self, &machine.core.network, machine.configuration())
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
@@ -36,10 +36,10 @@ impl Kind for MemberChange {
                  their replica.toml."
             ));
         }
-        if (after.dns, &after.http, &after.peers) != (before.dns, &before.http, &before.peers) {
+        if (after.service, &after.http, &after.peers) != (before.service, &before.http, &before.peers) {
             preview.note(format!("The operator of {id} must make it listen on the new addresses."));
         }
-        if after.dns != before.dns {
+        if after.service != before.service {
             preview.note("No NS or address record changes. Update them in the zones and their parents.");
         }
         if has_new_key {
@@ -61,7 +61,7 @@ impl Kind for MemberChange {
 fn fields(member: &Member) -> [(&'static str, Option<String>); 5] {
     [
         ("name", member.name.clone()),
-        ("DNS address", member.dns.map(|dns| dns.to_string())),
+        ("DNS address", member.service.map(|dns| dns.to_string())),
         ("API address", member.http.clone()),
         ("peer address", member.peers.clone()),
         ("link key", Some(member.link_key.to_string())),

@@ -19,7 +19,7 @@ impl Kind for PolicyChange {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let (time, position) = (machine.progress.agreed_time, machine.progress.position + 1);
+        let (time, position) = (machine.core.progress.agreed_time, machine.core.progress.position + 1);
         let change = self.announced(&machine.directory, time);
         let digest = hash("torrens v1 policy by proposal", &[&codec::encode(self)]);
         let entry =

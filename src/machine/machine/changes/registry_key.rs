@@ -10,7 +10,7 @@ impl Kind for RegistryKeyChange {
         if !key.is_usable() {
             return Err(format!("{key} is not a valid signing key: create one with `torrens key generate`"));
         }
-        if !self.has_consent(&machine.network) {
+        if !self.has_consent(&machine.core.network) {
             return Err(format!("{key} has not signed its consent to become this cluster's registry key"));
         }
         if key == configuration.registry { Err(format!("{key} is already the registry key")) } else { Ok(()) }

@@ -11,8 +11,8 @@ impl Kind for UpgradeChange {
         if asked > in_force { Ok(()) } else { Err(NotUpgraded::Past { asked, in_force }.to_string()) }
     }
 
-    fn apply(&self, _: &mut Machine, executed: &mut Executed) {
-        executed.upgraded = executed.upgraded.max(Some(self.version));
+    fn apply(&self, machine: &mut Machine, _: &mut Executed) {
+        machine.upgraded = machine.upgraded.max(Some(self.version));
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {

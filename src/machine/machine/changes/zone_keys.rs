@@ -29,7 +29,7 @@ fn store(machine: &mut Machine, zone: &Name, ring: Result<KeyRing, String>, exec
 
 fn rolled(change: &RollKey, machine: &Machine) -> Result<KeyRing, String> {
     let algorithm = change.algorithm.unwrap_or(machine.key_ring(&change.zone)?.algorithm());
-    algorithm.check(&machine.committee)?;
+    algorithm.check(&machine.core.committee)?;
     changed(machine, &change.zone, |ring| ring.roll_to(algorithm, change.emergency))
 }
 
@@ -41,7 +41,7 @@ impl Kind for RollKey {
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         // A key whose generation has begun may be compromised too.
         if let Some(abandoned) = machine.key_ring(&self.zone).ok().and_then(KeyRing::generating) {
-            machine.keys.retire(&abandoned.label());
+            machine.core.keys.retire(&abandoned.label());
         }
         let ring = rolled(self, machine);
         store(machine, &self.zone, ring, executed);
@@ -127,7 +127,7 @@ impl Kind for ConfirmDs {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let ring = changed(machine, &self.zone, |ring| ring.confirm_ds(&self.set, machine.progress.agreed_time));
+        let ring = changed(machine, &self.zone, |ring| ring.confirm_ds(&self.set, machine.core.progress.agreed_time));
         store(machine, &self.zone, ring, executed);
     }
 
@@ -174,7 +174,7 @@ impl Kind for RemoveForeignKeys {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let ring = without_foreign_keys(self, machine, machine.progress.agreed_time);
+        let ring = without_foreign_keys(self, machine, machine.core.progress.agreed_time);
         store(machine, &self.zone, ring, executed);
     }
 

@@ -38,7 +38,7 @@ impl Kind for AddZone {
         }
         let summary = summary(self, zone_set)?;
         self.check_settings(&summary)?;
-        self.algorithm.check(&machine.committee)?;
+        self.algorithm.check(&machine.core.committee)?;
         check_policy(apex, &policy, directory.zones().keys()).map_err(|error| error.to_string())?;
         match directory.delegating_zone(apex).zip(name_servers(&summary)) {
             Some((parent, servers)) => directory.check_delegation(parent, apex, servers),
@@ -47,7 +47,7 @@ impl Kind for AddZone {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let (apex, key) = (&self.apex, machine.keys.request(self.algorithm.key_algorithm()));
+        let (apex, key) = (&self.apex, machine.core.keys.request(self.algorithm.key_algorithm()));
         executed.rows.push(machine.zone_set.set_pending(apex, Some(Pending { change: self.clone(), key })));
         // The delegation keeps the name from being registered meanwhile. A zone below it already does that.
         let parent = machine.directory.delegating_zone(apex).filter(|_| machine.directory.zone_beneath(apex).is_none());

@@ -3,40 +3,11 @@
 use crate::issuers::label;
 use crate::machine::changes::kind;
 use crate::machine::{Executed, Machine, Snapshot};
-use torrens_core::committee::{Committee, ReplicaId};
+use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{AuthoritySet, Issuer, IssuerKey, IssuerStatus, RollIssuer};
-use torrens_registry::governance::epochs::{Exposure, Holders, KeyExposure, KeyRange};
-use torrens_registry::governance::{Change, Configuration};
+use torrens_registry::governance::epochs::{Epochal, Exposure, Held, KeyExposure, KeyRange};
 use torrens_registry::signing::keyring::KeyRing;
 use torrens_registry::signing::keys::KeyNumber;
-
-/// Who holds which keys now. Both the machine and its snapshots provide it.
-pub(in crate::machine) struct Held<'a> {
-    configuration: &'a Configuration,
-    committee: &'a Committee,
-    exposure: &'a Exposure,
-    keys: KeyRange,
-}
-
-impl Held<'_> {
-    pub(super) fn holders(&self, committee: &Committee, peer_ids: impl Iterator<Item = ReplicaId>) -> Holders {
-        Holders { committee: committee.clone(), members: peer_ids.map(Some).collect(), keys: self.keys }
-    }
-}
-
-/// The exposure once the peers in `next` are the members.
-pub(in crate::machine) fn exposure_after(
-    held: &Held<'_>,
-    next: impl Iterator<Item = ReplicaId>,
-    replace_keys: bool,
-) -> Exposure {
-    let (mut exposure, members) = (held.exposure.clone(), &held.configuration.members);
-    exposure.record(held.holders(held.committee, members.iter().map(|member| member.peer_id)), next.collect());
-    if replace_keys {
-        exposure.expose(held.keys.next_key);
-    }
-    exposure
-}
 
 /// The issuer that still needs the RSA key.
 pub(in crate::machine) fn rsa_issuer(set: &AuthoritySet) -> Option<&Issuer> {
@@ -49,44 +20,37 @@ fn number_of(issuer: &Issuer) -> Option<KeyNumber> {
 
 impl Snapshot {
     pub(in crate::machine) fn held(&self) -> Held<'_> {
-        let keys = KeyRange { next_key: self.keys().next_number(), next_root: self.authorities().roots.len() as u32 };
-        let (configuration, committee) = (self.configuration(), self.rules.committee());
-        Held { configuration, committee, exposure: &self.epochs().exposure, keys }
+        let keys =
+            KeyRange { next_key: self.keys().next_number(), next_offline_key: self.authorities().roots.len() as u32 };
+        let (membership, committee) = (&self.configuration().membership, self.rules.committee());
+        Held { membership, committee, exposure: &self.epochs().exposure, keys }
     }
 }
 
 impl Machine {
-    pub(super) fn held(&self) -> Held<'_> {
-        let keys = KeyRange { next_key: self.keys.next_number(), next_root: self.authorities().roots.len() as u32 };
-        Held { configuration: self.configuration(), committee: &self.committee, exposure: &self.epochs.exposure, keys }
-    }
-
     /// Starts a new issuer if the newest one is exposed, or has the RSA key, which newcomers get no share of.
-    pub(super) fn replace_exposed_keys(&mut self, has_other_members: bool, executed: &mut Executed) {
-        let (set, exposure) = (self.authorities(), &self.epochs.exposure);
+    pub(in crate::machine) fn replace_exposed_keys(&mut self, has_other_members: bool, executed: &mut Executed) {
+        let (set, exposure) = (self.authorities(), &self.core.epochs.exposure);
         let newest = set.pending().unwrap_or(set.active());
         if exposure.is_exposed(number_of(newest)) || has_other_members && newest.key == IssuerKey::Rsa {
             let change = Change::RollIssuer(RollIssuer { keep_key: false });
             // If no root can certify one, the key stays listed as exposed.
-            if let Ok(roll) = kind(&change).and_then(|it| it.check(self, self.progress.agreed_time).map(|()| it)) {
+            if let Ok(roll) = kind(&change).and_then(|it| it.check(self, self.core.progress.agreed_time).map(|()| it)) {
                 roll.apply(self, executed);
             }
         }
-        if self.epochs.exposure.exposed.is_some() {
-            self.change_epochs(executed, |epochs| epochs.is_rolling_zones = true);
+        if self.core.epochs.exposure.exposed.is_some() {
+            self.change_epochs(executed, |epochs| epochs.is_replacing_keys = true);
         }
     }
 
     /// Starts a rollover in each zone that has an exposed key, as soon as its ring allows one.
-    pub(super) fn roll_exposed_zone_keys(&mut self, executed: &mut Executed) {
-        if !self.epochs.is_rolling_zones {
-            return;
-        }
-        let is_exposed = |label| self.epochs.exposure.is_exposed(KeyNumber::from_label(&label));
+    pub(in crate::machine) fn roll_exposed_zone_keys(&mut self, executed: &mut Executed) {
+        let is_exposed = |label| self.core.epochs.exposure.is_exposed(KeyNumber::from_label(&label));
         let rings = self.zones.iter().map(|(apex, zone)| (apex, zone.key_ring()));
         let exposed: Vec<_> = rings.filter(|(_, ring)| ring.labels().into_iter().any(is_exposed)).collect();
         if exposed.is_empty() {
-            return self.change_epochs(executed, |epochs| epochs.is_rolling_zones = false);
+            return self.change_epochs(executed, |epochs| epochs.is_replacing_keys = false);
         }
         let rolled = exposed.into_iter().filter(|(_, ring)| !ring.is_rolling()).filter_map(|(apex, ring)| {
             let mut ring = KeyRing::clone(ring);
@@ -128,11 +92,11 @@ pub(in crate::machine) fn keys_in_use(snapshot: &Snapshot, exposure: &Exposure) 
         add_number(format!("the key of issuer {}", issuer.number), number_of(issuer), remedy);
     }
     for root in set.trusted_roots() {
-        let groups = exposure.watched.iter().filter(|group| root.number < group.keys.next_root);
+        let groups = exposure.watched.iter().filter(|group| root.number < group.keys.next_offline_key);
         let holders = groups.map(|group| group.departed().len()).max().unwrap_or(0);
         let remedy =
             "if those members held its shares, replace it, starting with `torrens root request DIR --new-root`";
-        add(format!("the key of root {}", root.number), exposure.is_root_exposed(root.number), holders, remedy);
+        add(format!("the key of root {}", root.number), exposure.is_offline_key_exposed(root.number), holders, remedy);
     }
     keys
 }

@@ -1,6 +1,6 @@
 //! Builds the [`EpochReport`].
 
-use super::{keys_in_use, missing};
+use super::keys_in_use;
 use crate::machine::Snapshot;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::epochs::{
@@ -38,7 +38,7 @@ impl Snapshot {
             phase: transition.phase.as_str().into(),
             expires: transition.expires,
             members: self.member_reports(transition.members.iter().map(|member| member.peer_id)),
-            waiting_for: self.member_reports(missing(transition, self.keys()).map(|member| member.peer_id)),
+            waiting_for: self.member_reports(transition.missing(self.keys()).map(|member| member.peer_id)),
         }
     }
 

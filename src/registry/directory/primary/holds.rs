@@ -32,7 +32,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Changes;
 use super::policy::{DEFAULT, PrimaryPolicy};
-use crate::directory::seat_map::SeatMap;
 use crate::directory::state::Directory;
 use crate::limits::{CHANGE_PART, MAX_META_ROW};
 use torrens_core::codec;
@@ -40,6 +39,7 @@ use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
+use torrens_state::membership::SeatMap;
 use torrens_zone::name::Name;
 
 /// Key prefixes of rows in [`Table::Meta`]. The zone's name follows the first two, and a version's id the third.

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::directory::primary::{Changes, ContentError, ZoneSource};
-use crate::directory::seat_map::SeatMap;
 use crate::limits::{MAX_RRSETS_PER_TITLE, MAX_TITLE_ROW};
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::rows::Table;
+use torrens_state::membership::SeatMap;
 use torrens_zone::master::ZoneFile;
 use torrens_zone::records::LabelTooLarge;
 

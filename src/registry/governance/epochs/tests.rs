@@ -6,6 +6,7 @@ use rand_core::SeedableRng;
 use super::*;
 use crate::governance::card::{Card, Facts, MemberKeys};
 use crate::governance::{Change, Configuration};
+use crate::signing::keys::KeyNumber;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 
@@ -33,7 +34,7 @@ fn change(remove: &[u8], add: &[u16]) -> EpochChange {
 
 fn peer_ids(count: u8, change: &EpochChange) -> Result<Vec<u8>, String> {
     let (configuration, committee) = founders(count);
-    Ok(change.roster(&configuration, &committee, None)?.members.iter().map(|member| member.peer_id.0).collect())
+    Ok(roster(change, &configuration, &committee, None)?.members.iter().map(|member| member.peer_id.0).collect())
 }
 
 #[test]
@@ -48,7 +49,7 @@ fn members_keep_their_seats_unless_the_cluster_shrinks() {
 #[test]
 fn peer_ids_wrap_around_those_in_use() {
     let (configuration, committee) = founders(4);
-    let roster = change(&[], &[1, 2, 3]).roster(&configuration, &committee, Some(ReplicaId(62))).unwrap();
+    let roster = roster(&change(&[], &[1, 2, 3]), &configuration, &committee, Some(ReplicaId(62))).unwrap();
     assert_eq!(roster.newcomers.iter().map(|member| member.peer_id.0).collect::<Vec<_>>(), [63, 4, 5]);
     assert_eq!(roster.committee, Committee::new(7).unwrap());
 }
@@ -76,7 +77,7 @@ fn keys_are_exposed_once_a_kernel_of_one_epoch_has_left() {
     let holders = |peer_ids: &[u8], next_key| Holders {
         committee: Committee::new(peer_ids.len()).unwrap(),
         members: peer_ids.iter().map(|id| Some(ReplicaId(*id))).collect(),
-        keys: KeyRange { next_key: KeyNumber(next_key), next_root: 1 },
+        keys: KeyRange { next_key: KeyNumber(next_key), next_offline_key: 1 },
     };
     let set = |peer_ids: &[u8]| peer_ids.iter().copied().map(ReplicaId).collect();
     let mut exposure = Exposure::default();
@@ -90,8 +91,10 @@ fn keys_are_exposed_once_a_kernel_of_one_epoch_has_left() {
     assert_eq!((exposure.is_exposed(None), exposure.former_holders(None)), (false, 1));
 
     exposure.record(holders(&[0, 1, 2, 5], 25), set(&[6, 1, 2, 5]));
-    assert!(exposure.is_exposed(None) && exposure.is_exposed(Some(KeyNumber(19))) && exposure.is_root_exposed(0));
-    assert!(!exposure.is_exposed(Some(KeyNumber(20))) && !exposure.is_root_exposed(1));
+    assert!(
+        exposure.is_exposed(None) && exposure.is_exposed(Some(KeyNumber(19))) && exposure.is_offline_key_exposed(0)
+    );
+    assert!(!exposure.is_exposed(Some(KeyNumber(20))) && !exposure.is_offline_key_exposed(1));
     assert_eq!((exposure.former_holders(Some(KeyNumber(20))), exposure.watched.len()), (1, 1));
 }
 

@@ -17,7 +17,7 @@ fn configuration() -> Configuration {
     let mut configuration = Configuration::new(members, BTreeMap::new(), Vec::new(), key(20).public());
     configuration.revision = 1;
     let first = &mut configuration.members[0];
-    (first.name, first.dns) = (Some("Archive".into()), Some("192.0.2.1:53".parse().unwrap()));
+    (first.name, first.service) = (Some("Archive".into()), Some("192.0.2.1:53".parse().unwrap()));
     (first.http, first.peers) = (Some("a.example:5304".into()), Some("192.0.2.1:5305".into()));
     configuration
 }
@@ -38,9 +38,13 @@ fn a_change_sets_only_its_fields() {
     let configuration = configuration();
     assert_eq!(change.check(&NETWORK, &configuration), Ok(()));
     let before = &configuration.members[0];
-    assert_eq!(change.applied_to(before), Member { http: change.http.clone(), ..before.clone() });
+    let mut expected = before.clone();
+    expected.http = change.http.clone();
+    assert_eq!(change.applied_to(before), expected);
     assert_eq!(change.summary(), "change replica-0: API address");
-    assert!(change.check(&NETWORK, &Configuration { revision: 0, ..configuration }).is_err());
+    let mut unstored = configuration.clone();
+    unstored.revision = 0;
+    assert!(change.check(&NETWORK, &unstored).is_err());
     assert_refused(MemberChange { name: Some("Archive".into()), ..MemberChange::of(ReplicaId(0)) }, "changes nothing");
     assert_refused(MemberChange::of(ReplicaId(4)), "not a member");
 }

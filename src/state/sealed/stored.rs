@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Sealed, State, Ticket, Waiting};
+use crate::envelope;
 use crate::limits::{MAX_ENVELOPE, MAX_META_ROW, MAX_REPLICAS, MAX_SEALED_MESSAGE};
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{DecryptionShare, SealingPublic};
 use torrens_core::rows::{Row, Table, TableRows};
-use torrens_registry::protocol::envelope;
 
 /// Key of the row with the next ticket, in [`Table::Meta`].
 pub const TICKET_ROW: &[u8] = b"sealed";

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::protocol::head::SignedHead;
+use crate::head::SignedHead;
 use torrens_core::crypto::bls::{HeadKey, HeadSignature};
 use torrens_core::crypto::digest::{Digest, hash};
 

@@ -5,11 +5,11 @@
 //! ciphertexts. Replicas release decryption shares, in their next blocks, only once a ciphertext's position is fixed.
 //! Valid shares from f + 1 replicas decrypt it.
 //!
-//! - A ciphertext ([`torrens_registry::protocol::envelope`]) is validated before it counts as ordered. Otherwise a chosen-ciphertext attack
+//! - A ciphertext ([`crate::envelope`]) is validated before it counts as ordered. Otherwise a chosen-ciphertext attack
 //!   could reveal other clients' operations. An invalid ciphertext gets no ticket and no share. It is evidence against
 //!   the block's author, since correct replicas validate on admission.
 //! - A valid ciphertext gets the next *ticket* where it is first ordered, whoever proposed it. Later copies are
-//!   duplicates. A replica that copies a ciphertext and gets the copy ordered first only helps the owner, whose
+//!   duplicates. A replica that copies a ciphertext and gets the copy ordered first only helps the client, whose
 //!   operation it still contains.
 //! - A replica releases its share once its own state has the ticket. On every replica, the share is thus ordered in a
 //!   later commit than the ciphertext, and a share for an unassigned ticket proves that its author is Byzantine. Only
@@ -30,14 +30,14 @@
 //! | decrypt, verifying the combination instead of each share | 2.1 ms |
 //!
 //! The total is 6 ms per sealed operation on each replica, so
-//! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4, and the proposer pays for each from its budget
-//! before it is validated. Sealing is intended for registrations, not for every update.
+//! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4, and a machine can charge the proposer for each
+//! before it is validated. Sealing is intended for requests that others could exploit, not for all of them.
 //! A ciphertext is validated only on admission or when it is ordered, and a replica that admitted it does
 //! not validate it again. Blocks that are never ordered cost nothing.
 //!
 //! Each proposer may have at most [`MAX_SEALED_WAITING`] open tickets and
 //! [`MAX_BACKLOG_BYTES`](crate::limits::MAX_BACKLOG_BYTES) bytes waiting. Anything beyond that is treated as not
-//! ordered. All replicas reach the same result, and a correct replica that holds such an operation for an owner
+//! ordered. All replicas reach the same result, and a correct replica that holds such an operation for a client
 //! proposes it again.
 
 pub mod backlog;
@@ -50,13 +50,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::envelope::{Envelope, digest_of_bytes};
 use crate::limits::{MAX_CHECKED_ENVELOPES, MAX_SEALED_WAITING};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::sealing::NotOpened;
 use torrens_core::crypto::bls::{Ciphertext, DecryptionShare, SealingPublic, VerifiedCiphertext};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::mutants::{Mutant, planted};
-use torrens_registry::protocol::envelope::{Envelope, digest_of_bytes};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]

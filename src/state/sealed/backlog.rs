@@ -9,30 +9,30 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::super::primary::{Part, Vote};
 use super::Ticket;
 use crate::limits::{BACKLOG_BLOCK_OVERHEAD, MAX_BACKLOG_BYTES, MAX_REPLICAS};
+use crate::payload::Attachment;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
-use torrens_registry::signing::{NonceBatch, ShareEntry};
+use torrens_threshold::{NonceBatch, ShareEntry};
 
 /// What is executed of a commit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Held {
+pub struct Held<V, P> {
     pub height: u64,
     pub round: u64,
     pub agreed_time: Timestamp,
     pub coin: CoinValue,
     pub alive: ReplicaSet,
-    pub blocks: Vec<HeldBlock>,
+    pub blocks: Vec<HeldBlock<V, P>>,
 }
 
 /// What is executed of a block, in this order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct HeldBlock {
+pub struct HeldBlock<V, P> {
     pub author: ReplicaId,
     pub round: u64,
     pub nonces: Option<NonceBatch>,
@@ -40,11 +40,11 @@ pub struct HeldBlock {
     pub sealed: Vec<Ticket>,
     #[serde(with = "torrens_core::codec::bytes")]
     pub operations: Vec<Vec<u8>>,
-    pub votes: Vec<Vote>,
-    pub parts: Vec<Part>,
+    pub votes: Vec<V>,
+    pub parts: Vec<P>,
 }
 
-impl HeldBlock {
+impl<V: Attachment, P: Attachment> HeldBlock<V, P> {
     fn is_bare(&self) -> bool {
         let Self { nonces, shares, sealed, operations, votes, parts, .. } = self;
         let is_empty = nonces.is_none() && shares.is_empty() && sealed.is_empty() && operations.is_empty();
@@ -66,7 +66,7 @@ impl HeldBlock {
     }
 }
 
-impl Held {
+impl<V: Attachment, P: Attachment> Held<V, P> {
     pub fn tickets(&self) -> impl Iterator<Item = Ticket> {
         self.blocks.iter().flat_map(|block| block.sealed.iter().copied())
     }
@@ -80,14 +80,19 @@ impl Held {
 /// Bytes of the row of one commit: what each author may have in here, twice for what tickets take.
 const MAX_ROW: usize = 2 * MAX_REPLICAS * MAX_BACKLOG_BYTES;
 
-#[derive(Default)]
-pub struct Backlog {
-    held: VecDeque<Held>,
+pub struct Backlog<V, P> {
+    held: VecDeque<Held<V, P>>,
     /// What each author's blocks in here take.
     bytes: BTreeMap<ReplicaId, usize>,
 }
 
-impl Backlog {
+impl<V, P> Default for Backlog<V, P> {
+    fn default() -> Self {
+        Self { held: VecDeque::new(), bytes: BTreeMap::new() }
+    }
+}
+
+impl<V: Attachment, P: Attachment> Backlog<V, P> {
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
     }
@@ -102,7 +107,7 @@ impl Backlog {
     }
 
     /// Puts a commit behind all others.
-    pub fn push(&mut self, mut commit: Held, rows: &mut Vec<Row>) {
+    pub fn push(&mut self, mut commit: Held<V, P>, rows: &mut Vec<Row>) {
         for block in &mut commit.blocks {
             if self.bytes_of(block.author) + block.size() > MAX_BACKLOG_BYTES {
                 block.leave_out();
@@ -122,7 +127,7 @@ impl Backlog {
     }
 
     /// Takes the first commit out, to be executed, if it is `ready`.
-    pub fn pop_if(&mut self, ready: impl Fn(&Held) -> bool) -> Option<Held> {
+    pub fn pop_if(&mut self, ready: impl Fn(&Held<V, P>) -> bool) -> Option<Held<V, P>> {
         let commit = self.held.pop_front_if(|commit| ready(commit))?;
         for block in &commit.blocks {
             let left = self.bytes_of(block.author).saturating_sub(block.size());
@@ -132,7 +137,7 @@ impl Backlog {
     }
 
     /// Makes the waiting commits execute at `now`, to which consensus time is set back.
-    pub(crate) fn rewind(&mut self, now: Timestamp, rows: &mut Vec<Row>) {
+    pub fn rewind(&mut self, now: Timestamp, rows: &mut Vec<Row>) {
         for commit in &mut self.held {
             commit.agreed_time = now;
             rows.push(Row::put(Table::Backlog, commit.height.to_be_bytes(), codec::encode(&*commit)));
@@ -147,7 +152,7 @@ impl Backlog {
     pub fn load(rows: &TableRows) -> Option<Self> {
         let mut backlog = Self::default();
         for (key, value) in rows {
-            let commit: Held = codec::decode(value, MAX_ROW).ok()?;
+            let commit: Held<V, P> = codec::decode(value, MAX_ROW).ok()?;
             (key.as_slice() == commit.height.to_be_bytes()).then_some(())?;
             for block in &commit.blocks {
                 *backlog.bytes.entry(block.author).or_default() += block.size();

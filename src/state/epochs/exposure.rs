@@ -6,14 +6,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::signing::keys::KeyNumber;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_threshold::keys::KeyNumber;
 
-/// The keys that existed at some time: those of the genesis, and the generated keys and roots with lower numbers.
+/// The keys that existed at some time: those of the genesis, and the generated and offline keys with lower numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct KeyRange {
     pub next_key: KeyNumber,
-    pub next_root: u32,
+    pub next_offline_key: u32,
 }
 
 /// A group that once held shares.
@@ -41,7 +41,10 @@ impl KeyRange {
 
     fn union(self, other: Option<Self>) -> Self {
         let other = other.unwrap_or(self);
-        Self { next_key: self.next_key.max(other.next_key), next_root: self.next_root.max(other.next_root) }
+        Self {
+            next_key: self.next_key.max(other.next_key),
+            next_offline_key: self.next_offline_key.max(other.next_offline_key),
+        }
     }
 }
 
@@ -68,9 +71,9 @@ impl Exposure {
         self.watched.retain(|group| Some(group.keys.union(self.exposed)) != self.exposed);
     }
 
-    /// Treats the keys below `next_key` as exposed. Roots are not affected, because their shares are offline.
+    /// Treats the keys below `next_key` as exposed. Offline keys are not affected.
     pub fn expose(&mut self, next_key: KeyNumber) {
-        self.exposed = Some(KeyRange { next_key, next_root: 0 }.union(self.exposed));
+        self.exposed = Some(KeyRange { next_key, next_offline_key: 0 }.union(self.exposed));
     }
 
     /// `None` stands for a key of the genesis.
@@ -78,9 +81,9 @@ impl Exposure {
         self.exposed.is_some_and(|range| range.contains(key))
     }
 
-    /// Assumes that the members of every epoch hold the shares of every root.
-    pub fn is_root_exposed(&self, root: u32) -> bool {
-        self.exposed.is_some_and(|range| root < range.next_root)
+    /// Assumes that the members of every epoch hold the shares of every offline key.
+    pub fn is_offline_key_exposed(&self, number: u32) -> bool {
+        self.exposed.is_some_and(|range| number < range.next_offline_key)
     }
 
     /// The most former members that have shares of this key from one epoch, unless it is exposed.

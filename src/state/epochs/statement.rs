@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::signing::keys::KeyNumber;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::HeadShare;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_threshold::keys::KeyNumber;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EpochStatement {

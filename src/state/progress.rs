@@ -34,3 +34,9 @@ impl Progress {
 #[derive(Debug, thiserror::Error)]
 #[error("stored state is damaged: {0}")]
 pub struct DamagedState(pub String);
+
+impl DamagedState {
+    pub fn missing(what: &str) -> Self {
+        Self(format!("{what}: missing or unreadable"))
+    }
+}

@@ -3,10 +3,11 @@ use std::collections::BTreeMap;
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 
-use super::backlog::{Backlog, Held, HeldBlock};
 use super::stored::TICKET_ROW;
 use super::*;
+use crate::envelope;
 use crate::limits::MAX_BACKLOG_BYTES;
+use crate::payload::Nothing;
 use torrens_core::codec;
 use torrens_core::committee::Committee;
 use torrens_core::crypto::bls::SealingSecret;
@@ -14,7 +15,10 @@ use torrens_core::crypto::bls::sealing;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
-use torrens_registry::protocol::envelope;
+
+type Backlog = backlog::Backlog<Nothing, Nothing>;
+type Held = backlog::Held<Nothing, Nothing>;
+type HeldBlock = backlog::HeldBlock<Nothing, Nothing>;
 
 struct Scene {
     key: SealingPublic,

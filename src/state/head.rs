@@ -1,4 +1,4 @@
-//! A head, and when the next one is due.
+//! Signed state roots, called heads, and when the next one is due.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use crate::limits::{
     CHECKPOINT_INTERVAL_MS, CHECKPOINT_OPERATIONS, CHECKPOINT_PAUSE_MS, CHECKPOINT_ROUNDS, MANY_FOR_A_HEAD,
     MAX_HEAD_MESSAGE,
 };
-use crate::protocol::progress::Progress;
+use crate::progress::Progress;
 use torrens_core::codec;
 use torrens_core::crypto::bls::{HeadKey, HeadSignature};
 use torrens_core::crypto::digest::{Digest, hash};

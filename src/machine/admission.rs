@@ -1,0 +1,185 @@
+//! Admission: the checks that need only a request's bytes and a little of the state.
+//!
+//! Most refusals that depend on the state happen at execution, with a position in the order. The price of a name is checked
+//! here too, so that unauthenticated clients cannot make every replica examine unpaid registrations.
+
+mod released;
+
+use std::sync::Arc;
+
+#[doc(hidden)]
+pub use self::released::Content;
+use crate::machine::{Request, since_rules};
+use crate::service::{Registry, View};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation};
+use torrens_registry::ca::time_stamp;
+use torrens_registry::directory::operation::{SignedOperation, VerifiedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::{
+    NEWEST, Rules, WITH_ACME, WITH_CHALLENGES, WITH_REVOCATION, WITH_SIG0, WITH_TIME_STAMPS,
+};
+use torrens_registry::directory::terms::change::{ApprovedTerms, TermsChange};
+use torrens_registry::directory::update::SignedUpdate;
+use torrens_registry::directory::{Directory, decide};
+use torrens_registry::protocol::envelope::{self, Envelope};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_state::Service;
+use torrens_zone::name::Name;
+
+/// An operation, open or sealed, that may wait to be ordered. Made by [`check`] and [`check_envelope`] only.
+#[derive(Clone, Debug)]
+pub struct Submission {
+    digest: Digest,
+    bytes: Arc<[u8]>,
+    content: Subject,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub enum Subject {
+    Operation(Box<VerifiedOperation>),
+    Envelope(Box<Envelope>),
+    /// Of the rules.
+    Upgrade,
+    /// Of a zone's terms.
+    Terms(Box<TermsChange>),
+    /// An order that an ACME client finalized.
+    Order(Box<Finalization>),
+    /// Of a certificate, by an ACME client.
+    Revocation(Box<Revocation>),
+    /// An ACME account's word that it met a challenge.
+    Response(Box<ChallengeResponse>),
+    /// Another key for an ACME account.
+    KeyChange(Box<KeyChange>),
+    /// A query for a time-stamp.
+    TimeStamp(Box<time_stamp::Request>),
+    /// Of records, by DNS.
+    Update(Box<SignedUpdate>),
+    Request(Box<Request>),
+}
+
+impl Submission {
+    pub fn digest(&self) -> Digest {
+        self.digest
+    }
+
+    /// The title that it is on, if that can be read, and until when it is valid.
+    pub fn title(&self) -> Option<(Name, Timestamp)> {
+        match &self.content {
+            Subject::Operation(verified) => {
+                let operation = verified.operation();
+                Some((operation.title.clone(), operation.valid_until))
+            }
+            Subject::Update(update) => Some((update.title()?, update.valid_until())),
+            Subject::Envelope(_) | Subject::Upgrade | Subject::Terms(_) => None,
+            Subject::Order(_) | Subject::Revocation(_) | Subject::TimeStamp(_) => None,
+            Subject::Response(_) | Subject::KeyChange(_) | Subject::Request(_) => None,
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn bytes(&self) -> &Arc<[u8]> {
+        &self.bytes
+    }
+
+    #[doc(hidden)]
+    pub fn content(&self) -> &Subject {
+        &self.content
+    }
+}
+
+/// Admits a plain request at consensus time `now`.
+pub fn check(bytes: &[u8], rules: &Rules, directory: &Directory, now: Timestamp) -> Result<Submission, AdmissionError> {
+    Registry::admit(&View { rules, directory, now }, bytes)
+}
+
+/// Decodes and validates a request. The cheapest checks come first.
+pub(crate) fn read(
+    bytes: &[u8],
+    rules: &Rules,
+    directory: &Directory,
+    now: Timestamp,
+) -> Result<Submission, AdmissionError> {
+    if let Some(upgrade) = rules.read(bytes) {
+        upgrade?;
+        let digest = SignedOperation::digest_of_bytes(bytes);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Upgrade });
+    }
+    if Finalization::is_meant(bytes) {
+        since(WITH_ACME, rules)?;
+        let (digest, finalization) = (SignedOperation::digest_of_bytes(bytes), Finalization::read(bytes)?);
+        since(since_rules(&finalization), rules)?;
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Order(Box::new(finalization)) });
+    }
+    if Revocation::is_meant(bytes) {
+        since(WITH_REVOCATION, rules)?;
+        let (digest, revocation) = (SignedOperation::digest_of_bytes(bytes), Revocation::read(bytes)?);
+        if revocation.key().is_some() {
+            since(WITH_CHALLENGES, rules)?;
+        }
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Revocation(Box::new(revocation)) });
+    }
+    if ChallengeResponse::is_meant(bytes) {
+        since(WITH_CHALLENGES, rules)?;
+        let (digest, response) = (SignedOperation::digest_of_bytes(bytes), ChallengeResponse::read(bytes)?);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Response(Box::new(response)) });
+    }
+    if KeyChange::is_meant(bytes) {
+        since(WITH_CHALLENGES, rules)?;
+        let (digest, change) = (SignedOperation::digest_of_bytes(bytes), KeyChange::read(bytes)?);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::KeyChange(Box::new(change)) });
+    }
+    if time_stamp::Request::is_meant(bytes) {
+        since(WITH_TIME_STAMPS, rules)?;
+        let request = time_stamp::Request::read(bytes).ok_or(Refusal::Malformed)?;
+        let digest = SignedOperation::digest_of_bytes(bytes);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::TimeStamp(Box::new(request)) });
+    }
+    if SignedUpdate::is_meant(bytes) {
+        since(WITH_SIG0, rules)?;
+        return check_update(SignedUpdate::read(bytes)?, bytes, directory);
+    }
+    if let Some(version) = Request::since_rules(bytes) {
+        since(version, rules)?;
+        let (digest, request) = (SignedOperation::digest_of_bytes(bytes), Request::read(bytes, rules, directory)?);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Request(Box::new(request)) });
+    }
+    if let Some(version) = ApprovedTerms::since_rules(bytes) {
+        since(version, rules)?;
+        let (change, _) = ApprovedTerms::read(bytes, rules)?;
+        let digest = SignedOperation::digest_of_bytes(bytes);
+        return Ok(Submission { digest, bytes: bytes.into(), content: Subject::Terms(Box::new(change)) });
+    }
+    let signed = decide::read(bytes, NEWEST)?;
+    since(signed.since_rules(), rules)?;
+    decide::check_network(&signed.operation, rules.network())?;
+    let zone = decide::check_place(directory, &signed.operation)?;
+    if signed.operation.action.is_registration() {
+        let others = signed.others.iter().map(|(other, _)| *other);
+        let signers: Vec<PublicKey> = [signed.signer].into_iter().chain(others).collect();
+        decide::pass::check(directory, zone, &signed.operation, &signers, now, rules.in_force())?;
+    }
+    let verified = decide::verify(signed)?;
+    Ok(Submission { digest: verified.digest(), bytes: bytes.into(), content: Subject::Operation(Box::new(verified)) })
+}
+
+/// The same for an update, which was read from these bytes. Whose key it is signed with, the state alone says.
+pub fn check_update(update: SignedUpdate, bytes: &[u8], directory: &Directory) -> Result<Submission, AdmissionError> {
+    update.signer(directory).map_err(AdmissionError::NotByOwner)?;
+    Ok(Submission { digest: update.digest(), bytes: bytes.into(), content: Subject::Update(Box::new(update)) })
+}
+
+/// Whether rules of this version are in force.
+fn since(version: u16, rules: &Rules) -> Result<(), AdmissionError> {
+    if rules.in_force() < version { Err(AdmissionError::LaterRules(version)) } else { Ok(()) }
+}
+
+/// The same for a sealed operation: nobody can look into it, but an envelope that its maker could not open himself, or
+/// that was changed on its way, is refused. Takes milliseconds.
+pub fn check_envelope(bytes: &[u8]) -> Result<Submission, AdmissionError> {
+    let envelope = envelope::check(bytes)?;
+    Ok(Submission { digest: envelope.digest, bytes: bytes.into(), content: Subject::Envelope(Box::new(envelope)) })
+}

@@ -1,0 +1,213 @@
+//! The registry's part in each step of a commit.
+
+use std::collections::BTreeMap;
+
+use super::{Executed, Machine};
+use crate::budget::Budget;
+use crate::carriers::legacy;
+use crate::primary::{Candidate, Part, Vote};
+use crate::service::{Registry, Titles};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_order::Commit;
+use torrens_registry::directory::rules::{RULES_ROW, WITH_BEACONS, WITH_PROPOSALS};
+use torrens_registry::governance::Membership;
+use torrens_registry::governance::card::Card;
+use torrens_registry::signing::TaskId;
+use torrens_state::{Core, Moment};
+use torrens_zone::name::Name;
+
+impl torrens_state::Machine for Machine {
+    type Interface = Titles;
+    type Service = Registry;
+    type Label = Name;
+    type Vote = Vote;
+    type Part = Part;
+    type Taken = BTreeMap<Name, Candidate>;
+    type Card = Card;
+
+    fn core(&self) -> &Core<Self> {
+        &self.core
+    }
+
+    fn core_mut(&mut self) -> &mut Core<Self> {
+        &mut self.core
+    }
+
+    fn membership(&self) -> &Membership {
+        self.configuration()
+    }
+
+    fn change_membership(&mut self, executed: &mut Executed, change: impl FnOnce(&mut Membership)) {
+        self.configure(executed, |configuration| change(configuration));
+    }
+
+    fn knows(&self, request: &Digest) -> bool {
+        Self::knows(self, request)
+    }
+
+    fn accepted(&self, request: &Digest) -> bool {
+        Self::accepted(self, request)
+    }
+
+    fn has_work(&self, now: Timestamp) -> bool {
+        Self::has_work(self, now)
+    }
+
+    fn ordered(&mut self, commit: &Commit, reading: Timestamp) {
+        self.recovery.reading = Some(reading);
+        self.meter_commit(commit);
+    }
+
+    fn has_room_for_sealed(&self, proposer: ReplicaId, now: Timestamp) -> bool {
+        Self::has_room_for_sealed(self, proposer, now)
+    }
+
+    fn meter_sealed(&mut self, proposer: ReplicaId, envelopes: &[Vec<u8>], now: Timestamp) -> usize {
+        self.charge_sealed(proposer, envelopes, now)
+    }
+
+    fn invalid_ciphertext(&mut self, proposer: ReplicaId, now: Timestamp) {
+        legacy::on_invalid_ciphertext(&mut self.carriers, proposer, now, self.rules.in_force());
+    }
+
+    fn begin_commit(&mut self, executed: &mut Executed) {
+        self.end_titles(executed);
+        self.restore_titles(executed);
+        self.sweep_titles(executed);
+        self.step_proposals(executed);
+    }
+
+    fn signed(&mut self, task: TaskId, signature: Vec<u8>, executed: &mut Executed) {
+        if let Some(rows) = self.zones.values_mut().find_map(|zone| zone.signed_in_bulk(task, &signature)) {
+            return executed.rows.extend(rows);
+        }
+        let row = self.zones.values_mut().find_map(|zone| zone.signed(task, &signature));
+        let rows = row.map(|row| vec![row]).or_else(|| {
+            executed.changed = true;
+            let certificate = self.certificates.signed(task, &signature).map(|row| vec![row]);
+            let now = self.core.progress.agreed_time;
+            certificate
+                .or_else(|| self.revocations.signed(task, &signature))
+                .or_else(|| self.time_stamps.signed(task, &signature, now, self.issuers.founding()))
+                .or_else(|| self.issuers.signed(task, &signature))
+        });
+        executed.rows.extend(rows.into_iter().flatten());
+    }
+
+    fn execute_sealed(
+        &mut self,
+        envelope: Digest,
+        message: &[u8],
+        proposer: ReplicaId,
+        moment: &Moment,
+        executed: &mut Executed,
+    ) {
+        self.execute_envelope(envelope, message, proposer, moment, executed);
+    }
+
+    fn execute_requests(
+        &mut self,
+        requests: Vec<Vec<u8>>,
+        proposer: ReplicaId,
+        moment: &Moment,
+        executed: &mut Executed,
+    ) {
+        self.execute_operations(requests, proposer, moment, executed);
+        self.budget.level(&self.core.committee);
+    }
+
+    fn execute_attachments(
+        &mut self,
+        proposer: ReplicaId,
+        votes: Vec<Vote>,
+        parts: Vec<Part>,
+        executed: &mut Executed,
+    ) {
+        self.count_votes(proposer, votes, parts, executed);
+    }
+
+    fn request_signatures(&mut self, executed: &mut Executed) {
+        self.take_from_primaries(executed);
+        self.publish_versions(executed);
+        self.step_zone_set(executed);
+        self.step_key_rings(executed);
+        self.start_versions(executed);
+        self.step_issuers(executed);
+        executed.rows.extend(self.sign_queued());
+        executed.rows.extend(self.list_revoked());
+        executed.rows.extend(self.sign_time_stamps());
+    }
+
+    fn end_commit(&mut self, moment: &Moment, executed: &mut Executed) {
+        let now = self.core.progress.agreed_time;
+        executed.rows.extend(self.outcomes.expire(now));
+        self.pruning.step(self.core.progress, &mut self.outcomes, &mut executed.rows);
+        executed.rows.extend(self.certificates.expire(now));
+        executed.rows.extend(self.authorizations.expire(now));
+        executed.rows.extend(self.time_stamps.expire(now));
+        self.retire_issuers(executed);
+        executed.rows.extend(self.inceptions.expire(now));
+        executed.rows.extend(self.directory.forget_invitations(self.irrevocable_time()));
+        if self.rules.in_force() >= WITH_BEACONS {
+            executed.rows.extend(self.directory.draw_beacon(&moment.coin.0, now));
+        }
+        if let Some(version) = self.upgraded.take() {
+            self.upgrade(version, executed);
+        }
+        self.update_configuration(executed);
+    }
+
+    fn settle(&mut self, last: &Commit, executed: &mut Executed) {
+        self.recover_time(last, executed);
+    }
+
+    fn finish(&mut self, executed: &mut Executed) {
+        self.zone_rows.observe(&executed.rows);
+        self.core.store_keys(executed);
+        self.recovery.finish(self.core.progress.agreed_time, &mut executed.rows);
+        self.core.store_tasks(executed);
+        executed.rows.extend(self.carriers.take_row());
+        executed.rows.extend(self.budget().map(Budget::row));
+        executed.rows.extend(self.anticipation.take_row());
+        self.core.store_progress(executed);
+    }
+
+    fn offline_keys(&self) -> u32 {
+        self.authorities().roots.len() as u32
+    }
+
+    fn change_seats(&mut self, previous: &Membership, executed: &mut Executed) {
+        self.move_seats(previous, executed);
+    }
+
+    fn review_keys(&mut self, has_other_members: bool, executed: &mut Executed) {
+        self.replace_exposed_keys(has_other_members, executed);
+    }
+
+    fn replace_keys(&mut self, executed: &mut Executed) {
+        self.roll_exposed_zone_keys(executed);
+    }
+
+    fn forget_approvals(&mut self, executed: &mut Executed) {
+        self.governance.invalidate_all(self.core.progress.agreed_time, &mut executed.rows);
+    }
+}
+
+impl Machine {
+    fn upgrade(&mut self, version: u16, executed: &mut Executed) {
+        if (self.rules.in_force() + 1..=version).contains(&WITH_PROPOSALS) {
+            self.keep_acme_in_use(executed);
+            self.recovery.begin(self.core.progress.agreed_time, self.outcomes.known(), &mut executed.rows);
+        }
+        self.rules.go_over_to(version);
+        self.activate(version);
+        self.admitted.forget_all();
+        executed.rows.push(Row::put(Table::Meta, RULES_ROW, codec::encode(&version)));
+        executed.unknown_rules = Some(version).filter(|version| *version > self.known_rules);
+        self.step_issuers(executed);
+    }
+}

@@ -1,0 +1,72 @@
+//! The last step of the commit that closes an epoch.
+
+use super::transition::{can_close, held};
+use super::{Epochal, HeadKeyLink, NextMember, Transition};
+use crate::machine::{ExecutedBy, Machine};
+use crate::membership::{Member, Membership};
+
+/// Closes the epoch if the transition is ready and no sealed request depends on the current shares.
+pub(crate) fn close<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
+    let core = machine.core();
+    let is_drained = core.backlog.is_empty() && core.sealed.unopened() == 0 && executed.unknown_rules.is_none();
+    // This commit may have requested a key after the phase was set.
+    let is_due = |transition: &&Transition| machine.is_closing() && is_drained && can_close(core, transition);
+    let Some(transition) = core.epochs.transition.as_ref().filter(is_due).cloned() else { return };
+    let (previous, now) = (machine.membership().clone(), core.progress.agreed_time);
+    let peer_ids = || transition.members.iter().map(|member| member.peer_id);
+    let exposure = held(machine).exposure_after(peer_ids(), transition.replaces_all_keys);
+    let has_same_members = peer_ids().eq(previous.members.iter().map(|member| member.peer_id));
+
+    let core = machine.core_mut();
+    core.keys.complete_handover(&mut core.scheduler);
+    let previous_committee = std::mem::replace(&mut core.committee, transition.committee.clone());
+    let new_keys = transition.endorsement.map(|endorsement| {
+        let key = core.keys.heads().key().to_bytes().to_vec();
+        (HeadKeyLink { epoch: previous.epoch + 1, key, endorsement }, core.keys.sealing().key().to_bytes().to_vec())
+    });
+    // A number above the range that was just recorded.
+    let head_key_number = new_keys.is_some().then(|| core.keys.reserve());
+    machine.change_membership(executed, |membership| {
+        enter(membership, &transition);
+        if let Some((link, sealing_key)) = new_keys {
+            membership.head_keys.0.push(link);
+            membership.sealing_key = Some(sealing_key);
+        }
+    });
+    if !has_same_members || previous_committee != transition.committee {
+        machine.forget_approvals(executed);
+    }
+    let has_new_exposure = exposure.exposed != machine.core().epochs.exposure.exposed;
+    machine.change_epochs(executed, |epochs| {
+        (epochs.transition, epochs.scheduled_from, epochs.exposure) = (None, now, exposure);
+        epochs.head_key_number = head_key_number.or(epochs.head_key_number);
+        epochs.previous = Some((previous_committee, previous.members.clone()));
+    });
+    executed.assignments.clear();
+    let founding_seats = machine.membership().founding_seats();
+    let core = machine.core_mut();
+    core.scheduler.change_seats(core.keys.coin(), founding_seats);
+    core.sealed.set_key(core.keys.sealing().clone());
+    machine.change_seats(&previous, executed);
+    if has_new_exposure || !has_same_members {
+        machine.review_keys(!has_same_members, executed);
+    }
+    (executed.closed, executed.checkpoint) = (true, true);
+}
+
+fn enter(membership: &mut Membership, transition: &Transition) {
+    let seated = |next: &NextMember| {
+        let mut member: Member = membership.peer(next.peer_id)?.clone();
+        if let Some(keys) = next.new_keys {
+            (member.block_key, member.link_key) = (keys.block_key, keys.link_key);
+            member.key_entry = Some(transition.key_entry);
+        }
+        Some(member)
+    };
+    let members = transition.members.iter().filter_map(seated).collect();
+    membership.former = std::mem::replace(&mut membership.members, members);
+    membership.former.retain(|member| transition.member(member.peer_id).is_none());
+    membership.joining.clear();
+    membership.committee = Some(transition.committee.clone());
+    membership.epoch += 1;
+}

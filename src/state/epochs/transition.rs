@@ -1,0 +1,246 @@
+//! Starts, advances and abandons transitions.
+
+use std::sync::Arc;
+
+use super::{
+    EPOCHS_ROW, EpochChange, Epochs, Exposure, Failure, HeadKeyLink, Holders, KeyRange, NextMember, Phase, Transition,
+};
+use crate::limits::TRANSITION_GRACE_MS;
+use crate::machine::{Core, ExecutedBy, Machine};
+use crate::membership::{Member, Membership};
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::{HeadKey, HeadPublic};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::label::Label;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_order::OrderPublic;
+use torrens_threshold::keygen::Keys;
+
+/// Who signs the closing checkpoint of the previous epoch.
+#[derive(Clone)]
+pub struct PreviousEpoch {
+    pub committee: Committee,
+    pub members: Vec<Member>,
+    pub heads: HeadPublic,
+}
+
+/// Who holds which keys now.
+pub struct Held<'a> {
+    pub membership: &'a Membership,
+    pub committee: &'a Committee,
+    pub exposure: &'a Exposure,
+    pub keys: KeyRange,
+}
+
+impl Held<'_> {
+    /// The exposure once the peers in `next` are the members.
+    pub fn exposure_after(&self, next: impl Iterator<Item = ReplicaId>, replace_keys: bool) -> Exposure {
+        let (mut exposure, members) = (self.exposure.clone(), &self.membership.members);
+        exposure.record(self.holders(self.committee, members.iter().map(|member| member.peer_id)), next.collect());
+        if replace_keys {
+            exposure.expose(self.keys.next_key);
+        }
+        exposure
+    }
+
+    fn holders(&self, committee: &Committee, peer_ids: impl Iterator<Item = ReplicaId>) -> Holders {
+        Holders { committee: committee.clone(), members: peer_ids.map(Some).collect(), keys: self.keys }
+    }
+}
+
+/// The epochs of every [`Machine`]. The machine decides who may start or cancel a transition, and the engine does the rest.
+pub trait Epochal: Machine {
+    fn epoch(&self) -> u64 {
+        self.membership().epoch
+    }
+
+    /// The parameters of consensus in the current epoch.
+    fn order_public(&self) -> OrderPublic {
+        let (core, block_keys) = (self.core(), self.membership().members.iter().map(|it| it.block_key).collect());
+        OrderPublic::new(core.committee.clone(), core.network, self.epoch(), block_keys, core.keys.coin().clone())
+            .expect("the members and the coin key change together with the committee")
+    }
+
+    fn previous_epoch(&self) -> Option<PreviousEpoch> {
+        let (committee, members) = self.core().epochs.previous.clone()?;
+        Some(PreviousEpoch { committee, members, heads: self.core().keys.previous_heads()?.clone() })
+    }
+
+    /// The key that signs the state roots of `epoch`, as far as this state knows.
+    fn head_key(&self, epoch: u64) -> Option<HeadKey> {
+        self.membership().head_keys.key_of(&self.core().founding_head_key, epoch)
+    }
+
+    /// What the current members sign to endorse the next state root key, while that is known and not endorsed.
+    fn endorsement_message(&self) -> Option<Digest> {
+        let core = self.core();
+        core.epochs.transition.as_ref().filter(|it| it.replaces_head_key && it.endorsement.is_none())?;
+        Some(HeadKeyLink::message(&core.network, self.epoch() + 1, &core.keys.next_head_key()?))
+    }
+
+    /// Whether the epoch is about to close, so that sealed requests get no more tickets.
+    fn is_closing(&self) -> bool {
+        self.core().epochs.transition.as_ref().is_some_and(|transition| transition.phase == Phase::Closing)
+    }
+
+    /// Changes the epochs and stores them.
+    fn change_epochs(&mut self, executed: &mut ExecutedBy<Self>, change: impl FnOnce(&mut Epochs)) {
+        let epochs = Arc::make_mut(&mut self.core_mut().epochs);
+        change(epochs);
+        executed.rows.push(Row::put(Table::Meta, EPOCHS_ROW, codec::encode(epochs)));
+        executed.changed = true;
+    }
+
+    /// Starts a transition. The caller must have checked that none is in progress, that [`EpochChange::roster`] succeeds, and
+    /// that every key can be shared under the next structure.
+    fn start_transition(&mut self, change: &EpochChange, executed: &mut ExecutedBy<Self>) {
+        let Core { committee, epochs, .. } = self.core();
+        let Ok(roster) = change.roster::<Self::Card>(self.membership(), committee, epochs.last_peer_id) else { return };
+        let exposure = held(self).exposure_after(roster.members.iter().map(|it| it.peer_id), change.replace_keys);
+        let last_peer_id = roster.newcomers.last().map(|member| member.peer_id);
+        if last_peer_id.is_some() {
+            self.change_membership(executed, |membership| membership.joining = roster.newcomers);
+            // Newcomers sync from it.
+            executed.checkpoint = true;
+        }
+        let next = |member: &Member| {
+            let speaker = self.membership().speaker_of(member.peer_id)?;
+            Some(NextMember { peer_id: member.peer_id, speaker, new_keys: None })
+        };
+        let members = roster.members.iter().filter_map(next).collect();
+        let core = self.core_mut();
+        let transition = Transition {
+            key_entry: core.keys.reserve(),
+            committee: roster.committee,
+            members,
+            expires: core.progress.agreed_time.later_by(change.within.into()),
+            replaces_head_key: exposure.is_exposed(core.epochs.head_key_number),
+            replaces_all_keys: change.replace_keys,
+            phase: Phase::Announcing,
+            endorsement_shares: Vec::new(),
+            endorsement: None,
+        };
+        self.change_epochs(executed, |epochs| {
+            (epochs.transition, epochs.failure) = (Some(transition), None);
+            epochs.last_peer_id = last_peer_id.or(epochs.last_peer_id);
+        });
+    }
+
+    /// Ends the transition in progress, if there is one. The current epoch continues.
+    fn abandon_transition(&mut self, was_cancelled: bool, executed: &mut ExecutedBy<Self>) {
+        let core = self.core();
+        let Some(transition) = core.epochs.transition.clone() else { return };
+        let missing = transition.missing(&core.keys).filter_map(|it| self.membership().peer(it.peer_id)).cloned();
+        let (at, phase, exposed) = (core.progress.agreed_time, transition.phase, core.epochs.exposure.exposed);
+        let failure = Failure { at, was_cancelled, phase, missing: missing.collect() };
+        // Recipients keep the shares that they were dealt, whether or not the epoch begins.
+        let was_dealt = self.core_mut().keys.abandon_handover();
+        let holders = held(self).holders(&transition.committee, transition.members.iter().map(|it| it.peer_id));
+        let remaining = self.membership().members.iter().map(|member| member.peer_id).collect();
+        self.change_epochs(executed, |epochs| {
+            (epochs.transition, epochs.failure, epochs.scheduled_from) = (None, Some(failure), at);
+            if was_dealt {
+                epochs.exposure.record(holders, remaining);
+            }
+        });
+        if !self.membership().joining.is_empty() {
+            self.change_membership(executed, |membership| membership.joining.clear());
+        }
+        if self.core().epochs.exposure.exposed != exposed {
+            self.review_keys(false, executed);
+            // Only an epoch change can replace the state root key.
+            self.start_transition(&EpochChange::default(), executed);
+        }
+    }
+
+    /// Sets the seconds between automatic refreshes, counted from now.
+    fn schedule_refreshes(&mut self, interval: Option<u32>, executed: &mut ExecutedBy<Self>) {
+        let now = self.core().progress.agreed_time;
+        self.change_epochs(executed, |epochs| (epochs.refresh_interval, epochs.scheduled_from) = (interval, now));
+    }
+}
+
+impl<M: Machine> Epochal for M {}
+
+pub(super) fn held<M: Machine>(machine: &M) -> Held<'_> {
+    let core = machine.core();
+    let keys = KeyRange { next_key: core.keys.next_number(), next_offline_key: machine.offline_keys() };
+    Held { membership: machine.membership(), committee: &core.committee, exposure: &core.epochs.exposure, keys }
+}
+
+pub(super) fn change_transition<M: Machine>(
+    machine: &mut M,
+    executed: &mut ExecutedBy<M>,
+    change: impl FnOnce(&mut Transition),
+) {
+    machine.change_epochs(executed, |epochs| epochs.transition.as_mut().map_or((), change));
+}
+
+/// Starts a scheduled refresh, and the resharing once no newcomer is missing.
+pub(crate) fn start_resharing<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
+    let core = machine.core();
+    if core.epochs.next_refresh().is_some_and(|due| due <= core.progress.agreed_time) {
+        machine.start_transition(&EpochChange::default(), executed);
+    }
+    let core = machine.core_mut();
+    let Some(transition) = core.epochs.transition.as_ref().filter(|it| it.phase == Phase::Announcing) else { return };
+    if transition.newcomers(&core.committee).is_subset(transition.ready(&core.keys)) {
+        let speakers = transition.members.iter().map(|member| member.speaker).collect();
+        core.keys.begin_handover(transition.committee.clone(), speakers, transition.replaces_head_key);
+        change_transition(machine, executed, |transition| transition.phase = Phase::Resharing);
+    }
+}
+
+/// Follows the statements of a commit.
+pub(crate) fn step<M: Machine>(machine: &mut M, executed: &mut ExecutedBy<M>) {
+    if machine.core().epochs.is_replacing_keys {
+        machine.replace_keys(executed);
+    }
+    let core = machine.core();
+    let (Some(transition), now) = (&core.epochs.transition, core.progress.agreed_time) else { return };
+    let is_complete = || transition.ready(&core.keys) == transition.committee.everybody();
+    let phase = match transition.phase {
+        Phase::Announcing => Phase::Announcing,
+        _ if !can_close(core, transition) => Phase::Resharing,
+        _ if is_complete() => Phase::Closing,
+        Phase::Resharing => Phase::Ready(Timestamp(now.0.saturating_add(TRANSITION_GRACE_MS))),
+        Phase::Ready(until) if now < until => Phase::Ready(until),
+        Phase::Ready(_) | Phase::Closing => Phase::Closing,
+    };
+    if matches!(phase, Phase::Announcing | Phase::Resharing) && now >= transition.expires {
+        machine.abandon_transition(false, executed);
+    } else if phase != transition.phase {
+        change_transition(machine, executed, |transition| transition.phase = phase);
+    }
+}
+
+/// Whether the next epoch could work.
+pub(super) fn can_close<M: Machine>(core: &Core<M>, transition: &Transition) -> bool {
+    let ready = transition.ready(&core.keys);
+    transition.committee.is_quorum(ready)
+        && transition.newcomers(&core.committee).is_subset(ready)
+        && (transition.endorsement.is_some() || !transition.replaces_head_key)
+}
+
+impl Transition {
+    fn newcomers(&self, current: &Committee) -> ReplicaSet {
+        self.seats(|member| !current.contains(member.speaker))
+    }
+
+    /// The seats in the next epoch whose members have done what the phase asks of them.
+    fn ready<L: Label>(&self, keys: &Keys<L>) -> ReplicaSet {
+        let announced = self.seats(|member| member.new_keys.is_some());
+        if self.phase == Phase::Announcing { announced } else { announced.intersection(keys.handover_holders()) }
+    }
+
+    /// The members that hold up the transition. Those that have not even announced keys come alone, if there are any, because
+    /// the others may only be waiting for them.
+    pub fn missing<'a, L: Label>(&'a self, keys: &Keys<L>) -> impl Iterator<Item = &'a NextMember> + use<'a, L> {
+        let silent = self.seats(|member| member.new_keys.is_none());
+        let (everybody, ready) = (self.committee.everybody(), self.ready(keys));
+        let missing = if ready.is_empty() && !silent.is_empty() { silent } else { everybody.difference(ready) };
+        missing.iter().map(|seat| &self.members[seat.index()])
+    }
+}
