@@ -1,7 +1,11 @@
-//! The state machine's persistent state, represented as rows of tables.
+//! The replicated state of a service, represented as rows of tables.
 //!
-//! The core performs no disk I/O. After each commit it returns the rows that changed. The runtime writes them in one
-//! batch together with their height, and passes all rows back to the core when the process starts.
+//! Execution performs no I/O. Each commit returns the rows that it changed. The runtime writes them in one batch together
+//! with the commit's height, and passes all rows back when the process starts.
+//!
+//! The set of tables is fixed, because their numbers are part of the stored format and of state roots. A service keeps its
+//! own rows in [`Table::SERVICE`]. The engine uses a few tables for ordering, signing and sealed requests. The others are
+//! named after their use in the Torrens registry.
 
 use serde::{Deserialize, Serialize};
 
@@ -64,6 +68,9 @@ pub enum Table {
 }
 
 impl Table {
+    /// The table for a service's own rows. The Merkle tree and the row sums attach no meaning to its keys.
+    pub const SERVICE: Self = Self::Title;
+
     /// The tables of the agreed state, by number: equal on all replicas at equal heights.
     pub const STATE: [Self; 25] = [
         Self::Meta,

@@ -1,4 +1,4 @@
-//! Durable storage, and the read-only views of it.
+//! Durable storage for one replica.
 //!
 //! A replica has one writer, the thread that drives its core, and any number of readers. The writer commits one
 //! [`Batch`] at a time, and each batch is atomic. Batches become durable in commit order, so a [`Durability::Sync`]
@@ -13,6 +13,7 @@
 //! - Every value has a checksum that binds it to its key. Corrupt data is reported, never returned
 //!   ([`StoreError::Corrupt`]). Durable batches that are missing when the store is opened are also reported.
 //! - A lost disk is never mistaken for a first start: [`rocks::RocksStore::open`] rejects a missing database.
+//! - A database belongs to one service, and no other service can open it ([`rocks::RocksStore::create_for`]).
 //! - *Copies*: state sync gives a lagging replica the rows as of the height of a signed state root. The store keeps
 //!   such a snapshot beside the live rows ([`Store::keep_copy`]), across restarts, until it is released.
 //! - *Staging*: the lagging replica collects the rows in a separate store ([`Store::stage`]), which never affects the
@@ -35,7 +36,6 @@ pub mod serve;
 #[cfg(test)]
 mod tests;
 pub mod tree;
-pub use torrens_zone::view;
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};

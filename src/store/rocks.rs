@@ -18,6 +18,9 @@
 //! The file `current` is replaced by a rename, which switches atomically from the old generation to the new one.
 //! Inactive generations are removed when the store is opened.
 //!
+//! A database records the name of its service. The functions whose names end in `_for` write or check that record. Their
+//! counterparts without the suffix are for the Torrens registry, whose databases have none.
+//!
 //! Cloned readers keep the database open. It closes and releases its lock when the store and all readers have been
 //! dropped.
 
@@ -29,6 +32,7 @@ mod live;
 mod log;
 mod paths;
 mod reader;
+mod service;
 mod table_format;
 mod walk;
 
@@ -50,7 +54,7 @@ use super::rocks::paths::database_path;
 use super::rocks::paths::generation_path;
 use super::rocks::paths::mark_path;
 use super::rocks::paths::staged_path;
-use super::schema::{BLOCKS, BOOT_KEY, GENESIS_KEY, META, NETWORK_KEY, OWN_KEY, SCHEMA, SCHEMA_KEY};
+use super::schema::{BLOCKS, BOOT_KEY, GENESIS_KEY, META, NETWORK_KEY, OWN_KEY, SCHEMA, SCHEMA_KEY, SERVICE_KEY};
 use super::{Batch, Counters, Durability, Local, OwnRecord, Read, See, Store, StoreError, StoredBlock};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -59,12 +63,15 @@ use torrens_core::rows::{Table, TableRows};
 pub use self::generations::Successor;
 pub use self::live::PinnedDatabase;
 pub use self::reader::{RocksReader, is_in_use, open_copy, open_rows};
+pub use self::service::{open_copy_for, open_rows_for};
 pub use self::walk::Walk;
 
 /// The one writer.
 pub struct RocksStore {
     /// The data directory.
     home: PathBuf,
+    /// `None` for the registry.
+    service: Option<String>,
     generation: u64,
     staged: Option<Box<RocksStore>>,
     reader: RocksReader,
@@ -78,6 +85,10 @@ pub struct RocksStore {
 impl RocksStore {
     /// A new database in `path`, for the ceremony: no own block, no start yet. Refuses to overwrite.
     pub fn create(path: &Path, network: Digest, genesis: &[u8]) -> Result<Self, StoreError> {
+        Self::create_as(None, path, network, genesis)
+    }
+
+    fn create_as(service: Option<&str>, path: &Path, network: Digest, genesis: &[u8]) -> Result<Self, StoreError> {
         if database_path(path).exists() || mark_path(path).exists() || current_path(path).exists() {
             return Err(StoreError::Exists { path: path.into() });
         }
@@ -91,6 +102,9 @@ impl RocksStore {
         let mut batch = WriteBatch::default();
         reader.put(&mut batch, META, SCHEMA_KEY, SCHEMA.to_be_bytes().to_vec());
         reader.put(&mut batch, META, NETWORK_KEY, network.0.to_vec());
+        if let Some(service) = service {
+            reader.put(&mut batch, META, SERVICE_KEY, service.into());
+        }
         reader.put(&mut batch, META, GENESIS_KEY, genesis.to_vec());
         reader.put(&mut batch, META, OWN_KEY, 0u64.to_be_bytes().to_vec());
         reader.put(&mut batch, META, BOOT_KEY, 0u64.to_be_bytes().to_vec());
@@ -98,21 +112,25 @@ impl RocksStore {
         let mark = Mark::create(&mark_path(path), reader.database.latest_sequence_number())
             .map_err(|error| io_error(path, &error))?;
         sync_directories(path).map_err(|error| io_error(path, &error))?;
-        Ok(Self::with(path, 0, reader, mark, Counters::default()))
+        Ok(Self::with(service, path, 0, reader, mark, Counters::default()))
     }
 
     /// A new database for a replica whose disk was lost: it has no own record, and says so.
     pub fn create_after_loss(path: &Path, network: Digest, genesis: &[u8]) -> Result<Self, StoreError> {
-        let mut store = Self::create(path, network, genesis)?;
+        Self::create(path, network, genesis)?.marked_lost()
+    }
+
+    fn marked_lost(mut self) -> Result<Self, StoreError> {
         let local = [(Local::Lost, Vec::new())].into();
-        store.commit(Batch { local, ..Batch::default() }, Durability::Sync)?;
-        Ok(store)
+        self.commit(Batch { local, ..Batch::default() }, Durability::Sync)?;
+        Ok(self)
     }
 
     /// Makes a data directory of `path`, in which a copy of a database lies and nothing else.
     pub fn adopt(path: &Path) -> Result<(), StoreError> {
         let (reader, _) = RocksReader::open(path, &database_options())?;
         reader.check_schema()?;
+        reader.check_service(None)?;
         Mark::create(&mark_path(path), reader.database.latest_sequence_number())
             .map_err(|error| io_error(path, &error))?;
         sync_directories(path).map_err(|error| io_error(path, &error))
@@ -128,12 +146,16 @@ impl RocksStore {
     /// The database in `path`, if it is there, whole and free. What network it is of follows from its genesis: the
     /// caller takes the digest and asks [`RocksReader::check_network`].
     pub fn open_any(path: &Path) -> Result<Self, StoreError> {
+        Self::open_as(None, path)
+    }
+
+    fn open_as(service: Option<&str>, path: &Path) -> Result<Self, StoreError> {
         let generation = current_generation(path)?;
-        let mut store = Self::open_at(path, generation, &generation_path(path, generation))?;
+        let mut store = Self::open_at(service, path, generation, &generation_path(path, generation))?;
         remove_other_generations(path, generation).map_err(|error| io_error(path, &error))?;
         let staged = staged_path(path);
         if staged.exists() {
-            match Self::open_at(&staged, 0, &staged) {
+            match Self::open_at(service, &staged, 0, &staged) {
                 Ok(left_behind) => store.staged = Some(Box::new(left_behind)),
                 // It was cut off, or is damaged: what it held can be copied again.
                 Err(_) => fs::remove_dir_all(&staged).map_err(|error| io_error(path, &error))?,
@@ -142,12 +164,29 @@ impl RocksStore {
         Ok(store)
     }
 
-    fn with(home: &Path, generation: u64, reader: RocksReader, mark: Mark, counters: Counters) -> Self {
-        let home = home.into();
-        Self { home, generation, staged: None, reader, mark, counters, prune_when_durable: None, failed: false }
+    fn with(
+        service: Option<&str>,
+        home: &Path,
+        generation: u64,
+        reader: RocksReader,
+        mark: Mark,
+        counters: Counters,
+    ) -> Self {
+        let (home, service) = (home.into(), service.map(str::to_owned));
+        Self {
+            home,
+            service,
+            generation,
+            staged: None,
+            reader,
+            mark,
+            counters,
+            prune_when_durable: None,
+            failed: false,
+        }
     }
 
-    fn open_at(home: &Path, generation: u64, path: &Path) -> Result<Self, StoreError> {
+    fn open_at(service: Option<&str>, home: &Path, generation: u64, path: &Path) -> Result<Self, StoreError> {
         if !database_path(path).join("CURRENT").exists() {
             return Err(StoreError::Missing { path: path.into() });
         }
@@ -166,8 +205,9 @@ impl RocksStore {
         }
         aside.forget().map_err(|error| io_error(path, &error))?;
         let is_present = reader.check_schema()?;
+        reader.check_service(service)?;
         let counters = Counters { own: reader.own_last()?, boot: reader.boot()? };
-        let mut store = Self::with(home, generation, reader, mark, counters);
+        let mut store = Self::with(service, home, generation, reader, mark, counters);
         if !is_present {
             let mut batch = WriteBatch::default();
             store.reader.put(&mut batch, META, SCHEMA_KEY, SCHEMA.to_be_bytes().to_vec());
@@ -268,7 +308,7 @@ impl Store for RocksStore {
     }
 
     fn copy(&self, height: u64) -> Result<Option<RocksReader>, StoreError> {
-        open_copy(&self.home, height)
+        reader::open_copy_as(self.service.as_deref(), &self.home, height)
     }
 
     fn begin_staging(&mut self) -> Result<(), StoreError> {
@@ -279,7 +319,7 @@ impl Store for RocksStore {
             fs::remove_dir_all(&path).map_err(|error| io_error(&path, &error))?;
         }
         let network = Digest(self.reader.meta_array(NETWORK_KEY)?);
-        self.staged = Some(Box::new(Self::create(&path, network, &self.genesis()?)?));
+        self.staged = Some(Box::new(Self::create_as(self.service.as_deref(), &path, network, &self.genesis()?)?));
         Ok(())
     }
 

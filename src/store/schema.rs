@@ -4,6 +4,7 @@
 //! column family   key                                          value
 //! default         "network"                                    digest of the network's genesis, 32 bytes
 //!                 "schema"                                     version of the layout, u32 big-endian
+//!                 "service"                                    name of the service, UTF-8; absent for the registry
 //!                 "genesis"                                    bytes of the ceremony
 //!                 "own"                                        round of the replica's own last block, u64 big-endian
 //!                 "boot"                                       number of starts, u64 big-endian
@@ -36,6 +37,7 @@ pub const BLOCKS: &str = "blocks";
 
 pub const NETWORK_KEY: &[u8] = b"network";
 pub const SCHEMA_KEY: &[u8] = b"schema";
+pub const SERVICE_KEY: &[u8] = b"service";
 pub const GENESIS_KEY: &[u8] = b"genesis";
 pub const OWN_KEY: &[u8] = b"own";
 pub const BOOT_KEY: &[u8] = b"boot";
@@ -123,6 +125,11 @@ mod tests {
             format!("empty-value {}", hex(&seal(META, GENESIS_KEY, Vec::new()))),
         ];
         assert_eq!(lines.join("\n"), include_str!("../../tests/golden/store.txt").trim_end());
+    }
+
+    #[test]
+    fn the_service_record_is_frozen() {
+        assert_eq!(hex(&seal(META, SERVICE_KEY, b"mint".to_vec())), "6d696e74a30569e8f8d0e7d3");
     }
 
     #[test]

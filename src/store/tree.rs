@@ -180,7 +180,7 @@ impl StateTree {
         [(Local::Sum, self.sum().0.to_vec()), (Local::Published, self.published_sum().0.to_vec())]
     }
 
-    /// Of the published zones alone ([`Table::Signed`]), which are shown before all else is read.
+    /// The sum of [`Table::Signed`] alone, which a service can serve before it has read its other tables.
     pub fn published_sum(&self) -> Digest {
         self.sums.published.digest()
     }
@@ -376,7 +376,7 @@ impl RowSum {
     }
 }
 
-/// Of all rows, and of the published zones alone.
+/// The sums of all rows, and of [`Table::Signed`] alone.
 #[derive(Clone, Copy, Default)]
 struct Sums {
     all: RowSum,

@@ -63,6 +63,7 @@ impl Successor {
     pub fn succeed(self) -> Result<RocksStore, StoreError> {
         let Self { mut staged, home, generation } = self;
         staged.commit(Batch::default(), Durability::Sync)?;
+        let service = staged.service.take();
         drop(staged);
         let to = generation_path(&home, generation);
         let failed = |error: io::Error| io_error(&to, &error);
@@ -71,7 +72,7 @@ impl Successor {
         }
         fs::rename(staged_path(&home), &to).map_err(failed)?;
         sync_directories(&to).map_err(failed)?;
-        let next = RocksStore::open_at(&home, generation, &to)?;
+        let next = RocksStore::open_at(service.as_deref(), &home, generation, &to)?;
         write_generation(&home, generation).map_err(failed)?;
         Ok(next)
     }

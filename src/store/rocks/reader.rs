@@ -136,7 +136,7 @@ impl RocksReader {
         self.database.cf_handle(name).expect("opened with all families")
     }
 
-    fn value(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    pub(super) fn value(&self, family: &str, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let stored = self
             .database
             .get_pinned_cf_opt(self.family(family), key, &read_options())
@@ -264,18 +264,33 @@ impl Read for RocksReader {
 
 /// The copy kept under `height` in the data directory `home`, if there is one.
 pub fn open_copy(home: &Path, height: u64) -> Result<Option<RocksReader>, StoreError> {
+    open_copy_as(None, home, height)
+}
+
+pub(super) fn open_copy_as(service: Option<&str>, home: &Path, height: u64) -> Result<Option<RocksReader>, StoreError> {
     let path = copy_path(home, height);
-    if path.exists() { RocksReader::open_copy(&path).map(Some) } else { Ok(None) }
+    if !path.exists() {
+        return Ok(None);
+    }
+    let reader = RocksReader::open_copy(&path)?;
+    reader.check_service(service)?;
+    Ok(Some(reader))
 }
 
 /// Opens the current rows in the data directory `home` read-only, whatever their layout. A replica may be running there.
 pub fn open_rows(home: &Path) -> Result<RocksReader, StoreError> {
+    open_rows_as(None, home)
+}
+
+pub(super) fn open_rows_as(service: Option<&str>, home: &Path) -> Result<RocksReader, StoreError> {
     let mut options = database_options();
     // Keep every table file open: a running replica may delete it.
     options.set_max_open_files(-1);
     open_consistently(home, |generation| {
         refuse_damage(&database_path(generation), home, true)?;
-        RocksReader::open_read_only(&database_path(generation), &options)
+        let reader = RocksReader::open_read_only(&database_path(generation), &options)?;
+        reader.check_service(service)?;
+        Ok(reader)
     })
 }
 
