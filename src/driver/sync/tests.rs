@@ -1,13 +1,19 @@
-//! One copy, step by step, from servers that may lie.
+//! State sync, step by step, from peers that may lie.
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
+use torrens_core::codec;
 use torrens_core::crypto::bls::HeadSignature;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
+use torrens_order::OrderPublic;
 use torrens_order::tests::some_block;
-use torrens_registry::protocol::head::Head;
+use torrens_state::epochs::{EPOCHS_ROW, Epochs};
+use torrens_state::head::Head;
+use torrens_state::membership::{CONFIGURATION_ROW, Member, Membership};
 use torrens_store::memory::MemoryStore;
 use torrens_store::{Durability, Store};
 
@@ -15,7 +21,7 @@ const ME: ReplicaId = ReplicaId(0);
 const LIAR: ReplicaId = ReplicaId(1);
 
 fn veteran() -> (MemoryStore, SignedHead) {
-    let row = |number: u32| Row::put(Table::Title, number.to_be_bytes(), vec![number as u8; 700]);
+    let row = |number: u32| Row::put(Table::SERVICE, number.to_be_bytes(), vec![number as u8; 700]);
     let large = (0u8..2).map(|number| Row::put(Table::Meta, [number], vec![number; 3 * SYNC_CHUNK]));
     let rows = (0..4000).map(row).chain(large).collect();
     after(MemoryStore::create(Digest::ZERO, b""), 7, rows)
@@ -39,8 +45,8 @@ fn after(mut store: MemoryStore, height: u64, rows: Vec<Row>) -> (MemoryStore, S
     (store, SignedHead { head, signature: HeadSignature::from_bytes(&[0; 96]) })
 }
 
-/// Copies from three peers, the first of which does `lie` to what it sends; none if it swallows it. The copy is cut
-/// after `cut` pieces and goes on. Gives who is blamed, and how many pieces it took.
+/// Syncs from three peers. `lie` alters the first one's messages, and returns false to drop them. The sync is
+/// interrupted after `cut` chunks and resumed. Returns the blamed peers and the number of chunks.
 fn copy(seed: u64, cut: usize, mut lie: impl FnMut(&mut PeerMessage) -> bool) -> (ReplicaSet, usize) {
     let (store, signed) = veteran();
     let server = StateServer::new(store).unwrap();
@@ -118,13 +124,13 @@ fn a_copy_cut_anywhere_goes_on() {
 /// The veteran's next checkpoint: one row in a hundred is changed, gone or new.
 fn next_checkpoint() -> (MemoryStore, SignedHead) {
     let key = |number: u32| number.to_be_bytes();
-    let changed = (0..4000).step_by(200).map(|number| Row::put(Table::Title, key(number), vec![1; 900]));
-    let gone = (100..4000).step_by(200).map(|number| Row::delete(Table::Title, key(number)));
-    let new = (4000..4020).map(|number| Row::put(Table::Title, key(number), vec![2; 700]));
+    let changed = (0..4000).step_by(200).map(|number| Row::put(Table::SERVICE, key(number), vec![1; 900]));
+    let gone = (100..4000).step_by(200).map(|number| Row::delete(Table::SERVICE, key(number)));
+    let new = (4000..4020).map(|number| Row::put(Table::SERVICE, key(number), vec![2; 700]));
     after(veteran().0, 8, changed.chain(gone).chain(new).collect())
 }
 
-/// Everybody lets go of the first checkpoint when most of it is copied. Cut right after that, or not.
+/// All peers release the first checkpoint when most of it is copied, with or without a restart right afterwards.
 #[test]
 fn a_copy_whose_checkpoint_is_gone_keeps_what_is_the_same_in_the_next() {
     for cut in [false, true] {
@@ -234,8 +240,8 @@ fn an_answer_to_another_question_changes_nothing() {
     assert!(copy(21, usize::MAX, elsewhere).0.is_empty());
 }
 
-/// The one who was asked for the last block says nothing; another, who was not asked, sends it. Found by the simulator
-/// as a replica that had copied everything and waited for ever, with nothing left to ask for.
+/// The peer that was asked for the last block stays silent, and another one sends it unasked. The sync must still
+/// finish.
 #[test]
 fn a_copy_ends_when_the_last_to_be_asked_says_nothing_and_nothing_is_missing() {
     let (public, block) = some_block(1000, ReplicaId(3));
@@ -276,15 +282,15 @@ fn a_peer_that_reads_a_large_state_for_its_first_piece_is_given_the_time() {
     assert!(sync.tick(peers).is_empty() && sync.is_alone(peers));
 }
 
-/// A digest does not cover the signature. Such a block made the synced state unreadable, and the sync start again.
+/// A digest does not cover the signature. Staging such a block would make the synced state unreadable.
 #[test]
 fn a_block_with_an_invalid_signature_is_not_staged_and_another_peer_is_asked() {
     let (public, block) = some_block(1000, ReplicaId(3));
     let founders = || public.identities.iter().map(|key| Member::new(key.key(), key.key())).collect::<Vec<_>>();
     let configuration = |epoch, members| {
-        let mut configuration = Configuration::new(members, BTreeMap::new(), Vec::new(), public.identities[0].key());
-        configuration.epoch = epoch;
-        Row::put(Table::Meta, CONFIGURATION_ROW, codec::encode(&configuration))
+        let mut membership = Membership::founding(members);
+        membership.epoch = epoch;
+        Row::put(Table::Meta, CONFIGURATION_ROW, codec::encode(&(membership, "settings of the service")))
     };
     let mut epochs = Epochs::default();
     epochs.previous = Some((public.committee.clone(), founders()));

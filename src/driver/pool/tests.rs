@@ -1,10 +1,63 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
-use crate::limits::{LATE_OPERATION_MS, MAX_OPERATIONS_PER_BLOCK};
+use crate::limits::*;
 use torrens_core::crypto::digest::hash;
 
-/// Another one each time: what one key signed can rule each other out.
+mod independent;
+
+type Pool = super::Pool<Place>;
+type Kind = super::Kind<Place>;
+
+/// The chain of direct requests.
+const DIRECT: u64 = u64::MAX;
+
+/// A placement with chains and a single quota.
+#[derive(Clone)]
+struct Place {
+    chain: u64,
+    sequence: u64,
+    previous: Digest,
+    signer: PublicKey,
+    needs_quota: bool,
+}
+
+impl Placement for Place {
+    type Quota = ();
+
+    const PACES_LARGE_REQUESTS: bool = true;
+
+    fn link(&self) -> Option<Link> {
+        let Self { sequence, previous, signer, .. } = *self;
+        Some(Link { chain: turn_of(&self.chain), sequence, previous, signer })
+    }
+
+    fn is_direct(&self) -> bool {
+        self.chain == DIRECT
+    }
+
+    fn quota(&self) -> &() {
+        &()
+    }
+
+    fn needs_quota(&self) -> bool {
+        self.needs_quota
+    }
+
+    fn cost(request: &[u8]) -> u64 {
+        Independent::cost(request)
+    }
+
+    fn sealed_cost(envelope: &[u8]) -> u64 {
+        Independent::sealed_cost(envelope)
+    }
+}
+
+fn turn_of(chain: &u64) -> Digest {
+    hash("chain", &[&chain.to_be_bytes()])
+}
+
+/// A new key each time, so that requests are not rivals.
 fn signer() -> PublicKey {
     static SIGNERS: AtomicU64 = AtomicU64::new(0);
     PublicKey(hash("signer", &[&SIGNERS.fetch_add(1, Ordering::Relaxed).to_be_bytes()]).0)
@@ -14,17 +67,17 @@ fn pool(me: u8) -> Pool {
     Pool::new(Committee::new(4).unwrap(), ReplicaId(me))
 }
 
-/// Names by the replica that is to propose first what is done with them.
-fn title_of(first: u8) -> Name {
-    let names = (0..).map(|number| Name::parse(&format!("{number}.example."), None).unwrap());
+/// A chain for which this replica has rank 0.
+fn chain_of(first: u8) -> u64 {
+    let mut chains = 0u64..;
     let committee = Committee::new(4).unwrap();
-    names.into_iter().find(|name| rank(&committee, &turn_of(name), ReplicaId(first)) == 0).unwrap()
+    chains.find(|chain| rank(&committee, &turn_of(chain), ReplicaId(first)) == 0).unwrap()
 }
 
 /// An operation that replica 0 is to propose first.
 fn kind(sequence: u64, previous: Digest) -> Kind {
-    let (zone, title) = (Name::parse("example.", None).unwrap(), title_of(0));
-    let place = Place { zone, title, sequence, previous, signer: signer(), is_registration: sequence == 0 };
+    let chain = chain_of(0);
+    let place = Place { chain, sequence, previous, signer: signer(), needs_quota: sequence == 0 };
     Kind::Operation { valid_until: Timestamp(1000), place }
 }
 
@@ -32,7 +85,7 @@ fn add(pool: &mut Pool, digest: Digest) {
     pool.add(digest, Arc::from(&b"operation"[..]), kind(0, Digest::ZERO), 10).unwrap();
 }
 
-/// What is taken while the state can judge nothing but registrations.
+/// Takes requests while only the first of each chain is not early.
 fn take(pool: &mut Pool, round: u64, limit: usize) -> Taken {
     let standing = |place: &Place| if place.sequence == 0 { Standing::Past } else { Standing::Early };
     pool.take(round, (MAX_OPERATIONS_PER_BLOCK, limit), Timestamp(0), standing, |_, _| Timestamp(0))
@@ -49,12 +102,11 @@ fn rank_0_proposes_at_once_and_the_others_as_backup() {
     assert_eq!(take(&mut second, 10 + BACKUP_ROUNDS, 100).operations.len(), 1);
 }
 
-/// An order by ACME: its client asked this replica, and waits for it.
 #[test]
-fn what_is_on_no_title_is_proposed_at_once_by_whoever_was_given_it() {
-    let (zone, title) = (Name::root(), Name::root());
+fn a_direct_request_is_proposed_at_once_by_the_replica_that_received_it() {
+    let chain = DIRECT;
     let (previous, signer) = (Digest::ZERO, signer());
-    let place = Place { zone, title, sequence: 0, previous, signer, is_registration: false };
+    let place = Place { chain, sequence: 0, previous, signer, needs_quota: false };
     let kind = Kind::Operation { valid_until: Timestamp(1000), place };
     let mut taken = Vec::new();
     for me in 0..4 {
@@ -95,13 +147,13 @@ fn each_peer_has_its_part_of_the_pool_and_what_it_forwards_goes_no_further() {
     }
     assert_eq!(pool.len(), 4);
     let Kind::Operation { place, valid_until } = kind(0, Digest::ZERO) else { unreachable!() };
-    let other = Kind::Operation { valid_until, place: Place { title: title_of(1), ..place } };
+    let other = Kind::Operation { valid_until, place: Place { chain: chain_of(1), ..place } };
     pool.add_forwarded(ReplicaId(2), Digest([20; 32]), bytes, other, 10);
     assert_eq!(pool.len(), 5, "another's part is its own");
     assert!((0..40).all(|_| pool.forward().is_empty()));
     pool.executed(&Digest([0; 32]), true);
     pool.expire(Timestamp(1001 + LATE_OPERATION_MS), 0);
-    assert!(pool.bytes == 0 && pool.bytes_of.iter().all(|&bytes| bytes == 0));
+    assert!(pool.bytes == 0 && pool.bytes_by_peer.iter().all(|&bytes| bytes == 0));
 }
 
 #[test]
@@ -150,8 +202,7 @@ fn an_operation_waits_for_the_one_before_it_and_goes_into_the_same_block() {
     assert_eq!(ticks, Some(HELD_TICKS), "then its owner is to hear what is missing");
 }
 
-/// One owner signed sixty changes with the same number, again and again. All but one of each sixty were refused, until
-/// the others doubted whoever had carried them, and what honest owners had sent in succession was refused too.
+/// Otherwise one client could get a correct replica throttled for proposing refused requests.
 #[test]
 fn of_operations_with_one_number_that_one_key_signed_the_second_waits_for_the_first() {
     let mut pool = pool(0);
@@ -177,7 +228,7 @@ fn of_operations_with_one_number_that_one_key_signed_the_second_waits_for_the_fi
 }
 
 #[test]
-fn no_more_is_proposed_than_the_zone_has_room_for() {
+fn no_more_is_proposed_than_the_quota_allows() {
     let mut pool = pool(0);
     for at in 0..5 {
         pool.add(Digest([at; 32]), Arc::from([at; 10]), kind(0, Digest::ZERO), 10).unwrap();
@@ -190,8 +241,8 @@ fn no_more_is_proposed_than_the_zone_has_room_for() {
         let taken = pool.take(round, (MAX_OPERATIONS_PER_BLOCK, 1000), Timestamp(now), |_| Standing::Past, room_from);
         taken.operations.iter().map(|bytes| bytes[0]).collect::<Vec<_>>()
     };
-    assert_eq!(pool.growing(&Name::parse("example.", None).unwrap()), 5);
-    assert_eq!(taken(&mut pool, 10, 9000, 0), [0, 1, 9], "who has a title may go on");
+    assert_eq!(pool.growing(&()), 5);
+    assert_eq!(taken(&mut pool, 10, 9000, 0), [0, 1, 9], "the last one needs no quota");
     assert_eq!(taken(&mut pool, 11, 9000, 0), [0; 0], "the places are as good as taken");
     [0, 1, 9].iter().for_each(|&at| assert_eq!(pool.executed(&Digest([at; 32]), true), None));
     assert_eq!(taken(&mut pool, 12, 9000, 2), [0; 0]);
@@ -204,7 +255,7 @@ fn no_more_is_proposed_than_the_zone_has_room_for() {
     assert_eq!(taken(&mut pool, 14, 10_000, 3), [0; 0]);
     assert_eq!(taken(&mut pool, 15, 11_000, 3), [2], "it has kept its turn");
     [2, 3, 4].iter().for_each(|&at| assert_eq!(pool.executed(&Digest([at; 32]), true), None));
-    assert!(pool.growing.is_empty());
+    assert!(pool.claims.is_empty());
 }
 
 #[test]
@@ -228,30 +279,22 @@ fn envelopes_have_their_own_room_in_a_block_and_expire_by_when_they_were_seen() 
     assert!(pool.is_empty());
 }
 
-/// A hundred and fifty changes of 20 kB were executed in two commits, while everybody waited.
 #[test]
 fn large_operations_are_proposed_one_after_the_other_and_small_ones_at_once() {
     let mut pool = pool(0);
-    let titles = (0..).map(|number| Name::parse(&format!("{number}.example."), None).unwrap());
+    let chains = 0u64..;
     let committee = Committee::new(4).unwrap();
     // The first of these is that of the small one.
-    let titles = titles.filter(|title| rank(&committee, &turn_of(title), ReplicaId(0)) == 0).skip(1);
-    let kind = |title: &Name, sequence| {
-        let place = Place {
-            zone: Name::parse("example.", None).unwrap(),
-            title: title.clone(),
-            sequence,
-            previous: Digest::ZERO,
-            signer: signer(),
-            is_registration: false,
-        };
+    let chains = chains.filter(|chain| rank(&committee, &turn_of(chain), ReplicaId(0)) == 0).skip(1);
+    let kind = |chain: &u64, sequence| {
+        let place = Place { chain: *chain, sequence, previous: Digest::ZERO, signer: signer(), needs_quota: false };
         Kind::Operation { valid_until: Timestamp(1000), place }
     };
-    // The largest there can be, and of each title a small one after it.
-    for (number, title) in (0..8).zip(titles) {
+    // The largest there can be, and of each chain a small one after it.
+    for (number, chain) in (0..8).zip(chains) {
         let large = if number == 0 { MAX_OPERATION } else { 20 * 1024 };
-        pool.add(Digest([2 * number; 32]), vec![number; large].into(), kind(&title, 0), 10).unwrap();
-        pool.add(Digest([2 * number + 1; 32]), vec![number; 100].into(), kind(&title, 1), 10).unwrap();
+        pool.add(Digest([2 * number; 32]), vec![number; large].into(), kind(&chain, 0), 10).unwrap();
+        pool.add(Digest([2 * number + 1; 32]), vec![number; 100].into(), kind(&chain, 1), 10).unwrap();
     }
     add(&mut pool, Digest([99; 32]));
     let take = |pool: &mut Pool, round| {
@@ -261,7 +304,7 @@ fn large_operations_are_proposed_one_after_the_other_and_small_ones_at_once() {
         taken.into_iter().map(|bytes| (bytes[0], bytes.len())).collect::<Vec<_>>()
     };
     let first = take(&mut pool, 10);
-    assert!(first.contains(&(b'o', 9)), "a small one of another title does not wait: {first:?}");
+    assert!(first.contains(&(b'o', 9)), "a small one of another chain does not wait: {first:?}");
     assert!(first.iter().map(|(_, length)| length).sum::<usize>() < MAX_OPERATION + 1000);
     let (mut proposed, mut ticks) = (first, 0);
     while proposed.len() < 17 {
@@ -272,22 +315,21 @@ fn large_operations_are_proposed_one_after_the_other_and_small_ones_at_once() {
     }
     assert!((24..=40).contains(&ticks), "{ticks} ticks");
     for number in 0..8 {
-        let of_title = proposed.iter().filter(|(of, _)| *of == number).map(|(_, length)| *length > 100);
-        assert!(of_title.eq([true, false]), "in succession: {proposed:?}");
+        let of_chain = proposed.iter().filter(|(of, _)| *of == number).map(|(_, length)| *length > 100);
+        assert!(of_chain.eq([true, false]), "in succession: {proposed:?}");
     }
 }
 
-/// One title had sixty large changes wait: for minutes no other title's was ordered.
 #[test]
 fn who_has_had_a_large_operation_proposed_lets_the_others_go_first() {
     let mut pool = pool(0);
     let committee = Committee::new(4).unwrap();
-    let titles = (0..).map(|number| Name::parse(&format!("{number}.example."), None).unwrap());
-    let mut titles = titles.filter(|title| rank(&committee, &turn_of(title), ReplicaId(0)) == 0).take(2);
-    let (many, one) = (titles.next().unwrap(), titles.next().unwrap());
-    let kind = |title: &Name, sequence: u64| {
+    let chains = 0u64..;
+    let mut chains = chains.filter(|chain| rank(&committee, &turn_of(chain), ReplicaId(0)) == 0).take(2);
+    let (many, one) = (chains.next().unwrap(), chains.next().unwrap());
+    let kind = |chain: &u64, sequence: u64| {
         let Kind::Operation { place, .. } = kind(sequence, Digest::ZERO) else { unreachable!() };
-        Kind::Operation { valid_until: Timestamp(1000), place: Place { title: title.clone(), ..place } }
+        Kind::Operation { valid_until: Timestamp(1000), place: Place { chain: *chain, ..place } }
     };
     for sequence in 0..10 {
         pool.add(Digest([sequence; 32]), vec![0; 60 * 1024].into(), kind(&many, sequence.into()), 10).unwrap();
@@ -307,33 +349,31 @@ fn who_has_had_a_large_operation_proposed_lets_the_others_go_first() {
     }
 }
 
-/// One stranger's junk filled it, and honest operations were turned away.
 #[test]
-fn the_pool_has_room_for_others_whatever_one_title_or_key_or_size_takes() {
+fn the_pool_has_room_for_others_whatever_one_chain_or_key_or_size_takes() {
     let mut pool = pool(0);
     let mut next = 0u64;
-    let mut add = |pool: &mut Pool, title: u64, signer: u64, sequence: u64, size: usize| {
+    let mut add = |pool: &mut Pool, chain: u64, signer: u64, sequence: u64, size: usize| {
         next += 1;
-        let title = Name::parse(&format!("{title}.example."), None).unwrap();
         let Kind::Operation { place, .. } = kind(sequence, Digest::ZERO) else { unreachable!() };
         let signer = PublicKey(hash("signer", &[&signer.to_be_bytes()]).0);
-        let kind = Kind::Operation { valid_until: Timestamp(1000), place: Place { title, signer, ..place } };
+        let kind = Kind::Operation { valid_until: Timestamp(1000), place: Place { chain, signer, ..place } };
         pool.add(hash("operation", &[&next.to_be_bytes()]), vec![0; size].into(), kind, 10)
     };
     let rivals = (0..10).filter(|_| add(&mut pool, 0, 0, 7, 100).is_ok()).count();
     assert_eq!(rivals, MAX_RIVALS);
     let of_one_key = (1..100).filter(|sequence| add(&mut pool, 0, 1, *sequence, 60 * 1024).is_ok()).count();
     assert_eq!(of_one_key, MAX_TITLE_POOL_BYTES / (60 * 1024));
-    assert_eq!(add(&mut pool, 0, 2, 7, 60 * 1024), Ok(()), "a stranger takes no room of the title's owner");
-    let large = (1..1000).take_while(|title| add(&mut pool, *title, 0, 7, 60 * 1024).is_ok()).count();
+    assert_eq!(add(&mut pool, 0, 2, 7, 60 * 1024), Ok(()), "a stranger takes no room of the chain's owner");
+    let large = (1..1000).take_while(|chain| add(&mut pool, *chain, 0, 7, 60 * 1024).is_ok()).count();
     assert!(large > 100);
     assert!(pool.bytes() <= MAX_POOL_BYTES / 4 * 3);
     assert_eq!(add(&mut pool, 1_000_000, 0, 7, 1000), Ok(()), "a small one");
     pool.expire(Timestamp(1001 + LATE_OPERATION_MS), 0);
-    assert!(pool.is_empty() && pool.bytes_on.is_empty() && pool.rivals.is_empty());
+    assert!(pool.is_empty() && pool.bytes_by_chain.is_empty() && pool.rivals.is_empty());
 }
 
-/// Whoever made envelopes with low digests was always the first.
+/// A client must not get ahead by choosing a low digest.
 #[test]
 fn envelopes_are_proposed_as_they_came() {
     let mut pool = pool(0);
@@ -344,35 +384,35 @@ fn envelopes_are_proposed_as_they_came() {
     assert_eq!(taken.iter().map(|bytes| bytes[0]).collect::<Vec<_>>(), [9, 3, 7, 1]);
 }
 
-/// Adds the operation with this sequence number on a title that replica 0 proposes first. Its bytes repeat `title`.
-fn add_on(pool: &mut Pool, title: u8, sequence: u8, size: usize) {
-    let titles = (0..).map(|number| Name::parse(&format!("{number}.example."), None).unwrap());
-    let mut titles = titles.filter(|title| rank(&pool.committee, &turn_of(title), ReplicaId(0)) == 0);
+/// Adds the operation with this sequence number on a chain that replica 0 proposes first. Its bytes repeat `chain`.
+fn add_on(pool: &mut Pool, chain: u8, sequence: u8, size: usize) {
+    let chains = 0u64..;
+    let mut chains = chains.filter(|chain| rank(&pool.committee, &turn_of(chain), ReplicaId(0)) == 0);
     let Kind::Operation { place, valid_until } = kind(sequence.into(), Digest::ZERO) else { unreachable!() };
-    let place = Place { title: titles.nth(title.into()).unwrap(), ..place };
-    let digest = hash("operation", &[&[title, sequence]]);
-    pool.add(digest, vec![title; size].into(), Kind::Operation { valid_until, place }, 10).unwrap();
+    let place = Place { chain: chains.nth(chain.into()).unwrap(), ..place };
+    let digest = hash("operation", &[&[chain, sequence]]);
+    pool.add(digest, vec![chain; size].into(), Kind::Operation { valid_until, place }, 10).unwrap();
 }
 
-/// The titles of the operations that are taken.
-fn take_titles(pool: &mut Pool, round: u64) -> Vec<u8> {
+/// The chains of the operations that are taken.
+fn take_chains(pool: &mut Pool, round: u64) -> Vec<u8> {
     let all = (MAX_OPERATIONS_PER_BLOCK, 512 * 1024);
     let taken = pool.take(round, all, Timestamp(0), |_| Standing::Past, |_, _| Timestamp(0));
     taken.operations.iter().map(|bytes| bytes[0]).collect()
 }
 
 #[test]
-fn titles_share_a_scarce_budget_in_round_robin_order() {
+fn chains_share_a_scarce_budget_in_round_robin_order() {
     let mut pool = pool(0);
-    for title in 0..3 {
-        (1..=10).for_each(|sequence| add_on(&mut pool, title, sequence, 100));
+    for chain in 0..3 {
+        (1..=10).for_each(|sequence| add_on(&mut pool, chain, sequence, 100));
     }
     let mut served = Vec::new();
     for round in 10..13 {
         // Each commit makes room for two more, and those in flight still count.
-        pool.budget = Some((round - 9) * 2 * cost::estimate(&[0; 100]));
-        served.extend(take_titles(&mut pool, round));
-        assert_eq!(take_titles(&mut pool, round), [0; 0]);
+        pool.budgets.available = Some((round - 9) * 2 * Place::cost(&[0; 100]));
+        served.extend(take_chains(&mut pool, round));
+        assert_eq!(take_chains(&mut pool, round), [0; 0]);
         assert!(pool.wants_round(Timestamp(0)), "rounds refill the budget, not ticks");
     }
     served.sort_unstable();
@@ -382,19 +422,19 @@ fn titles_share_a_scarce_budget_in_round_robin_order() {
 #[test]
 fn a_backup_does_not_wait_for_a_replica_without_budget() {
     let mut pool = pool(1);
-    pool.exhausted = [ReplicaId(0), ReplicaId(3)].into_iter().collect();
+    pool.budgets.exhausted = [ReplicaId(0), ReplicaId(3)].into_iter().collect();
     add_on(&mut pool, 0, 1, 100);
-    assert_eq!(take_titles(&mut pool, 10), [0]);
+    assert_eq!(take_chains(&mut pool, 10), [0]);
 }
 
 #[test]
 fn large_operations_are_paced_only_while_small_ones_are_ordered() {
     let mut pool = pool(0);
-    pool.budget = Some(u64::MAX);
+    pool.budgets.available = Some(u64::MAX);
     (1..=8).for_each(|sequence| add_on(&mut pool, 0, sequence, 64 * 1024));
-    assert_eq!([10, 11, 12].map(|round| take_titles(&mut pool, round).len()), [1; 3]);
+    assert_eq!([10, 11, 12].map(|round| take_chains(&mut pool, round).len()), [1; 3]);
     pool.note_size(100);
-    assert_eq!(take_titles(&mut pool, 13), [0; 0]);
+    assert_eq!(take_chains(&mut pool, 13), [0; 0]);
     (0..SMALL_OPERATION_TICKS).for_each(|_| drop(pool.forward()));
-    assert_eq!(take_titles(&mut pool, 14), [0]);
+    assert_eq!(take_chains(&mut pool, 14), [0]);
 }

@@ -1,26 +1,25 @@
-//! Blocks for those who miss them: from memory, or from the store, little more at a time than one answer holds.
+//! Serves blocks to peers that miss them, from memory or from the store.
 //!
-//! What an answer is made of follows from the graph's names alone, so it costs as much as it is long, however many
-//! rounds lie between; and whoever has the store reads it, on another thread if need be.
+//! An answer is planned from block references alone, so its cost depends on its size and not on the number of rounds that it
+//! spans. The owner of the store then reads the blocks, on another thread if it likes.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use super::message::PeerMessage;
-use super::{Effect, Replica};
 use crate::limits::{FETCH_ANSWER, KEPT_ROUNDS, MAX_ANSWERED_BLOCKS};
+use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_order::{BlockRef, VerifiedBlock, base_round, epoch_of};
+use torrens_state::message::PeerMessage;
 use torrens_store::{Read, StoreError};
 
-/// What the answer to a request for blocks is made of.
+/// The plan for answering a request for blocks.
 #[derive(Debug)]
 pub enum BlocksAnswer {
-    /// Nothing is to be read for it.
+    /// The complete answer, which needs no reads.
     Ready(PeerMessage),
-    /// The blocks that were asked for by name, and before them what leads to them: first from the store, then from
-    /// memory.
+    /// The requested blocks, preceded by their ancestors: first those in the store, then those in memory.
     Named { chain: Vec<BlockRef>, recent: Vec<Arc<VerifiedBlock>>, named: Vec<Found> },
     /// All blocks of these rounds, and the replica's own last one.
     Rounds { rounds: RangeInclusive<u64>, last: Option<Vec<u8>> },
@@ -35,8 +34,8 @@ pub enum Found {
 }
 
 impl BlocksAnswer {
-    /// The answer, with what `store` has: it holds everything that [`Effect::Write`] said so far. Reads little more
-    /// than one answer holds, whatever is asked for.
+    /// Builds the answer. `store` must contain every [`Effect::Write`] so far. This reads little more than one answer
+    /// holds, whatever was requested.
     pub fn read<S: Read + ?Sized>(self, store: &S) -> Result<PeerMessage, StoreError> {
         match self {
             Self::Ready(answer) => Ok(answer),
@@ -49,7 +48,7 @@ impl BlocksAnswer {
         }
     }
 
-    /// Blocks that are looked up in the store by name.
+    /// The number of blocks to look up in the store by reference.
     fn lookups(&self) -> usize {
         match self {
             Self::Named { chain, named, .. } => {
@@ -60,8 +59,8 @@ impl BlocksAnswer {
     }
 }
 
-impl Replica {
-    /// What to answer to a request for blocks.
+impl<H: Host> Replica<H> {
+    /// Plans the answer to a request for blocks.
     pub fn find_blocks(&self, refs: &[BlockRef], above: u64) -> BlocksAnswer {
         if refs.is_empty() {
             return self.find_rest(above);
@@ -77,13 +76,13 @@ impl Replica {
         BlocksAnswer::Named { chain, recent, named: refs.iter().map(found).collect() }
     }
 
-    /// All above a round, the oldest first, as far as it fits in; and the own last block in any case: the asker sees by
-    /// it that there is more, and asks on. Nothing else may tell it, in a cluster that is quiet.
+    /// The blocks above a round, oldest first, as many as fit. This replica's last block is always included: in an idle
+    /// cluster, nothing else tells the requester that there is more to fetch.
     fn find_rest(&self, above: u64) -> BlocksAnswer {
         if above.saturating_add(1) < self.heads.pruned()
             && let Some(signed) = self.heads.checkpoint()
         {
-            // The blocks are gone: the state is there to be copied.
+            // The blocks were pruned, so the requester needs a state sync.
             return BlocksAnswer::Ready(PeerMessage::Head(signed.to_bytes()));
         }
         if above < self.order.base() {
@@ -99,8 +98,8 @@ impl Replica {
         BlocksAnswer::Ready(rest(blocks, last))
     }
 
-    /// Serves a request, unless its sender asks for more than anybody needs: who misses something asks again.
-    pub(super) fn fetch_asked(&mut self, from: ReplicaId, refs: &[BlockRef], above: u64) -> Vec<Effect> {
+    /// Serves a request within its sender's allowance. A peer that still misses blocks asks again.
+    pub(crate) fn fetch_asked(&mut self, from: ReplicaId, refs: &[BlockRef], above: u64) -> Effects<H> {
         if !self.allowances.may_ask_for_blocks(from) {
             return Vec::new();
         }
@@ -116,8 +115,7 @@ impl Replica {
     }
 }
 
-/// The blocks named have the first claim on the room, so that each answer brings something; what leads to them comes
-/// before them.
+/// The requested blocks get their room first, so that every answer makes progress. Their ancestors precede them.
 fn read_named<S: Read + ?Sized>(
     store: &S,
     chain: &[BlockRef],
@@ -173,9 +171,8 @@ mod tests {
     use torrens_store::memory::MemoryStore;
     use torrens_store::{Batch, Durability, Store};
 
-    /// Found by the simulator with seven replicas: one of them filled its blocks with junk, so that those of a few
-    /// rounds were more than an answer holds. What was cut off was the last block, which says that there is more: who
-    /// came back with an empty disk to a quiet cluster stayed in the past.
+    /// Large blocks must not displace the last one, or a replica that rejoins an idle cluster never learns that there
+    /// is more.
     #[test]
     fn an_answer_ends_with_the_own_last_block_however_large_those_before_it_are() {
         for size in [1, 1000, 300_000, MAX_BLOCK_MESSAGE] {

@@ -4,9 +4,9 @@ use super::{HeadSigning, SignedHead, ThresholdKey};
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::bls::{HeadKey, HeadPublic, HeadSecret, HeadShare, HeadSignature};
 use torrens_core::crypto::digest::Digest;
-use torrens_machine::machine::Machine;
-use torrens_registry::governance::Member;
-use torrens_registry::governance::epochs::HeadKeyChain;
+use torrens_state::epochs::HeadKeyChain;
+use torrens_state::membership::Member;
+use torrens_state::{Epochal, Machine};
 
 /// The members of one epoch, and their sharing of the key.
 pub(crate) struct Signers {
@@ -20,12 +20,12 @@ pub(crate) struct Signers {
 }
 
 impl Signers {
-    pub fn current(machine: &Machine) -> Self {
-        let members = &machine.configuration().members;
-        Self::new(machine.epoch(), machine.committee().clone(), members, machine.keys().heads().clone())
+    pub fn current(machine: &impl Machine) -> Self {
+        let members = &machine.membership().members;
+        Self::new(machine.epoch(), machine.core().committee.clone(), members, machine.core().keys.heads().clone())
     }
 
-    fn previous(machine: &Machine) -> Option<Self> {
+    fn previous(machine: &impl Machine) -> Option<Self> {
         let previous = machine.previous_epoch()?;
         Some(Self::new(machine.epoch().checked_sub(1)?, previous.committee, &previous.members, previous.heads))
     }
@@ -76,12 +76,12 @@ pub(crate) struct Keyring {
 
 impl Keyring {
     /// Without any share.
-    pub fn of(machine: &Machine) -> Self {
+    pub fn of(machine: &impl Machine) -> Self {
         Self {
             current: Signers::current(machine),
             previous: Signers::previous(machine),
             founding: machine.head_key(0).expect("no link of the chain is for epoch 0"),
-            chain: machine.configuration().head_keys.clone(),
+            chain: machine.membership().head_keys.clone(),
         }
     }
 

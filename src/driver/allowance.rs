@@ -1,19 +1,18 @@
-//! What one peer may cost this replica between two ticks.
+//! Limits on the work that one peer can cause between two ticks.
 //!
-//! Links bound the bytes that a peer sends; these bounds are on the work that they cause: signatures checked in vain,
-//! blocks read from the disk, start-up answers signed. A correct peer stays far below them. One that does not is not
-//! heard until the next tick, and nothing is lost by it: whoever misses blocks or an answer asks again at each tick,
-//! and of a peer whose blocks were dropped unseen everything is asked for that it has ([`Allowances::refill`]).
+//! Links bound the bytes that a peer sends. These limits bound the resulting work: useless signature checks, blocks read
+//! from disk, and signed start-up answers. A correct peer stays far below them. A peer that exceeds one is ignored until the
+//! next tick. Nothing is lost, because missing blocks and answers are requested again at each tick, and a peer whose blocks
+//! were dropped is asked for all that it has ([`Allowances::refill`]).
 //!
-//! Bytes have a price too. What a block carries costs its author, until it turns out to have been of use; who has much
-//! that was of none is a slow author for a while: its blocks are taken when another's block leads to them, or some
-//! ticks later. And of a peer that sends much that brings nothing the shell reads no more before the next tick
-//! ([`Replica::is_tired_of`](super::Replica::is_tired_of)).
+//! A block's payload counts against its author until it turns out to be useful. If an author has too many useless bytes, its
+//! blocks are accepted only when another author's block refers to them, or some ticks later. The shell also stops reading
+//! until the next tick from a peer that sends too many useless bytes ([`Replica::is_tired_of`](crate::Replica::is_tired_of)).
 //!
-//! False signatures of heads cost a pairing each, a hundred times what a block costs, and no correct replica passes one
-//! on: whoever did is heard again only after a while, twice as long each time ([`Distrust`]).
+//! An invalid signature of a head costs a pairing, a hundred times as much as a block, and no correct replica relays one.
+//! Its sender is ignored for a period that doubles each time ([`Distrust`]).
 
-use super::Work;
+use crate::Work;
 use crate::limits::{
     COST_OF_DEEP_FETCH, FORWARDED_BURST_US, FORWARDED_PER_TICK_US, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST,
     MAX_DISTRUST_TICKS, MAX_FETCH_COST, MAX_FORWARDED_CHECKS, MAX_HEADS_HEARD, MAX_IDLE_BYTES, MAX_OWED_FOR_FORWARDED,
@@ -21,7 +20,7 @@ use crate::limits::{
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::mutants::{Mutant, planted};
-use torrens_machine::machine::Carried;
+use torrens_state::Carried;
 
 #[derive(Clone)]
 struct Allowance {
@@ -31,9 +30,9 @@ struct Allowance {
     operations: u32,
     heads: u32,
     vain_bytes: usize,
-    /// Ticks until it has made up for what it forwarded and was refused.
+    /// Ticks until the penalty for its refused forwarded requests is repaid.
     owes: u32,
-    /// Estimated cost of its forwarded operations that ticks have not repaid yet.
+    /// Estimated cost of its forwarded requests that ticks have not repaid yet.
     forwarded_cost: u64,
 }
 
@@ -53,9 +52,9 @@ impl Allowance {
 /// The allowances of all peers, by peer id.
 pub struct Allowances {
     peers: Vec<Allowance>,
-    /// What each peer made this replica do. The bytes are what its author pays for.
+    /// The work that each peer has caused. Payload bytes count against a block's author.
     work: Vec<Work>,
-    /// Who sent blocks that nobody looked at.
+    /// The peers whose blocks were dropped unchecked.
     unheard: ReplicaSet,
 }
 
@@ -68,7 +67,7 @@ impl Allowances {
         }
     }
 
-    /// Whether a block that `from` sent may be checked. It counts as in vain until [`Self::was_useful`].
+    /// Whether a block from `from` may be checked. The check counts as useless unless [`Self::was_useful`] follows.
     pub fn may_check(&mut self, from: ReplicaId) -> bool {
         let may = take(&mut self.peers[from.index()].checks, 1) || planted(Mutant::VainChecksUnlimited);
         if !may {
@@ -82,12 +81,13 @@ impl Allowances {
         self.peers[from.index()].checks += 1;
     }
 
-    /// Whether a request for blocks is looked at.
+    /// Whether a request for blocks may be examined.
     pub fn may_ask_for_blocks(&mut self, from: ReplicaId) -> bool {
         take(&mut self.peers[from.index()].fetches, 1) || planted(Mutant::OldBlocksForFree)
     }
 
-    /// Whether it is served, if that takes `lookups` on the disk; `deep`: its answer may fill a message.
+    /// Whether a request that takes `lookups` disk reads may be served. `deep` means that its answer may fill a
+    /// message.
     pub fn may_fetch(&mut self, from: ReplicaId, lookups: usize, deep: bool) -> bool {
         let base = if deep { COST_OF_DEEP_FETCH - 1 } else { 0 };
         let cost = u32::try_from(lookups / LOOKUPS_PER_FETCH_COST).unwrap_or(u32::MAX).saturating_add(base);
@@ -97,13 +97,13 @@ impl Allowances {
         may
     }
 
-    /// Whether a start-up question is answered.
+    /// Whether a start-up query may be answered.
     pub fn may_ask(&mut self, from: ReplicaId) -> bool {
         take(&mut self.peers[from.index()].startup_answers, 1)
     }
 
-    /// Whether an operation that `from` forwarded is looked at, which costs as much as `cost` open ones. It is
-    /// forwarded again if nobody proposes it.
+    /// Whether a request that `from` forwarded may be checked. `cost` is in plain requests. The peer forwards it again
+    /// if no replica proposes it.
     pub fn may_forward(&mut self, from: ReplicaId, cost: u32) -> bool {
         let peer = &mut self.peers[from.index()];
         peer.owes <= MAX_FORWARDED_CHECKS
@@ -111,43 +111,42 @@ impl Allowances {
             && take(&mut peer.operations, cost)
     }
 
-    /// Records that this replica will propose an operation of this estimated cost for `from`.
+    /// Records that this replica will propose a request of this estimated cost for `from`.
     pub fn charge_forwarded(&mut self, from: ReplicaId, cost: u64) {
         self.peers[from.index()].forwarded_cost += cost;
     }
 
-    /// An operation that `from` forwarded was refused. Whoever carried it paid for it (`torrens_machine::carriers`): a corrupt
-    /// replica must not have correct ones pay.
-    /// `cost`: of as many open ones.
+    /// Penalizes `from` for forwarding a request that was refused. Its proposer may have been charged for it, and a
+    /// Byzantine replica must not shift that cost to correct ones. `cost` is in plain requests.
     pub fn forwarded_in_vain(&mut self, from: ReplicaId, cost: u32) {
         let owes = &mut self.peers[from.index()].owes;
         *owes = owes.saturating_add(TICKS_FOR_FORWARDED_IN_VAIN * cost).min(MAX_OWED_FOR_FORWARDED);
     }
 
-    /// What `from` forwarded is none, by its bytes: no correct replica does that. It is not heard for a second, and for
-    /// half a minute if it goes on. Eight signatures were verified for it, perhaps.
+    /// Penalizes `from` for forwarding a request that is invalid in any state, which no correct replica does. Its
+    /// requests are ignored for a second, or longer if it continues.
     pub fn forwarded_falsely(&mut self, from: ReplicaId) {
         let owes = &mut self.peers[from.index()].owes;
         *owes = (2 * *owes).clamp(MAX_FORWARDED_CHECKS + 4, MAX_OWED_FOR_FORWARDED);
     }
 
-    /// Whether what `from` says of heads, or asks about them, is looked at.
+    /// Whether a message about heads from `from` may be examined.
     pub fn may_speak_of_heads(&mut self, from: ReplicaId) -> bool {
         take(&mut self.peers[from.index()].heads, 1)
     }
 
-    /// Whether a block of `author` is taken that no other author's block leads to.
+    /// Whether to accept a block of `author` that no other author's block refers to.
     pub fn may_carry(&self, author: ReplicaId) -> bool {
         self.work.get(author.index()).is_none_or(|work| work.idle_bytes <= MAX_IDLE_BYTES)
             || planted(Mutant::JunkForFree)
     }
 
-    /// A block of `author` with a payload of so many bytes entered the graph.
+    /// Records that a block of `author` with a payload of this size has entered the graph.
     pub fn carried(&mut self, author: ReplicaId, bytes: usize) {
         self.work[author.index()].idle_bytes += bytes;
     }
 
-    /// What came of what blocks of `author` carried.
+    /// Records how useful the executed blocks of `author` were.
     pub fn was_worth(&mut self, author: ReplicaId, carried: &Carried) {
         let work = &mut self.work[author.index()];
         work.idle_bytes = work.idle_bytes.saturating_sub(carried.bytes_of_use);
@@ -159,30 +158,30 @@ impl Allowances {
         self.work.iter_mut().for_each(|work| work.idle_bytes = 0);
     }
 
-    /// What `peer` made this replica do in vain, heads aside.
+    /// The useless work that `peer` has caused, apart from heads.
     pub fn work_for(&self, peer: ReplicaId) -> Work {
         self.work[peer.index()]
     }
 
-    /// A message of `from` brought nothing.
+    /// Records a useless message from `from`.
     pub fn brought_nothing(&mut self, from: ReplicaId, bytes: usize) {
         let left = &mut self.peers[from.index()].vain_bytes;
         *left = left.saturating_sub(bytes.max(MIN_VAIN_BYTES));
     }
 
-    /// Whether `from` brought so much of no use that the rest can wait for the next tick.
+    /// Whether `from` has sent so many useless bytes that the rest can wait for the next tick.
     pub fn is_tired_of(&self, from: ReplicaId) -> bool {
         self.peers[from.index()].vain_bytes == 0
     }
 
-    /// Blocks of all peers were dropped unseen.
+    /// Records that blocks from all these peers were dropped unchecked.
     pub fn heard_nobody(&mut self, peers: ReplicaSet) {
         self.unheard = peers;
     }
 
-    /// For the tick: all may cost as much again. Returns who was not heard since the last tick. `stalled`: no round was
-    /// completed since then, though one is due. Of each slow author one block is taken then: it may be the one that is
-    /// missing.
+    /// Renews all allowances at a tick, and returns the peers whose blocks were dropped since the last one. `stalled`
+    /// means that a round is due but none has completed since then. One block of each throttled author is then
+    /// accepted, because it may be the missing one.
     pub fn refill(&mut self, stalled: bool) -> ReplicaSet {
         for peer in &mut self.peers {
             let forwarded_cost = peer.forwarded_cost.saturating_sub(FORWARDED_PER_TICK_US);
@@ -196,23 +195,23 @@ impl Allowances {
     }
 }
 
-/// Takes `cost`, if there is as much.
+/// Subtracts `cost`, if that much is left.
 fn take(left: &mut u32, cost: u32) -> bool {
     let rest = left.checked_sub(cost);
     *left = rest.unwrap_or(*left);
     rest.is_some()
 }
 
-/// Peers that sent a false signature, or a false share of one.
+/// Peers that have sent an invalid signature or signature share.
 pub struct Distrust {
     peers: Vec<Distrusted>,
 }
 
 #[derive(Clone, Default)]
 struct Distrusted {
-    /// Ticks until the peer is heard again.
+    /// Ticks for which the peer is still ignored.
     left: u32,
-    /// Ticks that the last false one cost it.
+    /// The length of its last penalty, in ticks.
     ticks: u32,
     false_ones: u64,
 }
@@ -222,12 +221,12 @@ impl Distrust {
         Self { peers: vec![Distrusted::default(); replicas] }
     }
 
-    /// Whether what costs a pairing is checked when `from` sends it.
+    /// Whether to spend a pairing on a message from `from`.
     pub fn hears(&self, from: ReplicaId) -> bool {
         self.peers[from.index()].left == 0 || planted(Mutant::FalseHeadsForFree)
     }
 
-    /// What `from` sent was false.
+    /// Records an invalid signature from `from`.
     pub fn was_false(&mut self, from: ReplicaId) {
         let peer = &mut self.peers[from.index()];
         peer.ticks = (2 * peer.ticks).clamp(1, MAX_DISTRUST_TICKS);

@@ -1,18 +1,22 @@
 //! When heads are due, who signs them, and what other heads do.
 
+use std::convert::Infallible;
 use std::sync::OnceLock;
 
 use super::*;
 use crate::limits::{
-    CHECKPOINT_INTERVAL_MS, CHECKPOINT_OPERATIONS, CHECKPOINT_PAUSE_MS, CHECKPOINT_ROUNDS, HEAD_INTERVAL_MS,
-    MANY_FOR_A_HEAD,
+    BLOCKS_KEPT_ROUNDS, CHECKPOINT_INTERVAL_MS, CHECKPOINT_OPERATIONS, CHECKPOINT_PAUSE_MS, HEAD_INTERVAL_MS,
+    MANY_FOR_A_HEAD, MAX_HEAD_MESSAGE, PRUNE_STEP_ROUNDS,
 };
 use torrens_core::crypto::bls::heads::deal;
-use torrens_registry::governance::epochs::HeadKeyLink;
+use torrens_core::crypto::bls::{HeadPublic, HeadSignature};
+use torrens_order::base_round;
+use torrens_state::epochs::HeadKeyLink;
+use torrens_state::message::PeerMessage;
 
 const NETWORK: Digest = Digest([3; 32]);
 
-/// The keys of a cluster of four, as bytes: secrets are not copied.
+/// One key of a cluster of four. The secrets are cached as bytes, because they cannot be cloned.
 fn key(me: usize) -> ThresholdKey {
     type Dealt = (HeadPublic, Vec<Vec<u8>>);
     static DEALT: OnceLock<Dealt> = OnceLock::new();
@@ -50,8 +54,8 @@ fn progress(height: u64, round: u64) -> Progress {
 }
 
 fn execute(heads: &mut Heads, height: u64, round: u64) -> (Batch, Vec<Effect>) {
-    let mut batch = Batch { rows: vec![Row::put(Table::Title, b"title", vec![height as u8])], ..Batch::default() };
-    let effects = heads.executed(&progress(height, round), true, &mut batch);
+    let mut batch = Batch { rows: vec![Row::put(Table::SERVICE, b"key", vec![height as u8])], ..Batch::default() };
+    let effects = heads.executed::<Infallible>(&progress(height, round), true, &mut batch);
     (batch, effects)
 }
 
@@ -74,10 +78,10 @@ fn a_share_goes_out_only_when_the_state_is_durable_and_a_quorum_signs() {
     let (batch, effects) = execute(&mut heads, 1, 10);
     assert!(matches!(effects.as_slice(), [Effect::KeepCopy { height: 1 }]));
     let head = due(&batch);
-    assert!(heads.receive_share(ReplicaId(1), &share(1, &head)).is_empty());
-    assert!(heads.receive_share(ReplicaId(2), &share(2, &head)).is_empty());
+    assert!(heads.receive_share::<Infallible>(ReplicaId(1), &share(1, &head)).is_empty());
+    assert!(heads.receive_share::<Infallible>(ReplicaId(2), &share(2, &head)).is_empty());
     assert_eq!(heads.undurable(), Some(1));
-    let effects = heads.durable(1);
+    let effects = heads.durable::<Infallible>(1);
     assert!(matches!(effects[0], Effect::Broadcast(PeerMessage::HeadShare(_))));
     assert_eq!((heads.newest().unwrap(), heads.undurable()), (&sign(&head), None));
 }
@@ -87,11 +91,11 @@ fn a_quorum_agrees_with_us_up_to_the_last_of_our_heads_that_is_signed() {
     let mut heads = heads();
     let dues: Vec<Head> = (1..=3).map(|height| due(&execute(&mut heads, height, 10 * height).0)).collect();
     assert_eq!(heads.agreed_height(), 0);
-    let _ = heads.receive_signed(ReplicaId(1), &sign(&dues[1]).to_bytes(), 3);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&dues[1]).to_bytes(), 3);
     assert_eq!(heads.agreed_height(), 2);
-    // Signed by others, of a height that we have not come to.
+    // A signed head of a height that this replica has not reached.
     let later = Head { height: 9, ..dues[2] };
-    let _ = heads.receive_signed(ReplicaId(1), &sign(&later).to_bytes(), 3);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&later).to_bytes(), 3);
     assert_eq!(heads.agreed_height(), 2);
 }
 
@@ -112,7 +116,7 @@ fn heads_are_due_at_a_bounded_rate_and_only_after_a_change() {
     assert_eq!(Schedule::from_row(Some(&codec::encode(&schedule))), Some(schedule));
 }
 
-/// Whoever wants a proof waits a little longer then, and whoever wants to be served does not.
+/// Under load, proofs wait a little longer so that requests do not.
 #[test]
 fn heads_are_half_as_many_while_much_is_executed() {
     let mut schedule = Schedule::default();
@@ -133,28 +137,17 @@ fn heads_are_half_as_many_while_much_is_executed() {
     }
 }
 
-/// Or a corrupt replica that keeps rounds going with blocks that do nothing would fill the disks.
-#[cfg_attr(test, test)]
-pub fn many_rounds_make_a_checkpoint_due_though_nothing_changes() {
-    let mut schedule = Schedule::default();
-    let at = |round| Progress { height: round, agreed_time: Timestamp(1000 * round), position: 0, round };
-    let due: Vec<u64> = (1..=3 * CHECKPOINT_ROUNDS)
-        .filter(|&round| schedule.step(&at(round), false, HEAD_INTERVAL_MS).is_some())
-        .collect();
-    assert_eq!(due, [1, 2, 3].map(|times| times * CHECKPOINT_ROUNDS));
-}
-
 #[test]
 fn f_plus_1_that_signed_another_head_of_our_height_stop_us_and_one_replica_does_not() {
     let mut heads = heads();
     let (batch, _) = execute(&mut heads, 1, 10);
-    let _ = heads.durable(1);
+    let _ = heads.durable::<Infallible>(1);
     let ours = due(&batch);
     let theirs = Head { root: Digest([9; 32]), ..ours };
-    assert!(heads.receive_share(ReplicaId(1), &share(1, &theirs)).is_empty());
+    assert!(heads.receive_share::<Infallible>(ReplicaId(1), &share(1, &theirs)).is_empty());
     // A share that is not the one of its sender counts for nothing.
-    assert!(heads.receive_share(ReplicaId(3), &share(1, &theirs)).is_empty() && !heads.diverged());
-    let effects = heads.receive_share(ReplicaId(2), &share(2, &theirs));
+    assert!(heads.receive_share::<Infallible>(ReplicaId(3), &share(1, &theirs)).is_empty() && !heads.diverged());
+    let effects = heads.receive_share::<Infallible>(ReplicaId(2), &share(2, &theirs));
     let [Effect::Write(batch), Effect::Diverged { ours: a, theirs: b }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!((*a, *b), (ours, theirs));
     assert_eq!(codec::decode(&batch.local[&Local::Diverged], MAX_HEAD_MESSAGE), Ok((ours, theirs)));
@@ -166,7 +159,7 @@ fn a_quorum_that_signed_another_head_stops_us() {
     let mut heads = heads();
     let (batch, _) = execute(&mut heads, 1, 10);
     let theirs = sign(&Head { root: Digest([9; 32]), ..due(&batch) });
-    let effects = heads.receive_signed(ReplicaId(1), &theirs.to_bytes(), 1);
+    let effects = heads.receive_signed::<Infallible>(ReplicaId(1), &theirs.to_bytes(), 1);
     assert!(matches!(&effects[..], [Effect::Write(_), Effect::Diverged { .. }]) && heads.diverged());
 }
 
@@ -177,7 +170,7 @@ fn blocks_go_far_below_the_newest_signed_checkpoint_in_steps() {
     let rounds = [10, BLOCKS_KEPT_ROUNDS, BLOCKS_KEPT_ROUNDS + PRUNE_STEP_ROUNDS, BLOCKS_KEPT_ROUNDS * 2];
     for (height, round) in (1..).zip(rounds) {
         let (batch, _) = execute(&mut heads, height, round);
-        for effect in heads.receive_signed(ReplicaId(1), &sign(&due(&batch)).to_bytes(), height) {
+        for effect in heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&due(&batch)).to_bytes(), height) {
             if let Effect::Write(batch) = effect {
                 pruned.extend(batch.prune_blocks_below);
             }
@@ -193,29 +186,29 @@ fn a_checkpoint_ahead_is_kept_and_a_lower_one_later_changes_nothing() {
     let mut heads = heads();
     let (batch, _) = execute(&mut heads, 1, 10);
     let at = |height| sign(&Head { height, ..due(&batch) });
-    assert!(heads.receive_signed(ReplicaId(1), &at(9).to_bytes(), 1).is_empty());
-    assert!(heads.receive_signed(ReplicaId(2), &at(5).to_bytes(), 1).is_empty());
+    assert!(heads.receive_signed::<Infallible>(ReplicaId(1), &at(9).to_bytes(), 1).is_empty());
+    assert!(heads.receive_signed::<Infallible>(ReplicaId(2), &at(5).to_bytes(), 1).is_empty());
     assert_eq!(heads.ahead(), Some(&at(9)));
     let mut forged = at(12);
     forged.head.height += 1;
-    let effects = heads.receive_signed(ReplicaId(1), &forged.to_bytes(), 1);
+    let effects = heads.receive_signed::<Infallible>(ReplicaId(1), &forged.to_bytes(), 1);
     assert!(matches!(effects[..], [Effect::Fault { culprit: ReplicaId(1), .. }]));
     assert_eq!(heads.ahead(), Some(&at(9)));
 }
 
-/// The quorum is found without it, and nobody checks its shares one by one again and again.
+/// The other replicas form a quorum, so its shares need not be verified one by one again.
 #[test]
 fn who_gave_a_bad_share_is_not_asked_for_the_next() {
     let mut heads = heads();
     for height in 1..3 {
         let (batch, _) = execute(&mut heads, height, 10 * height);
-        let _ = heads.durable(height);
+        let _ = heads.durable::<Infallible>(height);
         let head = due(&batch);
         let bad = codec::encode(&(head, key(1).sign(&head.digest())));
-        assert!(heads.receive_share(ReplicaId(3), &bad).is_empty());
-        let faults = heads.receive_share(ReplicaId(1), &share(1, &head)).len();
+        assert!(heads.receive_share::<Infallible>(ReplicaId(3), &bad).is_empty());
+        let faults = heads.receive_share::<Infallible>(ReplicaId(1), &share(1, &head)).len();
         assert_eq!(faults, usize::from(height == 1), "height {height}");
-        let _ = heads.receive_share(ReplicaId(2), &share(2, &head));
+        let _ = heads.receive_share::<Infallible>(ReplicaId(2), &share(2, &head));
         assert_eq!(heads.newest(), Some(&sign(&head)));
     }
 }
@@ -227,33 +220,33 @@ fn a_signed_head_between_two_of_ours_is_not_checked() {
     let _ = execute(&mut heads, 5, 50);
     let head = Head { height: 3, ..due(&batch) };
     let false_one = SignedHead { head, signature: sign(&due(&batch)).signature };
-    assert!(heads.receive_signed(ReplicaId(3), &false_one.to_bytes(), 5).is_empty());
+    assert!(heads.receive_signed::<Infallible>(ReplicaId(3), &false_one.to_bytes(), 5).is_empty());
 }
 
 #[test]
 fn the_previous_members_sign_the_closing_checkpoint_under_their_seats() {
     let mut heads = heads_of(9, signers(1, [9, 5, 6, 7], None), Some(signers(0, [7, 6, 9, 4], None)));
     let mut batch = Batch::default();
-    let _ = heads.executed_checkpoint(&progress(1, 10), true, &mut batch);
+    let _ = heads.executed_checkpoint::<Infallible>(&progress(1, 10), true, &mut batch);
     let head = due(&batch);
     assert!(head.checkpoint && heads.wants_round(Timestamp(head.agreed_time.0 + HEAD_INTERVAL_MS)));
-    assert!(heads.durable(1).is_empty() && heads.undurable().is_none());
-    assert!(matches!(heads.receive_share(ReplicaId(5), &share(1, &head))[..], [Effect::Fault { .. }]));
-    assert!(heads.receive_share(ReplicaId(7), &share(0, &head)).is_empty());
-    assert!(heads.receive_share(ReplicaId(4), &share(3, &head)).is_empty());
-    let effects = heads.set_secret(0, key(2).secret);
+    assert!(heads.durable::<Infallible>(1).is_empty() && heads.undurable().is_none());
+    assert!(matches!(heads.receive_share::<Infallible>(ReplicaId(5), &share(1, &head))[..], [Effect::Fault { .. }]));
+    assert!(heads.receive_share::<Infallible>(ReplicaId(7), &share(0, &head)).is_empty());
+    assert!(heads.receive_share::<Infallible>(ReplicaId(4), &share(3, &head)).is_empty());
+    let effects = heads.set_secret::<Infallible>(0, key(2).secret);
     assert!(matches!(effects[0], Effect::Broadcast(PeerMessage::HeadShare(_))));
     assert_eq!(heads.checkpoint(), Some(&sign(&head)));
 
     // The next epoch's first head is a checkpoint. It ends the old share, but the old blocks stay.
     let first = due(&execute(&mut heads, 2, base_round(1) + 1).0);
     assert!(first.checkpoint && first.epoch == 1 && heads.keyring().previous.is_some());
-    let _ = heads.receive_signed(ReplicaId(5), &sign(&first).to_bytes(), 2);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(5), &sign(&first).to_bytes(), 2);
     assert_eq!((heads.newest(), heads.pruned()), (Some(&sign(&first)), 0));
     assert!(heads.keyring().previous.is_none());
-    assert_eq!(heads.answer(ReplicaId(4), 0).len(), 2, "both checkpoints");
+    assert_eq!(heads.answer::<Infallible>(ReplicaId(4), 0).len(), 2, "both checkpoints");
     let later = due(&execute(&mut heads, 3, base_round(1) + BLOCKS_KEPT_ROUNDS + 7).0);
-    let _ = heads.receive_signed(ReplicaId(5), &sign(&later).to_bytes(), 3);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(5), &sign(&later).to_bytes(), 3);
     assert_eq!(heads.pruned(), base_round(1) + 7);
 }
 
@@ -262,12 +255,12 @@ fn a_head_of_a_later_epoch_under_an_unknown_key_is_paced_but_no_fault() {
     let mut heads = heads();
     let head = Head { epoch: 2, round: base_round(2) + 1, height: 9, ..due(&execute(&mut heads, 1, 10).0) };
     let unknown = SignedHead { head, signature: sign(&Head { height: 8, ..head }).signature };
-    assert!(heads.receive_share(ReplicaId(1), &share(1, &head)).is_empty());
-    assert!(heads.receive_signed(ReplicaId(1), &unknown.to_bytes(), 1).is_empty());
-    let _ = heads.receive_signed(ReplicaId(1), &sign(&head).to_bytes(), 1);
+    assert!(heads.receive_share::<Infallible>(ReplicaId(1), &share(1, &head)).is_empty());
+    assert!(heads.receive_signed::<Infallible>(ReplicaId(1), &unknown.to_bytes(), 1).is_empty());
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&head).to_bytes(), 1);
     assert_eq!(heads.ahead(), None);
     heads.tick();
-    let _ = heads.receive_signed(ReplicaId(1), &sign(&head).to_bytes(), 1);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&head).to_bytes(), 1);
     assert_eq!(heads.ahead(), Some(&sign(&head)));
 }
 
@@ -284,16 +277,16 @@ fn a_replaced_key_can_neither_stop_us_nor_start_a_sync_but_signs_our_closing_che
     for mut heads in [heads(), heads_of(0, signers(1, [0, 4, 5, 6], None), Some(signers(0, [0, 1, 2, 3], Some(0))))] {
         assert!(heads.trust(&replacing_chain()));
         let closing = due(&execute(&mut heads, 1, 10).0);
-        let _ = heads.durable(1);
+        let _ = heads.durable::<Infallible>(1);
         let other = Head { root: Digest([9; 32]), ..closing };
         for forged in [other, Head { height: 1 << 50, ..other }] {
-            assert!(heads.receive_signed(ReplicaId(1), &sign(&forged).to_bytes(), 1).is_empty());
+            assert!(heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&forged).to_bytes(), 1).is_empty());
         }
         for former in 1..4 {
-            assert!(heads.receive_share(ReplicaId(former as u8), &share(former, &other)).is_empty());
+            assert!(heads.receive_share::<Infallible>(ReplicaId(former as u8), &share(former, &other)).is_empty());
         }
         assert_eq!((heads.diverged(), heads.ahead(), heads.signed_height()), (false, None, 0));
-        let _ = heads.receive_signed(ReplicaId(1), &sign(&closing).to_bytes(), 1);
+        let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&closing).to_bytes(), 1);
         assert_eq!(heads.checkpoint(), Some(&sign(&closing)));
     }
 }
@@ -305,10 +298,10 @@ fn a_head_ahead_is_forgotten_when_its_key_turns_out_to_be_replaced() {
         let mut heads = heads();
         let ours = due(&execute(&mut heads, 1, 10).0);
         let forged = sign(&Head { epoch, round: base_round(epoch) + 20, height: 1 << 50, ..ours });
-        let _ = heads.receive_signed(ReplicaId(1), &forged.to_bytes(), 1);
+        let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &forged.to_bytes(), 1);
         assert_eq!(heads.ahead(), Some(&forged));
         assert!(heads.trust(&replacing_chain()) && !heads.still_trusts(&forged));
-        let _ = heads.receive_signed(ReplicaId(1), &forged.to_bytes(), 1);
+        let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &forged.to_bytes(), 1);
         assert_eq!((heads.ahead(), heads.signed_height()), (None, 0), "epoch {epoch}");
     }
 }
@@ -325,10 +318,10 @@ fn a_kernel_of_the_current_members_vouches_for_a_checkpoint_under_a_replaced_key
     // Former members, a Byzantine member, and one correct member.
     for (from, signed) in [(1, forged), (2, forged), (6, forged), (6, forged), (1, closing), (4, closing), (4, closing)]
     {
-        assert!(heads.receive_signed(ReplicaId(from), &signed.to_bytes(), 1).is_empty());
+        assert!(heads.receive_signed::<Infallible>(ReplicaId(from), &signed.to_bytes(), 1).is_empty());
         assert_eq!(heads.ahead(), None);
     }
-    let _ = heads.receive_signed(ReplicaId(5), &closing.to_bytes(), 1);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(5), &closing.to_bytes(), 1);
     assert_eq!(heads.ahead(), Some(&closing));
     assert!(heads.still_trusts(&closing) && !heads.still_trusts(&forged));
 }

@@ -1,0 +1,116 @@
+//! Verifies and accepts signed heads, and prunes the blocks below signed checkpoints.
+
+use super::{Head, Heads, SignedHead};
+use crate::Effect;
+use crate::limits::{BLOCKS_KEPT_ROUNDS, PRUNE_STEP_ROUNDS};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::mutants::{Mutant, planted};
+use torrens_order::{base_round, epoch_of, round_in_epoch};
+use torrens_store::{Batch, Local};
+
+impl Heads {
+    /// Handles a signed head from a peer.
+    pub fn receive_signed<N>(&mut self, from: ReplicaId, bytes: &[u8], own_height: u64) -> Vec<Effect<N>> {
+        let Some(signed) = SignedHead::from_bytes(bytes) else {
+            return vec![Effect::Fault { culprit: from, what: "a malformed signed state root".into() }];
+        };
+        if let Some(witnesses) = self.witnesses.as_mut().filter(|_| self.keyring.is_replaced(signed.head.epoch)) {
+            witnesses.report(from, signed);
+        }
+        let height = signed.head.height;
+        let known = |known: &Option<SignedHead>| known.is_some_and(|known| known.head.height >= height);
+        let stale = known(&self.newest) && (!signed.head.checkpoint || known(&self.checkpoint));
+        let was_checked = self.checked == Some(signed);
+        let is_malformed = signed.head.epoch != epoch_of(signed.head.round);
+        let useless = stale || known(&self.ahead) || self.was_never_due(height) || is_malformed;
+        let is_of_later_epoch = signed.head.epoch > self.keyring.current.epoch;
+        let hears = self.distrust.hears(from) && (!is_of_later_epoch || self.doubt.hears(from));
+        if useless || self.is_under_replaced_key(&signed) || !was_checked && !hears {
+            return Vec::new();
+        }
+        let is_signed = was_checked || self.keyring.has_signed(&signed, self.network);
+        if !is_signed && is_of_later_epoch {
+            self.doubt.was_false(from);
+            return Vec::new();
+        }
+        if !is_signed && !planted(Mutant::HeadUnverified) {
+            self.distrust.was_false(from);
+            return vec![Effect::Fault {
+                culprit: from,
+                what: format!("a state root at height {height} with an invalid signature"),
+            }];
+        }
+        if height > own_height || planted(Mutant::AnyHeightAdopted) {
+            self.checked = Some(signed);
+            if signed.head.checkpoint {
+                self.ahead = Some(signed);
+            }
+            return Vec::new();
+        }
+        self.take_signed(signed)
+    }
+
+    /// Whether this height lies between two pending heads, and the local state had no head there.
+    fn was_never_due(&self, height: u64) -> bool {
+        let heights = || self.pending.iter().map(|pending| pending.head.height);
+        heights().any(|due| due < height) && heights().any(|due| due > height) && heights().all(|due| due != height)
+    }
+
+    /// Whether this is the last verified head above the local height.
+    pub fn was_checked(&self, bytes: &[u8]) -> bool {
+        self.checked.is_some_and(|signed| signed.to_bytes() == bytes)
+    }
+
+    /// Stops a replica whose state has diverged, and records that so that it does not serve this state after a restart.
+    pub(super) fn stop<N>(&mut self, ours: Head, theirs: Head) -> Vec<Effect<N>> {
+        self.diverged = true;
+        let local = [(Local::Diverged, codec::encode(&(ours, theirs)))].into();
+        vec![Effect::Write(Batch { local, ..Batch::default() }), Effect::Diverged { ours, theirs }]
+    }
+
+    /// Accepts a verified head of a height that this replica has executed.
+    pub(super) fn take_signed<N>(&mut self, signed: SignedHead) -> Vec<Effect<N>> {
+        let SignedHead { head, .. } = signed;
+        let ours = self.pending.iter().find(|pending| pending.head.height == head.height).map(|pending| pending.head);
+        if let Some(ours) = ours.filter(|ours| *ours != head) {
+            return self.stop(ours, head);
+        }
+        if ours.is_some() {
+            self.agreed = self.agreed.max(head.height);
+        }
+        self.pending.retain(|pending| pending.head.height > head.height);
+        for received in self.received.values_mut() {
+            received.retain(|(other, _)| other.height > head.height);
+        }
+        let mut batch = Batch::default();
+        if self.newest.is_none_or(|newest| newest.head.height < head.height) {
+            self.newest = Some(signed);
+            batch.local.insert(Local::Head, signed.to_bytes());
+            self.forget_previous_epoch();
+        }
+        let mut effects = Vec::new();
+        if head.checkpoint && self.checkpoint.is_none_or(|checkpoint| checkpoint.head.height < head.height) {
+            // Peers that sync from the previous checkpoint have until the next one to finish.
+            let before = self.checkpoint.replace(signed);
+            self.closing = before.filter(|before| before.head.epoch < head.epoch);
+            batch.local.insert(Local::Checkpoint, signed.to_bytes());
+            effects.push(Effect::ReleaseCopies { below: before.map_or(0, |before| before.head.height) });
+        }
+        batch.prune_blocks_below = self.prune(BLOCKS_KEPT_ROUNDS);
+        effects.insert(0, Effect::Write(batch));
+        effects
+    }
+
+    /// If pruning is due, the round below which to delete blocks: `kept` rounds below the newest signed checkpoint.
+    /// While its epoch is shorter than that, the previous epoch's blocks are kept.
+    pub fn prune(&mut self, kept: u64) -> Option<u64> {
+        let Head { epoch, round, .. } = self.checkpoint?.head;
+        let below = if round_in_epoch(round) >= kept { round - kept } else { base_round(epoch.saturating_sub(1)) };
+        if below < self.pruned + PRUNE_STEP_ROUNDS {
+            return None;
+        }
+        self.pruned = below;
+        Some(below)
+    }
+}

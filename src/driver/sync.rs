@@ -1,0 +1,338 @@
+//! State sync: how a replica that is too far behind rejoins at a signed state root.
+//!
+//! The replica starts from a signed checkpoint ([`super::heads`]) that it cannot reach by fetching blocks. It requests
+//! from its peers:
+//!
+//! 1. The *manifest* ([`torrens_store::serve`]), which it verifies against the signed root.
+//! 2. The rows, by bucket, from all peers in parallel. It verifies each bucket against the manifest before writing any
+//!    of it, and writes only to a staging store beside the live one.
+//! 3. The blocks of the last two rounds up to the checkpoint, identified by digests in the rows. Their timestamps
+//!    determine the consensus time of the next commits. Blocks that are not yet ordered are parents of later blocks and
+//!    are fetched in the usual way. A digest does not cover the signature, which is verified with the block keys in the rows.
+//!
+//! The staging store then replaces the live one atomically, and the replica starts from it as after a restart. Until
+//! then it serves its old state, takes no part in consensus, and drops incoming blocks, which it later fetches by
+//! digest.
+//!
+//! No single peer is trusted or required. All data is verified against the signed root. A peer whose chunk is invalid,
+//! short or late is excluded from this sync, and another peer is asked for the chunk. When no peer is left, all are
+//! tried again, from a newer checkpoint if one has been signed. Checkpoints older than one already seen are ignored.
+//! The manifest determines all lengths, so every response is bounded.
+//!
+//! Staged data survives a crash, and is reused for the next checkpoint if no peer retains the current one: buckets that
+//! are unchanged in the manifest are not requested again. In other buckets, the old rows are deleted when the new ones
+//! arrive, so that no stale row remains. Their keys are held in memory until then.
+
+mod staged;
+#[cfg(test)]
+mod tests;
+mod verifying;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+pub use self::staged::Staged;
+use self::staged::StagedBuckets;
+use crate::heads::SignedHead;
+use crate::limits::{MAX_FETCH, SYNC_CHUNK, SYNC_PATIENCE, SYNC_ROWS_INDEXED_PER_TICK};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::merkle::{BUCKETS, BucketDigest};
+use torrens_order::BlockRef;
+use torrens_state::message::{PeerMessage, StatePart};
+use torrens_store::serve::{StateServer, tree_of};
+use torrens_store::{Batch, Local, Read, Store, StoreError};
+
+/// An action that a state sync needs.
+#[derive(Debug)]
+pub(crate) enum Step {
+    Send {
+        to: ReplicaId,
+        message: PeerMessage,
+    },
+    Fault {
+        culprit: ReplicaId,
+        what: String,
+    },
+    /// Begin an empty staged store.
+    Begin,
+    Stage(Batch),
+    /// The staged store is complete.
+    Adopt,
+}
+
+/// The progress of a state sync, in bytes of state.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SyncProgress {
+    pub height: u64,
+    pub done: u64,
+    pub total: u64,
+}
+
+/// A state sync in progress.
+pub(crate) struct Sync {
+    me: ReplicaId,
+    signed: SignedHead,
+    staged: StagedBuckets,
+    layout: Option<Layout>,
+    /// Runs of buckets that no peer has been asked for.
+    waiting: VecDeque<Range<usize>>,
+    jobs: BTreeMap<ReplicaId, Job>,
+    /// Peers that have sent a chunk of this state.
+    answered: ReplicaSet,
+    /// Peers that are excluded from this sync.
+    given_up: ReplicaSet,
+    /// The blocks that are still missing.
+    frontier: Vec<BlockRef>,
+    done: u64,
+    tick: u64,
+    /// Whether [`Step::Adopt`] has been returned.
+    finished: bool,
+}
+
+/// The contents of the manifest.
+struct Layout {
+    buckets: Vec<BucketDigest>,
+    starts: Vec<u64>,
+}
+
+/// An outstanding request to a peer.
+struct Job {
+    what: Asked,
+    /// The tick by which the next chunk must arrive.
+    until: u64,
+}
+
+enum Asked {
+    Manifest,
+    /// A run of buckets, and the bytes received so far.
+    Buckets {
+        run: Range<usize>,
+        bytes: Vec<u8>,
+    },
+    Blocks,
+}
+
+/// The answer to a request for a part of the state. `server` holds the copy of `height`, if there is one.
+pub fn answer<R: Read>(
+    server: Option<&StateServer<R>>,
+    height: u64,
+    part: StatePart,
+) -> Result<PeerMessage, StoreError> {
+    let Some(server) = server else { return Ok(PeerMessage::StateRefusal { height }) };
+    let bytes = match part {
+        StatePart::Manifest => server.manifest().to_vec(),
+        StatePart::Range { offset, length } => server.range(offset, (length as usize).min(SYNC_CHUNK))?,
+    };
+    Ok(PeerMessage::StateAnswer { height, part, bytes })
+}
+
+/// Reads the staged store back, and returns whether it matches its signed head. Check this before adopting it.
+pub fn is_whole<S: Store>(store: &S) -> Result<bool, StoreError> {
+    let Some(staged) = store.staged() else { return Ok(false) };
+    let signed = staged.local(Local::Checkpoint)?.and_then(|bytes| SignedHead::from_bytes(&bytes));
+    let Some(signed) = signed else { return Ok(false) };
+    Ok(tree_of(staged)?.root() == signed.head.root)
+}
+
+impl Sync {
+    /// Starts to sync the state at a signed head.
+    pub fn begin(me: ReplicaId, signed: SignedHead) -> (Self, Vec<Step>) {
+        (Self::at(me, signed, StagedBuckets::new()), vec![Step::Begin, Step::Stage(first_batch(&signed))])
+    }
+
+    /// Resumes an interrupted sync.
+    pub fn resume(me: ReplicaId, staged: Staged) -> Self {
+        Self::at(me, staged.signed, staged.buckets)
+    }
+
+    /// Restarts at a newer head, and reuses the staged data.
+    pub fn move_on(&mut self, signed: SignedHead) -> Vec<Step> {
+        *self = Self::at(self.me, signed, std::mem::take(&mut self.staged));
+        vec![Step::Stage(first_batch(&signed))]
+    }
+
+    fn at(me: ReplicaId, signed: SignedHead, staged: StagedBuckets) -> Self {
+        Self {
+            me,
+            signed,
+            staged,
+            layout: None,
+            waiting: VecDeque::new(),
+            jobs: BTreeMap::new(),
+            answered: ReplicaSet::EMPTY,
+            given_up: ReplicaSet::EMPTY,
+            frontier: Vec::new(),
+            done: 0,
+            tick: 0,
+            finished: false,
+        }
+    }
+
+    pub fn signed(&self) -> &SignedHead {
+        &self.signed
+    }
+
+    pub fn progress(&self) -> SyncProgress {
+        let total = self.layout.as_ref().map_or(0, |layout| layout.starts[BUCKETS]);
+        SyncProgress { height: self.signed.head.height, done: self.done, total }
+    }
+
+    /// Whether all peers are excluded.
+    pub fn is_alone(&self, peers: ReplicaSet) -> bool {
+        !self.finished && peers.difference(self.given_up).difference(ReplicaSet::from_iter([self.me])).is_empty()
+    }
+
+    /// Readmits all peers.
+    pub fn forgive(&mut self) {
+        self.given_up = ReplicaSet::EMPTY;
+    }
+
+    /// Excludes the peers that have timed out, and asks others.
+    pub fn tick(&mut self, peers: ReplicaSet) -> Vec<Step> {
+        self.tick += 1;
+        let late: Vec<ReplicaId> =
+            self.jobs.iter().filter(|(_, job)| job.until < self.tick).map(|(peer, _)| *peer).collect();
+        for peer in late {
+            self.give_up(peer);
+        }
+        self.go_on(peers)
+    }
+
+    /// Sends the next requests, or finishes. Every job ends here.
+    fn go_on(&mut self, peers: ReplicaSet) -> Vec<Step> {
+        let mut steps = self.ask(peers);
+        steps.extend(self.finish());
+        steps
+    }
+
+    /// Sends a request to each idle peer.
+    pub fn ask(&mut self, peers: ReplicaSet) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for peer in peers.difference(self.given_up).iter() {
+            if peer == self.me || self.jobs.contains_key(&peer) {
+                continue;
+            }
+            let Some(what) = self.next_job() else { break };
+            steps.push(Step::Send { to: peer, message: self.request(&what) });
+            let indexes =
+                if self.answered.contains(peer) { 0 } else { self.signed.head.rows / SYNC_ROWS_INDEXED_PER_TICK };
+            self.jobs.insert(peer, Job { what, until: self.tick + SYNC_PATIENCE + indexes });
+        }
+        steps
+    }
+
+    fn next_job(&mut self) -> Option<Asked> {
+        if self.layout.is_none() {
+            // Only one peer is asked at a time, because the manifest can only be verified as a whole.
+            return self.jobs.is_empty().then_some(Asked::Manifest);
+        }
+        if let Some(run) = self.waiting.pop_front() {
+            return Some(Asked::Buckets { run, bytes: Vec::new() });
+        }
+        (self.jobs.is_empty() && !self.frontier.is_empty()).then_some(Asked::Blocks)
+    }
+
+    fn request(&self, what: &Asked) -> PeerMessage {
+        let height = self.signed.head.height;
+        match what {
+            Asked::Manifest => PeerMessage::StateQuery { height, part: StatePart::Manifest },
+            Asked::Buckets { run, bytes } => {
+                let starts = &self.layout.as_ref().expect("runs are cut from the manifest").starts;
+                let offset = starts[run.start] + bytes.len() as u64;
+                let length = (starts[run.end] - offset).min(SYNC_CHUNK as u64) as u32;
+                PeerMessage::StateQuery { height, part: StatePart::Range { offset, length } }
+            }
+            Asked::Blocks => {
+                let refs = self.frontier.iter().take(MAX_FETCH).copied().collect();
+                PeerMessage::Fetch { refs, above: u64::MAX }
+            }
+        }
+    }
+
+    /// Excludes a peer, and queues its job for another one.
+    fn give_up(&mut self, peer: ReplicaId) {
+        self.given_up.insert(peer);
+        if let Some(Job { what: Asked::Buckets { run, .. }, .. }) = self.jobs.remove(&peer) {
+            self.waiting.push_front(run);
+        }
+    }
+
+    /// Handles a chunk of the state from `from`.
+    pub fn receive(
+        &mut self,
+        from: ReplicaId,
+        height: u64,
+        part: StatePart,
+        piece: &[u8],
+        peers: ReplicaSet,
+    ) -> Vec<Step> {
+        let Some(job) = self.jobs.get_mut(&from).filter(|_| height == self.signed.head.height) else {
+            return Vec::new();
+        };
+        self.answered.insert(from);
+        let judged = match (&mut job.what, part) {
+            (Asked::Manifest, StatePart::Manifest) => {
+                self.jobs.remove(&from);
+                self.take_manifest(piece)
+            }
+            (Asked::Buckets { run, bytes }, StatePart::Range { offset, .. }) => {
+                let starts = &self.layout.as_ref().expect("runs are cut from the manifest").starts;
+                let expected = starts[run.start] + bytes.len() as u64;
+                let left = starts[run.end] - expected;
+                if offset != expected {
+                    // This answers an earlier request.
+                    return Vec::new();
+                }
+                if piece.len() as u64 != left.min(SYNC_CHUNK as u64) {
+                    Err("a state sync chunk of the wrong length".to_owned())
+                } else if (piece.len() as u64) < left {
+                    bytes.extend_from_slice(piece);
+                    job.until = self.tick + SYNC_PATIENCE;
+                    let job = self.jobs.remove(&from).expect("just there");
+                    let message = self.request(&job.what);
+                    self.jobs.insert(from, job);
+                    return vec![Step::Send { to: from, message }];
+                } else {
+                    bytes.extend_from_slice(piece);
+                    let (run, bytes) = (run.clone(), std::mem::take(bytes));
+                    let checked = self.check(&run, &bytes);
+                    if checked.is_ok() {
+                        self.jobs.remove(&from);
+                        self.done += bytes.len() as u64;
+                    }
+                    checked
+                }
+            }
+            _ => return Vec::new(),
+        };
+        let mut steps = match judged {
+            Ok(batch) => batch.into_iter().map(Step::Stage).collect(),
+            Err(what) => {
+                self.give_up(from);
+                vec![Step::Fault { culprit: from, what }]
+            }
+        };
+        steps.extend(self.go_on(peers));
+        steps
+    }
+
+    /// Handles the answer that `from` does not have the state at this height.
+    pub fn refused(&mut self, from: ReplicaId, height: u64, peers: ReplicaSet) -> Vec<Step> {
+        if height == self.signed.head.height && self.jobs.contains_key(&from) {
+            self.give_up(from);
+        }
+        self.go_on(peers)
+    }
+
+    fn finish(&mut self) -> Option<Step> {
+        let all = self.layout.is_some() && self.waiting.is_empty() && self.jobs.is_empty() && self.frontier.is_empty();
+        let told = std::mem::replace(&mut self.finished, all);
+        (all && !told).then_some(Step::Adopt)
+    }
+}
+
+/// Records the head in the staged store, and deletes the blocks that only an earlier head needed.
+fn first_batch(signed: &SignedHead) -> Batch {
+    let local = [(Local::Checkpoint, signed.to_bytes()), (Local::Head, signed.to_bytes())].into();
+    Batch { local, prune_blocks_below: Some(signed.head.round.saturating_sub(1)), ..Batch::default() }
+}
