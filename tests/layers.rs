@@ -18,8 +18,11 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("registry/signing", &["directory"]),
     ("registry/protocol", &["directory", "ca"]),
     ("registry/governance", &["directory", "signing", "ca", "protocol"]),
+    ("link/tls", &[]),
+    ("link/net", &[]),
+    ("link/listen", &["net"]),
+    ("link/peer", &["tls", "net", "listen"]),
     ("server/config", &[]),
-    ("server/peer", &["config"]),
     ("server/http", &[]),
 ];
 
@@ -79,7 +82,18 @@ fn deterministic_crates_have_no_io_dependencies() {
     for name in DETERMINISTIC {
         let manifest: toml::Table =
             fs::read_to_string(source_root().join(name).join("Cargo.toml")).unwrap().parse().unwrap();
-        for io in ["tokio", "rocksdb", "socket2", "rustix", "libc", "torrens-client", "torrens-dns", "torrens-server"] {
+        for io in [
+            "tokio",
+            "rocksdb",
+            "socket2",
+            "rustix",
+            "libc",
+            "torrens-client",
+            "torrens-dns",
+            "torrens-link",
+            "torrens-runtime",
+            "torrens-server",
+        ] {
             assert!(manifest["dependencies"].get(io).is_none(), "torrens-{name} depends on {io}");
         }
     }

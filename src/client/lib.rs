@@ -83,11 +83,10 @@ mod submit;
 mod throttling;
 mod time_stamp;
 #[doc(hidden)]
-pub mod tls;
+pub use torrens_link::tls;
 mod transport;
 pub mod troubles;
 mod upgrade;
-mod vote;
 pub mod work;
 mod zone_keys;
 
@@ -104,7 +103,7 @@ pub use read::{ReplicaWord, Status};
 pub use submit::{Confirmed, Refused, Submission, came_too_late};
 #[doc(hidden)]
 pub use transport::Transport;
-pub use vote::Agreed;
+pub use torrens_state::vote::Agreed;
 
 use configuration::current::Current;
 use liars::Liars;

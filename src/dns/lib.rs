@@ -43,7 +43,7 @@ pub mod lookup;
 #[cfg(debug_assertions)]
 pub mod misbehave;
 #[doc(hidden)]
-pub mod net;
+pub use torrens_link::net;
 pub mod notified;
 pub mod notify;
 #[cfg(test)]

@@ -1,4 +1,16 @@
-//! Authenticated links between replicas.
+//! Authenticated links between replicas, and the sockets and TLS configuration that clients and servers share.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`peer`] | The mesh of links between the replicas of a cluster |
+//! | [`tls`] | TLS 1.3 with pinned Ed25519 keys |
+//! | [`net`], [`listen`] | Listening sockets and their addresses |
+//! | [`mod@file`] | Atomic replacement of files |
 
+pub mod file;
 #[doc(hidden)]
 pub mod limits;
+pub mod listen;
+pub mod net;
+pub mod peer;
+pub mod tls;

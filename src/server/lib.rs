@@ -16,7 +16,7 @@ pub mod config;
 pub mod http;
 pub mod limits;
 pub mod node;
-pub mod peer;
+pub use torrens_link::peer;
 #[doc(hidden)]
 pub mod root;
 #[doc(hidden)]

@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use super::ConfigError;
 use crate::limits::MAX_CONFIG_FILE;
 use torrens_core::text;
+use torrens_link::file::temporary_name;
 
 /// The text of a file. Wiped when dropped, since it may hold secrets.
 pub fn read(path: &Path) -> Result<Zeroizing<String>, ConfigError> {
@@ -126,20 +127,8 @@ pub fn write_new(path: &Path, text: &[u8], mode: u32) -> Result<(), ConfigError>
 
 /// Writes a file whole and durably, whatever was there.
 pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), ConfigError> {
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let temporary = temporary_name(path, directory);
-    let written = || -> io::Result<()> {
-        let _ = fs::remove_file(&temporary);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
-        File::open(directory)?.sync_all()
-    };
-    written().map_err(|error| {
-        let _ = fs::remove_file(&temporary);
-        ConfigError::new(path, None, format!("cannot be written: {error}"))
-    })
+    torrens_link::file::replace(path, bytes, mode)
+        .map_err(|error| ConfigError::new(path, None, format!("cannot be written: {error}")))
 }
 
 /// A hard link, unlike a rename, never replaces what is there.
@@ -148,9 +137,4 @@ fn write_and_link(path: &Path, temporary: &Path, text: &[u8], mode: u32) -> io::
     file.write_all(text)?;
     file.sync_all()?;
     fs::hard_link(temporary, path)
-}
-
-fn temporary_name(path: &Path, directory: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    directory.join(format!(".{name}.{}.part", std::process::id()))
 }

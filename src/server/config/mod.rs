@@ -34,7 +34,7 @@ pub mod replica;
 pub mod root_share;
 pub mod secondaries;
 pub mod secrets;
-pub(crate) mod shares;
+pub(crate) use torrens_runtime::shares;
 pub mod structure;
 pub use torrens_client::files::tsig_keys;
 pub mod zone;

@@ -30,9 +30,10 @@ use super::lock::{Labels, Passphrase};
 use crate::limits::MAX_REPLICAS;
 use torrens_client::files::file;
 use torrens_core::committee::ReplicaId;
-use torrens_core::crypto::digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::text::pem;
+use torrens_runtime::shares::CHECKSUM;
+pub(super) use torrens_runtime::shares::checksum;
 use torrens_zone::name::Name;
 
 /// Secret bytes, wiped when dropped.
@@ -56,7 +57,6 @@ pub struct SecretBundle {
 const FILE: &str = "secrets.key";
 const LABELS: Labels = Labels { open: "TORRENS REPLICA SECRETS", locked: "TORRENS LOCKED REPLICA SECRETS" };
 const VERSION: u8 = 1;
-const CHECKSUM: usize = 8;
 
 impl SecretBundle {
     /// A replica's own: from the directory of `credentials` that the service manager made for it (`LoadCredential=` in
@@ -150,11 +150,6 @@ impl fmt::Debug for SecretBundle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "SecretBundle([redacted] of {})", self.id)
     }
-}
-
-pub(super) fn checksum(bytes: &[u8]) -> [u8; CHECKSUM] {
-    let digest = digest::hash("torrens v1 secrets file", &[bytes]);
-    digest.0[..CHECKSUM].try_into().expect("8 of 32")
 }
 
 fn write_string(bytes: &mut Vec<u8>, string: &[u8]) {

@@ -22,7 +22,6 @@ mod api;
 pub(crate) mod audit_log;
 mod authorities;
 pub mod backup;
-mod block_service;
 pub mod ceremony;
 #[doc(hidden)]
 pub mod clock;
@@ -50,13 +49,11 @@ mod monitor;
 pub mod newcomer;
 #[doc(hidden)]
 pub mod origin;
-pub mod pace;
 mod parents;
 pub mod passphrase;
 mod primaries;
 mod privileges;
 mod receipts;
-mod requests;
 mod routes;
 pub mod run;
 mod scrub;
@@ -64,7 +61,6 @@ mod secondaries;
 mod service_manager;
 mod standing;
 mod startup;
-mod state_service;
 #[doc(hidden)]
 pub mod superseded;
 mod taken_in;
@@ -78,3 +74,6 @@ mod turns;
 mod updates;
 mod zone_checks;
 mod zone_keys;
+
+pub use torrens_runtime::pace;
+use torrens_runtime::{block_service, requests, state_service};

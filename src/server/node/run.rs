@@ -58,7 +58,7 @@ use torrens_machine::genesis::Genesis;
 use torrens_replica::published;
 use torrens_replica::shell::Todo;
 use torrens_store::Read;
-use torrens_store::rocks::RocksStore;
+use torrens_store::rocks::{RocksStore, open_copy};
 use torrens_zone::view::View;
 
 /// How the process was started, beyond its [`Conduct`].
@@ -248,6 +248,7 @@ async fn serve(
     });
     let (ended, core_ended) = tokio::sync::oneshot::channel();
     let steps = Arc::new(AtomicU64::new(0));
+    let data = config.data.clone();
     let core = Core {
         replica,
         store,
@@ -259,7 +260,7 @@ async fn serve(
         published,
         todo: Todo::default(),
         faults: BTreeMap::new(),
-        state: StateService::start(config.data.clone(), mesh.clone())?,
+        state: StateService::start(move |height| open_copy(&data, height), mesh.clone())?,
         blocks: BlockService::start(Arc::clone(&reader), mesh.clone())?,
         tiresome: Vec::new(),
         #[cfg(debug_assertions)]

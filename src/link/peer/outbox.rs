@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::limits::{OUTBOX_BYTES, OUTBOX_OVERHEAD};
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
 
 /// What goes first when the queue is full, in this order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use torrens_client::tls::{self, Pinned};
+use crate::tls::{self, Pinned};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 
 /// Where to reach a peer, and the key that it must present.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Endpoint {
+pub struct Endpoint {
     /// `host:port`, in order of preference. A peer without any can only dial this replica.
     pub addresses: Vec<String>,
     pub link_key: PublicKey,

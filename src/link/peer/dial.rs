@@ -23,7 +23,7 @@ use super::shared::PeerEvent;
 use super::shared::Shared;
 use super::shared::{NoLink, Peer};
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_FIRST_MS, RECONNECT_LAST_MS, WRITE_BATCH};
-use torrens_client::tls;
+use crate::tls;
 use torrens_core::committee::ReplicaId;
 
 /// Failed attempts after which an unreachable peer is a warning. Fewer are normal while a peer restarts.

@@ -18,9 +18,9 @@ use super::routes::LinkKeys;
 use super::shared::PeerEvent;
 use super::shared::Shared;
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, MAX_QUICK_PINGS, PENDING_HANDSHAKES, PING_INTERVAL_MS};
+use crate::net::TcpListeners;
 use torrens_core::committee::ReplicaId;
-use torrens_dns::net::TcpListeners;
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
 
 pub struct Acceptor {
     pub listeners: TcpListeners,

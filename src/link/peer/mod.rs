@@ -29,12 +29,12 @@ mod routes;
 mod shared;
 #[cfg(test)]
 mod tests;
-pub use torrens_client::tls;
+pub use crate::tls;
 
 pub use about::{About, Told};
-pub(crate) use announce::{Announcement, Inbox};
+pub use announce::{Announcement, Inbox};
 pub use counters::{LinkCounters, MeshCounters};
 pub use mesh::{Mesh, MeshConfig, MeshError, MeshHandle, PeerAddress, SendError};
-pub(crate) use routes::Endpoint;
+pub use routes::Endpoint;
 pub use shared::{NoLink, PeerEvent, Sink, Slot};
-pub use torrens_replica::message::{MessageError, PeerMessage};
+pub use torrens_state::message::{MessageError, PeerMessage};

@@ -1,4 +1,4 @@
-//! Listening sockets for IPv4 and IPv6, shared by DNS, the HTTP API and peer links.
+//! Listening sockets for IPv4 and IPv6, shared by peer links and client-facing servers.
 //!
 //! `[::]` accepts both address families, regardless of the system default, unless its list also has an IPv4 address
 //! with the same port. IPv4 clients of such a socket are reported with their IPv4 address.

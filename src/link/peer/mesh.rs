@@ -19,13 +19,13 @@ use super::dial::Dialer;
 use super::outbox::Class;
 use super::routes::{Endpoint, Routes};
 use super::shared::{NoLink, Peer, Shared};
-use crate::config::listen::Addresses;
 use crate::limits::MAX_REPLICAS;
+use crate::listen::Addresses;
+use crate::net::{self, Binding, TcpListeners};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
-use torrens_dns::net::{self, Binding, TcpListeners};
-use torrens_replica::message::{MessageError, PeerMessage};
+use torrens_state::message::{MessageError, PeerMessage};
 
 // Deprecated paths from release e43a5b6.
 #[doc(hidden)]
@@ -113,10 +113,29 @@ impl Mesh {
     }
 
     /// Like [`Self::start_thread`], listening on `addresses` instead of `config.listen`.
-    pub(crate) async fn start_thread_at(
+    pub async fn start_thread_at(
         addresses: Addresses,
         config: MeshConfig,
         events: Sink,
+    ) -> Result<MeshHandle, MeshError> {
+        Self::on_thread(move || Self::start_at(&addresses, config, events)).await
+    }
+
+    /// Like [`Self::start_thread`], on a non-blocking socket that is already listening.
+    pub async fn start_thread_on(
+        listener: std::net::TcpListener,
+        config: MeshConfig,
+        events: Sink,
+    ) -> Result<MeshHandle, MeshError> {
+        Self::on_thread(move || match TcpListener::from_std(listener) {
+            Ok(listener) => Self::start_on(listener, config, events),
+            Err(error) => Err(MeshError::Listen { address: config.listen, error }),
+        })
+        .await
+    }
+
+    async fn on_thread(
+        start: impl FnOnce() -> Result<MeshHandle, MeshError> + Send + 'static,
     ) -> Result<MeshHandle, MeshError> {
         let (made, handle) = oneshot::channel();
         let (alive, ended) = oneshot::channel();
@@ -127,7 +146,7 @@ impl Mesh {
             };
             runtime.block_on(async {
                 // Whoever asked may be gone: then so is `alive`.
-                let _ = made.send(Self::start_at(&addresses, config, events));
+                let _ = made.send(start());
                 let _ = ended.await;
             });
         };
@@ -191,17 +210,17 @@ fn check(config: &MeshConfig) -> Result<(), MeshError> {
 
 impl MeshHandle {
     /// Replaces this replica's link key and the set of peers. `endpoints` must not include this replica.
-    pub(crate) fn reroute(&self, link_key: &SecretKey, endpoints: BTreeMap<ReplicaId, Endpoint>) {
+    pub fn reroute(&self, link_key: &SecretKey, endpoints: BTreeMap<ReplicaId, Endpoint>) {
         self.shared.routes.send_replace(Arc::new(Routes::new(link_key, endpoints)));
     }
 
     /// Offers this configuration to every peer that has an older one.
-    pub(crate) fn announce(&self, announcement: Announcement) {
+    pub fn announce(&self, announcement: Announcement) {
         self.shared.announcement.send_replace(Some(announcement));
     }
 
     /// Sets the receiver of announced configurations, unless there is one already.
-    pub(crate) fn accept_announcements(&self, inbox: Arc<dyn Inbox>) {
+    pub fn accept_announcements(&self, inbox: Arc<dyn Inbox>) {
         self.shared.inbox.get_or_init(|| inbox);
     }
 

@@ -1,17 +1,14 @@
-//! How fast rounds follow each other.
+//! The minimum interval between a replica's own blocks.
 //!
-//! A round costs what it costs, however much it carries: signatures, shares of the coin, a sync. With little to order
-//! the next round begins as soon as it can, since that is when an operation is ordered. With much to order, blocks that
-//! wait for [`ROUND_DISTANCE`] carry what gathers meanwhile, and the replicas have more of their time for operations.
+//! A round has a fixed cost in signatures, coin shares and a sync, whatever it carries. Under light load, the next round
+//! starts as soon as it can, which minimizes latency. Under heavy load, blocks wait for [`ROUND_DISTANCE`] and carry the
+//! requests that arrive meanwhile.
 //!
-//! Certificates take the processor for other things than rounds, a share of one as long as several. So the more of them
-//! wait, the greater is the distance: what one more round would bring forward, the shares that it holds up would lose.
-//! While nothing else is awaited than that shares are computed ([`torrens_replica::Replica::only_awaits_certificates`]),
-//! rounds bring nothing forward at all.
+//! A share of an RSA signature (a *certificate* in the names below) costs as much as several rounds, so the interval also
+//! grows with the number of pending RSA signatures. If they are the only pending work, extra rounds achieve nothing.
 //!
-//! How much there is to order is read off the graph ([`torrens_order::Order::unordered_bytes`]), which is about the same
-//! for all, and not off what this replica was given: one that waits alone falls behind the others. No progress depends
-//! on the clock here. To the order a replica that waits is a slower one; every wait ends by itself.
+//! Load is measured in the DAG, which is about the same at all replicas, and not in the local pool: a replica that waits
+//! alone would fall behind. Progress does not depend on the clock. To consensus, a waiting replica is merely slow.
 
 use std::time::{Duration, Instant};
 
@@ -24,9 +21,9 @@ use crate::limits::{
 pub struct Load {
     /// Bytes of blocks that wait to be ordered.
     pub unordered_bytes: usize,
-    /// Certificates that wait for their signature, while no zone does.
+    /// Pending RSA signatures, while no other signature is pending.
     pub certificates: usize,
-    /// Shares of certificates are being computed, and there is nothing else to do.
+    /// Shares of RSA signatures are being computed, and there is nothing else to do.
     pub nothing_else: bool,
 }
 

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::frame::{Frame, FrameError, Hello};
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, LINK_IDLE_MS, MAX_QUICK_PINGS, WRITE_TIMEOUT_MS};
 use torrens_core::crypto::digest::Digest;
-use torrens_replica::message::MessageError;
+use torrens_state::message::MessageError;
 
 /// Why a link was not made or has ended.
 #[derive(Debug, thiserror::Error)]

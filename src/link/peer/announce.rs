@@ -41,13 +41,13 @@ const BUSY: u8 = 2;
 
 /// A configuration with its proof.
 #[derive(Clone)]
-pub(crate) struct Announcement {
+pub struct Announcement {
     pub revision: u64,
     pub proof: Arc<[u8]>,
 }
 
 /// Receives unverified proofs from unauthenticated senders. Its methods must not block.
-pub(crate) trait Inbox: Send + Sync {
+pub trait Inbox: Send + Sync {
     /// Whether `sender` is within its rate limit.
     fn admit(&self, sender: IpAddr) -> bool;
 

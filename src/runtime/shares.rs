@@ -21,16 +21,17 @@ use rand_core::{OsRng, RngCore};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use zeroize::Zeroizing;
 
-use super::secrets::checksum;
-use torrens_client::files::file;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_machine::keygen::Secrets;
-use torrens_registry::signing::keys::KeyNumber;
-use torrens_replica::shares::{ShareStore, StoreFailed};
+use torrens_driver::shares::{ShareStore, StoreFailed};
+use torrens_link::file;
+use torrens_threshold::keygen::Secrets;
+use torrens_threshold::keys::KeyNumber;
 
 /// The store's name in the replica's directory.
 pub const DIRECTORY: &str = "shares";
+/// Bytes of a [`checksum`].
+pub const CHECKSUM: usize = 8;
 const VERSION: u8 = 1;
 
 pub struct ShareDirectory {
@@ -99,7 +100,7 @@ impl ShareDirectory {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.path)?;
         File::open(self.path.join(".."))?.sync_all()?;
         let (path, bytes) = (self.entry(number), self.encrypt(number, secrets));
-        destroy(&path, || file::replace(&path, &bytes, 0o600).map_err(io::Error::other))
+        destroy(&path, || file::replace(&path, &bytes, 0o600))
     }
 
     fn delete(&self, path: &Path) -> io::Result<()> {
@@ -194,6 +195,11 @@ fn number_of(path: &Path) -> Option<KeyNumber> {
     path.file_name()?.to_str()?.strip_prefix("key-")?.parse().ok().map(KeyNumber)
 }
 
+/// Detects accidental damage to a file of secrets.
+pub fn checksum(bytes: &[u8]) -> [u8; CHECKSUM] {
+    hash("torrens v1 secrets file", &[bytes]).0[..CHECKSUM].try_into().expect("8 of 32")
+}
+
 /// The bytes before the checksum, if it matches.
 fn body(bytes: &[u8]) -> Option<&[u8]> {
     let (body, stored) = bytes.split_last_chunk()?;
@@ -209,7 +215,7 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 
 /// Has `unlink` durably remove or replace the file at `path`, then overwrites the old contents. A file that has another
 /// hard link, as in some backups, is left intact.
-pub(super) fn destroy(path: &Path, unlink: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+pub fn destroy(path: &Path, unlink: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let old = if_present(OpenOptions::new().write(true).open(path))?;
     unlink()?;
     let Some(mut old) = old else { return Ok(()) };

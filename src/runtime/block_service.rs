@@ -7,10 +7,10 @@ use arc_swap::ArcSwap;
 
 use super::requests::{self, Next, Requests};
 use crate::limits::BLOCK_REQUESTS_PER_PEER;
-use crate::peer::{MeshHandle, SendError};
 use torrens_core::committee::ReplicaId;
 use torrens_core::throttle::Limit;
-use torrens_replica::BlocksAnswer;
+use torrens_driver::BlocksAnswer;
+use torrens_link::peer::{MeshHandle, SendError};
 use torrens_store::rocks::RocksReader;
 
 /// The core's end.

@@ -17,7 +17,7 @@ use super::routes::{LinkKeys, Routes};
 use crate::limits::{INBOUND_BYTES, INBOUND_MESSAGES};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
 
 /// What the node hears from its links.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 //!
 //! Each replica has an Ed25519 key for links and nothing else. The side that dials accepts the one key of the replica
 //! it wants. Between replicas the side that accepts takes the keys of all others and knows by the key who is there;
-//! owners have no key for links, and show none ([`server_config_for_owners`]). Sessions are never resumed, so that each
-//! link proves its key anew.
+//! clients (*owners*) have no link key and present none ([`server_config_for_owners`]). Sessions are never
+//! resumed, so that each link proves its key anew.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -32,13 +32,15 @@ type Spki = [u8; 44];
 #[derive(Debug)]
 pub struct Pinned {
     members: BTreeMap<Spki, ReplicaId>,
+    /// Only for [`client_config_unpinned`].
+    accepts_any: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Pinned {
     pub fn new(members: impl IntoIterator<Item = (ReplicaId, PublicKey)>) -> Self {
         let members = members.into_iter().map(|(id, key)| (spki(&key), id)).collect();
-        Self { members, algorithms: ring::default_provider().signature_verification_algorithms }
+        Self { members, accepts_any: false, algorithms: ring::default_provider().signature_verification_algorithms }
     }
 
     /// Whose key was shown. TLS has checked that the other side holds it.
@@ -50,7 +52,7 @@ impl Pinned {
     }
 
     fn check(&self, key: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<(), Error> {
-        if others.is_empty() && self.members.contains_key(key.as_ref()) {
+        if others.is_empty() && (self.accepts_any || self.members.contains_key(key.as_ref())) {
             return Ok(());
         }
         Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure))
@@ -161,9 +163,15 @@ pub fn client_config(link_key: &SecretKey, peer: Pinned) -> ClientConfig {
     without_sessions(dialling(peer).with_client_cert_resolver(resolver))
 }
 
-/// For an owner who dials the replica which holds `replica`.
+/// For a client that dials the replica which holds `replica`.
 pub fn client_config_of_owner(replica: Pinned) -> ClientConfig {
     without_sessions(dialling(replica).with_no_client_auth())
+}
+
+/// For a client that does not know the replica's current key. The connection is not authenticated, so it is only good for
+/// data that carries its own proof.
+pub fn client_config_unpinned() -> ClientConfig {
+    client_config_of_owner(Pinned { accepts_any: true, ..Pinned::new([]) })
 }
 
 /// For the side that accepts the replicas in `members`.
@@ -171,7 +179,7 @@ pub fn server_config(link_key: &SecretKey, members: Arc<Pinned>) -> ServerConfig
     showing(Arc::new(PresentedKey::new(link_key)), accepting().with_client_cert_verifier(members))
 }
 
-/// For the side that accepts anybody: who is there, operations say by their signatures.
+/// For the side that accepts any client. Requests carry their own authentication.
 pub fn server_config_for_owners(link_key: &SecretKey) -> ServerConfig {
     server_config_presenting(Arc::new(PresentedKey::new(link_key)))
 }

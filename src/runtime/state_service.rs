@@ -7,24 +7,25 @@
 //! Whoever asks without end waits for itself ([`super::requests`]).
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use super::requests::{self, Next, Requests};
 use crate::limits::{STATE_COPIES_OPEN, STATE_HELD, STATE_IDLE, STATE_REQUESTS_PER_PEER};
-use crate::peer::{MeshHandle, SendError};
 use torrens_core::committee::ReplicaId;
 use torrens_core::throttle::Limit;
-use torrens_replica::message::{PeerMessage, StatePart};
-use torrens_replica::sync;
+use torrens_driver::sync;
+use torrens_link::peer::{MeshHandle, SendError};
+use torrens_state::message::{PeerMessage, StatePart};
 use torrens_store::StoreError;
-use torrens_store::rocks::{RocksReader, open_copy};
+use torrens_store::rocks::RocksReader;
 use torrens_store::serve::StateServer;
 
 /// What a peer wants of the state at a height.
 type Wanted = (u64, StatePart);
+
+type OpenCopy = dyn Fn(u64) -> Result<Option<RocksReader>, StoreError> + Send;
 
 /// The core's end.
 pub struct StateService {
@@ -35,11 +36,14 @@ pub struct StateService {
 }
 
 impl StateService {
-    /// Serves the copies in the data directory `home`, until this is dropped.
-    pub fn start(home: PathBuf, mesh: MeshHandle) -> std::io::Result<Self> {
+    /// Serves the copies that `open` finds by height, until this is dropped.
+    pub fn start(
+        open: impl Fn(u64) -> Result<Option<RocksReader>, StoreError> + Send + 'static,
+        mesh: MeshHandle,
+    ) -> std::io::Result<Self> {
         let requests = Arc::new(Requests::new(Limit::PeerStateQueue, STATE_REQUESTS_PER_PEER));
         let in_use = Arc::new(AtomicU64::new(u64::MAX));
-        let server = Server { home, mesh, in_use: Arc::clone(&in_use), copies: Copies::default() };
+        let server = Server { open: Box::new(open), mesh, in_use: Arc::clone(&in_use), copies: Copies::default() };
         let received = Arc::clone(&requests);
         let thread = std::thread::Builder::new().name("state".into()).spawn(move || server.run(&received))?;
         Ok(Self { requests, in_use, thread: Some(thread) })
@@ -67,7 +71,7 @@ impl Drop for StateService {
 }
 
 struct Server {
-    home: PathBuf,
+    open: Box<OpenCopy>,
     mesh: MeshHandle,
     in_use: Arc<AtomicU64>,
     copies: Copies<StateServer<RocksReader>>,
@@ -90,11 +94,11 @@ impl Server {
     }
 
     fn answer(&mut self, to: ReplicaId, (height, part): Wanted) {
-        let (home, in_use) = (&self.home, &self.in_use);
+        let (open_copy, in_use) = (&self.open, &self.in_use);
         let open = || {
             // Before it is looked for, so that the core does not release it meanwhile.
             in_use.fetch_min(height, Ordering::Relaxed);
-            let Some(copy) = open_copy(home, height)? else { return Ok(None) };
+            let Some(copy) = open_copy(height)? else { return Ok(None) };
             tracing::info!(height, "serving state sync to a replica");
             StateServer::new(copy).map(Some)
         };

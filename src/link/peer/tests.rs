@@ -20,7 +20,7 @@ use crate::limits::{
     INBOUND_MESSAGES, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS, LINK_IDLE_MS, MAX_FRAME, MAX_QUICK_PINGS,
     OUTBOX_BYTES, PENDING_HANDSHAKES,
 };
-use torrens_client::tls::{self, Pinned};
+use crate::tls::{self, Pinned};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
