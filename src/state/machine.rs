@@ -266,7 +266,7 @@ pub type ExecutedBy<M> = Executed<<M as Machine>::Label, <M as Machine>::Taken>;
 #[must_use]
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Executed<L, T> {
+pub struct Executed<L: Label, T> {
     /// The changes to the state, which are stored atomically.
     pub rows: Vec<Row>,
     /// New signing assignments, for all signers.
@@ -298,7 +298,7 @@ pub struct Executed<L, T> {
     pub closed: bool,
 }
 
-impl<L, T: Default> Default for Executed<L, T> {
+impl<L: Label, T: Default> Default for Executed<L, T> {
     fn default() -> Self {
         Self {
             rows: Vec::new(),
@@ -319,7 +319,7 @@ impl<L, T: Default> Default for Executed<L, T> {
     }
 }
 
-impl<L, T> Executed<L, T> {
+impl<L: Label, T> Executed<L, T> {
     pub fn carried(&mut self, proposer: ReplicaId) -> &mut Carried {
         self.carried.entry(proposer).or_default()
     }

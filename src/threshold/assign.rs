@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::nonces::{NonceRef, Taken};
 use super::scheduler::{Event, Fault, FaultKind, Scheduler};
-use super::task::{Assignment, Attempt, KeyId, Proofs, State, TaskId};
+use super::task::{Assignment, Attempt, Proofs, State, TaskId};
 use crate::limits::{CERTIFICATE_DEADLINE_ROUNDS, MAX_DEADLINE_DOUBLINGS, SHARE_DEADLINE_ROUNDS};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::hash;
@@ -19,12 +19,12 @@ pub(crate) const AT_ONCE: u64 = 0;
 
 /// What the end of a commit brings.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Step<L> {
+pub struct Step<L: Label> {
     pub assignments: Vec<Assignment<L>>,
     pub events: Vec<Event>,
 }
 
-impl<L> Default for Step<L> {
+impl<L: Label> Default for Step<L> {
     fn default() -> Self {
         Self { assignments: Vec::new(), events: Vec::new() }
     }
@@ -200,7 +200,7 @@ impl<L: Label> Scheduler<L> {
         if !can_sign || included.is_some_and(|id| !holders.contains(id)) {
             return None;
         }
-        let KeyId::Zone(label) = &self.book.tasks[&task].key else { unreachable!("nonces are for FROST tasks") };
+        let Some(label) = L::of(&self.book.tasks[&task].key) else { unreachable!("nonces are for FROST tasks") };
         let key = Arc::clone(&self.keys[label]);
         let order = self.preference(lot, task, attempt).into_iter().filter(|&id| Some(id) != included);
         let mut chosen = BTreeMap::new();

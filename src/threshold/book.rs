@@ -11,7 +11,7 @@ use torrens_core::label::Label;
 
 /// Everything that follows from the order alone. `tasks`, `pools` and `standings` are stored; the rest is derived.
 #[derive(Clone, PartialEq, Debug)]
-pub(crate) struct Book<L> {
+pub(crate) struct Book<L: Label> {
     pub next_task: u64,
     pub tasks: BTreeMap<TaskId, Task<L>>,
     pub pools: Pools,

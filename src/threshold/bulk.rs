@@ -19,7 +19,7 @@ use super::assign::{Lot, Step};
 use super::nonces::NonceRef;
 use super::scheduler::{Event, Fault, FaultKind, Scheduler, UnknownKey};
 use super::stored::CorruptRows;
-use super::task::{Assignment, KeyId, OrderedShare, Role, TaskId};
+use super::task::{Assignment, OrderedShare, Role, TaskId};
 use crate::limits::{BULK_DEADLINE_ROUNDS, MAX_DEADLINE_DOUBLINGS};
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
@@ -155,12 +155,12 @@ impl<L: Label> Bulks<L> {
 
 impl<L: Label> Scheduler<L> {
     /// Opens a task for all of these messages. Its signatures come together, 64 bytes each, in this order.
-    pub fn open_bulk(&mut self, label: &L, messages: Joined) -> Result<TaskId, UnknownKey<L>> {
+    pub fn open_bulk(&mut self, label: &L, messages: Joined) -> Result<TaskId, UnknownKey<L::Id>> {
         if self.is_ecdsa(label) {
             return Ok(self.open_ecdsa(label, Some(messages)));
         }
         if !self.keys.contains_key(label) {
-            return Err(UnknownKey(KeyId::Zone(label.clone())));
+            return Err(UnknownKey(label.clone().id()));
         }
         let id = TaskId(self.book.next_task);
         self.book.next_task += 1;
@@ -243,7 +243,7 @@ impl<L: Label> Scheduler<L> {
             bulk.short_since = None;
             bulk.attempt = Some(Attempt { signers: Arc::clone(&signers), deadline, shares: BTreeMap::new() });
             self.bulks.dirty.insert(id);
-            let (key, messages) = (KeyId::Zone(bulk.label.clone()), Arc::clone(&bulk.messages));
+            let (key, messages) = (bulk.label.clone().id(), Arc::clone(&bulk.messages));
             let role = Role::Bulk(signers, messages);
             step.assignments.push(Assignment { task: id, attempt: number, key, message: Arc::from([]), role });
         }

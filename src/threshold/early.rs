@@ -35,7 +35,7 @@ use std::sync::Arc;
 use super::bulk::Joined;
 use super::scheduler::{Event, Scheduler, UnknownKey};
 use super::shares::Outcome;
-use super::task::{Assignment, Attempt, KeyId, Message, Role, Share, ShareEntry, State, TaskId};
+use super::task::{Assignment, Attempt, Message, Role, Share, ShareEntry, State, TaskId};
 use crate::limits::SHARE_DEADLINE_ROUNDS;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::Signature;
@@ -71,7 +71,7 @@ impl Early {
 impl<L: Label> Scheduler<L> {
     /// Opens a task whose message follows from the signatures of the tasks from `after` on, all opened
     /// in this commit: [`Self::fix`] says what it is, once these are facts.
-    pub fn open_after(&mut self, key: KeyId<L>, after: TaskId) -> Result<TaskId, UnknownKey<L>> {
+    pub fn open_after(&mut self, key: L::Id, after: TaskId) -> Result<TaskId, UnknownKey<L::Id>> {
         let id = self.insert(key, Message::ToCome { after })?;
         self.opened_early.extend(self.book.to_come.get(&id));
         Ok(id)
@@ -155,7 +155,7 @@ impl<L: Label> Scheduler<L> {
 
     fn hear_share(&mut self, author: ReplicaId, id: TaskId, share: FrostShare) {
         let Some(task) = self.book.tasks.get(&id) else { return };
-        let (KeyId::Zone(label), State::Frost(state), Some(message)) = (&task.key, &task.state, task.message.known())
+        let (Some(label), State::Frost(state), Some(message)) = (L::of(&task.key), &task.state, task.message.known())
         else {
             return;
         };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::scheduler::Scheduler;
-use super::task::{KeyId, TaskId};
+use super::task::TaskId;
 use torrens_core::committee::ReplicaSet;
 use torrens_core::crypto::frost::FrostPublic;
 use torrens_core::label::Label;
@@ -20,7 +20,7 @@ impl<L: Label> Scheduler<L> {
     /// Removes a key, and cancels its open tasks. Their nonces stay used.
     #[doc(hidden)]
     pub fn remove_key(&mut self, label: &L) {
-        let key = KeyId::Zone(label.clone());
+        let key = label.clone().id();
         let tasks = self.book.tasks.iter().filter(|(_, task)| task.key == key);
         for id in tasks.map(|(&id, _)| id).collect::<Vec<_>>() {
             let attempts = self.book.frost(id).map(|state| state.live.keys().copied().collect::<Vec<_>>());
@@ -44,9 +44,9 @@ impl<L: Label> Scheduler<L> {
     }
 
     pub(crate) fn task_holders(&self, task: TaskId) -> ReplicaSet {
-        match &self.book.tasks[&task].key {
-            KeyId::Zone(label) => self.holders(label),
-            KeyId::Authority => self.rsa_key().holders(),
+        match L::of(&self.book.tasks[&task].key) {
+            Some(label) => self.holders(label),
+            None => self.rsa_key().holders(),
         }
     }
 }

@@ -4,7 +4,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::task::KeyId;
 use torrens_core::committee::ReplicaSet;
 use torrens_core::crypto::bls::blind::BlindSecret;
 use torrens_core::crypto::ecdsa::EcdsaSecret;
@@ -29,13 +28,25 @@ impl KeyNumber {
     }
 
     /// The identifier for signing tasks.
-    pub fn key_id<L: Label>(self) -> KeyId<L> {
-        KeyId::Zone(self.label())
+    pub fn key_id<L: Label>(self) -> L::Id {
+        self.label::<L>().id()
     }
 }
 
 /// For services whose signing keys are all generated.
 impl Label for KeyNumber {
+    type Id = Option<Self>;
+
+    const RSA: Option<Self> = None;
+
+    fn id(self) -> Option<Self> {
+        Some(self)
+    }
+
+    fn of(id: &Option<Self>) -> Option<&Self> {
+        id.as_ref()
+    }
+
     fn numbered(number: u64) -> Self {
         Self(number)
     }

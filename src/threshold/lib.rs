@@ -94,4 +94,4 @@ pub use nonces::{NonceBatch, NonceRef};
 pub use scheduler::{Event, Fault, FaultKind, Liars, RsaCombiner, Scheduler, UnknownKey};
 pub use signer::{RsaJob, RsaSigner, Signer};
 pub use stored::CorruptRows;
-pub use task::{Assignment, KeyId, Role, Share, ShareEntry, TaskId};
+pub use task::{Assignment, Role, Share, ShareEntry, TaskId};

@@ -32,15 +32,15 @@ use super::assign::AT_ONCE;
 use super::rsa_key::RsaKey;
 use super::scheduler::{Event, Liars, RsaCombiner, Scheduler, UnknownKey};
 use super::shares::bad_share;
-use super::task::{FailedShare, KeyId, Message, OrderedShare, Proofs, RsaState, State, TaskId};
+use super::task::{FailedShare, Message, OrderedShare, Proofs, RsaState, State, TaskId};
 use crate::limits::{MAX_CERTIFICATES_AT_ONCE, MAX_RSA_SHARE, MAX_UNPROVEN_CERTIFICATES_AT_ONCE};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::label::Label;
 
 impl<L: Label> Scheduler<L> {
     /// Opens an RSA task whose shares need no proof at first.
-    pub fn open_unproven(&mut self, message: Vec<u8>) -> Result<TaskId, UnknownKey<L>> {
-        let id = self.insert(KeyId::Authority, Message::Known(message.into()))?;
+    pub fn open_unproven(&mut self, message: Vec<u8>) -> Result<TaskId, UnknownKey<L::Id>> {
+        let id = self.insert(L::RSA, Message::Known(message.into()))?;
         self.rsa(id).proofs = Proofs::Spared;
         Ok(id)
     }

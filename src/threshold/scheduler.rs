@@ -10,7 +10,7 @@ use super::early::Early;
 use super::ecdsa::Ecdsa;
 use super::nonces::{NonceBatch, Pool, Refill};
 use super::rsa_key::RsaKey;
-use super::task::{Assignment, FrostState, KeyId, Message, Proofs, Role, RsaState, State, Task, TaskId};
+use super::task::{Assignment, FrostState, Message, Proofs, Role, RsaState, State, Task, TaskId};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::frost::FrostPublic;
 use torrens_core::label::Label;
@@ -74,7 +74,7 @@ pub enum FaultKind {
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("no signing key for {0:?}")]
-pub struct UnknownKey<L>(pub KeyId<L>);
+pub struct UnknownKey<K>(pub K);
 
 /// The replicated state of all signing.
 ///
@@ -82,7 +82,7 @@ pub struct UnknownKey<L>(pub KeyId<L>);
 /// the commit made due, and [`Self::step`] once; then [`Self::take_rows`]. What is in between, [`Self::hear`] and
 /// [`Self::early`], changes nothing of it.
 #[derive(Clone)]
-pub struct Scheduler<L> {
+pub struct Scheduler<L: Label> {
     pub(crate) committee: Committee,
     pub(crate) keys: BTreeMap<L, Arc<FrostPublic>>,
     /// The members that can sign with each generated key. All members have shares of the others.
@@ -119,19 +119,19 @@ impl<L: Label> Scheduler<L> {
     }
 
     /// Opens a task: `message` is what the signature will be of, whatever happens afterwards.
-    pub fn open(&mut self, key: KeyId<L>, message: Vec<u8>) -> Result<TaskId, UnknownKey<L>> {
+    pub fn open(&mut self, key: L::Id, message: Vec<u8>) -> Result<TaskId, UnknownKey<L::Id>> {
         self.insert(key, Message::Known(message.into()))
     }
 
-    pub(crate) fn insert(&mut self, key: KeyId<L>, message: Message) -> Result<TaskId, UnknownKey<L>> {
-        if let KeyId::Zone(label) = &key
+    pub(crate) fn insert(&mut self, key: L::Id, message: Message) -> Result<TaskId, UnknownKey<L::Id>> {
+        if let Some(label) = L::of(&key)
             && self.is_ecdsa(label)
         {
             return Ok(self.open_ecdsa(label, message.known().map(|message| Joined::new([message.to_vec()]))));
         }
-        let state = match &key {
-            KeyId::Zone(label) if self.keys.contains_key(label) => State::Frost(FrostState::default()),
-            KeyId::Authority if self.authority.is_some() => State::Rsa(RsaState::default()),
+        let state = match L::of(&key) {
+            Some(label) if self.keys.contains_key(label) => State::Frost(FrostState::default()),
+            None if self.authority.is_some() => State::Rsa(RsaState::default()),
             _ => return Err(UnknownKey(key)),
         };
         let id = TaskId(self.book.next_task);

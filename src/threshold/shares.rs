@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::early::FIRST;
 use super::ecdsa;
 use super::scheduler::{Event, Fault, FaultKind, Scheduler};
-use super::task::{Attempt, KeyId, OrderedShare, Share, ShareEntry, State, TaskId};
+use super::task::{Attempt, OrderedShare, Share, ShareEntry, State, TaskId};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::Signature;
@@ -79,7 +79,7 @@ impl<L: Label> Scheduler<L> {
         self.dirty.tasks.insert(id);
         self.book.settle(author, id, number);
         let task = self.book.tasks.get_mut(&id).expect("shares are owed to tasks that exist");
-        let (KeyId::Zone(label), State::Frost(state)) = (&task.key, &mut task.state) else {
+        let (Some(label), State::Frost(state)) = (L::of(&task.key), &mut task.state) else {
             unreachable!("the caller saw a FROST task")
         };
         let attempt = state.live.get_mut(&number).expect("shares are owed to live attempts");
@@ -98,7 +98,7 @@ impl<L: Label> Scheduler<L> {
     /// What the shares of an attempt make, which has all of them.
     pub(crate) fn conclude(&self, id: TaskId, number: u32) -> Outcome {
         let task = &self.book.tasks[&id];
-        let (KeyId::Zone(label), State::Frost(state), Some(message)) = (&task.key, &task.state, task.message.known())
+        let (Some(label), State::Frost(state), Some(message)) = (L::of(&task.key), &task.state, task.message.known())
         else {
             unreachable!("the caller saw a FROST task with a message")
         };

@@ -17,7 +17,7 @@ use super::ecdsa::Participant;
 use super::keys::KeyShare;
 use super::nonces::{NonceBatch, NonceRef};
 use super::scheduler::Scheduler;
-use super::task::{Assignment, KeyId, Role, Share, ShareEntry, TaskId};
+use super::task::{Assignment, Role, Share, ShareEntry, TaskId};
 use crate::limits::{MAX_NONCE_BATCH, MAX_NONCES_KEPT, MAX_UNUSED_NONCES, SHARE_DEADLINE_ROUNDS};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
@@ -34,7 +34,7 @@ pub trait RsaSigner: Send + Sync {
 }
 
 /// Answers assignments. Holds the nonces of one process: make a new one, with a higher boot number, at each start.
-pub struct Signer<L> {
+pub struct Signer<L: Label> {
     /// `None` while the replica has no seat.
     me: Option<ReplicaId>,
     boot: u64,
@@ -217,7 +217,7 @@ impl<L: Label> Signer<L> {
 
     /// This replica's FROST share. `None` if it is not asked, or if the nonce is used or was lost in a restart.
     pub fn sign(&mut self, assignment: &Assignment<L>) -> Option<ShareEntry> {
-        if let (Role::Bulk(signers, messages), KeyId::Zone(label)) = (&assignment.role, &assignment.key) {
+        if let (Role::Bulk(signers, messages), Some(label)) = (&assignment.role, L::of(&assignment.key)) {
             let share = Share::Bulk(self.sign_bulk(label, signers, &messages.to_vec())?);
             #[cfg(any(test, debug_assertions))]
             if let Some(answered) = &mut self.answered {
@@ -226,7 +226,7 @@ impl<L: Label> Signer<L> {
             return Some(ShareEntry { task: assignment.task, attempt: assignment.attempt, share });
         }
         let message = self.message(assignment);
-        let (Role::Frost(signers), KeyId::Zone(label)) = (&assignment.role, &assignment.key) else { return None };
+        let (Role::Frost(signers), Some(label)) = (&assignment.role, L::of(&assignment.key)) else { return None };
         let (nonce, _) = signers.get(&self.me?)?;
         // Taken first: whatever happens next, it is not used again.
         let nonce = self.take(*nonce)?;

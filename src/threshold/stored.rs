@@ -14,7 +14,7 @@ use super::book::{Book, Dirty};
 use super::nonces::{BatchId, NonceRef, Pool};
 use super::scheduler::Scheduler;
 use super::standing::Standing;
-use super::task::{Attempt, FrostState, KeyId, Message, OrderedShare, Proofs, RsaState, State, Task, TaskId};
+use super::task::{Attempt, FrostState, Message, OrderedShare, Proofs, RsaState, State, Task, TaskId};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::frost::{FrostShare, NonceCommitment};
@@ -30,8 +30,9 @@ pub const META_KEY: &[u8] = b"signing";
 pub struct CorruptRows(pub(crate) &'static str);
 
 #[derive(Serialize, Deserialize)]
-struct StoredTask<L> {
-    key: KeyId<L>,
+#[serde(bound = "")]
+struct StoredTask<L: Label> {
+    key: L::Id,
     message: StoredMessage,
     attempts_made: u32,
     state: StoredState,
@@ -143,9 +144,9 @@ impl<L: Label> Scheduler<L> {
     }
 
     fn check_task(&self, task: &Task<L>) -> Result<(), CorruptRows> {
-        let known = match (&task.key, &task.state) {
-            (KeyId::Zone(label), State::Frost(_)) => self.keys.contains_key(label),
-            (KeyId::Authority, State::Rsa(_)) => self.authority.is_some() && task.message.known().is_some(),
+        let known = match (L::of(&task.key), &task.state) {
+            (Some(label), State::Frost(_)) => self.keys.contains_key(label),
+            (None, State::Rsa(_)) => self.authority.is_some() && task.message.known().is_some(),
             _ => false,
         };
         if known { Ok(()) } else { Err(CorruptRows("a task for an unknown signing key")) }

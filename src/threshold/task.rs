@@ -12,15 +12,6 @@ use torrens_core::crypto::frost::bulk::BulkShare;
 use torrens_core::crypto::frost::{CheckedCommitment, Commitments, FrostShare};
 use torrens_core::label::Label;
 
-/// Which key signs.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum KeyId<L> {
-    /// The Ed25519 or P-256 key with this label.
-    Zone(L),
-    /// The cluster's threshold RSA key.
-    Authority,
-}
-
 /// A task's ordinal, from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 pub struct TaskId(pub u64);
@@ -44,10 +35,10 @@ pub enum Share {
 /// One request to sign, as it follows from the order. Only the scheduler makes one, so a [`super::Signer`] cannot be
 /// handed bytes of anybody's choice.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Assignment<L> {
+pub struct Assignment<L: Label> {
     pub(crate) task: TaskId,
     pub(crate) attempt: u32,
-    pub(crate) key: KeyId<L>,
+    pub(crate) key: L::Id,
     pub(crate) message: Arc<[u8]>,
     pub(crate) role: Role,
 }
@@ -72,8 +63,12 @@ impl<L: Label> Assignment<L> {
         self.attempt
     }
 
-    pub fn key(&self) -> &KeyId<L> {
+    pub fn key(&self) -> &L::Id {
         &self.key
+    }
+
+    pub fn is_rsa(&self) -> bool {
+        self.key == L::RSA
     }
 
     pub fn message(&self) -> &Arc<[u8]> {
@@ -100,8 +95,8 @@ impl<L: Label> Assignment<L> {
 
 /// A message to be signed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Task<L> {
-    pub key: KeyId<L>,
+pub(crate) struct Task<L: Label> {
+    pub key: L::Id,
     pub message: Message,
     /// Attempts made so far; the next one has this number.
     pub attempts_made: u32,

@@ -2,6 +2,8 @@
 //!
 //! A zone's key from the genesis has the zone's apex as its label. All other labels have a parent that no zone can have.
 
+use serde::{Deserialize, Serialize};
+
 use crate::name::Name;
 use torrens_core::label::Label;
 
@@ -14,7 +16,31 @@ pub fn reserved(first: &str) -> Name {
     parent.child(first.as_bytes()).expect("a label of at most 20 bytes")
 }
 
+/// Which key signs.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum KeyId {
+    /// The Ed25519 or P-256 key with this label.
+    Zone(Name),
+    /// The certificate authority's threshold RSA key.
+    Authority,
+}
+
 impl Label for Name {
+    type Id = KeyId;
+
+    const RSA: KeyId = KeyId::Authority;
+
+    fn id(self) -> KeyId {
+        KeyId::Zone(self)
+    }
+
+    fn of(id: &KeyId) -> Option<&Self> {
+        match id {
+            KeyId::Zone(label) => Some(label),
+            KeyId::Authority => None,
+        }
+    }
+
     fn numbered(number: u64) -> Self {
         reserved(&number.to_string())
     }

@@ -50,7 +50,7 @@ pub mod scheduler {
     use torrens_zone::name::Name;
 
     pub type Scheduler = torrens_threshold::scheduler::Scheduler<Name>;
-    pub type UnknownKey = torrens_threshold::scheduler::UnknownKey<Name>;
+    pub type UnknownKey = torrens_threshold::scheduler::UnknownKey<super::KeyId>;
 }
 
 /// A replica's key shares and nonces. See [`torrens_threshold::signer`].
@@ -67,7 +67,7 @@ pub mod task {
     use torrens_zone::name::Name;
 
     pub type Assignment = torrens_threshold::task::Assignment<Name>;
-    pub type KeyId = torrens_threshold::task::KeyId<Name>;
+    pub use torrens_zone::label::KeyId;
 }
 
 pub use assign::Step;

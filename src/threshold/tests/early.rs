@@ -7,7 +7,7 @@ use rand_core::SeedableRng;
 
 use super::world::{Conduct, World, label};
 use crate::keys::KeyNumber;
-use crate::{KeyId, Scheduler, Signer};
+use crate::{Scheduler, Signer};
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::frost;
 use torrens_core::rows::Table;
@@ -174,7 +174,7 @@ fn whoever_commits_to_a_nonce_still_has_it_when_it_is_ordered() {
     for (at, batch) in batches.into_iter().enumerate() {
         assert_eq!(scheduler.on_nonces(ReplicaId(at as u8 % 2), 1, batch), []);
     }
-    scheduler.open(KeyId::Zone(label()), b"message".to_vec()).unwrap();
+    scheduler.open(Some(label()), b"message".to_vec()).unwrap();
     let step = scheduler.step(2, &[0; 32], committee.ids().collect());
     for signer in &mut signers {
         assert!(signer.sign(&step.assignments[0]).is_some(), "it has thrown the nonce away");

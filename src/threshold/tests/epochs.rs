@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::world::{Conduct, World};
-use crate::{KeyId, Role};
+use crate::Role;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::rows::Table;
 
@@ -76,5 +76,5 @@ fn an_rsa_task_without_enough_founders_delays_no_other() {
         world.commit(0, 0);
     }
     assert_eq!((world.veteran.pending(), world.veteran.pending_certificates()), (1, 1));
-    assert!(world.history.iter().all(|it| it.key() != &KeyId::Authority));
+    assert!(world.history.iter().all(|it| it.key() != &None));
 }

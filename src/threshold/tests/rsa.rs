@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::world::{Conduct, World};
+use crate::Role;
 use crate::limits::{MAX_UNPROVEN_CERTIFICATES_AT_ONCE, PROBE_ROUNDS};
-use crate::{KeyId, Role};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::rows::Table;
 
@@ -80,5 +80,5 @@ fn a_liar_is_looked_for_once_for_all_that_it_spoiled_together() {
     world.run_until_signed(100);
     assert!(asked_with_proof(&world) > 1, "some of them were spoiled");
     assert_eq!(world.faults.len(), 1, "{:?}", world.faults);
-    assert!(world.messages.values().all(|(key, _)| *key == KeyId::Authority));
+    assert!(world.messages.values().all(|(key, _)| *key == None));
 }

@@ -12,7 +12,7 @@ use crate::limits::{
     MAX_CERTIFICATES_AT_ONCE, MAX_LIVE_ATTEMPTS, MAX_NONCE_BATCH, MAX_REMEMBERED_NONCES, MAX_UNUSED_NONCES,
 };
 use crate::task::State;
-use crate::{Event, FaultKind, KeyId, NonceBatch, Scheduler, Share, ShareEntry, Signer, TaskId};
+use crate::{Event, FaultKind, NonceBatch, Scheduler, Share, ShareEntry, Signer, TaskId};
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::frost::{self, FrostShare};
@@ -314,7 +314,7 @@ fn hostile_batches_are_refused_or_cut() {
 #[test]
 fn a_key_nobody_holds_opens_no_task() {
     let mut world = World::new(4, 22, &[]);
-    let other = KeyId::Zone(KeyNumber(1));
+    let other = Some(KeyNumber(1));
     assert!(world.veteran.open(other, vec![]).is_err());
 }
 
@@ -324,7 +324,7 @@ fn a_commit_writes_rows_in_proportion_to_what_it_did() {
     for _ in 0..3 {
         world.commit(0, 0);
     }
-    world.open(1, &KeyId::Zone(label()));
+    world.open(1, &Some(label()));
     world.veteran.step(world.round + 1, &[0; 32], world.alive);
     let rows = world.veteran.take_rows();
     let tables: Vec<Table> = rows.iter().map(|row| row.table).collect();
@@ -395,7 +395,7 @@ fn commitments_that_were_seen_before_are_refused_whether_used_or_not_and_across_
     };
     let sign = |scheduler: &mut Scheduler<KeyNumber>, round: u64, tasks: usize| {
         for task in 0..tasks {
-            scheduler.open(KeyId::Zone(label()), vec![task as u8]).unwrap();
+            scheduler.open(Some(label()), vec![task as u8]).unwrap();
         }
         assert_eq!(scheduler.step(round, &[round as u8; 32], everybody).assignments.len(), tasks);
     };
@@ -454,13 +454,13 @@ fn rsa_tasks_are_assigned_a_few_at_a_time_and_after_frost_tasks() {
         world.commit(0, 0);
     }
     let mut scheduler = world.veteran.clone();
-    for (tasks, key) in [(3 * MAX_CERTIFICATES_AT_ONCE, KeyId::Authority), (5, KeyId::Zone(label()))] {
+    for (tasks, key) in [(3 * MAX_CERTIFICATES_AT_ONCE, None), (5, Some(label()))] {
         (0..tasks).for_each(|_| drop(scheduler.open(key.clone(), b"message".to_vec())));
     }
     let step = scheduler.step(world.round + 1, &[0; 32], world.alive);
-    let keys: Vec<&KeyId<KeyNumber>> = step.assignments.iter().map(|assignment| assignment.key()).collect();
+    let keys: Vec<&Option<KeyNumber>> = step.assignments.iter().map(|assignment| assignment.key()).collect();
     assert_eq!(keys.len(), 5 + MAX_CERTIFICATES_AT_ONCE);
-    assert!(keys[..5].iter().all(|key| **key == KeyId::Zone(label())));
+    assert!(keys[..5].iter().all(|key| **key == Some(label())));
     world.commit(0, 3 * MAX_CERTIFICATES_AT_ONCE);
     world.run_until_signed(30);
 }

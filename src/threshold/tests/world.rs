@@ -12,8 +12,8 @@ use crate::keys::KeyNumber;
 use crate::keys::KeyShare;
 use crate::stored::META_KEY;
 use crate::{
-    Assignment, Event, Fault, KeyId, Liars, NonceBatch, Role, RsaCombiner, RsaJob, RsaSigner, Scheduler, Share,
-    ShareEntry, Signer, TaskId,
+    Assignment, Event, Fault, Liars, NonceBatch, Role, RsaCombiner, RsaJob, RsaSigner, Scheduler, Share, ShareEntry,
+    Signer, TaskId,
 };
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::{self, CoinPublic};
@@ -82,7 +82,7 @@ pub struct World {
     secrets: Vec<Vec<u8>>,
     boots: Vec<u64>,
     links: Vec<VecDeque<Block>>,
-    pub messages: BTreeMap<TaskId, (KeyId<KeyNumber>, Vec<u8>)>,
+    pub messages: BTreeMap<TaskId, (Option<KeyNumber>, Vec<u8>)>,
     pub signatures: BTreeMap<TaskId, Vec<u8>>,
     /// Tasks of many messages, until they are signed.
     pub bulks: BTreeMap<TaskId, Vec<Vec<u8>>>,
@@ -238,7 +238,7 @@ impl World {
             signer.enter_epoch(Some(id));
             assert!(signer.share_bytes(&label()).is_none());
             signer.set_share(label(), Some(KeyShare::Ed25519(secret)));
-            let mut with_nonces = self.history.iter().filter(|it| it.key() != &KeyId::Authority);
+            let mut with_nonces = self.history.iter().filter(|it| it.key() != &None);
             assert!(with_nonces.all(|assignment| signer.sign(assignment).is_none()), "its nonces are erased");
             self.signers.push(signer);
         }
@@ -266,10 +266,10 @@ impl World {
         self.answer(id, &open);
     }
 
-    pub fn open(&mut self, count: usize, key: &KeyId<KeyNumber>) {
+    pub fn open(&mut self, count: usize, key: &Option<KeyNumber>) {
         for _ in 0..count {
             let message = format!("message {}", self.messages.len()).into_bytes();
-            let spares_proofs = *key == KeyId::Authority && !self.always_proven;
+            let spares_proofs = *key == None && !self.always_proven;
             let open = |scheduler: &mut Scheduler<KeyNumber>| match spares_proofs {
                 true => scheduler.open_unproven(message.clone()),
                 false => scheduler.open(key.clone(), message.clone()),
@@ -303,14 +303,14 @@ impl World {
             }
         }
         self.fix();
-        self.open(frost_tasks, &KeyId::Zone(label()));
+        self.open(frost_tasks, &Some(label()));
         if self.chained && frost_tasks > 0 {
             let (&first, _) = self.messages.iter().nth_back(frost_tasks - 1).unwrap();
-            let id = self.veteran.open_after(KeyId::Zone(label()), first).unwrap();
-            assert_eq!(self.joiner.open_after(KeyId::Zone(label()), first), Ok(id));
+            let id = self.veteran.open_after(Some(label()), first).unwrap();
+            assert_eq!(self.joiner.open_after(Some(label()), first), Ok(id));
             self.to_come.insert(id, first);
         }
-        self.open(rsa_tasks, &KeyId::Authority);
+        self.open(rsa_tasks, &None);
         let mut coin = [0; 32];
         self.rng.fill_bytes(&mut coin);
         let step = self.veteran.step(self.round, &coin, self.alive);
@@ -340,7 +340,7 @@ impl World {
         let fixed: Vec<_> = self.to_come.iter().filter_map(follow).collect();
         for (id, message) in fixed {
             self.to_come.remove(&id);
-            self.messages.insert(id, (KeyId::Zone(label()), message.clone()));
+            self.messages.insert(id, (Some(label()), message.clone()));
             let events = self.veteran.fix(id, message.clone());
             assert_eq!(events, self.joiner.fix(id, message));
             self.record(events);
@@ -402,8 +402,8 @@ impl World {
                 Event::Signed { task, signature } => {
                     let (key, message) = &self.messages[&task];
                     match key {
-                        KeyId::Authority => assert_eq!(signature, fake_signature(message)),
-                        KeyId::Zone(_) => {
+                        None => assert_eq!(signature, fake_signature(message)),
+                        Some(_) => {
                             let signature = Signature::from_bytes(signature.as_slice().try_into().unwrap());
                             assert!(self.public.public_key().verify(message, &signature));
                         }

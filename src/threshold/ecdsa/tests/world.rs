@@ -10,7 +10,7 @@ use crate::ecdsa::{Cheat, Participant};
 use crate::keys::KeyNumber;
 use crate::scheduler::{Event, Scheduler};
 use crate::stored::META_KEY;
-use crate::task::{KeyId, ShareEntry, TaskId};
+use crate::task::{ShareEntry, TaskId};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::{self, CoinPublic, CoinSecret};
 use torrens_core::crypto::digest::Digest;
@@ -163,7 +163,7 @@ impl World {
     pub fn open(&mut self, count: usize) -> Vec<TaskId> {
         let open = |_| {
             let message = self.fresh().to_vec();
-            let task = self.scheduler.open(KeyId::Zone(self.label.clone()), message.clone()).unwrap();
+            let task = self.scheduler.open(Some(self.label.clone()), message.clone()).unwrap();
             self.messages.insert(task, vec![message]);
             task
         };
