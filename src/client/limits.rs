@@ -24,9 +24,6 @@ pub const AUTHORITIES_REUSE_MS: u64 = 5_000;
 pub const CONFIGURATION_POLL_MS: u64 = 600_000;
 /// Bytes of an outcome or acknowledgement that a client reads: a few fields, with a message for the owner.
 pub const MAX_OUTCOME_ANSWER: usize = 16 * 1024;
-/// Different answers kept from one replica while a read looks for agreement: one that keeps changing what it says
-/// costs no more memory than this.
-pub const MAX_ANSWERS_PER_REPLICA: usize = 4;
 /// Milliseconds in which a replica answers a DNS query, if it is ready.
 pub const PROBE_TIMEOUT_MS: u64 = 500;
 /// Times that a check asks a server before it counts as silent.

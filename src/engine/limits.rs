@@ -25,3 +25,29 @@ pub const CLIENT_RETRY_MS: (u64, u64) = (20, 500);
 pub const CLIENT_REDIAL_MS: u64 = 100;
 /// How long a request stays valid after the client's time limit. This allows for clock skew and `Client::resume`.
 pub const REQUEST_GRACE_MS: u64 = 60_000;
+/// Bytes in a file of a member's directory, apart from the database: a genesis or a receipt for the membership.
+pub const MAX_MEMBER_FILE: u64 = 16 * 1024 * 1024;
+/// Client connections to one node. A node also leaves half of its file descriptors to the database and the peer links.
+pub const MAX_CLIENT_CONNECTIONS: usize = 4096;
+/// Client prefixes whose use a node remembers. It must exceed twice [`MAX_CLIENT_CONNECTIONS`].
+pub const MAX_CLIENT_PREFIXES: usize = 4 * MAX_CLIENT_CONNECTIONS;
+/// How long a node keeps a client connection on which no complete call arrives.
+pub const CLIENT_IDLE_MS: u64 = 60_000;
+/// One client prefix may spend one part in so many of a core on handshakes, rejected requests and receipts.
+pub const CLIENT_CPU_DIVISOR: u32 = 4;
+/// Microseconds of that CPU time that a prefix may spend at once.
+pub const CLIENT_CPU_BURST_US: u64 = 1_000_000;
+/// Microseconds that a prefix is charged for a TLS handshake or a receipt.
+pub const CLIENT_FIXED_COST_US: u64 = 250;
+/// Bytes of admitted requests that wait for a node's consensus thread.
+pub const MAX_QUEUED_REQUEST_BYTES: usize = 16 * 1024 * 1024;
+/// Bytes that a queued request counts at least, so that clients fill at most half of [`CORE_INPUTS`].
+pub const MIN_QUEUED_REQUEST_BYTES: usize = 2 * MAX_QUEUED_REQUEST_BYTES / CORE_INPUTS;
+/// Receipts that one node prepares at a time.
+pub const MAX_PENDING_RECEIPTS: usize = 1024;
+/// Receipts that it prepares for one connection at a time.
+pub const MAX_RECEIPTS_PER_CONNECTION: usize = 64;
+/// How long members have to approve a proposal that a client drafts.
+pub const PROPOSAL_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
+/// How long a `LocalCluster` waits for a replica to become ready, or for one step of a membership change.
+pub const LOCAL_CLUSTER_WAIT_MS: u64 = 180_000;

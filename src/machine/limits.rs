@@ -74,8 +74,6 @@ const _: () = assert!(MAX_CERTIFICATES_PER_TITLE / CERTIFICATES_PER_KEY_CHANGE =
 /// CNAME records followed from the name of a challenge record.
 pub const MAX_CHALLENGE_ALIASES: usize = 8;
 
-// --- Key ceremony ---
-
 // --- Key generation in a running cluster ---
 
 const _: () = assert!(32 * (MAX_SHARES_PER_REPLICA * MAX_REPLICAS / 2 + MAX_SHARING_ROWS) + 256 < KEY_STATEMENT_BYTES);

@@ -74,9 +74,6 @@ pub const MAX_CRL_ENTRIES: usize = 100_000;
 /// Milliseconds from now that a new operation stays valid.
 pub const OPERATION_VALIDITY_MS: u64 = 600_000;
 
-// --- Cryptography ---
-
-
 // --- Titles and operations ---
 
 /// Existing names below the delegations that one operation adds or removes. Each is republished in the same commit.
@@ -339,9 +336,6 @@ pub const ASSUMED_DS_TTL: u32 = 2 * 24 * 3600;
 pub const MAX_DS_RECORDS: usize = 32;
 /// Bytes of DS RDATA: four, and a digest of up to 512 bits.
 pub const MAX_DS_BYTES: usize = 68;
-
-// --- Storage and state sync ---
-
 
 // --- Time-stamps ---
 

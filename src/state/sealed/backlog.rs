@@ -1,9 +1,8 @@
-//! Commits that wait, whole and in their order, until what is sealed in them is opened.
+//! Commits that wait, in order, until their sealed requests are decrypted.
 //!
-//! A commit's openings and tickets are dealt with when it is ordered; everything else in it waits here. What waits is
-//! bounded for each author: a block that goes beyond is left out, all but its tickets, at every replica alike. Its
-//! operations count as not ordered and are proposed again by who holds them. A commit without contents takes the place
-//! of one without contents before it, so that commits alone do not add up either.
+//! A commit's decryption shares and tickets are processed when it is ordered; everything else waits here. The backlog is
+//! bounded for each proposer. Every replica drops a block that exceeds the bound, except for its tickets, and replicas that
+//! hold its requests propose them again. An empty commit replaces an empty one before it, so commits do not accumulate either.
 
 use std::collections::{BTreeMap, VecDeque};
 

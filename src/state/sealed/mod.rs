@@ -1,4 +1,4 @@
-//! Sealed operations: ordered while encrypted, then decrypted and executed at their position in the log.
+//! Sealed requests: ordered while encrypted, then decrypted and executed at their position in the log.
 //!
 //! This is secure causal atomic broadcast (Cachin, Kursawe, Petzold, Shoup, *Secure and Efficient Asynchronous
 //! Broadcast Protocols*, CRYPTO 2001, §5). Clients encrypt to the cluster's threshold key, and consensus orders the
@@ -6,11 +6,11 @@
 //! Valid shares from f + 1 replicas decrypt it.
 //!
 //! - A ciphertext ([`crate::envelope`]) is validated before it counts as ordered. Otherwise a chosen-ciphertext attack
-//!   could reveal other clients' operations. An invalid ciphertext gets no ticket and no share. It is evidence against
+//!   could reveal other clients' requests. An invalid ciphertext gets no ticket and no share. It is evidence against
 //!   the block's author, since correct replicas validate on admission.
 //! - A valid ciphertext gets the next *ticket* where it is first ordered, whoever proposed it. Later copies are
 //!   duplicates. A replica that copies a ciphertext and gets the copy ordered first only helps the client, whose
-//!   operation it still contains.
+//!   request it still contains.
 //! - A replica releases its share once its own state has the ticket. On every replica, the share is thus ordered in a
 //!   later commit than the ciphertext, and a share for an unassigned ticket proves that its author is Byzantine. Only
 //!   an author's first share for a ticket counts, valid or not, and an invalid one is evidence. Shares that arrive
@@ -29,7 +29,7 @@
 //! | compute a share | 0.1 ms |
 //! | decrypt, verifying the combination instead of each share | 2.1 ms |
 //!
-//! The total is 6 ms per sealed operation on each replica, so
+//! The total is 6 ms per sealed request on each replica, so
 //! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4, and a machine can charge the proposer for each
 //! before it is validated. Sealing is intended for requests that others could exploit, not for all of them.
 //! A ciphertext is validated only on admission or when it is ordered, and a replica that admitted it does
@@ -37,7 +37,7 @@
 //!
 //! Each proposer may have at most [`MAX_SEALED_WAITING`] open tickets and
 //! [`MAX_BACKLOG_BYTES`](crate::limits::MAX_BACKLOG_BYTES) bytes waiting. Anything beyond that is treated as not
-//! ordered. All replicas reach the same result, and a correct replica that holds such an operation for a client
+//! ordered. All replicas reach the same result, and a correct replica that holds such an request for a client
 //! proposes it again.
 
 pub mod backlog;
