@@ -1,7 +1,8 @@
 //! Torrens is a Byzantine-fault-tolerant DNS registry and certificate authority.
 //!
 //! This crate contains the command-line interface ([`cli`]) and re-exports the other crates of the workspace. To manage
-//! names from a program, start at [`client`]. To audit the protocol, read [`order`], [`directory`] and [`replica`].
+//! names from a program, start at [`client`]. To audit the protocol, read [`order`], `torrens_state`, `torrens_driver`
+//! and [`directory`]. To replicate a service of your own, use the crate `torrens-engine`.
 //!
 //! # Protocol
 //!
@@ -10,7 +11,7 @@
 //! retrospectively, and each committed leader orders its ancestors. Consensus is asynchronous: it has no leader timeout.
 //!
 //! Every replica executes the operations in that order. The replicas sign the results with threshold keys, which `f`
-//! replicas cannot use. DNSSEC uses FROST Ed25519 (RFC 9591) or Groth–Shoup ECDSA P-256 (`registry::signing::ecdsa`).
+//! replicas cannot use. DNSSEC uses FROST Ed25519 (RFC 9591) or Groth–Shoup ECDSA P-256 (`threshold::ecdsa`).
 //! Certificates use ECDSA P-256 or Shoup's threshold RSA.
 //! Consensus also selects the signers and their nonces, so all replicas publish identical signatures.
 //!
@@ -37,38 +38,37 @@
 //!
 //! Operators sign proposals and approvals (`registry::governance`), which are ordered like operations. When a quorum has
 //! approved and any notice period has ended, every replica applies the change (`machine::machine::changes`). New zone
-//! keys are generated through the log (`machine::keygen`) and rolled by a key ring (`registry::signing::keyring`).
+//! keys are generated through the log (`threshold::keygen`) and rolled by a key ring (`registry::signing::keyring`).
 //! Roots and issuing CAs are replicated state (`registry::governance::authorities`), and operators sign as a root offline
 //! (`server::root`).
 //!
 //! # Path of an epoch change
 //!
-//! A proposal changes the members or refreshes their shares (`registry::governance::epochs`). The members reshare every key
-//! through the log (`machine::keygen::handover`), one commit closes the epoch (`machine::machine::epochs`), and the replicas
-//! start a new DAG from its signed state root (`replica::handover`). Newcomers and auditors (`server::audit`) follow the log
+//! A proposal changes the members or refreshes their shares (`state::epochs`). The members reshare every key
+//! through the log (`threshold::keygen::handover`), one commit closes the epoch (`state::epochs::closing`), and the replicas
+//! start a new DAG from its signed state root (`driver::handover`). Newcomers and auditors (`server::audit`) follow the log
 //! as observers. If more than `f` members are lost, a successor cluster starts from a signed state (`machine::inheritance`).
 //!
 //! # Crates
 //!
-//! The crate `torrens-NAME` is in `src/NAME` and depends only on crates above it in this table. [`limits`] re-exports
-//! the crates' limits. Crates marked † need the default feature `server`.
+//! The crate `torrens-NAME` is in `src/NAME`, and `docs/architecture.md` shows the layers. [`limits`] re-exports the crates'
+//! limits. The modules marked † need the default feature `server`.
 //!
-//! | Crate | Re-exported as | Contents |
+//! | Module | From | Contents |
 //! |---|---|---|
-//! | `powers` | | Modular exponentiation, optimized even in debug builds |
-//! | `core` | [`crypto`], [`committee`], [`codec`], [`rows`], [`time`] | Cryptography, quorums, encodings, rate limiters |
-//! | `zone` | [`zone`], [`access`] | DNS names, records, zone files, signed zones, address lists |
-//! | `order` | [`order`] | Consensus |
-//! | `registry` | [`directory`], [`ca`], [`signing`] | Rules for titles (name ownership), proposals, certificates and signing |
-//! | `dns` | [`dns`] | Authoritative DNS server |
-//! | `client` | [`client`] | Client library, which trusts no single replica |
-//! | `agent` | [`agent`] | Local RFC 2136 and ACME gateway for name owners |
-//! | `store` † | [`store`] | Storage in RocksDB or memory, and the Merkle tree over the state |
-//! | `machine` † | [`replica::machine`] and its siblings | Replicated state machine, which executes commits |
-//! | `ceremony` † | [`ceremony`] | Key generation for a new cluster |
-//! | `replica` † | [`replica`] | Replication driver: operation pool, signed state roots, state sync |
-//! | `sim` † | [`sim`] | Deterministic cluster simulator |
-//! | `server` † | [`node`], [`peer`], [`http`], [`config`] | Replica process: threads, clock, peer links, HTTP API, ACME |
+//! | [`crypto`], [`committee`], [`codec`], [`rows`], [`time`] | `core` | Cryptography, quorums, encodings |
+//! | [`zone`], [`access`] | `zone` | DNS names, records, zone files, signed zones, address lists |
+//! | [`order`] | `order` | Consensus |
+//! | [`directory`], [`ca`] | `registry` | Rules for titles (name ownership) and certificates |
+//! | [`signing`] | `registry`, `threshold` | What a zone needs signed, and threshold signing |
+//! | [`dns`] | `dns` | Authoritative DNS server |
+//! | [`client`] | `client` | Client library, which trusts no single replica |
+//! | [`agent`] | `agent` | Local RFC 2136 and ACME gateway for name owners |
+//! | [`store`] † | `store` | Storage in RocksDB or memory, and the Merkle tree over the state |
+//! | [`replica`] † | `replica`, `driver`, `machine`, `state` | The replicated state machine and its driver |
+//! | [`ceremony`] † | `ceremony` | Key generation for a new cluster |
+//! | [`sim`] † | `sim`, `harness` | Deterministic cluster simulator |
+//! | [`node`], [`peer`], [`http`], [`config`] † | `server`, `link` | Replica process: threads, clock, peer links, HTTP API, ACME |
 //!
 //! # Invariants
 //!
@@ -89,6 +89,9 @@ pub mod limits;
 #[cfg(feature = "server")]
 #[path = "facade/replica.rs"]
 pub mod replica;
+#[cfg(feature = "server")]
+#[path = "facade/store.rs"]
+pub mod store;
 
 pub use torrens_agent as agent;
 #[cfg(feature = "server")]
@@ -104,7 +107,5 @@ pub use torrens_registry::{ca, directory, signing};
 pub use torrens_server::{config, http, node, peer};
 #[cfg(feature = "server")]
 pub use torrens_sim as sim;
-#[cfg(feature = "server")]
-pub use torrens_store as store;
 pub use torrens_zone as zone;
 pub use torrens_zone::access;

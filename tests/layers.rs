@@ -1,5 +1,6 @@
 //! Layering rules that the crate graph does not express.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -30,7 +31,36 @@ const LAYERS: &[(&str, &[&str])] = &[
 const SHARED: &[&str] = &["limits", "mutants", "text"];
 
 /// Crates that must run unchanged in the simulator.
-const DETERMINISTIC: &[&str] = &["core", "zone", "order", "registry", "machine", "ceremony", "replica", "sim"];
+const DETERMINISTIC: &[&str] = &[
+    "core",
+    "order",
+    "threshold",
+    "state",
+    "driver",
+    "ledger",
+    "harness",
+    "zone",
+    "registry",
+    "machine",
+    "ceremony",
+    "replica",
+    "sim",
+];
+
+const ENGINE: &[&str] = &[
+    "powers",
+    "core",
+    "order",
+    "threshold",
+    "state",
+    "link",
+    "store",
+    "driver",
+    "runtime",
+    "ledger",
+    "harness",
+    "engine",
+];
 
 fn source_root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))
@@ -97,4 +127,24 @@ fn deterministic_crates_have_no_io_dependencies() {
             assert!(manifest["dependencies"].get(io).is_none(), "torrens-{name} depends on {io}");
         }
     }
+}
+
+/// Follows the lock file, which includes optional and development dependencies.
+#[test]
+fn the_engine_depends_on_nothing_about_dns_or_x509() {
+    let lock: toml::Table = fs::read_to_string(source_root().join("../Cargo.lock")).unwrap().parse().unwrap();
+    let packages = lock["package"].as_array().unwrap();
+    let (mut found, mut pending) = (BTreeSet::new(), vec!["torrens-engine"]);
+    while let Some(name) = pending.pop() {
+        if found.insert(name) {
+            let named = packages.iter().filter(|package| package["name"].as_str() == Some(name));
+            let dependencies = named.filter_map(|package| package.get("dependencies")?.as_array()).flatten();
+            pending.extend(dependencies.map(|entry| entry.as_str().unwrap().split(' ').next().unwrap()));
+        }
+    }
+    let own: BTreeSet<_> = found.iter().filter_map(|name| name.strip_prefix("torrens-")).collect();
+    assert_eq!(own, ENGINE.iter().copied().collect());
+    let foreign: Vec<_> =
+        found.iter().filter(|name| ["hickory", "x509", "idna"].iter().any(|it| name.contains(it))).collect();
+    assert!(foreign.is_empty(), "the engine depends on {foreign:?}");
 }
