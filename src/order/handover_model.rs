@@ -1,4 +1,4 @@
-//! The handover between epochs (`torrens_replica::handover`) under all schedules, checked with `stateright`.
+//! The handover between epochs (`torrens_driver::handover`) under all schedules, checked with `stateright`.
 //!
 //! Replicas 0 to 3 form the old epoch. Replica 3 leaves, and replica 4 takes its seat. The model keeps one round of each graph:
 //! the old one that decides the closing commit, and the first new one, which yields a signed head.

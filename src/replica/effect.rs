@@ -1,6 +1,6 @@
-//! What a replica wants done, and how much it holds.
+//! The driver's effects, in the registry's terms.
 
-use super::fetching::BlocksAnswer;
+use super::BlocksAnswer;
 use super::heads::Head;
 use super::message::{PeerMessage, StatePart};
 use torrens_core::committee::ReplicaId;
@@ -81,33 +81,60 @@ pub enum Effect {
     NotVotedFor(NotVotedFor),
 }
 
-/// How much a replica holds in memory that others can make it hold.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Usage {
-    /// Blocks whose parents are missing.
-    pub suspended_blocks: usize,
-    /// Blocks with a payload that are not ordered yet.
-    pub unordered: usize,
-    /// Operations that wait to be ordered, and their bytes.
-    pub pool: usize,
-    pub pool_bytes: usize,
-    /// Assignments not looked at yet.
-    pub asked: usize,
-    /// Shares that wait for a block.
-    pub outbox: usize,
-    /// Signatures that are due, by everybody.
-    pub pending: usize,
+type DriverEffect = torrens_driver::Effect<NotVotedFor>;
+
+impl From<DriverEffect> for Effect {
+    #[inline]
+    fn from(effect: DriverEffect) -> Self {
+        match effect {
+            DriverEffect::Write(batch) => Self::Write(batch),
+            DriverEffect::Persist { batch, round } => Self::Persist { batch, round },
+            DriverEffect::Send { to, message } => Self::Send { to, message },
+            DriverEffect::Broadcast(message) => Self::Broadcast(message),
+            DriverEffect::Serve { to, answer } => Self::Serve { to, answer },
+            DriverEffect::Sync { height } => Self::Sync { height },
+            DriverEffect::KeepCopy { height } => Self::KeepCopy { height },
+            DriverEffect::ReleaseCopies { below } => Self::ReleaseCopies { below },
+            DriverEffect::ServeState { to, height, part } => Self::ServeState { to, height, part },
+            DriverEffect::BeginStaging => Self::BeginStaging,
+            DriverEffect::Stage(batch) => Self::Stage(batch),
+            DriverEffect::Adopt => Self::Adopt,
+            DriverEffect::Diverged { ours, theirs } => Self::Diverged { ours, theirs },
+            DriverEffect::Compute(share) => Self::Compute(share),
+            DriverEffect::Fault { culprit, what } => Self::Fault { culprit, what },
+            DriverEffect::Outdated { version } => Self::Outdated { rules: version },
+            DriverEffect::Publish { signatures } => Self::Publish { zones: signatures },
+            DriverEffect::Notice(error) => Self::NotVotedFor(error),
+        }
+    }
 }
 
-/// What one replica made another do in vain since the other's start. Costly operations, counted.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub struct Work {
-    /// False signatures of heads, and false shares: a pairing each, or some.
-    pub false_heads: u64,
-    /// Operations in its blocks that were looked at and refused.
-    pub refused: u64,
-    /// Blocks that were looked for on the disk for it.
-    pub lookups: u64,
-    /// Bytes that its blocks carried lately and that were of no use so far.
-    pub idle_bytes: usize,
+impl From<Effect> for DriverEffect {
+    #[inline]
+    fn from(effect: Effect) -> Self {
+        match effect {
+            Effect::Write(batch) => Self::Write(batch),
+            Effect::Persist { batch, round } => Self::Persist { batch, round },
+            Effect::Send { to, message } => Self::Send { to, message },
+            Effect::Broadcast(message) => Self::Broadcast(message),
+            Effect::Serve { to, answer } => Self::Serve { to, answer },
+            Effect::Sync { height } => Self::Sync { height },
+            Effect::KeepCopy { height } => Self::KeepCopy { height },
+            Effect::ReleaseCopies { below } => Self::ReleaseCopies { below },
+            Effect::ServeState { to, height, part } => Self::ServeState { to, height, part },
+            Effect::BeginStaging => Self::BeginStaging,
+            Effect::Stage(batch) => Self::Stage(batch),
+            Effect::Adopt => Self::Adopt,
+            Effect::Diverged { ours, theirs } => Self::Diverged { ours, theirs },
+            Effect::Compute(share) => Self::Compute(share),
+            Effect::Fault { culprit, what } => Self::Fault { culprit, what },
+            Effect::Outdated { rules: version } => Self::Outdated { version },
+            Effect::Publish { zones: signatures } => Self::Publish { signatures },
+            Effect::NotVotedFor(error) => Self::Notice(error),
+        }
+    }
+}
+
+pub(crate) fn converted(effects: Vec<DriverEffect>) -> Vec<Effect> {
+    effects.into_iter().map(Effect::from).collect()
 }

@@ -1,36 +1,16 @@
-//! What is around a replica: the one loop that carries out its [`Effect`]s, over what a shell can do.
-//!
-//! A process, a simulation and a benchmark differ in their disks, links and readers. The order of things is the same
-//! for all of them, and is argued here:
-//!
-//! 1. *Persist, then send.* An own block is written in one batch with everything before it. Only when that batch is
-//!    durable does the replica hear of it ([`Replica::persisted`]), and only then does it ask for the block to be sent:
-//!    nobody sees a block that its author could forget. Heads are likewise signed for what is durable
-//!    ([`Replica::durable`]).
-//! 2. *Other writes wait* for the next sync, but not beyond the moment when somebody may look for them in the store: a
-//!    copy of the state is made, or readers are shown something new, or a peer is answered from there.
-//! 3. What comes of an effect is done after all that was asked for before it.
-//! 4. What is not done when a replica ends, ends with it: another one never finishes it.
-
-use std::collections::VecDeque;
+//! Carries out the [`Effect`]s of the registry's replica. [`torrens_driver::shell`] implements the loop and explains its order.
 
 use super::heads::Head;
+use super::host::RegistryHost;
 use super::message::{PeerMessage, StatePart};
-use super::sync;
 use super::{BlocksAnswer, Effect, NotVotedFor, Replica};
-use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_driver::shell::defaults;
 use torrens_registry::signing::CertificateShare;
-use torrens_store::serve::StateServer;
-use torrens_store::{Batch, Durability, Local, Store, StoreError};
+use torrens_store::{Store, StoreError};
 
-/// What a replica asked for and is not done yet.
-#[derive(Default)]
-pub struct Todo {
-    /// What the next write takes along.
-    pub writes: Batch,
-    pub effects: VecDeque<Effect>,
-}
+/// The effects that have not been carried out yet.
+pub type Todo = torrens_driver::shell::Todo<Effect>;
 
 /// What a shell can do for its replica. The methods with a body are the same for all, or for most.
 pub trait Shell: Sized {
@@ -47,10 +27,9 @@ pub trait Shell: Sized {
     /// Shows readers what the replica has now. All of it is in the store.
     fn publish(&mut self, zones: bool) -> Result<(), Self::Error>;
 
-    /// There is something new to show: now, or together with what follows at once.
+    /// Readers can see something new. A shell may defer this to combine it with what follows.
     fn show(&mut self, zones: bool) -> Result<(), Self::Error> {
-        self.flush()?;
-        self.publish(zones)
+        defaults::show(&mut Adapter(self), zones)
     }
 
     /// Has a replica made from the staged store, which then takes the place of this one: [`Self::take_over`].
@@ -75,16 +54,12 @@ pub trait Shell: Sized {
 
     /// Answers a request for blocks.
     fn serve(&mut self, to: ReplicaId, answer: BlocksAnswer) -> Result<(), Self::Error> {
-        self.flush()?;
-        let answer = answer.read(self.store())?;
-        self.send(to, answer)
+        defaults::serve(&mut Adapter(self), to, answer)
     }
 
     /// Answers a request for a part of the state.
     fn serve_state(&mut self, to: ReplicaId, height: u64, part: StatePart) -> Result<(), Self::Error> {
-        let server = self.store().copy(height)?.map(StateServer::new).transpose()?;
-        let answer = sync::answer(server.as_ref(), height, part)?;
-        self.send(to, answer)
+        defaults::serve_state(&mut Adapter(self), to, height, part)
     }
 
     /// Lets go of the copies below this height, but for those in use.
@@ -92,94 +67,93 @@ pub trait Shell: Sized {
         Ok(self.store().release_copies(below)?)
     }
 
-    /// Computes the share, now or while all else goes on.
+    /// Computes a signature share, now or in the background, and passes it to [`Replica::computed`].
     fn compute(&mut self, share: CertificateShare) -> Result<(), Self::Error> {
-        let effects = self.replica().computed(share.compute());
-        self.todo().effects.extend(effects);
-        Ok(())
+        defaults::compute(&mut Adapter(self), share)
     }
 
-    /// Does what the replica asks for, and what comes of it.
+    /// Carries out the effects, and those that follow from them.
     fn perform(&mut self, effects: Vec<Effect>) -> Result<(), Self::Error> {
-        self.todo().effects.extend(effects);
-        while let Some(effect) = self.next_effect() {
-            match effect {
-                Effect::Write(batch) => self.todo().writes.append(batch),
-                Effect::Persist { batch, round } => {
-                    self.todo().writes.append(batch);
-                    if !self.waits_for_disk(round) {
-                        self.persisted(round)?;
-                    }
-                }
-                Effect::Sync { height } => {
-                    self.sync()?;
-                    let effects = self.replica().durable(height);
-                    self.todo().effects.extend(effects);
-                }
-                Effect::Send { to, message } => self.send(to, message)?,
-                Effect::Broadcast(message) => self.broadcast(message)?,
-                Effect::Serve { to, answer } => self.serve(to, answer)?,
-                Effect::Publish { zones } => self.show(zones)?,
-                Effect::KeepCopy { height } => {
-                    self.flush()?;
-                    self.store().keep_copy(height)?;
-                }
-                Effect::ReleaseCopies { below } => self.release_copies(below)?,
-                Effect::ServeState { to, height, part } => self.serve_state(to, height, part)?,
-                Effect::BeginStaging => self.store().begin_staging()?,
-                Effect::Stage(batch) => self.store().stage(batch)?,
-                Effect::Adopt => self.adopt()?,
-                Effect::Diverged { ours, theirs } => self.diverged(ours, theirs)?,
-                Effect::Outdated { rules } => {
-                    self.todo().effects.clear();
-                    self.todo().writes.local.insert(Local::Outdated, codec::encode(&rules));
-                    self.sync()?;
-                    self.outdated(rules)?;
-                }
-                Effect::Compute(share) => self.compute(share)?,
-                Effect::Fault { culprit, what } => self.fault(culprit, &what)?,
-                Effect::NotVotedFor(error) => self.not_voted_for(error)?,
-            }
-        }
-        Ok(())
+        defaults::perform(&mut Adapter(self), effects)
     }
 
     /// Makes the own block of `round` durable with all that was written before it, and tells the replica.
     fn persisted(&mut self, round: u64) -> Result<(), Self::Error> {
-        self.sync()?;
-        let effects = self.replica().persisted(round);
-        self.todo().effects.extend(effects);
-        Ok(())
+        defaults::persisted(&mut Adapter(self), round)
     }
 
-    /// Makes everything durable that was written so far.
+    /// Makes all writes so far durable.
     fn sync(&mut self) -> Result<(), Self::Error> {
-        let writes = std::mem::take(&mut self.todo().writes);
-        Ok(self.store().commit(writes, Durability::Sync)?)
+        defaults::sync(&mut Adapter(self))
     }
 
-    /// Writes what waits, without waiting for the disk.
+    /// Passes the pending writes to the store, without waiting for the disk.
     fn flush(&mut self) -> Result<(), Self::Error> {
-        let writes = std::mem::take(&mut self.todo().writes);
-        if writes.is_empty() {
-            return Ok(());
-        }
-        Ok(self.store().commit(writes, Durability::Lazy)?)
+        defaults::flush(&mut Adapter(self))
     }
 
-    /// `replica`, just started from the store, goes on in the place of the one before it: in the same process, where
-    /// links to `peers` are up.
-    fn take_over(
-        &mut self,
-        (replica, mut effects): (Replica, Vec<Effect>),
-        peers: ReplicaSet,
-    ) -> Result<(), Self::Error> {
-        *self.todo() = Todo::default();
-        let before = std::mem::replace(self.replica(), replica);
-        effects.extend(self.replica().inherit(before));
-        for peer in peers.iter() {
-            effects.extend(self.replica().connected(peer));
+    /// Replaces the replica with one that was just launched from the store. The links to `peers` stay up.
+    fn take_over(&mut self, launched: (Replica, Vec<Effect>), peers: ReplicaSet) -> Result<(), Self::Error> {
+        defaults::take_over(&mut Adapter(self), (launched.0.0, launched.1), peers)
+    }
+}
+
+/// Presents a registry shell to the driver. It forwards every method, so that overrides take effect.
+struct Adapter<'a, S>(&'a mut S);
+
+/// Defines methods that call those of the same name on the wrapped shell.
+macro_rules! forward {
+    ($($name:ident($($argument:ident: $type:ty),*);)*) => {$(
+        fn $name(&mut self, $($argument: $type),*) -> Result<(), S::Error> {
+            self.0.$name($($argument),*)
         }
-        self.perform(effects)
+    )*};
+}
+
+impl<S: Shell> torrens_driver::shell::Shell<RegistryHost, Effect> for Adapter<'_, S> {
+    type Store = S::Store;
+    type Error = S::Error;
+
+    fn replica(&mut self) -> &mut torrens_driver::Replica<RegistryHost> {
+        &mut self.0.replica().0
+    }
+
+    fn store(&mut self) -> &mut S::Store {
+        self.0.store()
+    }
+
+    fn todo(&mut self) -> &mut Todo {
+        self.0.todo()
+    }
+
+    fn next_effect(&mut self) -> Option<Effect> {
+        self.0.next_effect()
+    }
+
+    fn waits_for_disk(&mut self, round: u64) -> bool {
+        self.0.waits_for_disk(round)
+    }
+
+    fn notice(&mut self, notice: NotVotedFor) -> Result<(), S::Error> {
+        self.0.not_voted_for(notice)
+    }
+
+    forward! {
+        send(to: ReplicaId, message: PeerMessage);
+        broadcast(message: PeerMessage);
+        publish(zones: bool);
+        adopt();
+        diverged(ours: Head, theirs: Head);
+        outdated(rules: u16);
+        fault(culprit: ReplicaId, what: &str);
+        release_copies(below: u64);
+        show(zones: bool);
+        serve(to: ReplicaId, answer: BlocksAnswer);
+        serve_state(to: ReplicaId, height: u64, part: StatePart);
+        compute(share: CertificateShare);
+        perform(effects: Vec<Effect>);
+        persisted(round: u64);
+        sync();
+        flush();
     }
 }

@@ -153,7 +153,7 @@ impl SignedState {
 
 /// `configuration` is that row at the root's height or a later one. Its chain of state root keys need not be trusted.
 pub fn check_signature(genesis: &Genesis, configuration: Option<&[u8]>, root: &SignedHead) -> Result<(), StateError> {
-    let chain = configuration.and_then(Configuration::from_row).map(|it| it.head_keys).unwrap_or_default();
+    let chain = configuration.and_then(Configuration::from_row).map(|it| it.head_keys.clone()).unwrap_or_default();
     let (founding, network) = (genesis.heads.key(), genesis.network());
     let is_signed =
         chain.extends(&HeadKeyChain::default(), &founding, &network) && chain.has_signed(root, &founding, network);

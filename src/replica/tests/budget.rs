@@ -133,10 +133,10 @@ fn forwarded_operations_cannot_use_up_a_correct_replicas_budget() {
     for operation in &operations {
         assert!(replica.receive(LIAR, PeerMessage::Operation(operation.clone())).is_empty());
     }
-    let taken = replica.pool.len();
+    let taken = replica.pool().len();
     assert!(taken.abs_diff((FORWARDED_BURST_US / cost::estimate(&operations[0])) as usize) <= 1, "{taken}");
     assert!(replica.receive(ReplicaId(1), PeerMessage::Operation(operations[99].clone())).is_empty());
-    assert_eq!(replica.pool.len(), taken + 1, "each peer has its own allowance");
+    assert_eq!(replica.pool().len(), taken + 1, "each peer has its own allowance");
 }
 
 #[test]

@@ -67,7 +67,7 @@ fn no_clock_is_taken_to_be_fast_because_all_was_quiet_before() {
     (0..2).for_each(|door| world.submit(1, door, &act));
     while !is_served(&world, alice.title()) {
         world.step();
-        let ahead = (0..4).map(|id| world.replica(id).ahead).max();
+        let ahead = (0..4).map(|id| world.replica(id).clock_lead()).max();
         assert!(ahead < Some(1_000), "{ahead:?} ms");
     }
 }

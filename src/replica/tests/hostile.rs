@@ -90,7 +90,7 @@ pub fn who_sends_heads_that_nobody_signed_is_heard_ever_more_seldom() {
 
 /// The liar's block of the next round with this payload, valid and with all parents there are.
 pub fn block_of_liar(world: &World, payload: &[u8]) -> Vec<u8> {
-    let (fixture, order) = (world.fixture(), &world.replica(0).order);
+    let (fixture, order) = (world.fixture(), world.replica(0).order());
     let before = order.quorum_round();
     let recent = order.blocks_after(before - 1, usize::MAX);
     let parents = recent.iter().filter(|block| block.round() == before).map(|block| block.reference());
@@ -204,9 +204,9 @@ pub fn who_fills_its_blocks_with_junk_is_a_slow_author() {
     let mut taken = 0;
     for _ in 0..40 {
         let bytes = block_of_liar(&world, &vec![0xff; MAX_PAYLOAD]);
-        let before = world.replica(0).order.inserted();
+        let before = world.replica(0).order().inserted();
         let effects = world.replica_mut(0).receive(LIAR, PeerMessage::Block(bytes));
-        taken += world.replica(0).order.inserted() - before;
+        taken += world.replica(0).order().inserted() - before;
         world.input(ReplicaId(0), |_| effects);
         world.run_for(50);
     }
@@ -268,7 +268,7 @@ fn a_chain_that_is_only_on_the_disk_comes_in_one_answer() {
         world.submit(1, 1, act);
         world.run_until_quiet();
     }
-    let floor = world.replica(0).order.memory_floor();
+    let floor = world.replica(0).order().memory_floor();
     assert!(floor > 30, "only {floor} rounds are on the disk alone");
     let of_author = |author: u8, round: u64| {
         let stored = world.stored(0, round);
@@ -343,7 +343,7 @@ fn an_operation_that_only_a_replica_far_behind_was_given_is_ordered() {
     world.submit(1, 3, &starved);
     world.run_until(|world| world.replica(0).machine().knows(&digest));
     assert!(world.outcomes(0).1 < 190, "while the others are at work");
-    let commits = &world.replica(0).commits;
+    let commits = &world.replica(0).host().commits;
     let late = commits[commits.len() - 40..].iter().flat_map(|commit| &commit.blocks);
     assert!(late.into_iter().all(|block| block.author() != ReplicaId(3)), "it was another's block that carried it");
     world.run_until_quiet();
@@ -361,7 +361,7 @@ fn what_a_peer_forwards_is_checked_on_admission() {
     for (bytes, blamed) in [(sound.clone(), 0), (sound, 0), (forged.clone(), 1), (forged, 0)] {
         assert_eq!(faults(&replica.receive(LIAR, PeerMessage::Operation(bytes))), blamed);
     }
-    assert_eq!(replica.pool.len(), 1);
+    assert_eq!(replica.pool().len(), 1);
     world.run_until(|world| world.outcomes(0) == (1, 1));
     let mut flood = 0;
     for i in 0..1000u32 {

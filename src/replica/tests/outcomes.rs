@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::fixture::{Owner, START};
 use super::sealed::{LIAR, propose, sealed};
 use super::world::World;
-use crate::pool::{Kind, Place};
+use crate::pool::Place;
+use crate::pool::placed::Kind;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
@@ -26,16 +27,16 @@ fn owner(label: &str, minutes: u64) -> Owner {
 /// A corrupt replica has these ordered, one after the other, whatever became of them before.
 fn order(world: &mut World, all: &[(Digest, Vec<u8>, Kind)]) {
     for (digest, bytes, kind) in all {
-        let from = world.replica(0).commits.len();
+        let from = world.replica(0).host().commits.len();
         let carries = |block: &VerifiedBlock| {
             let Payload { operations, sealed, .. } = Payload::from_bytes(block.payload()).unwrap();
             operations.contains(bytes) || sealed.contains(bytes)
         };
         propose(world, *digest, bytes, kind.clone());
         world.run_until(|world| {
-            world.replica(0).commits[from..].iter().flat_map(|commit| &commit.blocks).any(|block| carries(block))
+            world.replica(0).host().commits[from..].iter().flat_map(|commit| &commit.blocks).any(|block| carries(block))
         });
-        world.replica_mut(LIAR).pool.executed(digest, true);
+        world.replica_mut(LIAR).internals().pool.executed(digest, true);
         world.run_until_quiet();
     }
 }
@@ -84,6 +85,6 @@ pub fn an_operation_has_one_outcome_whenever_it_is_ordered_again() {
     assert_eq!(counts, [4, 5, 7, 7, 7]);
     let accepted = all.iter().map(|(digest, ..)| told[digest].result.is_ok());
     assert_eq!(accepted.collect::<Vec<_>>(), [false, true, true, true, true]);
-    let times = world.replica(0).commits.iter().map(|commit| commit.agreed_time);
+    let times = world.replica(0).host().commits.iter().map(|commit| commit.agreed_time);
     assert!(times.clone().is_sorted() && times.min() >= Some(Timestamp(START)), "agreed time starts at the genesis");
 }

@@ -3,11 +3,13 @@
 use super::fixture::{Owner, certificate_for};
 use super::time_stamps::query;
 use super::world::World;
+use crate::host::RegistryHost;
 use crate::{FarBehind, admission};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
 use torrens_core::time::Timestamp;
+use torrens_driver::Host;
 use torrens_registry::ca::crl::{Reason, Serial, edition};
 use torrens_registry::directory::operation::{Action, SignedOperation};
 use torrens_registry::directory::update::SignedUpdate;
@@ -103,8 +105,14 @@ fn smuggle(world: &mut World, bytes: &[u8]) {
     world.input(ReplicaId(0), |replica| {
         let machine = replica.machine();
         let submission = admission::check(bytes, machine.rules(), machine.directory(), now).unwrap();
-        let round = replica.order.own_last_round() + 1;
-        assert!(replica.pool.add(submission.digest(), bytes.into(), submission.content().kind(), round).is_ok());
+        let round = replica.order().own_last_round() + 1;
+        assert!(
+            replica
+                .internals()
+                .pool
+                .add(submission.digest(), bytes.into(), RegistryHost::kind(&submission), round)
+                .is_ok()
+        );
         Vec::new()
     });
     world.run_until_quiet();

@@ -123,7 +123,7 @@ fn a_replica_that_restarts_answers_what_it_was_asked_before() {
             world.run_until(|world| world.is_running(0));
             let (owes, replica) = (owes_certificate_share(&world, 0), world.replica(0));
             owing += u32::from(owes);
-            assert_eq!(!replica.asked_certificates.is_empty(), owes, "seed {seed}");
+            assert_eq!(!replica.asked_rsa().is_empty(), owes, "seed {seed}");
         }
         world.run_until_quiet();
         world.assert_agreement();
@@ -188,10 +188,10 @@ fn more_certificate_shares_than_a_block_holds_wait_for_the_next() {
     let mut world = World::new(0, &[0, 1, 2, 3]);
     let replica = world.replica_mut(0);
     let entry = ShareEntry { task: TaskId(1 << 40), attempt: 0, share: Share::Rsa(vec![0xff; 700]) };
-    replica.outbox = vec![entry; MAX_SHARES_PER_BLOCK];
+    *replica.internals().outbox = vec![entry; MAX_SHARES_PER_BLOCK];
     let mut blocks = 0;
-    while !replica.outbox.is_empty() {
-        let payload = replica.payload(1, &[0; 32]).to_bytes();
+    while replica.usage().outbox > 0 {
+        let payload = replica.take_payload(1, &[0; 32]).to_bytes();
         assert!((MAX_PAYLOAD / 10..=MAX_PAYLOAD).contains(&payload.len()), "{}", payload.len());
         blocks += 1;
     }

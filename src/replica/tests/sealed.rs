@@ -10,7 +10,8 @@ use super::fixture::{Owner, fixture};
 use super::world::World;
 use crate::admission;
 use crate::limits::SEALED_PADDING;
-use crate::pool::{Kind, Place};
+use crate::pool::Place;
+use crate::pool::placed::Kind;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::sealing::second_reading;
 use torrens_core::crypto::digest::Digest;
@@ -270,14 +271,14 @@ impl Thief {
 pub fn propose(world: &mut World, digest: Digest, bytes: &[u8], kind: Kind) {
     world.input(ReplicaId(LIAR), |replica| {
         let round = replica.round().saturating_sub(1000);
-        replica.pool.add(digest, Arc::from(bytes), kind, round).unwrap();
+        replica.internals().pool.add(digest, Arc::from(bytes), kind, round).unwrap();
         Vec::new()
     });
 }
 
 /// Whose block the envelope was ordered in first.
 fn first_carrier(world: &World, digest: &Digest) -> ReplicaId {
-    let blocks = world.replica(0).commits.iter().flat_map(|commit| &commit.blocks);
+    let blocks = world.replica(0).host().commits.iter().flat_map(|commit| &commit.blocks);
     let carries = |block: &&Arc<VerifiedBlock>| {
         let sealed = Payload::from_bytes(block.payload()).unwrap().sealed;
         sealed.iter().any(|envelope| envelope::digest_of_bytes(envelope) == *digest)
@@ -314,7 +315,7 @@ pub fn who_reads_everything_and_orders_first_cannot_take_a_sealed_name() {
             thief.watch(&mut world);
         }
         assert!(executed(&world), "seed {seed}");
-        world.run_until(|world| (0..3).all(|id| world.replica(id).pool.is_empty()));
+        world.run_until(|world| (0..3).all(|id| world.replica(id).pool().is_empty()));
         let owner = world.replica(0).snapshot().directory.title(alice.title()).unwrap().owner;
         assert_eq!(owner, alice.public(), "seed {seed}");
         let theirs = SignedOperation::digest_of_bytes(&Owner::rival("alice").act(Action::Register));

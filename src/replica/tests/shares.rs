@@ -102,10 +102,11 @@ fn an_absent_member_recovers_over_links_while_nothing_can_be_ordered() {
 
     let [request, answer] = [3, 1].map(|id| sent.borrow().iter().find(|(from, _)| *from == id).unwrap().1.clone());
     let is_answered = |world: &mut World, from: u8, bytes: &[u8]| {
-        let effects = world.replica_mut(0).receive_recovery(ReplicaId(from), bytes);
+        let effects = world.replica_mut(0).receive(ReplicaId(from), PeerMessage::Ceremony(bytes.to_vec()));
         effects.iter().any(|effect| matches!(effect, Effect::Send { .. }))
     };
-    let refill = |world: &mut World| world.replica_mut(0).clock.0 += REPEATED_PIECES_BURST * REPEATED_PIECES_MS;
+    let refill =
+        |world: &mut World| world.replica_mut(0).internals().clock.0 += REPEATED_PIECES_BURST * REPEATED_PIECES_MS;
     // Another member's link does not suffice, and neither does a request that was altered.
     assert!(!is_answered(&mut world, 1, &request));
     for bytes in [&request, &answer] {

@@ -58,8 +58,8 @@ fn shares_of_certificates_are_computed_before_those_of_time_stamps() {
     assert_eq!(asked.len(), 4);
     for id in 0..4 {
         let replica = world.replica_mut(id);
-        replica.ask(asked.clone());
-        let order: Vec<u8> = replica.asked_certificates.iter().map(|asked| asked.message()[0]).collect();
+        replica.queue_assignments(asked.clone());
+        let order: Vec<u8> = replica.asked_rsa().iter().map(|asked| asked.message()[0]).collect();
         assert!(order.len() > 1 && order.is_sorted(), "{order:x?}");
     }
 }

@@ -302,7 +302,7 @@ pub fn what_there_is_no_room_for_waits_in_silence_until_a_place_comes_free() {
     assert_eq!(world.replica(0).round(), round);
     // The sealed one has an outcome under the digest of its envelope, too.
     assert_eq!(world.outcomes(1), (9, 9));
-    assert_eq!(world.replica(0).pool.len(), 1);
+    assert_eq!(world.replica(0).pool().len(), 1);
     assert!(world.replica(1).work()[0].refused <= 1, "{:?}", world.replica(1).work()[0]);
     world.skip(31 * 60_000);
     world.run_until(|world| world.outcomes(1) == (10, 10));

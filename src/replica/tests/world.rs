@@ -332,9 +332,9 @@ impl World {
             format!(
                 "{id}: round {} {progress:?} pending {pending} pool {} outbox {} unfinished {}",
                 replica.round(),
-                replica.pool.len(),
-                replica.outbox.len(),
-                replica.order.unfinished()
+                replica.pool().len(),
+                replica.usage().outbox,
+                replica.order().unfinished()
             )
         });
         each.collect::<Vec<_>>().join("; ")
@@ -406,7 +406,7 @@ impl World {
     /// away.
     fn compare_questions(&mut self, id: ReplicaId) {
         let Some(replica) = &mut self.nodes[id.index()].replica else { return };
-        for answered in replica.signer.answered.replace(Vec::new()).expect("the fixture's signers record") {
+        for answered in replica.internals().signer.answered.replace(Vec::new()).expect("the fixture's signers record") {
             let place = (answered.task(), answered.attempt());
             let first = self.questions.entry(place).or_insert_with(|| answered.clone());
             assert!(*first == answered, "seed {}: {id} answers another message at {place:?}", self.seed);
@@ -611,8 +611,8 @@ impl World {
         for (id, replica) in self.running() {
             assert_eq!(facts(replica), facts(first), "seed {}: {id}", self.seed);
             assert!(
-                replica.pool.is_empty()
-                    && replica.outbox.is_empty()
+                replica.pool().is_empty()
+                    && replica.usage().outbox == 0
                     && replica.machine().scheduler().pending() == 0
                     && (replica.snapshot().unopened, replica.snapshot().held) == (0, 0),
                 "seed {}: {}",

@@ -6,7 +6,7 @@ use super::proposals::assert_restarts_change_nothing;
 use super::world::World;
 use crate::FarBehind;
 use crate::limits::{KEY_STEPS_PER_TURN, REPEATED_PIECES_BURST, REPEATED_PIECES_MS};
-use crate::shares::{Keeper, MemoryShares};
+use crate::shares::MemoryShares;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::dealing::TransportSecret;
 use torrens_core::crypto::digest::Digest;
@@ -442,7 +442,7 @@ fn a_lost_store_is_refilled_a_few_keys_at_a_time() {
     let mut world = World::new(12, &ALL);
     (0..=KEY_STEPS_PER_TURN).for_each(|index| pass(&mut world, add(&format!("zone-{index}.example."))));
     let (mut replica, mut store) = (world.remove(1), MemoryShares::default());
-    replica.keeper = Keeper::default();
+    replica.forget_share_store();
     for expected in [KEY_STEPS_PER_TURN, KEY_STEPS_PER_TURN + 1] {
         replica.tend_keys(&mut store, world.now(), &[0; 32]);
         assert_eq!(store.entries.len(), expected);

@@ -1,12 +1,14 @@
 //! The keys with which a member votes after an epoch change, and its statements about them.
 
-use super::{Access, Keeper, Replica};
+use super::{Access, Keeper};
+use crate::host::LabelOf;
+use crate::{Host, Replica};
 use torrens_core::crypto::bls::HeadShare;
 use torrens_core::crypto::digest::Digest;
-use torrens_machine::keygen::{Keys, Purpose, Secrets, Share, Stage};
-use torrens_registry::governance::Statement;
-use torrens_registry::governance::epochs::{EpochStatement, EpochStep, NewKeys};
-use torrens_registry::signing::keys::KeyNumber;
+use torrens_state::epochs::{EpochStatement, EpochStep, NewKeys};
+use torrens_state::{Epochal, Machine};
+use torrens_threshold::keygen::{Keys, Purpose, Secrets, Share, Stage};
+use torrens_threshold::keys::KeyNumber;
 
 /// What the replica has prepared for a transition.
 #[derive(Default)]
@@ -17,10 +19,15 @@ pub(super) struct Prepared {
     endorsement: Option<(Digest, HeadShare)>,
 }
 
-impl Replica {
+impl<H: Host> Replica<H> {
     /// Gives consensus the block key and the shares that it lacks, as far as the store has them.
-    pub(super) fn supply_credentials(&mut self, keys: &Keys, keeper: &mut Keeper, access: &mut Access<'_>) {
-        let member = self.machine.configuration().peer(self.peer_id).filter(|_| self.block_key().is_none());
+    pub(super) fn supply_credentials(
+        &mut self,
+        keys: &Keys<LabelOf<H>>,
+        keeper: &mut Keeper<LabelOf<H>>,
+        access: &mut Access<'_>,
+    ) {
+        let member = self.machine.membership().peer(self.peer_id).filter(|_| self.block_key().is_none());
         if let Some((entry, public)) = member.and_then(|member| Some((member.key_entry?, member.block_key)))
             && keeper.read_key_entry != Some(entry)
             && let Some(secrets) = access.attempt(|store| store.read(entry))
@@ -53,7 +60,7 @@ impl Replica {
 
     /// Publishes this member's keys for the next epoch. Returns whether the state has them, or needs none.
     pub(super) fn announce_keys(&mut self, prepared: &mut Prepared, access: &mut Access<'_>, fresh: &[u8; 32]) -> bool {
-        let transition = self.machine.epochs().transition.as_ref();
+        let transition = self.machine.core().epochs.transition.as_ref();
         let member = transition.and_then(|it| Some((it.key_entry, it.member(self.peer_id)?.new_keys)));
         let Some((entry, announced)) = member else { return true };
         if !self.can_make_statements() {
@@ -79,12 +86,19 @@ impl Replica {
                 secrets
             }
         };
-        Some(NewKeys::new(&self.machine.network(), entry, self.peer_id, &secrets.block_key()?, &secrets.link_key()?))
+        Some(NewKeys::new(
+            &self.machine.core().network,
+            entry,
+            self.peer_id,
+            &secrets.block_key()?,
+            &secrets.link_key()?,
+        ))
     }
 
     /// Endorses the next state root key. Returns whether the state has this member's share, or needs none.
     pub(super) fn endorse_head_key(&mut self, prepared: &mut Prepared) -> bool {
-        let wanted = self.machine.epochs().transition.as_ref().zip(self.seat).zip(self.machine.endorsement_message());
+        let wanted =
+            self.machine.core().epochs.transition.as_ref().zip(self.seat).zip(self.machine.endorsement_message());
         let Some(((transition, seat), message)) = wanted else { return true };
         if transition.endorsement_shares.iter().any(|(author, _)| *author == seat) {
             return true;
@@ -99,6 +113,6 @@ impl Replica {
 
     /// The caller repeats this until the state shows the step, which also covers a full pool.
     fn say(&mut self, transition: KeyNumber, step: EpochStep) {
-        _ = self.make_statement(Statement::Epoch(EpochStatement { transition, step }));
+        _ = self.make_statement(EpochStatement { transition, step }.into());
     }
 }

@@ -1,4 +1,4 @@
-//! This replica's part in key generation and resharing ([`torrens_machine::keygen`]), and the store that keeps its shares.
+//! This replica's part in key generation and resharing ([`torrens_threshold::keygen`]), and the store that keeps its shares.
 //!
 //! The shell calls [`Replica::tend_keys`] after each batch of inputs. The replica writes a secret to the store before it says
 //! anything that depends on it. If the store fails, the replica keeps running, signs with the shares that it has, and retries.
@@ -20,17 +20,16 @@ use zeroize::Zeroizing;
 
 use self::credentials::Prepared;
 use self::recovery::{Recovery, is_urgent};
-use super::Replica;
+use crate::host::LabelOf;
 use crate::limits::{KEY_STEPS_PER_TURN, REPEATED_PIECES_BURST, REPEATED_PIECES_MS, SHARE_STORE_RETRY_MS};
+use crate::{Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::throttle::TokenBucket;
 use torrens_core::time::Timestamp;
-use torrens_machine::keygen::{Checked, Key, Keys, Purpose, Secrets, Share, Stage};
-use torrens_registry::governance::Statement;
-use torrens_registry::governance::key_generation::{KeyGeneration, Step};
-use torrens_registry::signing::keys::KeyNumber;
-use torrens_zone::name::Name;
+use torrens_state::{Epochal, Machine};
+use torrens_threshold::keygen::{Checked, Key, KeyGeneration, Keys, Purpose, Secrets, Share, Stage, Step};
+use torrens_threshold::keys::KeyNumber;
 
 /// An operation of a [`ShareStore`] failed. The store has reported why.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,12 +74,11 @@ impl ShareStore for MemoryShares {
 }
 
 /// What the replica remembers between calls. All of it can be rebuilt from the state and the store.
-#[derive(Default)]
-pub(crate) struct Keeper {
+pub(crate) struct Keeper<L> {
     /// The keys that may have an entry in the store, once it has been listed.
     stored: Option<BTreeSet<KeyNumber>>,
     /// Boxed, so that the map leaves no copy of a seed when it moves an entry.
-    keys: BTreeMap<KeyNumber, Box<Tended>>,
+    keys: BTreeMap<KeyNumber, Box<Tended<L>>>,
     /// For pieces in the log.
     pacing: Pacing,
     /// For pieces over links.
@@ -98,12 +96,29 @@ pub(crate) struct Keeper {
     deals_wrong_secrets: bool,
 }
 
-#[derive(Default)]
-struct Tended {
+impl<L> Default for Keeper<L> {
+    fn default() -> Self {
+        Self {
+            stored: None,
+            keys: BTreeMap::new(),
+            pacing: Pacing::default(),
+            answers: Pacing::default(),
+            deferred: ReplicaSet::EMPTY,
+            settled: None,
+            failed: None,
+            prepared: Prepared::default(),
+            read_key_entry: None,
+            #[cfg(debug_assertions)]
+            deals_wrong_secrets: false,
+        }
+    }
+}
+
+struct Tended<L> {
     /// As they are in the store, once it has been read.
     secrets: Option<Secrets>,
     /// The state in which this replica had nothing to say.
-    settled: Option<Arc<Key>>,
+    settled: Option<Arc<Key<L>>>,
     /// Its latest statement. It makes no other while this one is in the pool.
     statement: Option<Digest>,
     /// Its seat among the recipients.
@@ -111,13 +126,30 @@ struct Tended {
     /// Whether the secrets have a share that is in use.
     has_share: bool,
     /// The label under which the signer has that share.
-    label: Option<Name>,
+    label: Option<L>,
     recovery: Option<Recovery>,
     checked: Checked,
     /// The peers that it has sent pieces of this key.
     helped: ReplicaSet,
     /// Those of them whose next pieces wait for [`Pacing`].
     deferred: ReplicaSet,
+}
+
+impl<L> Default for Tended<L> {
+    fn default() -> Self {
+        Self {
+            secrets: None,
+            settled: None,
+            statement: None,
+            seat: None,
+            has_share: false,
+            label: None,
+            recovery: None,
+            checked: Checked::default(),
+            helped: ReplicaSet::EMPTY,
+            deferred: ReplicaSet::EMPTY,
+        }
+    }
 }
 
 /// Limits the repeated pieces for each peer. A tick is a millisecond of the local clock.
@@ -139,10 +171,9 @@ impl Pacing {
     }
 }
 
-impl Replica {
+impl<H: Host> Replica<H> {
     /// Takes the next steps in key generation and resharing, passes shares to their users, and erases old ones. Call it
     /// before [`Self::advance`], with the same arguments. It returns at once if no key has changed.
-    #[doc(hidden)]
     pub fn tend_keys(&mut self, store: &mut dyn ShareStore, now: Timestamp, fresh: &[u8; 32]) {
         self.tend_keys_altering(store, now, fresh, &|_| {});
     }
@@ -157,14 +188,14 @@ impl Replica {
         alter: &dyn Fn(&mut KeyGeneration),
     ) {
         let may_erase = self.head().map_or(0, |signed| signed.head.epoch) >= self.machine.epoch();
-        let version = (self.machine.keys().version(), may_erase);
+        let version = (self.machine.core().keys.version(), may_erase);
         let exhausted = self.keeper.pacing.exhausted(now);
         let is_idle = self.keeper.settled == Some(version) && self.keeper.deferred.is_subset(exhausted);
         if is_idle || self.sync.is_some() || self.is_over() {
             return;
         }
         self.clock = now;
-        let (keys, mut keeper) = (self.machine.keys().clone(), std::mem::take(&mut self.keeper));
+        let (keys, mut keeper) = (self.machine.core().keys.clone(), std::mem::take(&mut self.keeper));
         let is_paused = keeper.failed.is_some_and(|failed| now.0.abs_diff(failed.0) < SHARE_STORE_RETRY_MS);
         let mut access = Access { store, is_paused, has_failed: false };
         let sharings = self.own_sharings(&keys, may_erase);
@@ -207,7 +238,11 @@ impl Replica {
     }
 
     /// The sharings in which this replica has a part.
-    fn own_sharings<'a>(&self, keys: &'a Keys, may_erase: bool) -> BTreeMap<KeyNumber, &'a Arc<Key>> {
+    fn own_sharings<'a>(
+        &self,
+        keys: &'a Keys<LabelOf<H>>,
+        may_erase: bool,
+    ) -> BTreeMap<KeyNumber, &'a Arc<Key<LabelOf<H>>>> {
         let speaker = self.speaker();
         let own = keys.iter().filter(|(_, key)| speaker.is_some_and(|speaker| key.involves(speaker)));
         let closing = keys.sharing(Stage::Previous, &Purpose::Heads);
@@ -219,8 +254,8 @@ impl Replica {
     /// those whose numbers its state does not have yet.
     fn forget_others(
         &mut self,
-        sharings: &BTreeMap<KeyNumber, &Arc<Key>>,
-        keeper: &mut Keeper,
+        sharings: &BTreeMap<KeyNumber, &Arc<Key<LabelOf<H>>>>,
+        keeper: &mut Keeper<LabelOf<H>>,
         access: &mut Access<'_>,
         may_erase: bool,
     ) {
@@ -232,17 +267,18 @@ impl Replica {
             keeper.stored = access.attempt(|store| store.list()).map(BTreeSet::from_iter);
         }
         let Some(stored) = &mut keeper.stored else { return };
-        let member = self.speaker().and(self.machine.configuration().peer(self.peer_id));
-        let next = self.machine.epochs().transition.as_ref().filter(|it| it.member(self.peer_id).is_some());
+        let member = self.speaker().and(self.machine.membership().peer(self.peer_id));
+        let next = self.machine.core().epochs.transition.as_ref().filter(|it| it.member(self.peer_id).is_some());
         let entries = [member.and_then(|member| member.key_entry), next.map(|it| it.key_entry)];
         let needed: BTreeSet<KeyNumber> = sharings.keys().copied().chain(entries.into_iter().flatten()).collect();
-        let is_kept = |number| !may_erase || number >= self.machine.keys().next_number() || needed.contains(&number);
+        let is_kept =
+            |number| !may_erase || number >= self.machine.core().keys.next_number() || needed.contains(&number);
         stored.extend(&needed);
         stored.retain(|&number| is_kept(number) || access.attempt(|store| store.erase(number)).is_none());
     }
 
     /// Returns whether there is nothing more to do until the key changes, or a deferred member is due.
-    fn tend_key(&mut self, key: &Key, tended: &mut Tended, turn: &mut Turn<'_, '_>) -> bool {
+    fn tend_key(&mut self, key: &Key<LabelOf<H>>, tended: &mut Tended<LabelOf<H>>, turn: &mut Turn<'_, '_>) -> bool {
         if tended.secrets.is_none() {
             tended.secrets = turn.access.attempt(|store| store.read(key.number())).map(Option::unwrap_or_default);
             tended.seat = self.seat_in(key, self.peer_id);
@@ -268,7 +304,12 @@ impl Replica {
 
     /// Stores what the messages in the state and the recovered pieces give. Returns whether it has processed them all, and
     /// whether it has written. An entry that cannot be read is never overwritten.
-    fn update_secrets(&mut self, key: &Key, tended: &mut Tended, turn: &mut Turn<'_, '_>) -> (bool, bool) {
+    fn update_secrets(
+        &mut self,
+        key: &Key<LabelOf<H>>,
+        tended: &mut Tended<LabelOf<H>>,
+        turn: &mut Turn<'_, '_>,
+    ) -> (bool, bool) {
         let Some(secrets) = &mut tended.secrets else { return (false, false) };
         let recovery = tended.recovery.as_ref().zip(tended.seat);
         let (mut next, mut is_done) = (recovery.and_then(|(it, me)| key.rebuild(me, secrets, &it.pieces)), true);
@@ -286,7 +327,13 @@ impl Replica {
     }
 
     /// Makes the next statement about a key. Returns whether the state needs none, and whether it has made one.
-    fn speak(&mut self, key: &Key, speaker: ReplicaId, tended: &mut Tended, turn: &mut Turn<'_, '_>) -> (bool, bool) {
+    fn speak(
+        &mut self,
+        key: &Key<LabelOf<H>>,
+        speaker: ReplicaId,
+        tended: &mut Tended<LabelOf<H>>,
+        turn: &mut Turn<'_, '_>,
+    ) -> (bool, bool) {
         let holders = self.holders_of(key);
         let peer = |seat: ReplicaId| holders.get(seat.index()).copied();
         let peers = |seats: ReplicaSet| seats.iter().filter_map(peer).collect::<ReplicaSet>();
@@ -307,7 +354,7 @@ impl Replica {
         let recipient = |step: &Step| if let Step::Send { to, .. } = step { Some(*to) } else { None };
         let helped = peers(awaiting.intersection(statement.steps.iter().filter_map(recipient).collect()));
         // If the pool is full, the next call tries again.
-        tended.statement = self.submit_statement(Statement::KeyGeneration(statement)).ok();
+        tended.statement = self.submit_statement(statement.into()).ok();
         if tended.statement.is_some() {
             turn.pacing.charge(helped.intersection(tended.helped), self.clock);
             tended.helped = tended.helped.union(helped);
@@ -316,7 +363,7 @@ impl Replica {
     }
 
     /// The scalars with which this member uses a key in the current epoch.
-    fn current_shares(&self, purpose: &Purpose) -> Option<Zeroizing<Vec<u8>>> {
+    fn current_shares(&self, purpose: &Purpose<LabelOf<H>>) -> Option<Zeroizing<Vec<u8>>> {
         let with_seat = match purpose {
             Purpose::Signing(label) => return self.signer.share_bytes(label),
             Purpose::Heads => self.head_secret()?.to_bytes(),
@@ -327,7 +374,7 @@ impl Replica {
     }
 
     /// Notes a stored share once its epoch has begun, and gives that of a signing key to the signer.
-    fn load_share(&mut self, key: &Key, tended: &mut Tended) {
+    fn load_share(&mut self, key: &Key<LabelOf<H>>, tended: &mut Tended<LabelOf<H>>) {
         let secrets = tended.secrets.as_ref().filter(|_| !tended.has_share && key.stage() != Stage::Next);
         let Some(share) = secrets.zip(tended.seat).and_then(|(secrets, me)| key.share(me, secrets)) else { return };
         (tended.has_share, tended.recovery) = (true, None);

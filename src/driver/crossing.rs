@@ -16,13 +16,14 @@
 
 use std::collections::BTreeMap;
 
-use super::fetching::{BlocksAnswer, Found};
-use super::message::PeerMessage;
-use super::{Effect, Replica};
+use crate::fetching::{BlocksAnswer, Found};
 use crate::limits::{CROSSING_PATIENCE, MAX_WAIVED_BLOCKS, MAX_WAIVED_BYTES};
+use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_order::{BlockRef, epoch_of};
-use torrens_registry::signing::keys::KeyNumber;
+use torrens_state::message::PeerMessage;
+use torrens_state::{Epochal, Machine};
+use torrens_threshold::keys::KeyNumber;
 
 #[derive(Default)]
 pub(super) struct Crossing {
@@ -57,30 +58,30 @@ impl Waivers {
     }
 }
 
-impl Replica {
-    pub(super) fn receive_epoch_notice(&mut self, from: ReplicaId, epoch: u64) -> Vec<Effect> {
+impl<H: Host> Replica<H> {
+    pub(super) fn receive_epoch_notice(&mut self, from: ReplicaId, epoch: u64) -> Effects<H> {
         let is_new = epoch > self.machine.epoch() && self.crossing.ahead.insert(from, (epoch, 0)).is_none();
         if is_new && self.sync.is_none() { vec![self.fetch_rest(from)] } else { Vec::new() }
     }
 
-    fn fetch_rest(&self, to: ReplicaId) -> Effect {
+    fn fetch_rest(&self, to: ReplicaId) -> Effect<H::Notice> {
         Effect::Send { to, message: PeerMessage::Fetch { refs: Vec::new(), above: self.order.quorum_round() } }
     }
 
     /// Asks the peers that were ahead for their blocks and heads.
-    fn ask_those_ahead(&self) -> Vec<Effect> {
+    fn ask_those_ahead(&self) -> Effects<H> {
         let ask = |&peer: &ReplicaId| [self.fetch_rest(peer)].into_iter().chain(self.heads.offer_head(peer));
         self.crossing.ahead.keys().flat_map(ask).collect()
     }
 
     /// This replica has closed an epoch. It dropped what its peers sent of the next one before.
-    pub(super) fn crossed(&mut self) -> Vec<Effect> {
+    pub(super) fn crossed(&mut self) -> Effects<H> {
         let (effects, own) = (self.ask_those_ahead(), self.machine.epoch());
         self.crossing.ahead.retain(|_, (epoch, _)| *epoch > own);
         effects
     }
 
-    pub(super) fn cross_on_tick(&mut self) -> Vec<Effect> {
+    pub(super) fn cross_on_tick(&mut self) -> Effects<H> {
         self.crossing.ahead.retain(|_, (_, age)| {
             *age += 1;
             *age <= CROSSING_PATIENCE
@@ -89,7 +90,7 @@ impl Replica {
         if self.heads.newest().map_or(0, |newest| newest.head.epoch) < self.machine.epoch() && !self.is_unproven() {
             effects.push(Effect::Broadcast(self.epoch_notice()));
         }
-        let height = self.machine.progress().height;
+        let height = self.machine.core().progress.height;
         // An observer cannot make the members continue their rounds either.
         let is_unaided = !self.crossing.ahead.is_empty() || !self.is_voting();
         let signed = self.heads.ahead().copied().filter(|signed| is_unaided && signed.head.height > height);
@@ -105,7 +106,7 @@ impl Replica {
     /// Grants a waiver if this block of `size` bytes may be one of the closing blocks of `from`, and needs one.
     pub(super) fn waive(&mut self, from: ReplicaId, block: &BlockRef, size: usize) -> bool {
         let sender = self.seat_of(from).filter(|&seat| seat != block.author && self.crossing.ahead.contains_key(&from));
-        let (Some(sender), Some(transition)) = (sender, &self.machine.epochs().transition) else { return false };
+        let (Some(sender), Some(transition)) = (sender, &self.machine.core().epochs.transition) else { return false };
         let is_refused = |author| self.order.may_refuse(block) || !self.allowances.may_carry(author);
         let is_needed = !self.order.knows(block) && self.peer_at(block.author).is_some_and(is_refused);
         is_needed && self.crossing.waivers.grant(transition.key_entry, sender, size)

@@ -1,25 +1,18 @@
-//! What peers send: each message to where it belongs, and the dear checks only for who has not had too many in vain
-//! ([`super::allowance`]).
+//! Dispatches the messages of peers. Expensive checks are limited for each peer ([`crate::allowance`]).
 
-use super::admission::{self, Subject, Submission};
-use super::heads::SignedHead;
-use super::message::PeerMessage;
-use super::{Effect, Replica};
+use crate::heads::SignedHead;
+use crate::host::PayloadOf;
 use crate::limits::COST_OF_FORWARDED_ENVELOPE;
+use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
-use torrens_core::crypto::digest::Digest;
 use torrens_core::mutants::{Mutant, planted};
-use torrens_machine::payload::Payload;
 use torrens_order::{Order, VerifiedBlock, epoch_of, round_in_epoch};
-use torrens_registry::directory::operation::SignedOperation;
-use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::governance::SignedStatement;
-use torrens_registry::protocol::envelope;
-use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_state::message::PeerMessage;
+use torrens_state::{Epochal, Machine, envelope};
 
-impl Replica {
-    /// The shell gives a message of an authenticated peer.
-    pub fn receive(&mut self, from: ReplicaId, message: PeerMessage) -> Vec<Effect> {
+impl<H: Host> Replica<H> {
+    /// Handles a message from an authenticated peer.
+    pub fn receive(&mut self, from: ReplicaId, message: PeerMessage) -> Effects<H> {
         if self.is_over() {
             return Vec::new();
         }
@@ -33,19 +26,18 @@ impl Replica {
         effects
     }
 
-    /// Whether `peer` sent so much that brought nothing that the shell should read no more of it before the next tick.
+    /// Whether `peer` has sent so much useless data that the shell should stop reading from it until the next tick.
     pub fn is_tired_of(&self, peer: ReplicaId) -> bool {
         self.allowances.is_tired_of(peer)
     }
 
-    fn take(&mut self, from: ReplicaId, message: PeerMessage) -> Vec<Effect> {
+    fn take(&mut self, from: ReplicaId, message: PeerMessage) -> Effects<H> {
         match message {
             PeerMessage::Block(bytes) if self.sync.is_some() => self.copy_blocks(from, &[bytes]),
             PeerMessage::Blocks(blocks) if self.sync.is_some() => self.copy_blocks(from, &blocks),
             PeerMessage::Block(bytes) => self.receive_block(from, &bytes),
             PeerMessage::Blocks(blocks) => {
-                let mut effects: Vec<Effect> =
-                    blocks.iter().flat_map(|bytes| self.receive_block(from, bytes)).collect();
+                let mut effects: Effects<H> = blocks.iter().flat_map(|bytes| self.receive_block(from, bytes)).collect();
                 let more = self.seat_of(from).map_or_else(Vec::new, |seat| self.order.fetched(seat));
                 effects.extend(self.perform(more));
                 effects
@@ -63,23 +55,13 @@ impl Replica {
                 Vec::new()
             }
             PeerMessage::Operation(bytes) => {
-                let digest = SignedOperation::digest_of_bytes(&bytes);
-                let (rules, directory) = (self.machine.rules().clone(), self.machine.directory().clone());
-                let now = self.clock.max(self.machine.progress().agreed_time);
-                let check = || match admission::check(&bytes, &rules, &directory, now) {
-                    // The peer may be in another epoch, where the speaker has another key.
-                    Err(AdmissionError::Refused(refusal @ Refusal::BadSignature { .. }))
-                        if SignedStatement::is_meant(&bytes) =>
-                    {
-                        Err(AdmissionError::NotByOwner(refusal))
-                    }
-                    checked => checked,
-                };
-                self.forwarded(from, digest, 1, check)
+                let digest = H::digest(&bytes);
+                let now = self.clock.max(self.machine.core().progress.agreed_time);
+                self.forwarded(from, digest, 1, |machine| H::check_forwarded(machine, &bytes, now))
             }
             PeerMessage::Envelope(bytes) => {
                 let digest = envelope::digest_of_bytes(&bytes);
-                self.forwarded(from, digest, COST_OF_FORWARDED_ENVELOPE, || admission::check_envelope(&bytes))
+                self.forwarded(from, digest, COST_OF_FORWARDED_ENVELOPE, |_| H::check_envelope(&bytes))
             }
             PeerMessage::HeadShare(_) | PeerMessage::Head(_) | PeerMessage::HeadQuery { .. }
                 if !self.allowances.may_speak_of_heads(from) =>
@@ -88,7 +70,7 @@ impl Replica {
             }
             PeerMessage::HeadShare(bytes) => self.heads.receive_share(from, &bytes),
             PeerMessage::Head(bytes) => {
-                let own_height = self.machine.progress().height;
+                let own_height = self.machine.core().progress.height;
                 let mut effects = self.heads.receive_signed(from, &bytes, own_height);
                 effects.extend(self.copy_if_far_behind());
                 if effects.is_empty() && self.sync.is_none() && !self.order.is_behind() {
@@ -120,9 +102,9 @@ impl Replica {
         }
     }
 
-    /// A head beyond what was executed here, though nothing is known to be missing: in a cluster that is quiet nothing
-    /// else tells that there is a round more.
-    fn ask_for_what_is_signed(&mut self, from: ReplicaId, head: &[u8], own_height: u64) -> Vec<Effect> {
+    /// Fetches blocks if a signed head is ahead of this replica. In an idle cluster, nothing else reveals that a round
+    /// is missing.
+    fn ask_for_what_is_signed(&mut self, from: ReplicaId, head: &[u8], own_height: u64) -> Effects<H> {
         let is_ahead = SignedHead::from_bytes(head).is_some_and(|signed| signed.head.height > own_height);
         if !is_ahead || !self.heads.was_checked(head) {
             return Vec::new();
@@ -131,15 +113,15 @@ impl Replica {
         self.perform(rest)
     }
 
-    /// Checks a block, unless its name alone shows that it is of no use or its sender has sent too many of those.
-    fn receive_block(&mut self, from: ReplicaId, bytes: &[u8]) -> Vec<Effect> {
+    /// Verifies a block, unless its reference shows that it is useless or its sender has sent too many useless ones.
+    fn receive_block(&mut self, from: ReplicaId, bytes: &[u8]) -> Effects<H> {
         // A correct peer may be in another epoch.
         if VerifiedBlock::peek_round(bytes).is_some_and(|round| epoch_of(round) != self.machine.epoch()) {
             return Vec::new();
         }
         let (seat, reference) = (self.seat_of(from), VerifiedBlock::peek(&self.public, bytes));
         let is_waived = reference.is_some_and(|reference| self.waive(from, &reference, bytes.len()));
-        // Answers overlap with what came meanwhile: what is there already is not verified again.
+        // Answers overlap with broadcasts, so known blocks are not verified again.
         if let Some(reference) = reference.filter(|_| !is_waived) {
             if !self.order.wants(&reference) {
                 self.order.sent_again(seat.unwrap_or(reference.author), &reference);
@@ -172,48 +154,11 @@ impl Replica {
         }
     }
 
-    /// Whether the state as it is has not assigned what shares of the block answer. For a planted mistake.
+    /// Whether the block has shares that the current state has not asked for. Only a mutant uses this.
     fn answers_unasked(&self, block: &VerifiedBlock) -> bool {
-        let payload = Payload::from_bytes(block.payload()).unwrap_or_default();
-        let (scheduler, next) = (self.machine.scheduler(), self.machine.sealed().next());
+        let payload = PayloadOf::<H>::from_bytes(block.payload()).unwrap_or_default();
+        let (scheduler, next) = (&self.machine.core().scheduler, self.machine.core().sealed.next());
         payload.shares.iter().any(|share| !scheduler.owes(block.author(), share.task, share.attempt))
             || payload.openings.iter().any(|opening| opening.ticket >= next)
-    }
-
-    /// Keeps what a peer was given and could not get ordered so far. A correct peer forwards what was admitted only.
-    fn forwarded(
-        &mut self,
-        from: ReplicaId,
-        digest: Digest,
-        cost: u32,
-        check: impl FnOnce() -> Result<Submission, AdmissionError>,
-    ) -> Vec<Effect> {
-        let known = self.pool.contains(&digest) || self.machine.knows(&digest) || self.machine.sealed().has(&digest);
-        if known || self.seat.is_none() || !self.allowances.may_forward(from, cost) {
-            return Vec::new();
-        }
-        match check() {
-            Ok(submission) if self.is_too_early(&submission) || !self.has_room(&submission) => Vec::new(),
-            Ok(submission) if self.check_of_strangers(&submission).is_err() => {
-                self.allowances.forwarded_in_vain(from, 1);
-                Vec::new()
-            }
-            Ok(submission) => {
-                if let Subject::Envelope(envelope) = submission.content() {
-                    self.machine.sealed_mut().checked_on_admission(envelope);
-                }
-                let round = self.order.own_last_round() + 1;
-                let kind = submission.content().kind();
-                self.allowances.charge_forwarded(from, kind.estimate(submission.bytes()));
-                self.pool.add_forwarded(from, digest, submission.bytes().clone(), kind, round);
-                Vec::new()
-            }
-            Err(refusal) if refusal.follows_from_bytes() => {
-                self.allowances.forwarded_falsely(from);
-                vec![Effect::Fault { culprit: from, what: format!("forwarded an invalid operation: {refusal}") }]
-            }
-            // Zones may have changed meanwhile.
-            Err(_) => Vec::new(),
-        }
     }
 }

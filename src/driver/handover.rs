@@ -1,6 +1,6 @@
 //! The handover from one epoch to the next.
 //!
-//! The state machine decides which commit closes epoch e ([`torrens_registry::governance::epochs`]). A replica that executes
+//! The state machine decides which commit closes epoch e ([`torrens_state::epochs`]). A replica that executes
 //! it follows these rules:
 //!
 //! 1. **Close.** It discards the later commits of that graph. It writes the closing state, a cursor at the base of the next
@@ -58,16 +58,19 @@ use std::sync::Arc;
 
 use rand_core::RngCore;
 
-use super::message::PeerMessage;
-use super::pool::Kind;
-use super::{Effect, Replica, stored};
+use crate::executing::stored;
+use crate::pool::Kind;
+use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::{HeadSecret, SealingSecret};
 use torrens_core::crypto::coin::CoinSecret;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_order::{self as order, Order, OrderPublic, Recovered, epoch_of};
-use torrens_registry::governance::epochs::HeadKeyChain;
-use torrens_registry::governance::{Configuration, SignedStatement};
+use torrens_state::epochs::HeadKeyChain;
+use torrens_state::membership::Membership;
+use torrens_state::message::PeerMessage;
+use torrens_state::statement::is_statement;
+use torrens_state::{Epochal, Machine};
 use torrens_store::Batch;
 
 /// This replica's shares of the current epoch's keys, apart from that of the state root key.
@@ -77,53 +80,46 @@ pub(super) struct Credentials {
     pub sealing: SealingSecret,
 }
 
-impl Replica {
-    #[doc(hidden)]
+impl<H: Host> Replica<H> {
     pub fn peer_id(&self) -> ReplicaId {
         self.peer_id
     }
 
     /// Its seat in the epoch of [`Self::machine`].
-    #[doc(hidden)]
     pub fn seat(&self) -> Option<ReplicaId> {
         self.seat
     }
 
     /// The parameters of consensus in the epoch of [`Self::machine`].
-    #[doc(hidden)]
     pub fn order_public(&self) -> &Arc<OrderPublic> {
         &self.public
     }
 
     /// Whether it has a seat and credentials. Otherwise it is an observer.
-    #[doc(hidden)]
     pub fn is_voting(&self) -> bool {
         self.voter().is_some()
     }
 
     /// Whether it has closed an epoch, but lacks proof that the closing checkpoint is signed.
-    #[doc(hidden)]
     pub fn is_entering(&self) -> bool {
-        self.is_at_close() && self.heads.signed_height() < self.machine.progress().height
+        self.is_at_close() && self.heads.signed_height() < self.machine.core().progress.height
     }
 
     /// Accepts state roots under these keys, which the caller has verified. A replica that is several epochs behind needs
     /// them to sync.
-    #[doc(hidden)]
     pub fn trust_head_keys(&mut self, chain: HeadKeyChain) {
         if self.learn_head_keys(&chain) {
             self.queued.extend(self.linked.iter().flat_map(|peer| self.heads.offer_head(peer)));
         }
     }
 
-    /// Like [`Self::trust_head_keys`], for a configuration that the caller has verified. A kernel of its members can also vouch
+    /// Like [`Self::trust_head_keys`], for a membership that the caller has verified. A kernel of its members can also vouch
     /// for a checkpoint under a replaced key.
-    #[doc(hidden)]
-    pub fn trust_configuration(&mut self, configuration: &Configuration) {
-        self.trust_head_keys(configuration.head_keys.clone());
-        if let Some(committee) = &configuration.committee {
-            let peers = configuration.members.iter().map(|member| member.peer_id);
-            self.heads.set_witnesses(configuration.epoch, committee, peers);
+    pub fn trust_membership(&mut self, membership: &Membership) {
+        self.trust_head_keys(membership.head_keys.clone());
+        if let Some(committee) = &membership.committee {
+            let peers = membership.members.iter().map(|member| member.peer_id);
+            self.heads.set_witnesses(membership.epoch, committee, peers);
         }
     }
 
@@ -139,7 +135,7 @@ impl Replica {
 
     /// Whether the last commit closed an epoch.
     pub(crate) fn is_at_close(&self) -> bool {
-        let progress = self.machine.progress();
+        let progress = self.machine.core().progress;
         epoch_of(progress.round) < self.machine.epoch() && self.order.height() == progress.height
     }
 
@@ -150,7 +146,7 @@ impl Replica {
 
     /// The id under which it makes statements.
     pub(crate) fn speaker(&self) -> Option<ReplicaId> {
-        self.machine.configuration().speaker_of(self.peer_id)
+        self.machine.membership().speaker_of(self.peer_id)
     }
 
     /// The peer id of the member in this seat.
@@ -167,9 +163,9 @@ impl Replica {
         self.members.iter().copied().filter(|&peer| peer != self.peer_id)
     }
 
-    /// Its block key, if it has the one that the configuration lists.
+    /// Its block key, if it has the one that the membership lists.
     pub(crate) fn block_key(&self) -> Option<&SecretKey> {
-        let listed = self.machine.configuration().peer(self.peer_id)?.block_key;
+        let listed = self.machine.membership().peer(self.peer_id)?.block_key;
         (self.identity.public() == listed).then_some(&self.identity)
     }
 
@@ -235,7 +231,7 @@ impl Replica {
     }
 
     /// What remains to be done of an input's effects after the commit that closed their graph.
-    pub(super) fn perform_after_close(&self, effect: order::Effect) -> Option<Effect> {
+    pub(super) fn perform_after_close(&self, effect: order::Effect) -> Option<Effect<H::Notice>> {
         match effect {
             order::Effect::Store(block) => {
                 Some(Effect::Write(Batch { blocks: vec![stored(&block)], ..Batch::default() }))
@@ -247,10 +243,10 @@ impl Replica {
     }
 
     /// Follows the machine into the next epoch, whose graph starts from `start`.
-    pub(super) fn enter_next_graph(&mut self, start: Recovered) -> Vec<Effect> {
-        let configuration = self.machine.configuration();
-        self.seat = configuration.seat_of(self.peer_id);
-        self.members = configuration.members.iter().map(|member| member.peer_id).collect();
+    pub(super) fn enter_next_graph(&mut self, start: Recovered) -> Effects<H> {
+        let membership = self.machine.membership();
+        self.seat = membership.seat_of(self.peer_id);
+        self.members = membership.members.iter().map(|member| member.peer_id).collect();
         self.public = Arc::new((self.tuning)(self.machine.order_public()));
         let seat = seat_in_order(self.seat, self.own_last, self.machine.epoch());
         // A graph without blocks has no effects.
@@ -263,18 +259,18 @@ impl Replica {
         self.signer.enter_epoch(self.seat);
         // A sealing key is replaced only together with the state root key.
         let keeps_sealing_key = !self.heads.enter_epoch(&self.machine);
-        let is_kept = |kind: &Kind, bytes: &[u8]| outlasts_epoch(kind, bytes, keeps_sealing_key);
+        let is_kept = |kind: &Kind<H::Place>, bytes: &[u8]| outlasts_epoch(kind, bytes, keeps_sealing_key);
         self.pool.enter_epoch(self.public.committee.clone(), self.seat, self.order.base() + 1, is_kept);
-        self.pool.set_budget(self.machine.budget());
+        self.pool.set_budget(H::budgets(&self.machine, self.seat));
         self.allowances.forget_carried();
         self.asked.clear();
-        self.asked_certificates.clear();
+        self.asked_rsa.clear();
         self.outbox.clear();
         self.heard.clear();
         self.given.clear();
         self.held_back = false;
 
-        let height = self.machine.progress().height;
+        let height = self.machine.core().progress.height;
         let mut effects = vec![Effect::Sync { height }, Effect::Broadcast(self.epoch_notice())];
         effects.extend(self.other_members().filter_map(|peer| self.ask_startup(peer)));
         effects.extend(self.crossed());
@@ -293,9 +289,9 @@ pub(super) fn seat_in_order(seat: Option<ReplicaId>, own_last: Option<u64>, epoc
 }
 
 /// Whether a pending request can be proposed in a later epoch. A statement names its speaker, whose id and key may change.
-pub(super) fn outlasts_epoch(kind: &Kind, bytes: &[u8], keeps_sealing_key: bool) -> bool {
+pub(super) fn outlasts_epoch<P>(kind: &Kind<P>, bytes: &[u8], keeps_sealing_key: bool) -> bool {
     match kind {
-        Kind::Operation { .. } => !SignedStatement::is_meant(bytes),
+        Kind::Operation { .. } => !is_statement(bytes),
         Kind::Envelope { .. } => keeps_sealing_key,
     }
 }

@@ -1,20 +1,21 @@
-//! When a replica copies the state of others ([`super::sync`]), and what it is meanwhile.
+//! Decides when to sync state from peers ([`crate::sync`]), and drives that sync.
 
 use std::sync::Arc;
 
-use super::heads::SignedHead;
-use super::sync::{Step, Sync};
-use super::{Effect, Replica};
+use crate::heads::SignedHead;
 use crate::limits::{SYNC_BEHIND_OPERATIONS, SYNC_BEHIND_ROUNDS, SYNC_ROWS_PER_OPERATION};
+use crate::sync::{Step, Sync};
+use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::mutants::{Mutant, planted};
+use torrens_state::{Epochal, Machine};
 
-/// How far behind a signed checkpoint a replica copies the state instead of pulling the blocks between.
+/// How far behind a signed checkpoint a replica syncs state instead of fetching blocks.
 #[derive(Clone, Copy, Debug)]
 pub struct FarBehind {
     pub rounds: u64,
     pub operations: u64,
-    /// More operations, if the state is large: one for so many rows.
+    /// A large state raises the limit on operations, to one for this many rows.
     pub rows_per_operation: u64,
 }
 
@@ -28,11 +29,11 @@ impl Default for FarBehind {
     }
 }
 
-impl Replica {
-    /// What is stored of the state is not what was written. It is copied from the others, at a signed checkpoint that
-    /// may be below what was executed; until it is adopted, this replica takes no part in the order and shows what it
-    /// has in memory. None if no checkpoint is known.
-    pub fn repair(&mut self) -> Option<Vec<Effect>> {
+impl<H: Host> Replica<H> {
+    /// Starts a state sync because the store is damaged. Its checkpoint may be below the executed height. Until the
+    /// sync ends, the replica takes no part in consensus and serves the state in memory. Returns `None` if no
+    /// checkpoint is known.
+    pub fn repair(&mut self) -> Option<Effects<H>> {
         if self.sync.is_some() {
             return Some(Vec::new());
         }
@@ -40,14 +41,14 @@ impl Replica {
         Some(self.begin_copy(newest))
     }
 
-    /// What was copied did not stand the last look at it: it is copied again.
-    pub fn copy_again(&mut self) -> Vec<Effect> {
+    /// Restarts a state sync whose result failed verification.
+    pub fn copy_again(&mut self) -> Effects<H> {
         let signed = self.newest_checkpoint().or(self.sync.as_ref().map(Sync::signed)).copied();
         self.sync = None;
         signed.map_or_else(Vec::new, |signed| self.begin_copy(signed))
     }
 
-    /// Whether the state was lost and none that the cluster signed has taken its place yet. Nothing of it may be shown.
+    /// Whether the state was lost and no signed state has replaced it yet. Nothing of it may be served.
     pub fn is_unproven(&self) -> bool {
         self.forgot && self.heads.newest().is_none()
     }
@@ -57,13 +58,13 @@ impl Replica {
         known.into_iter().flatten().max_by_key(|signed| signed.head.height)
     }
 
-    /// Whether the signed checkpoint ahead is beyond what blocks can bring, or cheaper to copy than to catch up with.
-    /// Who has nothing to show copies in any case.
+    /// Whether the checkpoint is out of reach by blocks, or cheaper to sync to. A replica with an unproven state always
+    /// syncs.
     fn is_far_behind(&self, signed: &SignedHead) -> bool {
         if self.is_unproven() || planted(Mutant::AnyHeightAdopted) {
             return true;
         }
-        let progress = self.machine.progress();
+        let progress = self.machine.core().progress;
         let operations = signed.head.position.saturating_sub(progress.position);
         let many = self.far_behind.operations.max(signed.head.rows / self.far_behind.rows_per_operation);
         let rounds = match signed.head.epoch.saturating_sub(self.machine.epoch()) {
@@ -75,7 +76,7 @@ impl Replica {
         rounds > self.far_behind.rounds || operations > many
     }
 
-    pub(super) fn copy_if_far_behind(&mut self) -> Vec<Effect> {
+    pub(super) fn copy_if_far_behind(&mut self) -> Effects<H> {
         let ahead = self.heads.ahead().filter(|signed| self.is_far_behind(signed)).copied();
         let Some(signed) = ahead.filter(|_| self.sync.is_none()) else { return Vec::new() };
         self.begin_copy(signed)
@@ -87,7 +88,7 @@ impl Replica {
         self.linked.union(self.members.iter().copied().filter(|_| is_founding).collect())
     }
 
-    pub(super) fn begin_copy(&mut self, signed: SignedHead) -> Vec<Effect> {
+    pub(super) fn begin_copy(&mut self, signed: SignedHead) -> Effects<H> {
         let steps = match &mut self.sync {
             Some(sync) => sync.move_on(signed),
             None => {
@@ -101,18 +102,19 @@ impl Replica {
         effects
     }
 
-    pub(super) fn copy(&mut self, go_on: impl FnOnce(&mut Sync, ReplicaSet) -> Vec<Step>) -> Vec<Effect> {
+    pub(super) fn copy(&mut self, go_on: impl FnOnce(&mut Sync, ReplicaSet) -> Vec<Step>) -> Effects<H> {
         let peers = self.sync_peers();
         self.sync.as_mut().map_or_else(Vec::new, |sync| effects_of(go_on(sync, peers)))
     }
 
-    pub(super) fn copy_blocks(&mut self, from: ReplicaId, blocks: &[Vec<u8>]) -> Vec<Effect> {
+    pub(super) fn copy_blocks(&mut self, from: ReplicaId, blocks: &[Vec<u8>]) -> Effects<H> {
         let public = Arc::clone(&self.public);
         self.copy(|sync, peers| sync.receive_blocks(from, blocks, &public, peers))
     }
 
-    /// Asks again, and if nobody is left to ask, all of them anew; from the newest checkpoint, if there is a newer one.
-    pub(super) fn copy_on_tick(&mut self) -> Vec<Effect> {
+    /// Repeats the requests. If no peer is left to ask, starts over with all of them, at a newer checkpoint if there is
+    /// one.
+    pub(super) fn copy_on_tick(&mut self) -> Effects<H> {
         let peers = self.sync_peers();
         let newest = self.newest_checkpoint().copied();
         let Some(sync) = &mut self.sync else { return Vec::new() };
@@ -130,7 +132,7 @@ impl Replica {
     }
 }
 
-fn effects_of(steps: Vec<Step>) -> Vec<Effect> {
+fn effects_of<N>(steps: Vec<Step>) -> Vec<Effect<N>> {
     let effect = |step| match step {
         Step::Send { to, message } => Effect::Send { to, message },
         Step::Fault { culprit, what } => Effect::Fault { culprit, what },

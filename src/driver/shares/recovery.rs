@@ -1,23 +1,26 @@
 //! Recovers shares of the coin, the state root key and the sealing key over peer links, because nothing may be ordered until
-//! a member has them. [`torrens_machine::keygen`] has the cryptography.
+//! a member has them. [`torrens_threshold::keygen`] has the cryptography.
 //!
 //! A request is signed with the block key, like an enrolment, so a stolen link key does not suffice. A replayed request gets
 //! pieces that only its author can decrypt.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Replica, Tended};
-use crate::Effect;
+use super::Tended;
+use crate::host::LabelOf;
 use crate::limits::MAX_CEREMONY_MESSAGE;
-use crate::message::PeerMessage;
+use crate::{Effect, Effects, Host, Replica};
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::dealing::ciphertext::Ciphertext;
 use torrens_core::crypto::dealing::{TransportKey, TransportSecret};
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::Signature;
-use torrens_machine::keygen::{Key, Pieces, Purpose, Stage};
-use torrens_registry::signing::keys::KeyNumber;
+use torrens_core::label::Label;
+use torrens_state::Machine;
+use torrens_state::message::PeerMessage;
+use torrens_threshold::keygen::{Key, Pieces, Purpose, Stage};
+use torrens_threshold::keys::KeyNumber;
 
 #[derive(Serialize, Deserialize)]
 struct Message {
@@ -51,15 +54,15 @@ impl Recovery {
 }
 
 /// Whether consensus depends on the shares of this sharing.
-pub(super) fn is_urgent(key: &Key) -> bool {
+pub(super) fn is_urgent<L: Label>(key: &Key<L>) -> bool {
     key.stage() != Stage::Next && Purpose::CONSENSUS.contains(key.purpose())
 }
 
-impl Replica {
+impl<H: Host> Replica<H> {
     /// Asks the members that have not answered yet for pieces of the missing shares.
-    pub(crate) fn request_recovery(&mut self) -> Vec<Effect> {
-        let requests = |(&number, tended): (&KeyNumber, &Tended)| {
-            let (recovery, key) = (tended.recovery.as_ref()?, self.machine.keys().get(number)?);
+    pub(crate) fn request_recovery(&mut self) -> Effects<H> {
+        let requests = |(&number, tended): (&KeyNumber, &Tended<LabelOf<H>>)| {
+            let (recovery, key) = (tended.recovery.as_ref()?, self.machine.core().keys.get(number)?);
             let signature = self.block_key()?.sign(&self.request_digest(self.peer_id, number, &recovery.key).0);
             let message = Message { key: number, transport: recovery.key, body: Body::Request(signature) };
             let message = PeerMessage::Ceremony(codec::encode(&message));
@@ -71,11 +74,13 @@ impl Replica {
     }
 
     /// Handles a request or an answer. One about a sharing that this replica does not have may be from another epoch.
-    pub(crate) fn receive_recovery(&mut self, from: ReplicaId, bytes: &[u8]) -> Vec<Effect> {
+    pub(crate) fn receive_recovery(&mut self, from: ReplicaId, bytes: &[u8]) -> Effects<H> {
         let Ok(Message { key, transport, body }) = codec::decode(bytes, MAX_CEREMONY_MESSAGE) else {
             return vec![Effect::Fault { culprit: from, what: "a ceremony message after the ceremony ended".into() }];
         };
-        let Some(key) = self.machine.keys().get(key).filter(|key| is_urgent(key)).cloned() else { return Vec::new() };
+        let Some(key) = self.machine.core().keys.get(key).filter(|key| is_urgent(key)).cloned() else {
+            return Vec::new();
+        };
         let Some(seat) = self.seat_in(&key, from) else { return Vec::new() };
         let effect = match body {
             Body::Request(signature) => self.answer_recovery(&key, (from, seat), transport, &signature),
@@ -86,11 +91,11 @@ impl Replica {
 
     fn answer_recovery(
         &mut self,
-        key: &Key,
+        key: &Key<LabelOf<H>>,
         (peer, seat): (ReplicaId, ReplicaId),
         transport: TransportKey,
         signature: &Signature,
-    ) -> Option<Effect> {
+    ) -> Option<Effect<H::Notice>> {
         let tended = self.keeper.keys.get(&key.number())?;
         let (me, secrets) = (tended.seat?, tended.secrets.as_ref().filter(|secrets| key.can_help(secrets))?);
         if self.keeper.answers.exhausted(self.clock).contains(peer) {
@@ -99,7 +104,7 @@ impl Replica {
         self.keeper.answers.charge([peer].into_iter().collect(), self.clock);
         // A failure proves nothing: the peer may be an epoch behind, and sign with its earlier key.
         let digest = self.request_digest(peer, key.number(), &transport);
-        self.machine.configuration().peer(peer)?.block_key.verify(&digest.0, signature).then_some(())?;
+        self.machine.membership().peer(peer)?.block_key.verify(&digest.0, signature).then_some(())?;
         let body = Body::Pieces(key.encrypt_pieces(me, secrets, seat, &transport)?);
         let message = PeerMessage::Ceremony(codec::encode(&Message { key: key.number(), transport, body }));
         Some(Effect::Send { to: peer, message })
@@ -107,11 +112,11 @@ impl Replica {
 
     fn take_pieces(
         &mut self,
-        key: &Key,
+        key: &Key<LabelOf<H>>,
         (peer, seat): (ReplicaId, ReplicaId),
         transport: TransportKey,
         ciphertext: &Ciphertext,
-    ) -> Option<Effect> {
+    ) -> Option<Effect<H::Notice>> {
         let tended = self.keeper.keys.get_mut(&key.number())?;
         let (me, recovery) = (tended.seat?, tended.recovery.as_mut().filter(|it| it.key == transport)?);
         recovery.answered.insert(seat).then_some(())?;
@@ -124,21 +129,24 @@ impl Replica {
     }
 
     fn request_digest(&self, peer: ReplicaId, key: KeyNumber, transport: &TransportKey) -> Digest {
-        hash("torrens v1 share recovery request", &[&self.machine.network().0, &codec::encode(&(peer, key, transport))])
+        hash(
+            "torrens v1 share recovery request",
+            &[&self.machine.core().network.0, &codec::encode(&(peer, key, transport))],
+        )
     }
 
     /// The peer id at each seat of a sharing.
-    pub(super) fn holders_of(&self, key: &Key) -> Vec<ReplicaId> {
-        let epochs = self.machine.epochs();
+    pub(super) fn holders_of(&self, key: &Key<LabelOf<H>>) -> Vec<ReplicaId> {
+        let epochs = &self.machine.core().epochs;
         match key.stage() {
             Stage::Previous => epochs.previous.iter().flat_map(|(_, members)| members).map(|it| it.peer_id).collect(),
-            Stage::Current => self.machine.configuration().members.iter().map(|it| it.peer_id).collect(),
+            Stage::Current => self.machine.membership().members.iter().map(|it| it.peer_id).collect(),
             Stage::Next => epochs.transition.iter().flat_map(|it| &it.members).map(|it| it.peer_id).collect(),
         }
     }
 
     /// The seat of a peer among the recipients of a sharing.
-    pub(super) fn seat_in(&self, key: &Key, peer: ReplicaId) -> Option<ReplicaId> {
+    pub(super) fn seat_in(&self, key: &Key<LabelOf<H>>, peer: ReplicaId) -> Option<ReplicaId> {
         key.committee().ids().zip(self.holders_of(key)).find(|(_, holder)| *holder == peer).map(|(seat, _)| seat)
     }
 }

@@ -1,0 +1,73 @@
+//! Adds requests to the pool, from clients and from peers.
+
+use crate::host::{Content, Local, Source};
+use crate::{Effect, Effects, Host, Replica};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_state::Machine;
+
+impl<H: Host> Replica<H> {
+    /// Keeps a request that passed [`Host::check`] or [`Host::check_envelope`] until it is ordered. Succeeds without effect
+    /// if the request is pending or has an outcome.
+    pub fn submit(&mut self, submission: &H::Submission) -> Result<(), H::Refusal> {
+        let Content { digest, bytes, envelope } = H::content(submission);
+        if self.knows(&digest) || H::is_settled(&self.machine, submission) {
+            return Ok(());
+        }
+        let local = Local { machine: &self.machine, pool: &self.pool, seat: self.seat, clock: self.clock };
+        self.host.check_capacity(&local, submission, Source::Client)?;
+        self.host.check_state(&local, submission)?;
+        if let Some(envelope) = envelope {
+            self.machine.core_mut().sealed.checked_on_admission(envelope);
+        }
+        H::submitted(&mut self.machine, submission);
+        let round = self.order.own_last_round() + 1;
+        self.pool.add(digest, bytes.clone(), H::kind(submission), round).map_err(|_| H::busy())
+    }
+
+    /// Whether a request is pending here or has been ordered.
+    pub(crate) fn knows(&self, digest: &Digest) -> bool {
+        self.pool.contains(digest) || self.machine.knows(digest) || self.machine.core().sealed.has(digest)
+    }
+
+    /// Keeps a request that a peer could not get ordered so far. A correct peer forwards only what it has admitted.
+    pub(crate) fn forwarded(
+        &mut self,
+        from: ReplicaId,
+        digest: Digest,
+        cost: u32,
+        check: impl FnOnce(&H::Machine) -> Result<H::Submission, H::Refusal>,
+    ) -> Effects<H> {
+        if self.knows(&digest) || self.seat.is_none() || !self.allowances.may_forward(from, cost) {
+            return Vec::new();
+        }
+        let submission = match check(&self.machine) {
+            Ok(submission) => submission,
+            Err(refusal) if H::proves_fault(&refusal) => {
+                self.allowances.forwarded_falsely(from);
+                return vec![Effect::Fault {
+                    culprit: from,
+                    what: format!("forwarded an invalid operation: {refusal}"),
+                }];
+            }
+            // The peer may have checked it against another state.
+            Err(_) => return Vec::new(),
+        };
+        let local = Local { machine: &self.machine, pool: &self.pool, seat: self.seat, clock: self.clock };
+        if self.host.check_capacity(&local, &submission, Source::Peer).is_err() {
+            return Vec::new();
+        }
+        if self.host.check_state(&local, &submission).is_err() {
+            self.allowances.forwarded_in_vain(from, 1);
+            return Vec::new();
+        }
+        let Content { bytes, envelope, .. } = H::content(&submission);
+        if let Some(envelope) = envelope {
+            self.machine.core_mut().sealed.checked_on_admission(envelope);
+        }
+        let (kind, round) = (H::kind(&submission), self.order.own_last_round() + 1);
+        self.allowances.charge_forwarded(from, kind.estimate(bytes));
+        self.pool.add_forwarded(from, digest, bytes.clone(), kind, round);
+        Vec::new()
+    }
+}

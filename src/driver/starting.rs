@@ -1,0 +1,273 @@
+//! Launches a replica, and runs the start-up rule ([`torrens_order::startup`]).
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use rand_chacha::ChaCha20Rng;
+
+use crate::allowance::Allowances;
+use crate::copying::FarBehind;
+use crate::crossing::Crossing;
+use crate::handover::{outlasts_epoch, seat_in_order};
+use crate::heads::{HeadSigning, Heads, Keyring};
+use crate::host::LabelOf;
+use crate::limits::{MAX_REPLICAS, MAX_STARTUP_ANSWER};
+use crate::pool::Pool;
+use crate::recovery::Recovery;
+use crate::shares::Keeper;
+use crate::sync::Sync;
+use crate::{Effect, Effects, Host, Replica};
+use torrens_core::codec;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::bls::SealingSecret;
+use torrens_core::crypto::coin::CoinSecret;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_order::startup::{Answer, AnswerFault, Question, Startup};
+use torrens_order::{Order, OrderPublic, Verifier};
+use torrens_state::message::PeerMessage;
+use torrens_state::{Epochal, Machine};
+use torrens_threshold::Signer;
+
+/// Why a replica does not take part in consensus yet. Until it does, it counts as one of the tolerated failures.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Absence {
+    #[error("this replica is syncing state from its peers. Do not stop or restart another replica until it finishes")]
+    Copying,
+    #[error(
+        "this replica is asking its peers for its own latest blocks, and too few have replied. Do not stop or restart \
+         another replica until they have"
+    )]
+    Asking,
+    #[error(
+        "this replica's disk was lost or rolled back: it rejoins consensus when its peers reach round {0}. Do not \
+         stop or restart another replica until then. If all replicas are running and this persists, more disks failed \
+         at once than the cluster tolerates"
+    )]
+    Waiting(u64),
+    #[error(
+        "this replica has caught up and is rejoining consensus, which is complete when the cluster commits one of its \
+         new blocks. Do not stop or restart another replica until then"
+    )]
+    Returning,
+}
+
+/// Adjusts the parameters of consensus in every epoch. Only tests and simulations change any.
+pub type Tuning = Arc<dyn Fn(OrderPublic) -> OrderPublic + Send + std::marker::Sync>;
+
+/// The standard parameters of consensus.
+pub fn untuned() -> Tuning {
+    Arc::new(|public| public)
+}
+
+/// Gives `first` for epoch 0, and its settings to the later epochs.
+pub fn tuning_like(first: Arc<OrderPublic>) -> Tuning {
+    Arc::new(move |public| {
+        let OrderPublic { epoch, wave, leaders_per_round, depth, .. } = *first;
+        match public.epoch {
+            0 => OrderPublic::clone(&first),
+            later => OrderPublic { epoch: epoch.saturating_add(later), wave, leaders_per_round, depth, ..public },
+        }
+    })
+}
+
+/// What a member, a newcomer or another observer starts from, in any epoch. Secrets of later epochs come from the share store
+/// ([`Replica::tend_keys`]).
+pub struct Launch<H: Host> {
+    pub host: H,
+    /// Below [`MAX_REPLICAS`].
+    pub peer_id: ReplicaId,
+    pub recovery: Recovery<H::Machine>,
+    pub tuning: Tuning,
+    /// The replica's first block key.
+    pub identity: SecretKey,
+    pub founding: Option<FoundingShares>,
+    /// With the founding shares of signing keys, if there are any.
+    pub signer: Signer<LabelOf<H>>,
+    /// Milliseconds between signed state roots while the state changes.
+    pub head_interval_ms: u64,
+    pub far_behind: FarBehind,
+    /// Nonce commitments to keep ready, normally [`NONCES_AHEAD`](crate::limits::NONCES_AHEAD).
+    pub nonces_ahead: usize,
+    /// Verifies the blocks of peers, normally [`VerifyEach`](torrens_order::VerifyEach).
+    pub verifier: Arc<dyn Verifier>,
+    pub rng: ChaCha20Rng,
+}
+
+/// A founder's shares for epoch 0.
+pub struct FoundingShares {
+    pub coin: CoinSecret,
+    pub sealing: SealingSecret,
+    pub head: Box<dyn HeadSigning>,
+}
+
+impl<H: Host> Replica<H> {
+    /// Starts a replica, which proposes nothing until the start-up rule allows. The effects execute the commits that were
+    /// ordered but not yet stored as executed.
+    pub fn launch(launch: Launch<H>) -> (Self, Effects<H>) {
+        let Launch { peer_id, recovery, tuning, mut signer, far_behind, nonces_ahead, verifier, rng, .. } = launch;
+        let Recovery { machine, order: recovered, own_last, forgot, heads, staged, .. } = recovery;
+        let (epoch, seat) = (machine.epoch(), machine.membership().seat_of(peer_id));
+        let public = Arc::new(tuning(machine.order_public()));
+        let (order, effects) = Order::observing(Arc::clone(&public), seat_in_order(seat, own_last, epoch), recovered);
+        if epoch > 0 {
+            signer.enter_epoch(seat);
+        }
+        let mut pool = Pool::with_seat(public.committee.clone(), seat);
+        pool.set_budget(H::budgets(&machine, seat));
+        let (mut keyring, mut founding) = (Keyring::of(&machine), None);
+        if let Some(FoundingShares { coin, sealing, head }) = launch.founding
+            && let Some(founders) = keyring.signers_mut(0).filter(|founders| founders.seat_of(peer_id).is_some())
+        {
+            founders.own = Some(head);
+            founding = (epoch == 0).then_some((coin, sealing));
+        }
+        let heads = Heads::new(peer_id, public.network, keyring, launch.head_interval_ms, heads);
+        let sync = staged.map(|staged| Sync::resume(peer_id, staged));
+        let sync = sync.filter(|sync| !heads.is_under_replaced_key(sync.signed()));
+        let compared_at = machine.core().progress.height;
+        let mut replica = Self {
+            host: launch.host,
+            peer_id,
+            seat,
+            members: machine.membership().members.iter().map(|member| member.peer_id).collect(),
+            linked: ReplicaSet::EMPTY,
+            tuning,
+            public,
+            order,
+            own_last,
+            startup: None,
+            speaks_at_once: false,
+            questions: BTreeMap::new(),
+            started: false,
+            crossing: Crossing::default(),
+            queued: Vec::new(),
+            machine,
+            heads,
+            sync,
+            forgot,
+            covers: None,
+            far_behind,
+            signer,
+            credentials: None,
+            keeper: Keeper::default(),
+            identity: Arc::new(launch.identity),
+            statements: BTreeMap::new(),
+            pool,
+            asked: VecDeque::new(),
+            asked_rsa: VecDeque::new(),
+            is_computing: false,
+            outbox: Vec::new(),
+            heard: Vec::new(),
+            given: BTreeMap::new(),
+            nonces_ahead,
+            verifier,
+            rng,
+            held_back: false,
+            compared_at,
+            ahead: 0,
+            clock: Timestamp::default(),
+            allowances: Allowances::new(MAX_REPLICAS),
+            round_at_tick: None,
+            is_outdated: false,
+            recorded: None,
+        };
+        replica.begin_startup();
+        if let Some((coin, sealing)) = founding {
+            replica.start_voting(coin, sealing);
+        }
+        for block in replica.order.unordered().cloned().collect::<Vec<_>>() {
+            replica.note_operations(&block);
+        }
+        // The state is exactly at a checkpoint, as after a sync or a crash at the close. Peers may need a copy.
+        let height = replica.machine.core().progress.height;
+        let is_signed = replica.heads.checkpoint().is_some_and(|signed| signed.head.height == height);
+        let mut kept = Vec::new();
+        if is_signed || replica.is_at_close() {
+            kept.push(Effect::KeepCopy { height });
+            // Their blocks were dropped during the sync, and an idle cluster sends no more.
+            replica.allowances.heard_nobody(replica.other_members().collect());
+        }
+        kept.extend(replica.perform(effects));
+        // The previous process may have owed shares. If all replicas crashed at once, no other would provide them.
+        replica.ask_open_assignments();
+        (replica, kept)
+    }
+
+    /// Why this replica does not take part in consensus yet, if it is a member or is syncing state.
+    pub fn absence(&self) -> Option<Absence> {
+        if self.sync.is_some() {
+            return Some(Absence::Copying);
+        }
+        self.seat?;
+        let waiting = || self.order.awaits().map(Absence::Waiting);
+        let returning = || self.order.is_gap_open().then_some(Absence::Returning);
+        if self.started { waiting().or_else(returning) } else { Some(Absence::Asking) }
+    }
+
+    /// Skips the start-up rule, at the risk of equivocation: [`Startup::speak_at_once`].
+    pub fn speak_at_once(&mut self) {
+        self.speaks_at_once = true;
+        self.startup.iter_mut().for_each(Startup::speak_at_once);
+    }
+
+    /// Takes over the pending requests of clients, and the host's state, from the replica that this one replaces after
+    /// state sync.
+    pub fn inherit(&mut self, before: Self) -> Effects<H> {
+        self.learn_head_keys(&before.heads.keyring().chain);
+        self.heads.inherit_witnesses(before.heads);
+        let is_same_epoch = before.machine.epoch() == self.machine.epoch();
+        let keeps_sealing_key = before.machine.membership().sealing_key == self.machine.membership().sealing_key;
+        let round = self.order.own_last_round() + 1;
+        for (digest, bytes, kind) in before.pool.into_given() {
+            let is_valid = is_same_epoch || outlasts_epoch(&kind, &bytes, keeps_sealing_key);
+            if is_valid && !self.machine.knows(&digest) && !self.machine.core().sealed.has(&digest) {
+                self.pool.add(digest, bytes, kind, round).expect("it had room in a pool of the same size");
+            }
+        }
+        self.host.inherit(&self.machine, before.host).into_iter().map(Effect::Notice).collect()
+    }
+
+    /// Whether the answer of `peer` to the start-up question is missing.
+    fn is_unanswered(&self, peer: ReplicaId) -> bool {
+        self.startup.as_ref().zip(self.seat_of(peer)).is_some_and(|(startup, seat)| startup.unanswered().contains(seat))
+    }
+
+    /// Asks a peer the start-up question, if its answer is still missing.
+    pub(super) fn ask_startup(&self, peer: ReplicaId) -> Option<Effect<H::Notice>> {
+        let startup = self.startup.as_ref().filter(|_| self.is_unanswered(peer))?;
+        Some(Effect::Send { to: peer, message: PeerMessage::StartupQuery { nonce: startup.question().nonce } })
+    }
+
+    pub(super) fn answer_startup(&mut self, asker: ReplicaId, nonce: [u8; 32]) -> Effects<H> {
+        self.questions.insert(asker, nonce);
+        if !self.allowances.may_ask(asker) {
+            return Vec::new();
+        }
+        self.startup_answer(asker, nonce).into_iter().collect()
+    }
+
+    pub(super) fn startup_answer(&self, to: ReplicaId, nonce: [u8; 32]) -> Option<Effect<H::Notice>> {
+        let asker = self.seat_of(to).filter(|_| self.is_voting())?;
+        let answer = self.order.answer_start(Question { asker, nonce });
+        Some(Effect::Send { to, message: PeerMessage::StartupAnswer(codec::encode(&answer)) })
+    }
+
+    pub(super) fn startup_answered(&mut self, from: ReplicaId, bytes: &[u8]) -> Effects<H> {
+        if !self.is_unanswered(from) || !self.allowances.may_check(from) {
+            return Vec::new();
+        }
+        let Some(startup) = &mut self.startup else { return Vec::new() };
+        let what = match codec::decode::<Answer>(bytes, MAX_STARTUP_ANSWER) {
+            Ok(answer) => match startup.receive(&answer) {
+                // The answer is to a question from before the restart.
+                Ok(()) | Err(AnswerFault::Question) => return Vec::new(),
+                // Questions do not name their epoch.
+                Err(_) if answer.epoch() != self.machine.epoch() => return Vec::new(),
+                Err(fault) => fault.to_string(),
+            },
+            Err(error) => error.to_string(),
+        };
+        vec![Effect::Fault { culprit: from, what }]
+    }
+}

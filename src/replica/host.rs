@@ -1,0 +1,182 @@
+//! The registry's local policy: what a replica admits, proposes and signs first.
+
+mod checks;
+mod placement;
+
+use std::collections::BTreeMap;
+
+use crate::admission::{self, Subject, Submission};
+use crate::limits::LARGE_OPERATION;
+use crate::pool::placed::{Kind, Pool};
+use crate::pool::{self, Place, Taken};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_driver::Host;
+use torrens_driver::host::{Content, Local, Proposal, Source};
+use torrens_driver::pool::Budgets;
+use torrens_machine::certificates::PendingOrder;
+use torrens_machine::machine::Machine;
+use torrens_machine::primary::local_transfers::{LocalTransfers, NotVotedFor};
+use torrens_machine::primary::{Candidate, Part, Vote};
+use torrens_registry::ca::time_stamp;
+use torrens_registry::directory::operation::SignedOperation;
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::governance::{SignedStatement, Statement};
+use torrens_registry::protocol::refusal::AdmissionError;
+use torrens_registry::signing::{Assignment, KeyId, ShareEntry, Signer};
+use torrens_zone::name::Name;
+
+/// The registry's [`Host`].
+#[derive(Default)]
+pub struct RegistryHost {
+    /// The zones that this replica has transferred from primaries.
+    pub(crate) transferred: LocalTransfers,
+    /// The ACME orders that are in the pool.
+    orders: BTreeMap<Digest, PendingOrder>,
+    /// The commits since the start.
+    #[cfg(any(test, feature = "mutants"))]
+    pub(crate) commits: Vec<torrens_order::Commit>,
+}
+
+impl Host for RegistryHost {
+    type Machine = Machine;
+    type Submission = Submission;
+    type Refusal = AdmissionError;
+    type Place = Place;
+    type Statement = Statement;
+    type Notice = NotVotedFor;
+
+    fn digest(bytes: &[u8]) -> Digest {
+        SignedOperation::digest_of_bytes(bytes)
+    }
+
+    fn check(machine: &Machine, bytes: &[u8], now: Timestamp) -> Result<Submission, AdmissionError> {
+        admission::check(bytes, machine.rules(), machine.directory(), now)
+    }
+
+    fn check_envelope(bytes: &[u8]) -> Result<Submission, AdmissionError> {
+        admission::check_envelope(bytes)
+    }
+
+    fn content(submission: &Submission) -> Content<'_> {
+        let envelope = if let Subject::Envelope(envelope) = submission.content() { Some(&**envelope) } else { None };
+        Content { digest: submission.digest(), bytes: submission.bytes(), envelope }
+    }
+
+    fn kind(submission: &Submission) -> Kind {
+        placement::kind(submission.content())
+    }
+
+    fn busy() -> AdmissionError {
+        AdmissionError::Busy
+    }
+
+    fn check_forwarded(machine: &Machine, bytes: &[u8], now: Timestamp) -> Result<Submission, AdmissionError> {
+        match Self::check(machine, bytes, now) {
+            // The peer may be in another epoch, where the speaker has another key.
+            Err(AdmissionError::Refused(refusal @ Refusal::BadSignature { .. }))
+                if SignedStatement::is_meant(bytes) =>
+            {
+                Err(AdmissionError::NotByOwner(refusal))
+            }
+            checked => checked,
+        }
+    }
+
+    fn proves_fault(refusal: &AdmissionError) -> bool {
+        refusal.follows_from_bytes()
+    }
+
+    fn is_settled(machine: &Machine, submission: &Submission) -> bool {
+        matches!(submission.content(), Subject::Operation(verified) if machine.is_pruned(verified))
+    }
+
+    fn check_capacity(
+        &self,
+        local: &Local<'_, Self>,
+        submission: &Submission,
+        source: Source,
+    ) -> Result<(), AdmissionError> {
+        if checks::is_too_early(submission, local.now()) {
+            return Err(AdmissionError::ValidTooLong);
+        }
+        if source == Source::Client
+            && let Some(valid_until) = placement::valid_until(submission.content())
+        {
+            local.machine.check_not_void(&submission.digest(), valid_until)?;
+        }
+        if checks::has_room(local, submission) { Ok(()) } else { Err(AdmissionError::GrowsTooFast) }
+    }
+
+    fn check_state(&mut self, local: &Local<'_, Self>, submission: &Submission) -> Result<(), AdmissionError> {
+        self.check_of_strangers(local, submission)
+    }
+
+    fn submitted(machine: &mut Machine, submission: &Submission) {
+        if let Subject::Operation(verified) = submission.content()
+            && submission.bytes().len() < LARGE_OPERATION
+        {
+            machine.admitted_mut().remember(verified);
+        }
+    }
+
+    fn accepts_statement(machine: &Machine, bytes: &[u8]) -> bool {
+        let now = machine.progress().agreed_time;
+        Self::check(machine, bytes, now)
+            .is_ok_and(|it| matches!(it.content(), Subject::Request(it) if machine.check_request(it, now).is_ok()))
+    }
+
+    fn budgets(machine: &Machine, seat: Option<ReplicaId>) -> Budgets {
+        pool::budgets(machine.budget(), seat)
+    }
+
+    fn is_deferring(machine: &Machine, seat: ReplicaId) -> bool {
+        machine.budget().is_some_and(|budget| budget.is_deferring(seat))
+    }
+
+    fn take(&mut self, machine: &Machine, pool: &mut Pool, block: Proposal) -> Taken {
+        placement::take(machine, pool, block)
+    }
+
+    fn votes(&mut self, machine: &Machine, _: &mut Signer, block: Proposal) -> Vec<Vote> {
+        self.transferred.votes(machine, block.seat, block.round)
+    }
+
+    fn parts(&mut self, machine: &Machine, block: Proposal, room: usize) -> Vec<Part> {
+        self.transferred.parts(machine, block.seat, block.round, room)
+    }
+
+    fn wants_round(&self, machine: &Machine, seat: ReplicaId) -> bool {
+        self.transferred.wants_round(machine, seat)
+    }
+
+    fn foresee(machine: &mut Machine, heard: Vec<(ReplicaId, Vec<ShareEntry>)>) -> (bool, Vec<Assignment>) {
+        for (author, shares) in heard {
+            machine.hear(author, &shares);
+        }
+        machine.foresee()
+    }
+
+    /// One signature does not wait for hundreds, nor an owner's certificate for anonymous time-stamps.
+    fn has_priority(assignment: &Assignment) -> bool {
+        match *assignment.key() == KeyId::Authority {
+            true => !time_stamp::lint::begins_one(assignment.message()),
+            false => assignment.count() == 1,
+        }
+    }
+
+    #[cfg(any(test, feature = "mutants"))]
+    fn ordered(&mut self, commit: &torrens_order::Commit) {
+        self.commits.push(commit.clone());
+    }
+
+    fn executed(&mut self, machine: &Machine, taken: &BTreeMap<Name, Candidate>) -> Vec<NotVotedFor> {
+        self.transferred.rebase(machine, taken)
+    }
+
+    fn inherit(&mut self, machine: &Machine, before: Self) -> Vec<NotVotedFor> {
+        self.transferred = before.transferred;
+        self.transferred.rebase(machine, &BTreeMap::new())
+    }
+}

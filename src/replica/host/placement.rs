@@ -1,0 +1,104 @@
+//! Where an operation goes in the pool, and which operations go into a block.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use crate::admission::Subject;
+use crate::limits::{MAX_JUDGED_PER_BLOCK, MAX_OPERATIONS_PER_BLOCK, PAYLOAD_FOR_OPERATIONS};
+use crate::pool::placed::{Kind, Pool};
+use crate::pool::{Place, Standing, Taken};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_driver::host::Proposal;
+use torrens_machine::machine::Machine;
+use torrens_registry::directory::decide::check_free;
+use torrens_registry::directory::operation::{Operation, SignedOperation};
+use torrens_zone::name::Name;
+
+/// When a request expires. `None` if it is sealed.
+pub(super) fn valid_until(subject: &Subject) -> Option<Timestamp> {
+    Some(match subject {
+        Subject::Envelope(_) => return None,
+        Subject::Operation(verified) => verified.operation().valid_until,
+        Subject::Upgrade | Subject::Terms(_) | Subject::Revocation(_) => Timestamp(u64::MAX),
+        Subject::Order(finalization) => finalization.order().until,
+        Subject::Response(response) => response.authorization.until,
+        Subject::KeyChange(change) => change.place.until,
+        Subject::TimeStamp(request) => request.until,
+        Subject::Request(request) => request.valid_until().unwrap_or(Timestamp(u64::MAX)),
+        Subject::Update(update) => update.valid_until(),
+    })
+}
+
+pub(super) fn kind(subject: &Subject) -> Kind {
+    let Some(valid_until) = valid_until(subject) else { return Kind::Envelope { seen_at: None } };
+    let place = match subject {
+        Subject::Operation(verified) => {
+            let &Operation { sequence, previous, .. } = verified.operation();
+            let Operation { zone, title, action, .. } = verified.operation();
+            let (zone, title, is_registration) = (zone.clone(), title.clone(), action.is_registration());
+            Place { zone, title, sequence, previous, signer: *verified.signer(), is_registration }
+        }
+        Subject::Update(update) => Place { zone: update.zone().clone(), ..nowhere() },
+        _ => nowhere(),
+    };
+    Kind::Operation { valid_until, place }
+}
+
+/// The place of a request that has no title and no predecessor.
+fn nowhere() -> Place {
+    let (zone, title) = (Name::root(), Name::root());
+    let signer = PublicKey([0; 32]);
+    Place { zone, title, sequence: 0, previous: Digest::ZERO, signer, is_registration: false }
+}
+
+/// Selects the operations for a block. A replica that has proposed many refused operations lately checks each one first.
+pub(super) fn take(machine: &Machine, pool: &mut Pool, block: Proposal) -> Taken {
+    let Proposal { seat: me, round, clock, likely } = block;
+    let standing = |place: &Place| {
+        let next = machine.directory().title(&place.title).map_or(0, |title| title.sequence + 1);
+        match place.sequence.cmp(&next) {
+            Ordering::Less => Standing::Past,
+            Ordering::Equal => Standing::Due,
+            Ordering::Greater if machine.knows(&place.previous) => Standing::Due,
+            Ordering::Greater => Standing::Early,
+        }
+    };
+    let room_from = |place: Option<&Place>, others: usize| {
+        let is_refused =
+            |place: &Place| place.is_registration && check_free(machine.directory(), &place.title).is_err();
+        let from = machine.room_from(place.map(|place| &place.zone), others, me, likely);
+        // What is refused needs no room, and its owner is to hear why.
+        if from > likely && place.is_some_and(is_refused) { likely } else { from }
+    };
+    let is_pressed = machine.is_pressed(me, clock);
+    let most = if is_pressed { MAX_JUDGED_PER_BLOCK } else { MAX_OPERATIONS_PER_BLOCK };
+    let mut taken = pool.take(round, (most, PAYLOAD_FOR_OPERATIONS), likely, standing, room_from);
+    if is_pressed {
+        taken.operations = without_refused(machine, pool, block, taken.operations);
+    }
+    taken
+}
+
+/// Keeps the operations that the state would accept, and the successors of those and of operations in the DAG. Removes
+/// the others from the pool.
+fn without_refused(machine: &Machine, pool: &mut Pool, block: Proposal, operations: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let now = block.clock.max(machine.progress().agreed_time);
+    let (mut kept, mut digests) = (Vec::new(), BTreeSet::new());
+    for bytes in operations {
+        let digest = SignedOperation::digest_of_bytes(&bytes);
+        let follows = pool.place(&digest).is_some_and(|place| {
+            let before = pool.place(&place.previous);
+            let is_next = before.is_some_and(|it| it.title == place.title && it.sequence + 1 == place.sequence);
+            is_next && (digests.contains(&place.previous) || pool.is_in_dag(&place.previous))
+        });
+        if follows || machine.would_accept(&bytes, block.seat, now) {
+            digests.insert(digest);
+            kept.push(bytes);
+        } else {
+            pool.executed(&digest, false);
+        }
+    }
+    kept
+}
