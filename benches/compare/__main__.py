@@ -18,6 +18,7 @@ import tempfile
 from pathlib import Path
 
 import agent
+import baseline
 import fleet_orders
 import issuance
 import queries
@@ -30,6 +31,7 @@ examples:
   /usr/bin/python3 benches/compare target/release/torrens
   /usr/bin/python3 benches/compare target/release/torrens --only queries --names 1000000 --seconds 20
   /usr/bin/python3 benches/compare target/release/torrens --only updates acme --json > results.json
+  /usr/bin/python3 benches/compare target/release/torrens --baseline old/torrens
 
 Debian packages: bind9 bind9-utils bind9-dnsutils knot nsd dnsperf pebble openssl python3-acme
 """
@@ -57,7 +59,12 @@ def parse_arguments():
         )
 
     parser.add_argument("torrens", type=Path, help="path of the torrens binary")
-    parser.add_argument("--only", nargs="+", choices=SUBJECTS, default=list(SUBJECTS), help="measure only these")
+    what = parser.add_mutually_exclusive_group()
+    what.add_argument("--only", nargs="+", choices=SUBJECTS, default=list(SUBJECTS), help="measure only these")
+    what.add_argument(
+        "--baseline", type=Path, metavar="TORRENS", help="only compare the update rate with this other torrens binary"
+    )
+    number("--rounds", 5, "runs of each binary with --baseline")
     number("--seconds", 5, "duration of each query and update measurement")
     number("--names", 100_000, "names in the zone that is queried")
     number("--concurrent-updates", 64, "concurrency of the second update measurement")
@@ -74,18 +81,20 @@ def parse_arguments():
     )
     parser.add_argument("--json", action="store_true", help="print one JSON object instead of Markdown")
     options = parser.parse_args()
-    if not options.torrens.is_file() or not os.access(options.torrens, os.X_OK):
-        parser.error(f"{options.torrens} is not an executable file")
+    for binary in filter(None, [options.torrens, options.baseline]):
+        if not binary.is_file() or not os.access(binary, os.X_OK):
+            parser.error(f"{binary} is not an executable file")
     if options.port_base > 65436:
         parser.error("--port-base must be at most 65436")
     options.torrens = options.torrens.resolve()
+    options.baseline = options.baseline and options.baseline.resolve()
     return options
 
 
 def check_tools(subjects):
     # Debian installs the DNS servers outside an ordinary user's PATH.
     os.environ["PATH"] += os.pathsep + "/usr/sbin"
-    tools = {tool: package for name in subjects for tool, package in SUBJECTS[name].TOOLS.items()}
+    tools = {tool: package for subject in subjects.values() for tool, package in subject.TOOLS.items()}
     missing = {package for tool, package in tools.items() if not shutil.which(tool)}
     if "pebble" in tools and not importlib.util.find_spec("acme"):
         missing.add("python3-acme (and run this with /usr/bin/python3)")
@@ -95,15 +104,17 @@ def check_tools(subjects):
 
 def main():
     options = parse_arguments()
-    subjects = [name for name in SUBJECTS if name in options.only]
+    subjects = {name: subject for name, subject in SUBJECTS.items() if name in options.only}
+    if options.baseline:
+        subjects = {"baseline": baseline}
     check_tools(subjects)
     results, status = {"environment": report.environment(options.torrens)}, 0
     with tempfile.TemporaryDirectory(prefix="torrens-compare-", dir=options.dir) as work:
-        for name in subjects:
+        for name, subject in subjects.items():
             directory = Path(work, name).resolve()
             directory.mkdir()
             try:
-                results[name] = SUBJECTS[name].measure(options, directory)
+                results[name] = subject.measure(options, directory)
             except Failure as error:
                 print(f"error: {name}: {error}", file=sys.stderr)
                 status = 1

@@ -76,6 +76,27 @@ def table(heading, cases):
                 row["Another title, p50"] = duration(1000 * other["p50_ms"])
                 row["Another title, max"] = duration(1000 * other["max_ms"])
             rows.append(row)
+    return format_rows(rows)
+
+
+def baseline_table(cases):
+    rows = [
+        {
+            "Concurrent updates": case,
+            "Binary": name,
+            "Per second, median": number(result[name]["per_second"]),
+            "Range": "–".join(number(bound(result[name]["rates"])) for bound in (min, max)),
+            "Candidate / baseline": number(result["ratio"]) if name == "candidate" else "",
+            "CPU time each, median": duration(result[name]["cpu_us"]),
+            "Failed": str(result[name]["failed"]),
+        }
+        for case, result in cases.items()
+        for name in ("baseline", "candidate")
+    ]
+    return format_rows(rows)
+
+
+def format_rows(rows):
     alignment = ["---", "---"] + ["--:"] * (len(rows[0]) - 2)
     return "\n".join(f"| {' | '.join(cells)} |" for cells in [rows[0], alignment, *(row.values() for row in rows)])
 
@@ -90,4 +111,6 @@ def markdown(results):
     for subject, (title, heading) in TABLES.items():
         if subject in results:
             parts += [f"## {title}", table(heading, results[subject])]
+    if "baseline" in results:
+        parts += ["## Updates, compared with the baseline", baseline_table(results["baseline"])]
     return "\n\n".join(parts)
