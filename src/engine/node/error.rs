@@ -1,0 +1,61 @@
+//! Why a node cannot be set up or started, or has stopped.
+
+use std::fmt::Display;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use torrens_driver::recovery::RecoverError;
+use torrens_ledger::{CardError, FoundingError, GenesisError};
+use torrens_link::peer::MeshError;
+use torrens_state::head::Head;
+use torrens_store::StoreError;
+
+/// An error of a [`Node`](super::Node), or of the functions that prepare its directory.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum NodeError {
+    /// A file in the member's directory cannot be used.
+    #[error("{}: {what}", path.display())]
+    File { path: PathBuf, what: String },
+    #[error(transparent)]
+    Card(#[from] CardError),
+    #[error(transparent)]
+    Genesis(#[from] GenesisError),
+    #[error(transparent)]
+    Founding(#[from] FoundingError),
+    #[error("the receipt does not prove a membership of this cluster: {0}")]
+    Unproven(String),
+    #[error("the membership does not list this member: it has not been admitted yet, or it has left the cluster")]
+    NotListed,
+    #[error("cannot listen on {address}: {error}")]
+    Listen { address: SocketAddr, error: io::Error },
+    #[error(transparent)]
+    Links(#[from] MeshError),
+    /// The operating system refused a thread or a socket operation.
+    #[error("cannot start the node: {0}")]
+    System(io::Error),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Recovery(#[from] RecoverError),
+    #[error(
+        "the state has diverged from the cluster's: at height {} its root is {}, but the other replicas signed {}. \
+         Check that the service is deterministic and the same on all replicas, then start once with `lost_disk`",
+        ours.height, ours.root, theirs.root
+    )]
+    Diverged { ours: Box<Head>, theirs: Box<Head> },
+    #[error("the cluster uses protocol version {0}, which needs a newer release")]
+    Outdated(u16),
+    #[error("the node's consensus thread panicked")]
+    Panicked,
+    /// [`Node::stop`](super::Node::stop) returns the original error.
+    #[error("the node has stopped: {0}")]
+    Stopped(String),
+}
+
+impl NodeError {
+    pub(super) fn file(path: &Path, what: impl Display) -> Self {
+        Self::File { path: path.into(), what: what.to_string() }
+    }
+}
