@@ -35,3 +35,13 @@ fn released_configuration_keys_exist() {
 fn a_cluster_written_by_the_release_runs_with_the_same_data_and_interfaces() {
     check("cluster");
 }
+
+/// A type alias of a generic enum would pass the generated lists, but not these imports.
+#[test]
+fn variants_of_released_enums_can_be_imported() {
+    use torrens::replica::pool::Kind::{self, Envelope, Operation};
+    use torrens::signing::KeyId::{self, Authority, Zone};
+
+    let (kind, key): (Kind, KeyId) = (Envelope { seen_at: None }, Authority);
+    assert!(!matches!(kind, Operation { .. }) && !matches!(key, Zone(_)));
+}

@@ -1,7 +1,10 @@
 //! The registry's pool of pending operations: [`torrens_driver::pool`], placed by title.
 //!
-//! The operations on one title form a chain, and each zone's growth is a quota ([`torrens_machine::growth`]).
+//! The operations on one title form a chain, and each zone's growth is a quota (`torrens_machine::growth`).
 
+mod released;
+
+pub use self::released::{Kind, Pool};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -12,11 +15,11 @@ use torrens_machine::cost;
 pub use torrens_registry::protocol::rank::{rank, turn_of};
 use torrens_zone::name::Name;
 
-/// The pending operations of one replica.
-pub type Pool = torrens_driver::pool::Pool<Place>;
-
-/// A plain or a sealed operation.
-pub type Kind = torrens_driver::pool::Kind<Place>;
+/// The driver's types with the registry's placement, which a replica uses.
+pub(crate) mod placed {
+    pub type Pool = torrens_driver::pool::Pool<super::Place>;
+    pub type Kind = torrens_driver::pool::Kind<super::Place>;
+}
 
 /// An operation's position among those on its title.
 #[derive(Clone, PartialEq, Eq, Debug)]
