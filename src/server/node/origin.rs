@@ -5,7 +5,7 @@
 //! GET /v1/genesis/inherited?offset=    the same for the inherited state, which is empty unless this is a successor
 //! ```
 //!
-//! The cluster's digest is the hash of the genesis, which names the inherited state's hash. So no server is trusted.
+//! The cluster's digest is the hash of the genesis, which names the inherited state's hash and size. So no server is trusted.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -111,7 +111,8 @@ async fn fetch_from(api: &str, network: Digest, tell: &(dyn Fn(&str) + Sync)) ->
     let genesis = Genesis::from_bytes(&download(api, "/v1/genesis", MAX_GENESIS as u64, tell).await?)?;
     ensure!(genesis.network() == network, "its genesis belongs to another cluster");
     let Some(predecessor) = genesis.predecessor() else { return Ok(Origin { genesis, inheritance: None }) };
-    let inheritance = Inheritance::from_bytes(&download(api, "/v1/genesis/inherited", MAX_STATE_FILE, tell).await?);
+    let limit = predecessor.bytes.min(MAX_STATE_FILE);
+    let inheritance = Inheritance::from_bytes(&download(api, "/v1/genesis/inherited", limit, tell).await?);
     let inheritance = inheritance.filter(|inheritance| inheritance.digest() == predecessor.inheritance);
     Ok(Origin { genesis, inheritance: Some(inheritance.context("its inherited state does not match the genesis")?) })
 }
@@ -133,5 +134,36 @@ async fn download(api: &str, route: &str, limit: u64, tell: &(dyn Fn(&str) + Syn
             (StatusCode::TOO_MANY_REQUESTS, _) if progressed.elapsed() < ORIGIN_PAGE_TIMEOUT => sleep(JOIN_POLL).await,
             (status, _) => bail!("{route}: {status}"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::Router;
+    use axum::routing::get;
+
+    use super::*;
+    use torrens_machine::fixture::fixture;
+    use torrens_machine::inheritance::Predecessor;
+
+    /// Fetches from a server that answers every request for the inherited state with `page`.
+    async fn fetch_with(genesis: &Genesis, page: Vec<u8>) -> anyhow::Result<Origin> {
+        let constant = |bytes: Vec<u8>| get(move || std::future::ready(bytes.clone()));
+        let routes = Router::new().route("/v1/genesis", constant(genesis.to_bytes()));
+        let routes = routes.route("/v1/genesis/inherited", constant(page));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let api = listener.local_addr().unwrap().to_string();
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        fetch_from(&api, genesis.network(), &|progress| panic!("{progress}")).await
+    }
+
+    #[tokio::test]
+    async fn the_genesis_bounds_the_download_of_the_inherited_state() {
+        let (mut genesis, inheritance) = (Genesis::clone(&fixture().genesis), Inheritance::select(7, []).unwrap());
+        genesis.set_predecessor(&Predecessor::new(Digest::ZERO, None, &inheritance));
+        let bytes = inheritance.to_bytes();
+        assert_eq!(fetch_with(&genesis, bytes.clone()).await.unwrap().inheritance, Some(inheritance));
+        let error = fetch_with(&genesis, vec![0; ORIGIN_PAGE]).await.err().unwrap().to_string();
+        assert!(error.ends_with(&format!("exceeds the limit of {} bytes", bytes.len())), "{error}");
     }
 }
