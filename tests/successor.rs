@@ -222,6 +222,7 @@ fn owners_and_resolvers_carry_on_after_half_the_members_are_lost() {
     let add = format!("trust add http://127.0.0.1:{} --fingerprint {fingerprint}", new.base + 4);
     run(folder, &add).wrong("--replace");
     run(folder, &format!("{add} --replace")).ok();
+    run(folder, "verify history.receipt").refused("predecessor.toml`");
     assert_eq!(json(folder, "title check history.receipt")["later"].as_array().unwrap().len(), 0);
     Run::of(command(folder).args(["title", "set", ALICE, "--key", "server.key", "www 2 A 192.0.2.8"])).ok();
     assert_eq!(json(folder, "title check early.receipt")["later"].as_array().unwrap().len(), 2);

@@ -3,12 +3,12 @@
 mod evidence;
 mod signed;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use x509_cert::der::DateTime;
 
-use super::cluster::{CLUSTER_FILE, client_with_default_state, trust_file};
+use super::cluster::{CLUSTER_FILE, client_with_default_state, predecessor_file, trust_file};
 use super::output::{Failure, Report, date};
 use super::title::{card, history_lines};
 use crate::limits::MAX_RECEIPT;
@@ -76,7 +76,8 @@ fn moment(text: &str) -> Result<Moment, String> {
 
 impl Args {
     pub fn run(self) -> Result<Report, Failure> {
-        let cluster = Cluster::load(&trust_file(self.trust.as_deref())?)?;
+        let trusted = trust_file(self.trust.as_deref())?;
+        let cluster = Cluster::load(&trusted)?;
         if self.data.is_none() && self.not_transferred.is_none() && evidence::is_evidence(&self.file) {
             return evidence::verify(&self.file, &cluster);
         }
@@ -98,7 +99,10 @@ impl Args {
         let file = self.file.display();
         let proven = match verify_any(&text, &cluster) {
             Ok(proven) => proven,
-            Err(error) => return Ok(Report::refused("unproven", &format!("cannot verify {file}: {error}"))),
+            Err(error) => {
+                let hint = predecessor_hint(&text, &trusted).unwrap_or_default();
+                return Ok(Report::refused("unproven", &format!("cannot verify {file}: {error}{hint}")));
+            }
         };
         let mut report = report_with_records(&proven, &cluster);
         if let Some([Moment(from, _), Moment(_, to)]) = self.not_transferred.as_deref() {
@@ -121,6 +125,13 @@ impl Args {
         }
         Ok(report)
     }
+}
+
+/// Suggests the cluster file that `trust add --replace` has kept beside `trusted`, if that one verifies the receipt.
+fn predecessor_hint(receipt: &str, trusted: &Path) -> Option<String> {
+    let kept = predecessor_file(trusted);
+    verify_any(receipt, &Cluster::load(&kept).ok()?).ok()?;
+    Some(format!("\nThis receipt is from the previous cluster. Verify it with `--trust {}`.", kept.display()))
 }
 
 /// What is proven, when it was so, by whom, and what is not.
