@@ -239,6 +239,9 @@ impl PlanArgs {
                 format!("threshold = {{ n = {}, f = {} }}", cards.len(), committee.faults())
             }
         };
+        if let Some(path) = &self.structure {
+            config::structure::check_spelling(path, &structure).map_err(wrong)?;
+        }
         let committee = plan::parse_structure(&structure).map_err(|error| self.locate(error))?;
         let dealer = algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
         if let Some(from) = &self.from {

@@ -6,16 +6,14 @@ use std::path::{Path, PathBuf};
 use super::kinds::Context;
 use super::member::check_addresses;
 use crate::cli::output::Failure;
-use crate::cli::pasted::find;
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::directory::terms::Period;
 use torrens_registry::governance::Change;
-use torrens_registry::governance::card::Card;
 use torrens_registry::governance::epochs::{CancelEpoch, EpochChange, RefreshSchedule};
 use torrens_registry::limits::{MAX_TRANSITION_S, TRANSITION_DEFAULT_S};
 use torrens_registry::signing::keys::KeyNumber;
-use torrens_server::config::structure;
+use torrens_server::config::{member, structure};
 use torrens_zone::master::parse_seconds;
 
 #[derive(Debug, clap::Args)]
@@ -161,7 +159,7 @@ impl Options {
 
 /// A newcomer may take over the addresses of a member that leaves.
 fn read_card(argument: &str, leaving: &[ReplicaId], context: &Context<'_>) -> Result<String, Failure> {
-    let card = find(argument, "card", |text| Card::parse(text).ok())?;
+    let card = member::read_card(argument).map_err(|error| Failure::Usage(error.to_string()))?;
     let is_same = |member: &MemberReport| member.approval_key == card.identity || member.link_key == card.link;
     // The replicas refuse a member's own card, with a more helpful reason than its addresses.
     if !context.members.iter().any(is_same) {

@@ -58,7 +58,8 @@ pub fn read_card(text_or_path: &str) -> Result<Card, ConfigError> {
     find_card(Path::new(&start), &normalize(text_or_path))
 }
 
-/// Finds the card in the output of `torrens operator new`, or in a message that contains it.
+/// Finds the card in the output of `torrens operator new`, or in a message that contains it. A text with several
+/// members' cards is refused, because the caller would silently lose all but one.
 fn find_card(path: &Path, text: &str) -> Result<Card, ConfigError> {
     let mut cause = CardError::NotACard;
     let found = token::find(text, |token| match Card::parse(token) {
@@ -72,5 +73,11 @@ fn find_card(path: &Path, text: &str) -> Result<Card, ConfigError> {
             None
         }
     });
-    found.map_err(|missing| ConfigError::new(path, missing.line, cause.to_string()))
+    let card = found.map_err(|missing| ConfigError::new(path, missing.line, cause.to_string()))?;
+    if let Ok(other) = token::find(text, |token| Card::parse(token).ok().filter(|other| *other != card)) {
+        let (first, second) = (&card.facts.name, &other.facts.name);
+        let what = format!("contains more than one card, of {first:?} and of {second:?}: pass each card separately");
+        return Err(ConfigError::new(path, None, what));
+    }
+    Ok(card)
 }

@@ -31,7 +31,32 @@ use torrens_core::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
 
 /// The committee that a file describes. Refused unless Q3 holds and the order makes progress on it.
 pub fn read(path: &Path) -> Result<Committee, ConfigError> {
-    parse_located(&file::read(path)?).map_err(|(line, what)| ConfigError::new(path, line, what))
+    let text = file::read(path)?;
+    check_spelling(path, &text)?;
+    parse_located(&text).map_err(|(line, what)| ConfigError::new(path, line, what))
+}
+
+/// Refuses attribute values that differ only in case or spacing. They would split one class in two, and the cluster would
+/// not tolerate its failure. This is for new input only, because existing plans must stay readable.
+#[doc(hidden)]
+pub fn check_spelling(path: &Path, text: &str) -> Result<(), ConfigError> {
+    // The parser reports all other errors.
+    let Ok(written) = file::parse_toml::<Written>(text) else { return Ok(()) };
+    let mut spellings = BTreeMap::new();
+    for replica in &written.replica {
+        for (attribute, value) in replica.get_ref() {
+            let folded = value.split_whitespace().collect::<String>().to_lowercase();
+            let first = *spellings.entry((attribute, folded)).or_insert(value);
+            if first != value {
+                let what = format!(
+                    "{attribute} {value:?} differs from {first:?} only in case or spacing: spell them alike, or give them \
+                     distinct names"
+                );
+                return Err(ConfigError::new(path, Some(file::line_of(text, &replica.span())), what));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The same of text that stands in another file.
@@ -187,6 +212,17 @@ mod tests {
             + &["a", "a", "b", "b", "c"].map(|site| format!("[[replica]]\nsite = \"{site}\"\n")).concat();
         assert!(read_text(&sites).unwrap_err().contains("{r0, r1}, {r2, r3} and {r4}"));
         assert!(read_text("weights = { of = [2, 1, 1, 1], f = 2 }").unwrap_err().contains("cover every replica"));
+    }
+
+    #[test]
+    fn two_spellings_of_one_site_are_refused_except_in_an_existing_plan() {
+        for second in ["new york", "New York ", "New\u{a0}York"] {
+            let sites = ["New York", second, "Oslo", "Paris"].map(|site| format!("[[replica]]\nsite = \"{site}\"\n"));
+            let text = format!("fail-prone = \"any one site\"\n{}", sites.concat());
+            let refused = read_text(&text).unwrap_err();
+            assert!(refused.starts_with("4: site ") && refused.contains("differs from \"New York\""), "{refused}");
+            assert!(parse(&text).is_ok());
+        }
     }
 
     #[test]

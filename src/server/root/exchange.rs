@@ -55,6 +55,10 @@ impl Exchange {
     }
 
     pub fn open(directory: &Path) -> Result<Self, RootError> {
+        if directory.is_file() {
+            let what = format!("is a file: name the directory that contains {REQUEST_FILE} and the holders' messages");
+            return Err(ConfigError::new(directory, None, what).into());
+        }
         Self::new(directory, message::read(Request::LABEL, &directory.join(REQUEST_FILE))?)
     }
 
