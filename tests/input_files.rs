@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::support::process::Run;
 use crate::support::testbed::{Testbed, torrens};
-use crate::support::{corpus, text_input};
+use crate::support::{corpus, evidence_input, inherited_input, text_input};
 
 /// Written by release 5139d82, which also computed the fingerprints in these tests.
 const PLAN: &str = include_str!("fixtures/plan-5139d82.toml");
@@ -103,6 +103,12 @@ fn keys_and_cards_survive_transit() {
     assert_copies_match(directory, "card", "operator card card");
     fs::write(directory.join("card"), format!("Hello,\n{}", &card[..200])).unwrap();
     run(directory, "operator card card").wrong("card:2: the card is truncated or altered");
+    fs::write(directory.join("card"), card.repeat(2)).unwrap();
+    run(directory, "operator card card").ok();
+    let other = run(directory, "operator new --name Other --address 192.0.2.2 --dir other").ok();
+    fs::write(directory.join("card"), card + &other).unwrap();
+    run(directory, "operator card card").wrong(r#"more than one card, of "Member" and of "Other""#);
+    run(directory, "root show card").wrong("card: is a file: name the directory");
 }
 
 #[test]
@@ -160,6 +166,20 @@ fn importing_a_signed_zone_warns() {
 #[test]
 fn the_fuzz_corpus_causes_no_panic() {
     corpus::replay("text_file", 100, text_input::text_file);
+}
+
+#[test]
+fn the_corpus_of_inherited_states_causes_no_panic() {
+    let mut accepted = 0;
+    corpus::replay("inherited_state", 50, |bytes| accepted += usize::from(inherited_input::inherited_state(bytes)));
+    assert!(accepted > 30, "only {accepted} inputs were accepted");
+}
+
+#[test]
+fn the_corpus_of_evidence_convicts_no_honest_cluster() {
+    let mut decoded = 0;
+    corpus::replay("evidence", 20, |bytes| decoded += usize::from(evidence_input::evidence(bytes)));
+    assert!(decoded > 15, "only {decoded} inputs were evidence");
 }
 
 #[test]
