@@ -18,6 +18,7 @@ use torrens_core::crypto::ed25519::{SecretKey, SignatureMemory};
 use torrens_core::crypto::frost::{self, FrostMemory, FrostSecret};
 use torrens_core::crypto::shoup::{self, RsaPublic, RsaSecret, SafePrime};
 use torrens_core::time::Timestamp;
+pub use torrens_harness::START_MS;
 use torrens_machine::authorities::certify_dealt;
 use torrens_machine::genesis::{Genesis, GenesisZone};
 use torrens_machine::rsa::AuthorityShare;
@@ -31,8 +32,6 @@ use torrens_replica::heads::{HeadSigning, ThresholdKey};
 use torrens_store::memory::MemoryStore;
 use torrens_zone::master::parse_zone;
 
-/// The simulated clocks start here: milliseconds since the epoch.
-pub const START_MS: u64 = 1_800_000_000_000;
 /// The zone that is served: little to sign, so that most of a run is about other things.
 const ZONE: &str = "$ORIGIN sim.example.\n$TTL 1h\n@ SOA ns hostmaster ( 1 3h 1h 2w 5m )\n  NS ns\nns A 192.0.2.53\n";
 

@@ -51,26 +51,24 @@
 pub mod adversary;
 pub mod check;
 mod client;
-mod delays;
 #[doc(hidden)]
 pub mod epochs;
-mod heads;
 #[cfg(all(test, feature = "mutants"))]
 mod hunt;
 mod keys;
 #[doc(hidden)]
 pub mod limits;
-mod links;
 mod operators;
 pub mod plan;
 mod process;
 mod registry;
 pub mod run;
-mod stream;
 #[cfg(test)]
 mod tests;
 pub mod twins;
 mod world;
+
+use torrens_harness::{delays, heads, links, stream};
 
 pub use keys::{Keyring, Primes};
 pub use plan::Options;

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use super::adversary::{self, Strategy};
 use super::delays::{MS, Micros, Scheduler};
 use super::stream::Stream;
-use torrens_core::committee::{Committee, FailProne, ReplicaId, ReplicaSet};
+use torrens_core::committee::{Committee, FailProne, ReplicaId};
+pub use torrens_harness::faults::{DiskFault, Incident};
+use torrens_harness::faults::{draw_fail_prone, draw_incidents};
 use torrens_order::WaveLength;
 use torrens_replica::FarBehind;
 
@@ -38,86 +40,6 @@ const PROPOSALS_EVERY: u64 = 8;
 
 /// Coins have this many sequences: one made each universe alike, and fresh ones for each would have to be computed.
 const EPOCHS: u64 = 16;
-
-/// How a disk fails.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum DiskFault {
-    Lost,
-    /// Set back to a copy made this long ago, at least.
-    SetBack(Micros),
-    /// One stored value reads wrong.
-    Damaged,
-}
-
-/// Something that happens to the cluster. Numbers are processes.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Incident {
-    /// After so many more effects, wherever that falls: before a write, between write and send, amid a broadcast.
-    Crash {
-        process: usize,
-        effects: u32,
-        back_after: Micros,
-    },
-    /// Everybody at once.
-    PowerCut {
-        back_after: Micros,
-    },
-    Disk {
-        process: usize,
-        fault: DiskFault,
-        back_after: Micros,
-    },
-    /// Syncs take this long for a while.
-    SlowDisk {
-        process: usize,
-        sync: Micros,
-        lasts: Micros,
-    },
-    /// The process stands still and goes on.
-    Pause {
-        process: usize,
-        lasts: Micros,
-    },
-    /// The clock is set, in milliseconds.
-    ClockJump {
-        process: usize,
-        by: i64,
-    },
-    /// A link breaks and loses what is under way.
-    Reset {
-        between: (usize, usize),
-        back_after: Micros,
-    },
-    /// No links between the two sides; what was under way is lost.
-    Partition {
-        side: Vec<usize>,
-        lasts: Micros,
-    },
-    /// Nothing arrives from one side at the other, until it does.
-    Hold {
-        from: Vec<usize>,
-        to: Vec<usize>,
-        lasts: Micros,
-    },
-}
-
-impl Incident {
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Self::Crash { .. } => "crash",
-            Self::PowerCut { .. } => "power-cut",
-            Self::Disk { fault: DiskFault::Lost, .. } => "lost-disk",
-            Self::Disk { fault: DiskFault::SetBack(_), .. } => "disk-set-back",
-            Self::Disk { fault: DiskFault::Damaged, .. } => "damaged-disk",
-            Self::SlowDisk { .. } => "slow-disk",
-            Self::Pause { .. } => "pause",
-            Self::ClockJump { .. } => "clock-jump",
-            Self::Reset { .. } => "link-reset",
-            Self::Partition { .. } => "partition",
-            Self::Hold { .. } => "hold",
-        }
-    }
-}
 
 /// Everything that is drawn beforehand.
 pub struct Plan {
@@ -219,7 +141,8 @@ impl Plan {
             // Two zones are to be signed, or many replicas wait for it: owners ask for less.
             (plan.clients, plan.acts) = (plan.clients.min(if registry { 1 } else { 2 }), plan.acts.min(2));
         }
-        plan.incidents = draw_incidents(&plan);
+        let correct: Vec<usize> = (0..n).filter(|&id| plan.is_correct(ReplicaId(id as u8))).collect();
+        plan.incidents = draw_incidents(seed, n, &correct, forgetful, heal_at);
         plan.successions = draw_successions(&plan);
         plan
     }
@@ -274,27 +197,6 @@ pub fn sixteen() -> Committee {
 fn general(n: usize, family: &str) -> Committee {
     let family = FailProne::parse(family, &|_| None).expect("the family is well formed");
     Committee::general(n, family).expect("the structure satisfies Q3")
-}
-
-/// A largest set of replicas that may fail together, in some order.
-fn draw_fail_prone(rng: &mut Stream, committee: &Committee) -> Vec<ReplicaId> {
-    let mut everybody: Vec<ReplicaId> = committee.ids().collect();
-    rng.shuffle(&mut everybody);
-    let Some(sets) = committee.fail_prone_sets() else {
-        // By number, or by weight: as many of them, in turn, as leave the others a quorum.
-        let mut failed = ReplicaSet::EMPTY;
-        let fails = |id: &ReplicaId| {
-            let mut more = failed;
-            more.insert(*id);
-            let may_fail = committee.is_quorum(committee.everybody().difference(more));
-            failed = if may_fail { more } else { failed };
-            may_fail
-        };
-        return everybody.into_iter().filter(fails).collect();
-    };
-    let set = *rng.pick(sets).expect("a structure has sets that may fail");
-    everybody.retain(|id| set.contains(*id));
-    everybody
 }
 
 /// Each on its own account, or all together.
@@ -362,65 +264,4 @@ fn draw_successions(plan: &Plan) -> Vec<Option<(ReplicaId, DiskFault)>> {
         successions.extend(rng.chance(1, 3).then_some(None));
     }
     successions
-}
-
-/// Each kind of incident is on or off in a run.
-fn draw_incidents(plan: &Plan) -> Vec<(Micros, Incident)> {
-    let rng = &mut Stream::new(plan.seed, "incidents", 0);
-    let correct: Vec<usize> = (0..plan.n).filter(|&id| plan.is_correct(ReplicaId(id as u8))).collect();
-    let mut incidents = Vec::new();
-    let until = plan.heal_at;
-    for kind in 0..9 {
-        if !rng.chance(1, 4) {
-            continue;
-        }
-        for _ in 0..rng.between(1, 4) {
-            let at = rng.between(50 * MS, until - 1);
-            let process = *rng.pick(&correct).expect("some are correct");
-            let incident = match kind {
-                0 => Incident::Crash { process, effects: rng.below(40) as u32, back_after: rng.between(1, 1500) * MS },
-                1 => Incident::PowerCut { back_after: rng.between(1, 500) * MS },
-                2 => {
-                    let Some(forgetful) = plan.forgetful else { continue };
-                    let fault = match rng.below(3) {
-                        0 => DiskFault::Lost,
-                        1 => DiskFault::SetBack(rng.between(200, 2000) * MS),
-                        _ => DiskFault::Damaged,
-                    };
-                    Incident::Disk { process: forgetful.index(), fault, back_after: rng.between(10, 1500) * MS }
-                }
-                3 => {
-                    let (sync, lasts) = (rng.between(5, 400) * MS, rng.between(100, 2000) * MS);
-                    Incident::SlowDisk { process, sync, lasts }
-                }
-                4 => Incident::Pause { process, lasts: rng.between(50, 2500) * MS },
-                5 => Incident::ClockJump { process, by: rng.between(0, 240_000) as i64 - 120_000 },
-                6 => {
-                    let other = (process + rng.between(1, plan.n as u64 - 1) as usize) % plan.n;
-                    Incident::Reset { between: (process, other), back_after: rng.between(1, 1500) * MS }
-                }
-                7 => Incident::Partition { side: some(rng, plan.n), lasts: rng.between(50, 2000) * MS },
-                _ => {
-                    let (from, to) = (some(rng, plan.n), some(rng, plan.n));
-                    Incident::Hold { from, to, lasts: rng.between(50, 2000) * MS }
-                }
-            };
-            incidents.push((at, incident));
-        }
-    }
-    if rng.chance(1, 12) {
-        // Each replica in turn is cut off.
-        let lasts = until / plan.n as u64;
-        let rolling = |process| (process as u64 * lasts, Incident::Partition { side: vec![process], lasts });
-        incidents.extend((0..plan.n).map(rolling));
-    }
-    incidents
-}
-
-/// Some of the processes, not all.
-fn some(rng: &mut Stream, n: usize) -> Vec<usize> {
-    let mut all: Vec<usize> = (0..n).collect();
-    rng.shuffle(&mut all);
-    all.truncate(rng.between(1, n as u64 - 1) as usize);
-    all
 }

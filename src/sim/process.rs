@@ -9,6 +9,8 @@ use super::keys::START_MS;
 use super::stream::Stream;
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
+use torrens_harness::faults::cut_power;
+use torrens_harness::verify::VerifyOnce;
 use torrens_order::{BlockFault, OrderPublic, VerifiedBlock, Verifier};
 use torrens_registry::signing::ShareEntry;
 use torrens_replica::Replica;
@@ -16,31 +18,19 @@ use torrens_replica::admission::{self, Submission};
 use torrens_replica::shares::MemoryShares;
 use torrens_replica::shell::Todo;
 use torrens_store::memory::MemoryStore;
-use torrens_store::{Durability, Store};
 use torrens_zone::master::ZoneFile;
 
 /// Checks each block, and each envelope on admission, once for all replicas of a world. Blocks that are not valid are
 /// looked at each time.
 #[derive(Default)]
 pub struct CheckOnce {
-    /// By the end of their bytes: the signature is of all the others.
-    blocks: Mutex<BTreeMap<[u8; TAIL], Arc<VerifiedBlock>>>,
+    blocks: VerifyOnce,
     envelopes: Mutex<BTreeMap<Arc<[u8]>, Option<Submission>>>,
 }
 
-/// So many bytes tell blocks apart.
-const TAIL: usize = 16;
-
 impl Verifier for CheckOnce {
     fn verify(&self, public: &OrderPublic, bytes: &[u8]) -> Result<Arc<VerifiedBlock>, BlockFault> {
-        let Some(tail) = bytes.last_chunk() else { return Err(BlockFault::Encoding) };
-        let mut known = self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(block) = known.get(tail).filter(|block| block.bytes() == bytes) {
-            return Ok(Arc::clone(block));
-        }
-        let block = Arc::new(VerifiedBlock::verify(public, bytes.to_vec())?);
-        known.insert(*tail, Arc::clone(&block));
-        Ok(block)
+        self.blocks.verify(public, bytes)
     }
 }
 
@@ -137,11 +127,6 @@ impl Process {
         let writes = std::mem::take(&mut self.todo).writes;
         // A write that was being synced may have got through, and nobody was told.
         let synced = self.syncing.take().is_some();
-        if luck.chance(1, 2) && !writes.is_empty() {
-            let durability = if synced { Durability::Sync } else { Durability::Lazy };
-            self.store.commit(writes, durability).expect("the replica's writes follow each other");
-        }
-        let lazy = self.store.not_durable() as u64;
-        self.store.power_cut(luck.below(lazy + 1) as usize);
+        cut_power(&mut self.store, writes, synced, luck);
     }
 }

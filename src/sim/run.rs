@@ -10,6 +10,7 @@ use super::keys::{Keyring, Zones};
 use super::plan::{Options, Plan};
 use super::world::World;
 use torrens_core::crypto::digest::Digest;
+pub(super) use torrens_harness::check::panic_message;
 
 /// What came of one seed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -80,12 +81,6 @@ pub(crate) fn run_plan(plan: Plan, keyring: &Keyring) -> Report {
         trace: world.trace(),
         violation,
     }
-}
-
-/// What a panic said.
-pub(super) fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without a message").to_owned()
 }
 
 /// Every so many seeds one is run twice: seldom one of those whose cryptography is real ([`super::plan::REAL_EVERY`]),

@@ -5,17 +5,16 @@ use std::sync::Arc;
 
 use super::spenders::Spender;
 use super::{Conduct, Mind};
-use crate::limits::{MAX_OPERATIONS_PER_BLOCK, MAX_PAYLOAD, OPERATION_VALIDITY_MS};
+use crate::limits::{MAX_OPERATIONS_PER_BLOCK, OPERATION_VALIDITY_MS};
 use crate::stream::Stream;
 use torrens_core::committee::ReplicaId;
-use torrens_core::crypto::bls::HeadSignature;
-use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
+use torrens_harness::adversary::burdens::{FalseHeads, Junk, OldBlocks};
 use torrens_machine::payload::Payload;
-use torrens_order::{BlockRef, VerifiedBlock};
+use torrens_order::VerifiedBlock;
 use torrens_registry::directory::operation::{Action, Operation};
-use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_replica::message::PeerMessage;
 
 /// By the name of the strategy.
@@ -30,63 +29,6 @@ pub(super) fn full(name: &str) -> Option<Box<dyn Conduct>> {
         "sealed-changes" => Box::new(Spender::endless(true, true)),
         _ => return None,
     })
-}
-
-/// Invents checkpoints: whoever believes one copies a state that does not exist.
-#[derive(Default)]
-pub struct FalseHeads {
-    made: u64,
-}
-
-impl FalseHeads {
-    const AT_A_TICK: u64 = 100;
-
-    pub fn new(_: &mut Stream) -> Self {
-        Self::default()
-    }
-}
-
-impl Conduct for FalseHeads {
-    fn tick(&mut self, mind: &mut Mind) {
-        for _ in 0..Self::AT_A_TICK {
-            self.made += 1;
-            let head = Head {
-                network: mind.public.network,
-                epoch: 0,
-                height: (1 << 40) + self.made,
-                // Within epoch 0, so that only the signature shows it to be false.
-                round: (1 << 39) + self.made,
-                agreed_time: Timestamp(1 << 42),
-                position: 1 << 40,
-                rows: 1,
-                checkpoint: true,
-                root: hash("a root of nothing", &[&self.made.to_be_bytes()]),
-            };
-            let signature = HeadSignature::from_bytes(&mind.rng.bytes(96).try_into().expect("96 bytes"));
-            mind.broadcast(&PeerMessage::Head(SignedHead { head, signature }.to_bytes()));
-        }
-    }
-}
-
-/// Asks for the oldest block of its own that it remembers, and for all of its chain before that.
-pub struct OldBlocks;
-
-impl OldBlocks {
-    const AT_A_TICK: usize = 100;
-
-    pub fn new(_: &mut Stream) -> Self {
-        Self
-    }
-}
-
-impl Conduct for OldBlocks {
-    fn tick(&mut self, mind: &mut Mind) {
-        let oldest = mind.seen.values().find_map(|blocks| blocks.get(&mind.me));
-        let refs: Vec<BlockRef> = oldest.iter().map(|block| block.reference()).collect();
-        for _ in 0..Self::AT_A_TICK {
-            mind.broadcast(&PeerMessage::Fetch { refs: refs.clone(), above: 0 });
-        }
-    }
 }
 
 /// Changes titles that nobody has: some signed as they should be, whose outcomes are remembered, and the others
@@ -133,26 +75,6 @@ impl Conduct for RefusedOperations {
             }
             Payload { operations, ..Payload::default() }.to_bytes()
         });
-    }
-
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
-        let message = mind.with_what_was_sent(message);
-        mind.send(to, &message);
-    }
-}
-
-/// As many bytes as a block holds, and no payload.
-pub struct Junk;
-
-impl Junk {
-    pub fn new(_: &mut Stream) -> Self {
-        Self
-    }
-}
-
-impl Conduct for Junk {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
-        mind.broadcast_with(block, |_| vec![0xff; MAX_PAYLOAD]);
     }
 
     fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {

@@ -6,8 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::blocks::edit;
-use super::{Conduct, Mind};
+use super::{Conduct, Mind, edit};
 use crate::limits::{
     BUDGET_LIMIT_US, MAX_OPERATION_VALIDITY_MS, MAX_OPERATIONS_PER_BLOCK, MAX_SEALED_PER_BLOCK, REPROPOSE_ROUNDS,
 };
@@ -35,7 +34,7 @@ pub(crate) fn title_of(replica: ReplicaId, zone: &Name) -> Name {
 
 /// What a Byzantine replica reads from its own copy of the state.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Observed {
+pub struct Observed {
     /// The sequence number and digest of the last operation on its title.
     last: Option<(u64, Digest)>,
     /// Its debt, if the protocol version has budgets.
@@ -137,8 +136,8 @@ impl Spender {
 
     /// The operations for the next block.
     fn take(&mut self, mind: &mut Mind, now: Timestamp) -> Vec<Vec<u8>> {
-        self.follow(mind.observed.last);
-        let debt = mind.observed.debt.filter(|_| self.is_paced);
+        self.follow(mind.observed().last);
+        let debt = mind.observed().debt.filter(|_| self.is_paced);
         let mut in_flight: u64 = self.chain.iter().map(|link| link.cost).sum();
         let mut taken = Vec::new();
         let most = self.per_block.min(self.remaining).min(WINDOW - self.chain.len());

@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::blocks::edit;
-use super::{Conduct, Mind};
+use super::{Conduct, Mind, edit};
 use crate::limits::{MAX_CHANGE_PARTS_PER_BLOCK, MAX_VOTES_PER_BLOCK};
 use crate::registry::with_serial;
 use crate::stream::Stream;

@@ -1,26 +1,22 @@
 //! What has to hold in every run. Checkers stand apart from the replicas: they see what correct replicas put on the
 //! network and what their shells were told to do, and nothing else.
 
-mod agreement;
-mod blame;
 mod bounds;
 mod primary;
-mod secrecy;
 mod served;
+mod shared;
 mod signatures;
-mod speech;
 mod spending;
 mod work;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-#[cfg(debug_assertions)]
-pub(crate) use self::agreement::difference;
 use super::client::Submitted;
 use super::plan::Plan;
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::Row;
+use torrens_harness::check::{Agreement, Blame, Secrecy, Speech};
 use torrens_machine::machine::Snapshot;
 use torrens_order::VerifiedBlock;
 use torrens_replica::{Usage, Work};
@@ -73,25 +69,25 @@ pub struct Checks(Vec<Box<dyn Checker>>);
 impl Checks {
     pub fn new(plan: &Plan) -> Self {
         Self(vec![
-            Box::new(agreement::Agreement::default()),
-            Box::new(speech::Speech::default()),
-            Box::new(blame::Blame::new(plan.corrupt.keys().copied().collect())),
+            Box::new(Agreement::default()),
+            Box::new(Speech::default()),
+            Box::new(Blame::new(plan.corrupt.keys().copied().collect())),
             Box::new(bounds::Bounds::new(plan)),
             Box::new(work::Work::new(plan)),
             Box::new(spending::Spending::new(plan)),
             Box::new(served::Served::new(plan)),
             Box::new(signatures::Signatures::default()),
             Box::new(primary::Primary::default()),
-            Box::new(secrecy::Secrecy::default()),
+            Box::new(Secrecy::default()),
         ])
     }
 
     /// The checkers that do not assume a fixed committee.
     pub(crate) fn across_epochs(byzantine: BTreeSet<ReplicaId>) -> Self {
         Self(vec![
-            Box::new(agreement::Agreement::default()),
-            Box::new(speech::Speech::default()),
-            Box::new(blame::Blame::new(byzantine)),
+            Box::new(Agreement::default()),
+            Box::new(Speech::default()),
+            Box::new(Blame::new(byzantine)),
             Box::new(served::Served::across_epochs()),
             Box::new(signatures::Signatures::default()),
         ])

@@ -51,7 +51,7 @@ impl Reloaded {
             let mut machine = self.machine.take().map_or_else(|| self.load(genesis), Ok)?;
             let executed = machine.execute(&commit);
             if executed.rows != rows {
-                let difference = crate::check::difference(&executed.rows, &rows);
+                let difference = torrens_harness::check::difference(&executed.rows, &rows);
                 return Err(format!(
                     "a reloaded machine and a running one differ at height {}: {difference}",
                     self.height

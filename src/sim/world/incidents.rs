@@ -4,6 +4,7 @@ use super::{Event, World};
 use crate::check::Sight;
 use crate::delays::{MS, Micros};
 use crate::plan::{DiskFault, Incident};
+use torrens_harness::faults::links_across;
 
 impl World {
     pub(super) fn incident(&mut self, incident: Incident) {
@@ -35,27 +36,15 @@ impl World {
             Incident::ClockJump { process, by } => self.processes[process].clock_error = by,
             Incident::Reset { between: (a, b), back_after } => self.cut(a, b, back_after),
             Incident::Partition { side, lasts } => {
-                for a in 0..self.processes.len() {
-                    for b in 0..a {
-                        if side.contains(&a) != side.contains(&b) {
-                            self.cut(a, b, lasts);
-                        }
-                    }
-                }
+                links_across(&side, self.processes.len()).for_each(|(a, b)| self.cut(a, b, lasts));
             }
-            Incident::Hold { from, to, lasts } => {
-                for &a in &from {
-                    for &b in to.iter().filter(|&&b| b != a) {
-                        self.links.hold(a, b, self.now + lasts);
-                    }
-                }
-            }
+            Incident::Hold { from, to, lasts } => self.net.links.hold_all(&from, &to, self.now + lasts),
         }
     }
 
     fn cut(&mut self, a: usize, b: usize, back_after: Micros) {
-        if self.links.is_up(a, b) {
-            self.links.down(a, b);
+        if self.net.links.is_up(a, b) {
+            self.net.links.down(a, b);
             self.schedule(back_after, Event::LinkUp { a, b });
         }
     }
@@ -104,15 +93,14 @@ impl World {
     pub(super) fn heal(&mut self) {
         self.healed = true;
         self.healed_height = self.height();
-        self.delays.heal();
-        self.links.release_all();
+        self.net.heal();
         for process in 0..self.processes.len() {
             let state = &mut self.processes[process];
             state.fuse = None;
             state.sync_takes = 0;
             state.clock_error = if state.adversary.is_some() { state.clock_error } else { 0 };
             for peer in 0..process {
-                let after = self.network_rng.between(1, 20) * MS;
+                let after = self.net.rng.between(1, 20) * MS;
                 self.schedule(after, Event::LinkUp { a: process, b: peer });
             }
         }

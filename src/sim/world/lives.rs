@@ -64,7 +64,7 @@ impl World {
         self.advance(process);
         for peer in 0..self.processes.len() {
             if self.processes[peer].id != id {
-                let after = self.network_rng.between(1, 50) * MS;
+                let after = self.net.rng.between(1, 50) * MS;
                 self.schedule(after, Event::LinkUp { a: process, b: peer });
             }
         }
@@ -84,8 +84,8 @@ impl World {
         self.processes[process].crash(&mut luck);
         self.faults_rng = luck;
         for peer in 0..self.processes.len() {
-            if self.links.is_up(process, peer) {
-                self.links.down(process, peer);
+            if self.net.links.is_up(process, peer) {
+                self.net.links.down(process, peer);
             }
         }
         self.schedule(back_after, Event::Restart { process });
@@ -129,10 +129,10 @@ impl World {
 
     pub(super) fn link_up(&mut self, a: usize, b: usize) {
         let both = self.processes[a].core.is_some() && self.processes[b].core.is_some();
-        if !both || self.links.is_up(a, b) {
+        if !both || self.net.links.is_up(a, b) {
             return;
         }
-        self.links.up(a, b);
+        self.net.links.up(a, b);
         let (id_a, id_b) = (self.processes[a].id, self.processes[b].id);
         self.input(a, Input::Connected(id_b));
         self.input(b, Input::Connected(id_a));

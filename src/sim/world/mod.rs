@@ -15,9 +15,8 @@ use std::sync::Arc;
 use crate::adversary::{Kind, Mind};
 use crate::check::{Checks, Sight, Violation};
 use crate::client::Client;
-use crate::delays::{Delays, MS, Micros};
+use crate::delays::{MS, Micros};
 use crate::keys::Network;
-use crate::links::Links;
 use crate::operators::Operators;
 use crate::plan::{Incident, Plan};
 use crate::process::{CheckOnce, Input, Process};
@@ -25,6 +24,7 @@ use crate::registry::Registry;
 use crate::stream::Stream;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
+use torrens_harness::network::{Net, Queue};
 use torrens_order::OrderPublic;
 use torrens_registry::signing::ShareEntry;
 use torrens_replica::Replica;
@@ -125,11 +125,9 @@ pub struct World {
     public: Arc<OrderPublic>,
     verifier: Arc<CheckOnce>,
     pub now: Micros,
-    queue: BTreeMap<(Micros, u64), Event>,
-    scheduled: u64,
+    queue: Queue<Event>,
     processes: Vec<Process>,
-    links: Links,
-    delays: Delays,
+    net: Net,
     clients: Vec<Client>,
     registry: Option<Registry>,
     operators: Operators,
@@ -138,7 +136,6 @@ pub struct World {
     checks: Checks,
     #[cfg(debug_assertions)]
     opened: presignatures::Opened,
-    network_rng: Stream,
     faults_rng: Stream,
     healed: bool,
     /// Highest height when the network healed.
@@ -166,11 +163,9 @@ impl World {
             public: Arc::new(parameters),
             verifier: Arc::default(),
             now: 0,
-            queue: BTreeMap::new(),
-            scheduled: 0,
+            queue: Queue::default(),
             processes: Vec::new(),
-            links: Links::new(plan.reorders),
-            delays: Delays::new(plan.scheduler, plan.n, Stream::new(seed, "delays", 0)),
+            net: Net::new(seed, plan.n, plan.scheduler, plan.reorders, plan.duplicates),
             clients,
             registry: Registry::new(&plan, &network),
             operators: Operators::new(&plan, &network),
@@ -178,7 +173,6 @@ impl World {
             checks: Checks::new(&plan),
             #[cfg(debug_assertions)]
             opened: BTreeMap::new(),
-            network_rng: Stream::new(seed, "network", 0),
             faults_rng: Stream::new(seed, "faults", 0),
             healed: false,
             healed_height: 0,
@@ -243,8 +237,7 @@ impl World {
     }
 
     fn schedule(&mut self, after: Micros, event: Event) {
-        self.scheduled += 1;
-        self.queue.insert((self.now + after, self.scheduled), event);
+        self.queue.push(self.now + after, event);
     }
 
     fn count(&mut self, what: &'static str) {
@@ -310,7 +303,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        let Some(((at, number), event)) = self.queue.pop_first() else {
+        let Some(((at, number), event)) = self.queue.pop() else {
             return self.violate("simulator", "no further events are scheduled".into());
         };
         self.now = at;

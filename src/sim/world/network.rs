@@ -7,12 +7,11 @@ use crate::adversary::{Conduct, Mind};
 use crate::check::Sight;
 use crate::process::Input;
 use torrens_core::committee::ReplicaId;
-use torrens_order::Verifier;
 use torrens_replica::message::PeerMessage;
 
 impl World {
     pub(super) fn deliver(&mut self, from: usize, to: usize, epoch: u32, bytes: Arc<[u8]>) {
-        if !self.links.is_up(from, to) || self.links.epoch(from, to) != epoch {
+        if !self.net.delivers(from, to, epoch) {
             return;
         }
         self.trace.update(&bytes);
@@ -22,22 +21,16 @@ impl World {
 
     /// Puts bytes on the links to `to`: to both of twins.
     pub(super) fn transmit(&mut self, from: usize, to: ReplicaId, bytes: Arc<[u8]>) {
-        let block = match bytes.first() {
-            Some(0) if self.delays.scheduler.reads_blocks() => self.verifier.verify(&self.public, &bytes[1..]).ok(),
-            _ => None,
-        };
+        let block = self.net.inspect(&self.public, &*self.verifier, &bytes);
+        let sender = (from, self.processes[from].id);
         for process in 0..self.processes.len() {
-            if self.processes[process].id != to || !self.links.is_up(from, process) {
+            if self.processes[process].id != to {
                 continue;
             }
-            self.last_message = self.now;
-            let copies = if self.network_rng.chance(self.plan.duplicates, 1000) { 2 } else { 1 };
-            for _ in 0..copies {
-                let delay = self.delays.draw(&self.public, self.processes[from].id, to, block.as_deref());
-                let at = self.links.arrival(from, process, self.now + delay);
-                let epoch = self.links.epoch(from, process);
-                let event = Event::Deliver { from, to: process, epoch, bytes: Arc::clone(&bytes) };
-                self.schedule(at - self.now, event);
+            for at in self.net.arrivals(&self.public, self.now, sender, (process, to), block.as_deref()) {
+                self.last_message = self.now;
+                let epoch = self.net.links.epoch(from, process);
+                self.queue.push(at, Event::Deliver { from, to: process, epoch, bytes: Arc::clone(&bytes) });
             }
         }
     }

@@ -1,8 +1,8 @@
-//! Agreement and total order: equal heights have equal rows, no slot is ordered twice, heights have no gaps.
+//! Agreement and total order: equal heights have equal rows, no slot is ordered twice, and heights have no gaps.
 
 use std::collections::BTreeMap;
 
-use super::{Checker, Sight};
+use super::hex;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -20,34 +20,13 @@ struct First {
 #[derive(Default)]
 pub struct Agreement {
     commits: BTreeMap<u64, First>,
-    /// By slot: at which height its block was ordered, and which.
+    /// By slot: the height at which its block was ordered, and its digest.
     slots: BTreeMap<Vec<u8>, (u64, Digest)>,
     /// By replica: the height it executed last.
     heights: BTreeMap<ReplicaId, u64>,
 }
 
-impl Checker for Agreement {
-    fn name(&self) -> &'static str {
-        "agreement"
-    }
-
-    fn see(&mut self, sight: &Sight<'_>) -> Result<(), String> {
-        match sight {
-            Sight::Wrote { by, rows } => match cursor(rows)? {
-                Some((height, time)) => self.commit(*by, height, time, rows),
-                None => Ok(()),
-            },
-            // What was not durable is executed again.
-            Sight::Started { by, .. } => {
-                self.heights.remove(by);
-                Ok(())
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Height and agreed time, if these rows are those of a commit.
+/// The height and consensus time, if these are the rows of a commit.
 fn cursor(rows: &[Row]) -> Result<Option<(u64, Timestamp)>, String> {
     let Some(row) = rows.iter().find(|row| row.table == Table::Meta && row.key == CURSOR_KEY) else { return Ok(None) };
     let value = row.value.as_deref().ok_or("the consensus cursor was deleted")?;
@@ -57,13 +36,23 @@ fn cursor(rows: &[Row]) -> Result<Option<(u64, Timestamp)>, String> {
 }
 
 impl Agreement {
+    /// A correct replica writes these rows.
+    pub fn wrote(&mut self, by: ReplicaId, rows: &[Row]) -> Result<(), String> {
+        cursor(rows)?.map_or(Ok(()), |(height, time)| self.commit(by, height, time, rows))
+    }
+
+    /// A correct replica starts, and executes again what was not durable.
+    pub fn started(&mut self, by: ReplicaId) {
+        self.heights.remove(&by);
+    }
+
     fn commit(&mut self, by: ReplicaId, height: u64, time: Timestamp, rows: &[Row]) -> Result<(), String> {
         if let Some(last) = self.heights.insert(by, height)
             && height != last + 1
         {
             return Err(format!("{by} executes height {height} after {last}"));
         }
-        // What a replica saw of misbehaviour is its own, and no part of the state.
+        // Evidence is local to a replica.
         let shared = || rows.iter().filter(|row| row.table != Table::Evidence);
         if let Some(first) = self.commits.get(&height) {
             if !shared().eq(&first.rows) {
@@ -96,11 +85,10 @@ impl Agreement {
     }
 }
 
-/// Where two lists of rows differ first.
+/// Describes the first difference between two lists of rows.
 pub fn difference(left: &[Row], right: &[Row]) -> String {
     let show = |row: Option<&Row>| {
         row.map_or("nothing".to_owned(), |row| {
-            let hex = |bytes: &[u8]| data_encoding::HEXLOWER.encode(bytes);
             format!("{:?} {} = {:?}", row.table, hex(&row.key), row.value.as_deref().map(hex))
         })
     };

@@ -1,18 +1,18 @@
-//! The links between processes: up or down, in order or not, held or cut.
+//! The state of the links between processes.
 
 use std::collections::BTreeMap;
 
 use super::delays::Micros;
 
-/// One side of a link, as the other sees it: all state is kept for pairs of processes.
+/// The link between two processes.
 #[derive(Clone, Default)]
 struct Link {
     is_up: bool,
-    /// Counts the breaks: what was under way at a break is lost.
+    /// The number of disconnections. Messages in flight at a disconnection are lost.
     epoch: u32,
-    /// Nothing arrives before this, from the lower process to the higher one and back.
+    /// The earliest arrival time, from the lower process to the higher one and in reverse.
     held_until: [Micros; 2],
-    /// When the last message arrives: links keep the order.
+    /// The arrival time of the last message in each direction, which keeps messages in order.
     last: [Micros; 2],
 }
 
@@ -40,7 +40,7 @@ impl Links {
         self.by_pair.get(&pair(a, b)).is_some_and(|link| link.is_up)
     }
 
-    /// Which epoch of the link is running; messages of another are lost.
+    /// The current epoch of the link. Messages sent in an earlier one are lost.
     pub fn epoch(&self, a: usize, b: usize) -> u32 {
         self.by_pair.get(&pair(a, b)).map_or(0, |link| link.epoch)
     }
@@ -49,17 +49,26 @@ impl Links {
         self.link(a, b).is_up = true;
     }
 
-    /// Breaks the link: what is under way on it is lost.
+    /// Disconnects the link and loses the messages in flight.
     pub fn down(&mut self, a: usize, b: usize) {
         let link = self.link(a, b);
         link.is_up = false;
         link.epoch += 1;
     }
 
-    /// Nothing from `from` arrives at `to` before `until`; nothing is lost.
+    /// Delays messages from `from` to `to` until `until`, without losing any.
     pub fn hold(&mut self, from: usize, to: usize, until: Micros) {
         let held = &mut self.link(from, to).held_until[usize::from(from > to)];
         *held = until.max(*held);
+    }
+
+    /// Delays messages from any process in `from` to any other in `to`.
+    pub fn hold_all(&mut self, from: &[usize], to: &[usize], until: Micros) {
+        for &a in from {
+            for &b in to.iter().filter(|&&b| b != a) {
+                self.hold(a, b, until);
+            }
+        }
     }
 
     pub fn release_all(&mut self) {
@@ -68,7 +77,7 @@ impl Links {
         }
     }
 
-    /// When a message arrives that would arrive at `at`, left to itself.
+    /// Adjusts the arrival time `at` for holds and for the order of the link.
     pub fn arrival(&mut self, from: usize, to: usize, at: Micros) -> Micros {
         let (reorders, side) = (self.reorders, usize::from(from > to));
         let link = self.link(from, to);

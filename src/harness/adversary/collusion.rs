@@ -1,30 +1,29 @@
-//! Liars who work together: what one of them hides is what the other's hidden blocks need.
+//! Byzantine replicas that cooperate: one's hidden blocks depend on another's.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::floods::invented;
-use super::{Conduct, Mind};
-use crate::keys::START_MS;
+use super::{Behavior, Mind, Target};
+use crate::START_MS;
 use crate::stream::Stream;
 use torrens_core::committee::ReplicaId;
 use torrens_order::VerifiedBlock;
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
 
-/// Blocks of a crowd that go out at each tick.
+/// Flood blocks sent at each tick.
 const CROWD: usize = 32;
-/// Ticks after which the chain is shown, however long it is.
+/// Ticks after which the chain is revealed, whatever its length.
 const PATIENCE: u32 = 16;
 
-/// The first of them makes a chain that nobody sees, at whose lower end hangs a block of another that nobody sees
-/// either, and then shows both to one correct replica. Whatever that one says from then on leads to the chain: the
-/// others have to find all of it. Meanwhile all colluders crowd the places where blocks of the chain would wait with
-/// blocks of lower rounds whose parents nobody made, and send what they can of the chain themselves, so that it counts
-/// as theirs.
+/// The first colluder builds a hidden chain on a hidden block of another colluder, and reveals both to one correct
+/// replica. That replica's later blocks depend on the chain, so the others must fetch all of it. Meanwhile, all
+/// colluders fill the others' buffers with blocks of lower rounds whose parents do not exist. They also send parts of
+/// the chain, so that these count against their own quota.
 pub struct Colluder {
-    /// Whoever has a block to hang at the lower end hides it from this round on.
+    /// The round in which the hidden block is created.
     begins: u64,
-    /// As many blocks make the chain.
+    /// The length of the chain.
     length: usize,
     link: Option<Arc<VerifiedBlock>>,
     chain: Vec<Arc<VerifiedBlock>>,
@@ -38,28 +37,28 @@ impl Colluder {
         Self { begins, length, link: None, chain: Vec::new(), ticks: 0, is_shown: false }
     }
 
-    /// Who makes the chain.
-    fn first(mind: &Mind) -> ReplicaId {
+    /// The colluder that builds the chain.
+    fn first<T: Target>(mind: &Mind<T>) -> ReplicaId {
         mind.fellows.iter().next().filter(|first| *first < mind.me).unwrap_or(mind.me)
     }
 
-    /// The correct replica that is shown what is hidden: all colluders know which.
-    fn confidant(mind: &Mind) -> ReplicaId {
+    /// The correct replica to which all colluders reveal their blocks.
+    fn confidant<T: Target>(mind: &Mind<T>) -> ReplicaId {
         let correct: Vec<ReplicaId> = mind.peers().into_iter().filter(|id| !mind.fellows.contains(*id)).collect();
         correct[mind.public.epoch as usize % correct.len()]
     }
 
-    fn victims(mind: &Mind) -> Vec<ReplicaId> {
+    fn victims<T: Target>(mind: &Mind<T>) -> Vec<ReplicaId> {
         let confidant = Self::confidant(mind);
         mind.peers().into_iter().filter(|&id| id != confidant && !mind.fellows.contains(id)).collect()
     }
 
-    /// Whether it has something to hide by now.
+    /// Whether the hidden block exists yet.
     fn hides(&self) -> bool {
         self.link.is_some()
     }
 
-    fn show(&mut self, mind: &mut Mind) {
+    fn show<T: Target>(&mut self, mind: &mut Mind<T>) {
         self.is_shown = true;
         let to = Self::confidant(mind);
         for block in self.link.iter().chain(&self.chain) {
@@ -67,8 +66,8 @@ impl Colluder {
         }
     }
 
-    /// So many blocks of this replica that wait for ever, in the lowest round where the others have none of it.
-    fn crowd(&self, mind: &mut Mind, many: usize) {
+    /// Sends `many` blocks with nonexistent parents, for the lowest round of the chain.
+    fn crowd<T: Target>(&self, mind: &mut Mind<T>, many: usize) {
         let lowest = self.chain.first().map_or(self.begins + 1, |block| block.round());
         let junk: BTreeSet<Vec<u8>> = (0..many)
             .map(|_| {
@@ -88,8 +87,8 @@ fn as_message(block: &VerifiedBlock) -> PeerMessage {
     PeerMessage::Block(block.bytes().to_vec())
 }
 
-impl Conduct for Colluder {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Colluder {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         let is_first = Self::first(mind) == mind.me;
         if is_first && self.hides() {
             if !self.is_shown {
@@ -101,7 +100,7 @@ impl Conduct for Colluder {
                 mind.send(Self::confidant(mind), &as_message(block));
             }
         } else if self.hides() {
-            // Its later blocks would tell of the link.
+            // Its later blocks would reveal the hidden one.
         } else if block.round() >= self.begins && (mind.fellows.is_empty() || !is_first) {
             self.link = Some(Arc::clone(block));
             mind.send(Self::first(mind), &as_message(block));
@@ -110,14 +109,14 @@ impl Conduct for Colluder {
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         let tells = matches!(message, PeerMessage::Block(_) | PeerMessage::Blocks(_));
         if !tells || !self.hides() || mind.fellows.contains(to) || (self.is_shown && to == Self::confidant(mind)) {
             mind.send(to, &message);
         }
     }
 
-    fn hear(&mut self, mind: &mut Mind, from: ReplicaId, message: &PeerMessage) -> bool {
+    fn hear(&mut self, mind: &mut Mind<T>, from: ReplicaId, message: &PeerMessage) -> bool {
         if let PeerMessage::Block(_) = message
             && mind.fellows.contains(from)
             && Self::first(mind) == mind.me
@@ -127,14 +126,14 @@ impl Conduct for Colluder {
         {
             self.link = Some(block);
         }
-        // Between any two answers to the others it fills what room came free.
+        // Refill the buffers as they drain.
         if self.is_shown && mind.rng.chance(1, 16) {
             self.crowd(mind, CROWD / 4);
         }
         true
     }
 
-    fn tick(&mut self, mind: &mut Mind) {
+    fn tick(&mut self, mind: &mut Mind<T>) {
         if !self.hides() {
             return;
         }
@@ -144,7 +143,7 @@ impl Conduct for Colluder {
             self.show(mind);
         }
         if is_first && self.is_shown {
-            // Some of it comes from its author, too, and then the crowd pushes it out.
+            // Send part of the chain as its author, so that the flood evicts it.
             let some = mind.rng.below(1 + self.chain.len() as u64) as usize;
             for to in Self::victims(mind) {
                 for block in self.chain.iter().skip(some).take(CROWD / 2) {

@@ -1,19 +1,19 @@
-//! Liars whose words are sound: what they choose is when, and to whom.
+//! Adversaries that send valid messages, but choose when and to whom.
 
 use std::sync::Arc;
 
-use super::{Conduct, Mind};
+use super::{Behavior, Mind, Target};
 use crate::delays::{MS, Micros};
 use crate::stream::Stream;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_order::VerifiedBlock;
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
 
 fn as_message(block: &VerifiedBlock) -> PeerMessage {
     PeerMessage::Block(block.bytes().to_vec())
 }
 
-/// There for a while, then gone for a while.
+/// Alternates between online and offline.
 pub struct Flapper {
     period: Micros,
 }
@@ -23,30 +23,30 @@ impl Flapper {
         Self { period: rng.between(100, 1500) * MS }
     }
 
-    fn is_there(&self, mind: &Mind) -> bool {
+    fn is_there<T: Target>(&self, mind: &Mind<T>) -> bool {
         (mind.now / self.period).is_multiple_of(2)
     }
 }
 
-impl Conduct for Flapper {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Flapper {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         if self.is_there(mind) {
             mind.broadcast(&as_message(block));
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if self.is_there(mind) {
             mind.send(to, &message);
         }
     }
 
-    fn hear(&mut self, mind: &mut Mind, _: ReplicaId, _: &PeerMessage) -> bool {
+    fn hear(&mut self, mind: &mut Mind<T>, _: ReplicaId, _: &PeerMessage) -> bool {
         self.is_there(mind)
     }
 }
 
-/// Shows its blocks to some; to whom, changes now and then. Does not answer those who ask for them.
+/// Sends its blocks to a changing subset of its peers, and ignores requests for blocks.
 pub struct Selective {
     to: ReplicaSet,
     left: u64,
@@ -58,8 +58,8 @@ impl Selective {
     }
 }
 
-impl Conduct for Selective {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Selective {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         if self.left == 0 {
             self.left = mind.rng.between(1, 12);
             let mut peers = mind.peers();
@@ -73,14 +73,14 @@ impl Conduct for Selective {
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if !matches!(message, PeerMessage::Blocks(_) | PeerMessage::Block(_)) {
             mind.send(to, &message);
         }
     }
 }
 
-/// Each block goes out when a quorum is some rounds further: the last moment at which it may still count.
+/// Sends each block only when a quorum is several rounds ahead.
 pub struct Late {
     rounds: u64,
     held: Vec<Arc<VerifiedBlock>>,
@@ -91,7 +91,7 @@ impl Late {
         Self { rounds: rng.between(1, 5), held: Vec::new() }
     }
 
-    fn release(&mut self, mind: &mut Mind) {
+    fn release<T: Target>(&mut self, mind: &mut Mind<T>) {
         let due = mind.quorum_round();
         let rounds = self.rounds;
         for block in self.held.extract_if(.., |block| block.round() + rounds <= due) {
@@ -100,19 +100,19 @@ impl Late {
     }
 }
 
-impl Conduct for Late {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Late {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         self.held.push(Arc::clone(block));
         self.release(mind);
     }
 
-    fn hear(&mut self, mind: &mut Mind, _: ReplicaId, _: &PeerMessage) -> bool {
+    fn hear(&mut self, mind: &mut Mind<T>, _: ReplicaId, _: &PeerMessage) -> bool {
         self.release(mind);
         true
     }
 
-    fn tick(&mut self, mind: &mut Mind) {
-        // With nothing going on, the others may wait for this one.
+    fn tick(&mut self, mind: &mut Mind<T>) {
+        // In an idle cluster, the others may be waiting for these blocks.
         if mind.rng.chance(1, 4) {
             for block in self.held.drain(..) {
                 mind.broadcast(&as_message(&block));
@@ -121,7 +121,7 @@ impl Conduct for Late {
     }
 }
 
-/// Keeps blocks back for long, then shows them all, the last first.
+/// Withholds its blocks, then sends them all in reverse order.
 pub struct Withholder {
     held: Vec<Arc<VerifiedBlock>>,
     until: Micros,
@@ -133,8 +133,8 @@ impl Withholder {
     }
 }
 
-impl Conduct for Withholder {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Withholder {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         self.held.push(Arc::clone(block));
         if mind.now >= self.until {
             self.until = mind.now + mind.rng.between(20, 1500) * MS;
@@ -144,14 +144,14 @@ impl Conduct for Withholder {
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if !matches!(message, PeerMessage::Blocks(_) | PeerMessage::Block(_)) {
             mind.send(to, &message);
         }
     }
 }
 
-/// Acts as if one replica did not exist.
+/// Ignores one replica.
 pub struct Deaf {
     victim: Option<ReplicaId>,
 }
@@ -162,14 +162,14 @@ impl Deaf {
     }
 }
 
-impl Conduct for Deaf {
-    fn hear(&mut self, mind: &mut Mind, from: ReplicaId, _: &PeerMessage) -> bool {
+impl<T: Target> Behavior<T> for Deaf {
+    fn hear(&mut self, mind: &mut Mind<T>, from: ReplicaId, _: &PeerMessage) -> bool {
         let peers = mind.peers();
         let victim = *self.victim.get_or_insert_with(|| *mind.rng.pick(&peers).expect("there are peers"));
         from != victim
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if Some(to) != self.victim {
             mind.send(to, &message);
         }

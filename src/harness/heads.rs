@@ -1,15 +1,14 @@
-//! Heads signed without pairings, in the universes that take the stand-in.
+//! A cheap substitute for threshold signatures on state roots.
 //!
-//! A pairing takes milliseconds, and a universe has few of them to live; with real signatures under heads a third of
-//! its CPU time would go there. Shares and signatures here are hashes under a key of the simulator, as long as the real
-//! ones: only a replica itself can make its shares, only a quorum of good ones makes a signature, there is one for each
-//! head, and everybody can judge both. That is what [`torrens_replica::heads`] relies on. Corrupt replicas get at it
-//! through [`HeadSigning`] alone, as themselves. One universe in [`super::plan::REAL_EVERY`] has real signatures.
+//! Pairings would take a third of a simulation's CPU time. Here, shares and signatures are keyed hashes of the real
+//! length. They have the properties that [`torrens_driver::heads`] relies on: only a replica can create its own shares,
+//! only a quorum of valid shares yields the signature, the signature is unique, and anyone can verify both. Byzantine
+//! replicas have access only through their own [`HeadSigning`].
 
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{HeadShare, HeadSignature};
 use torrens_core::crypto::digest::{Digest, hash};
-use torrens_replica::heads::HeadSigning;
+use torrens_driver::heads::HeadSigning;
 
 pub struct StandIn {
     me: ReplicaId,
@@ -61,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quorum_of_good_shares_makes_the_one_signature_and_nothing_else_does() {
+    fn only_a_quorum_of_valid_shares_yields_the_signature() {
         let committee = Committee::new(4).unwrap();
         let of = |id| StandIn::new(ReplicaId(id), committee.clone(), Digest([1; 32]));
         let (head, other) = (Digest([2; 32]), Digest([3; 32]));

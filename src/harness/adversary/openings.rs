@@ -1,23 +1,22 @@
-//! Liars who would read what is sealed before its place is fixed.
+//! Attempts to decrypt sealed requests before they are ordered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::blocks::edit;
-use super::{Conduct, Mind};
+use super::{Behavior, Mind, Payload, Target};
 use crate::limits::{MAX_OPENINGS_PER_BLOCK, MAX_SEALED_PER_BLOCK};
 use crate::stream::Stream;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::DecryptionShare;
 use torrens_core::crypto::bls::sealing::second_reading;
 use torrens_core::crypto::digest::Digest;
-use torrens_machine::payload::Payload;
-use torrens_machine::sealed::{Opening, Ticket};
 use torrens_order::VerifiedBlock;
-use torrens_registry::protocol::envelope::{self, Envelope};
-use torrens_replica::message::PeerMessage;
+use torrens_state::envelope::{self, Envelope};
+use torrens_state::message::PeerMessage;
+use torrens_state::sealed::{Opening, Ticket};
 
-/// Gives its share of every envelope as soon as it sees it, under the ticket that it may get.
+/// Releases its decryption share for each envelope immediately, under a guessed ticket.
 pub struct EarlyOpener {
     shares: BTreeMap<Digest, Option<DecryptionShare>>,
     given: usize,
@@ -28,20 +27,20 @@ impl EarlyOpener {
         Self { shares: BTreeMap::new(), given: 0 }
     }
 
-    fn note(&mut self, mind: &Mind, bytes: &[u8]) {
+    fn note<T: Target>(&mut self, mind: &Mind<T>, bytes: &[u8]) {
         let share = || envelope::check(bytes).ok().map(|envelope| mind.sealing.share(&envelope.ciphertext));
         self.shares.entry(envelope::digest_of_bytes(bytes)).or_insert_with(share);
     }
 }
 
-impl Conduct for EarlyOpener {
-    fn hear(&mut self, mind: &mut Mind, _: ReplicaId, message: &PeerMessage) -> bool {
+impl<T: Target> Behavior<T> for EarlyOpener {
+    fn hear(&mut self, mind: &mut Mind<T>, _: ReplicaId, message: &PeerMessage) -> bool {
         match message {
             PeerMessage::Envelope(bytes) => self.note(mind, bytes),
             PeerMessage::Block(_) => {
                 let blocks = mind.seen.last_key_value().map(|(_, blocks)| blocks.clone()).unwrap_or_default();
                 for block in blocks.values() {
-                    let payload = Payload::from_bytes(block.payload()).unwrap_or_default();
+                    let payload = Payload::<T>::from_bytes(block.payload()).unwrap_or_default();
                     payload.sealed.iter().for_each(|envelope| self.note(mind, envelope));
                 }
             }
@@ -50,8 +49,8 @@ impl Conduct for EarlyOpener {
         true
     }
 
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
-        // Not over and over: its blocks keep the rounds going.
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
+        // Limit the attempts, because each causes further rounds.
         let shares: Vec<&DecryptionShare> = self.shares.values().flatten().collect();
         let often = self.given >= 4 * shares.len();
         let bytes = if often {
@@ -60,7 +59,7 @@ impl Conduct for EarlyOpener {
             self.given += 1;
             let first = mind.rng.below(3);
             mind.alter(block, |_, bytes| {
-                *bytes = edit(bytes, |payload| {
+                *bytes = edit::<T>(bytes, |payload| {
                     let early = (first..).zip(shares).map(|(ticket, share)| (Ticket(ticket), share.clone()));
                     payload.openings.extend(early.map(|(ticket, share)| Opening { ticket, share }));
                     payload.openings.truncate(MAX_OPENINGS_PER_BLOCK);
@@ -70,16 +69,15 @@ impl Conduct for EarlyOpener {
         mind.broadcast(&PeerMessage::Block(bytes));
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
-        // The core's own version of the block stays hidden.
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
+        // Hide the core's version of the block.
         if !matches!(message, PeerMessage::Block(_)) {
             mind.send(to, &message);
         }
     }
 }
 
-/// Has something else ordered in the place of each envelope that it sees, which the same shares may open, and tries all
-/// that it hears on the envelope.
+/// Orders a related ciphertext instead of each envelope, and tries the resulting decryption shares on the original.
 pub struct Thief {
     envelopes: BTreeMap<Digest, Wanted>,
     heard: BTreeMap<Ticket, Vec<(ReplicaId, DecryptionShare)>>,
@@ -88,9 +86,9 @@ pub struct Thief {
 /// An envelope that was seen.
 struct Wanted {
     bytes: Vec<u8>,
-    /// None if it was read, or is none.
+    /// `None` if it is invalid or was decrypted.
     closed: Option<Envelope>,
-    /// Blocks that had something in its place.
+    /// Blocks that carried a related ciphertext.
     tries: usize,
 }
 
@@ -104,7 +102,7 @@ impl Thief {
         self.envelopes.entry(envelope::digest_of_bytes(bytes)).or_insert_with(wanted);
     }
 
-    fn listen(&mut self, mind: &mut Mind, author: ReplicaId, Opening { ticket, share }: Opening) {
+    fn listen<T: Target>(&mut self, mind: &mut Mind<T>, author: ReplicaId, Opening { ticket, share }: Opening) {
         let heard = self.heard.entry(ticket).or_default();
         heard.push((author, share));
         for wanted in self.envelopes.values_mut() {
@@ -119,37 +117,37 @@ impl Thief {
     }
 }
 
-impl Conduct for Thief {
-    fn hear(&mut self, mind: &mut Mind, _: ReplicaId, message: &PeerMessage) -> bool {
+impl<T: Target> Behavior<T> for Thief {
+    fn hear(&mut self, mind: &mut Mind<T>, _: ReplicaId, message: &PeerMessage) -> bool {
         if let PeerMessage::Envelope(bytes) = message {
             self.note(bytes);
         }
         if let PeerMessage::Block(_) = message
             && let Some(block) = mind.heard.clone()
         {
-            let Payload { sealed, openings, .. } = Payload::from_bytes(block.payload()).unwrap_or_default();
+            let Payload::<T> { sealed, openings, .. } = Payload::<T>::from_bytes(block.payload()).unwrap_or_default();
             sealed.iter().for_each(|envelope| self.note(envelope));
             openings.into_iter().for_each(|opening| self.listen(mind, block.author(), opening));
         }
         true
     }
 
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
-        let payload = Payload::from_bytes(block.payload()).unwrap_or_default();
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
+        let payload = Payload::<T>::from_bytes(block.payload()).unwrap_or_default();
         payload.sealed.iter().for_each(|envelope| self.note(envelope));
-        // Not over and over: its blocks keep the rounds going.
+        // Limit the attempts, because each causes further rounds.
         let wanted = self.envelopes.values_mut().filter(|wanted| wanted.closed.is_some() && wanted.tries < 4);
         let others = wanted.take(MAX_SEALED_PER_BLOCK).map(|wanted| {
             wanted.tries += 1;
             second_reading(&wanted.bytes)
         });
         let sealed = others.collect();
-        let bytes = mind.alter(block, |_, bytes| *bytes = edit(bytes, |payload| payload.sealed = sealed));
+        let bytes = mind.alter(block, |_, bytes| *bytes = edit::<T>(bytes, |payload| payload.sealed = sealed));
         mind.broadcast(&PeerMessage::Block(bytes));
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
-        // What owners gave to it alone stays with it.
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
+        // Do not forward envelopes that only this replica received.
         if !matches!(message, PeerMessage::Block(_) | PeerMessage::Envelope(_)) {
             mind.send(to, &message);
         }

@@ -1,4 +1,4 @@
-//! How long messages take: fair networks, and schedulers that see every message.
+//! Message delay models: fair networks, and adversarial schedulers that see every message.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,22 +11,22 @@ use torrens_order::{OrderPublic, VerifiedBlock};
 pub type Micros = u64;
 pub const MS: Micros = 1000;
 
-/// Who decides when messages arrive. Nobody may hold one for ever.
+/// Decides when messages arrive. Every delay is finite.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Scheduler {
-    /// A few milliseconds, all alike.
+    /// A few milliseconds on every link.
     Lan,
     /// Each pair of replicas has its own distance.
     Wan,
     /// Mostly short, sometimes a hundred times as long.
     HeavyTail,
-    /// The blocks of a round that are sent first come last.
+    /// The first blocks sent in a round arrive last.
     SlowestFirst,
-    /// Everything from and to one replica takes very long.
+    /// All messages from and to one replica are slow.
     Starving,
-    /// Blocks of whoever would lead, if leaders took turns, come late.
+    /// Delays the blocks of the replica that would lead if leaders took turns.
     AgainstTurns,
-    /// The coin of each round is computed as soon as anybody could; blocks of its leaders then come late.
+    /// Computes each coin as early as possible, and then delays the blocks of its leaders.
     CoinAware,
 }
 
@@ -53,21 +53,21 @@ impl Scheduler {
         }
     }
 
-    /// Whether it matters to this one which block a message holds.
+    /// Whether the delay depends on the block in a message.
     pub fn reads_blocks(self) -> bool {
         matches!(self, Self::SlowestFirst | Self::AgainstTurns | Self::CoinAware)
     }
 }
 
-/// The scheduler at work.
+/// The state of a [`Scheduler`].
 pub struct Delays {
     pub scheduler: Scheduler,
     rng: Stream,
-    /// Of [`Scheduler::Wan`].
+    /// The link latencies of [`Scheduler::Wan`].
     distances: Vec<Vec<Micros>>,
-    /// Of [`Scheduler::Starving`].
+    /// The victim of [`Scheduler::Starving`].
     victim: ReplicaId,
-    /// Authors whose block of a round was sent already.
+    /// By round: the authors whose block has been sent.
     sent: BTreeMap<u64, BTreeSet<ReplicaId>>,
     coins: CoinWatch,
 }
@@ -79,7 +79,7 @@ impl Delays {
         Self { scheduler, rng, distances, victim, sent: BTreeMap::new(), coins: CoinWatch::default() }
     }
 
-    /// How long a message takes that is sent now; `block` is the block in it.
+    /// Draws the delay of a message. `block` is the block that it contains.
     pub fn draw(
         &mut self,
         public: &OrderPublic,
@@ -111,12 +111,12 @@ impl Delays {
         }
     }
 
-    /// From now on the network is fair.
+    /// Switches to a fair network.
     pub fn heal(&mut self) {
         self.scheduler = Scheduler::Lan;
     }
 
-    /// How many authors were faster in this block's round.
+    /// The number of authors that sent their block of this round earlier.
     fn rank(&mut self, block: &VerifiedBlock) -> usize {
         let round = block.round();
         self.sent = self.sent.split_off(&round.saturating_sub(64));
@@ -130,7 +130,7 @@ fn leads_by_turns(public: &OrderPublic, block: &VerifiedBlock) -> bool {
     block.round() % public.committee.len() as u64 == u64::from(block.author().0)
 }
 
-/// What can be known of the coins by whoever sees all blocks.
+/// The coins, as far as an observer of all blocks can compute them.
 #[derive(Default)]
 struct CoinWatch {
     shares: BTreeMap<u64, BTreeMap<ReplicaId, Vec<CoinShare>>>,

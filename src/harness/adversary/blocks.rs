@@ -1,20 +1,19 @@
-//! Liars whose blocks are wrong, or too many.
+//! Adversaries that send conflicting or altered blocks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Conduct, Mind};
+use super::{Behavior, Mind, Payload, Target};
 use crate::limits::MAX_OPERATIONS_PER_BLOCK;
 use crate::stream::Stream;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
-use torrens_machine::payload::Payload;
-use torrens_machine::sealed::Opening;
 use torrens_order::{Header, VerifiedBlock};
-use torrens_registry::signing::{NonceBatch, Share};
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
+use torrens_state::sealed::Opening;
+use torrens_threshold::{NonceBatch, Share};
 
-/// Different blocks of one round for different replicas.
+/// Sends different blocks for one round to different replicas.
 pub struct Equivocator {
     split: Split,
 }
@@ -39,8 +38,8 @@ impl Equivocator {
     }
 }
 
-/// Another block of the same round: another time, perhaps without what the first carries.
-fn variant(mind: &mut Mind, block: &VerifiedBlock, number: u64) -> Vec<u8> {
+/// A conflicting block with another timestamp, and sometimes no payload.
+fn variant<T: Target>(mind: &mut Mind<T>, block: &VerifiedBlock, number: u64) -> Vec<u8> {
     let empty = mind.rng.chance(1, 3);
     mind.alter(block, |header, payload| {
         header.timestamp.0 += number;
@@ -50,8 +49,8 @@ fn variant(mind: &mut Mind, block: &VerifiedBlock, number: u64) -> Vec<u8> {
     })
 }
 
-impl Conduct for Equivocator {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Equivocator {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         let mut peers = mind.peers();
         mind.rng.shuffle(&mut peers);
         let honest = match self.split {
@@ -73,11 +72,11 @@ impl Conduct for Equivocator {
     }
 }
 
-/// Changes something in some of its blocks, the same for everybody.
+/// Alters some of its blocks, and sends all replicas the same version.
 pub struct Tamperer {
     how: How,
     used: Vec<NonceBatch>,
-    /// Of ten blocks, how many are changed.
+    /// Blocks in ten that are altered.
     often: u64,
 }
 
@@ -130,7 +129,7 @@ impl Tamperer {
         Self::new(How::Mutate, rng)
     }
 
-    fn change(&mut self, mind: &mut Mind, block: &VerifiedBlock) -> Vec<u8> {
+    fn change<T: Target>(&mut self, mind: &mut Mind<T>, block: &VerifiedBlock) -> Vec<u8> {
         let (mut header, mut payload) = (block.header().clone(), block.payload().to_vec());
         match &mut self.how {
             How::Coin => spoil_coin(mind, &mut header),
@@ -138,14 +137,16 @@ impl Tamperer {
                 let later = mind.public.share_name(header.round + mind.rng.between(1, 4));
                 header.coin = later.map(|name| mind.coin.shares(&name)).unwrap_or_default();
             }
-            How::Shares => payload = edit(&payload, |payload| spoil_shares(&mut mind.rng, payload)),
-            How::Openings => payload = edit(&payload, |payload| spoil_openings(&mut mind.rng, payload)),
-            How::Nonces => payload = edit(&payload, |payload| replay_nonces(&mut mind.rng, &mut self.used, payload)),
-            How::Garbage => payload = garbage(&mut mind.rng),
+            How::Shares => payload = edit::<T>(&payload, |payload| spoil_shares::<T>(&mut mind.rng, payload)),
+            How::Openings => payload = edit::<T>(&payload, |payload| spoil_openings::<T>(&mut mind.rng, payload)),
+            How::Nonces => {
+                payload = edit::<T>(&payload, |payload| replay_nonces::<T>(&mut mind.rng, &mut self.used, payload))
+            }
+            How::Garbage => payload = garbage::<T>(&mut mind.rng),
             How::Censor(victim) => {
                 let peers = mind.peers();
                 let victim = *victim.get_or_insert_with(|| *mind.rng.pick(&peers).expect("there are peers"));
-                payload = edit(&payload, |payload| payload.operations.clear());
+                payload = edit::<T>(&payload, |payload| payload.operations.clear());
                 leave_out(mind, &mut header, victim);
             }
             How::Mutate => mutate(&mut mind.rng, &mut header, &mut payload),
@@ -154,28 +155,28 @@ impl Tamperer {
     }
 }
 
-impl Conduct for Tamperer {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for Tamperer {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         let bytes = if mind.rng.chance(self.often, 10) { self.change(mind, block) } else { block.bytes().to_vec() };
         mind.broadcast(&PeerMessage::Block(bytes));
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
-        // The core's own version of the block stays hidden.
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
+        // Hide the core's version of the block.
         if !matches!(message, PeerMessage::Block(_)) {
             mind.send(to, &message);
         }
     }
 }
 
-/// The payload with something changed; as it was if it is none.
-pub(super) fn edit(bytes: &[u8], change: impl FnOnce(&mut Payload)) -> Vec<u8> {
-    let Ok(mut payload) = Payload::from_bytes(bytes) else { return bytes.to_vec() };
+/// Applies `change` to an encoded payload. Undecodable bytes stay as they are.
+pub fn edit<T: Target>(bytes: &[u8], change: impl FnOnce(&mut Payload<T>)) -> Vec<u8> {
+    let Ok(mut payload) = Payload::<T>::from_bytes(bytes) else { return bytes.to_vec() };
     change(&mut payload);
     payload.to_bytes()
 }
 
-fn spoil_coin(mind: &mut Mind, header: &mut Header) {
+fn spoil_coin<T: Target>(mind: &mut Mind<T>, header: &mut Header) {
     if let Some(share) = header.coin.first_mut() {
         let mut bytes = codec::encode(share);
         let at = mind.rng.below(bytes.len() as u64) as usize;
@@ -186,7 +187,7 @@ fn spoil_coin(mind: &mut Mind, header: &mut Header) {
     }
 }
 
-fn spoil_shares(rng: &mut Stream, payload: &mut Payload) {
+pub(super) fn spoil_shares<T: Target>(rng: &mut Stream, payload: &mut Payload<T>) {
     for entry in &mut payload.shares {
         match rng.below(4) {
             0 => entry.attempt += 1,
@@ -206,8 +207,8 @@ fn spoil_shares(rng: &mut Stream, payload: &mut Payload) {
     }
 }
 
-/// Another point, another's share, or none at all.
-fn spoil_openings(rng: &mut Stream, payload: &mut Payload) {
+/// Replaces each decryption share with an empty or invalid one.
+fn spoil_openings<T: Target>(rng: &mut Stream, payload: &mut Payload<T>) {
     for Opening { share, .. } in &mut payload.openings {
         let mut bytes = codec::encode(share);
         let at = rng.below(bytes.len() as u64) as usize;
@@ -222,7 +223,7 @@ fn spoil_openings(rng: &mut Stream, payload: &mut Payload) {
     }
 }
 
-fn replay_nonces(rng: &mut Stream, used: &mut Vec<NonceBatch>, payload: &mut Payload) {
+fn replay_nonces<T: Target>(rng: &mut Stream, used: &mut Vec<NonceBatch>, payload: &mut Payload<T>) {
     if let Some(batch) = &payload.nonces {
         used.push(batch.clone());
     }
@@ -234,7 +235,7 @@ fn replay_nonces(rng: &mut Stream, used: &mut Vec<NonceBatch>, payload: &mut Pay
     }
 }
 
-fn garbage(rng: &mut Stream) -> Vec<u8> {
+fn garbage<T: Target>(rng: &mut Stream) -> Vec<u8> {
     match rng.below(3) {
         0 => {
             let length = rng.between(1, 2000) as usize;
@@ -242,17 +243,17 @@ fn garbage(rng: &mut Stream) -> Vec<u8> {
         }
         1 => {
             let operations = (0..rng.between(1, 40)).map(|_| rng.bytes(100)).collect();
-            Payload { operations, ..Payload::default() }.to_bytes()
+            Payload::<T> { operations, ..Default::default() }.to_bytes()
         }
         _ => {
             let operations = vec![Vec::new(); MAX_OPERATIONS_PER_BLOCK + 1];
-            Payload { operations, ..Payload::default() }.to_bytes()
+            Payload::<T> { operations, ..Default::default() }.to_bytes()
         }
     }
 }
 
-/// No parent by `victim`, as far as a quorum remains.
-fn leave_out(mind: &Mind, header: &mut Header, victim: ReplicaId) {
+/// Removes the parents by `victim`, if a quorum remains.
+fn leave_out<T: Target>(mind: &Mind<T>, header: &mut Header, victim: ReplicaId) {
     let mut parents = header.parents.clone();
     parents.retain(|parent| parent.author != victim);
     let before = parents.iter().filter(|parent| parent.round + 1 == header.round).map(|parent| parent.author);
@@ -261,7 +262,7 @@ fn leave_out(mind: &Mind, header: &mut Header, victim: ReplicaId) {
     }
 }
 
-/// One field is off by a little.
+/// Changes one field slightly.
 fn mutate(rng: &mut Stream, header: &mut Header, payload: &mut [u8]) {
     let up = rng.chance(1, 2);
     let step = |value: u64| if up { value + 1 } else { value.saturating_sub(1) };
@@ -290,7 +291,7 @@ fn mutate(rng: &mut Stream, header: &mut Header, payload: &mut [u8]) {
     }
 }
 
-/// Proposes every operation it ever saw, again and again.
+/// Repeatedly proposes every request that it has seen.
 pub struct OperationReplayer {
     seen: BTreeSet<Vec<u8>>,
 }
@@ -301,38 +302,38 @@ impl OperationReplayer {
     }
 }
 
-impl Conduct for OperationReplayer {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
-        // As long as something is going on: each replay keeps the rounds going.
+impl<T: Target> Behavior<T> for OperationReplayer {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
+        // Not in every block, because each replay causes further rounds.
         let replays = mind.rng.chance(1, 3);
         let all = self.seen.iter().take(100).cloned();
         let bytes = mind.alter(block, |_, bytes| {
             if replays {
-                *bytes = edit(bytes, |payload| payload.operations.extend(all));
+                *bytes = edit::<T>(bytes, |payload| payload.operations.extend(all));
             }
         });
         mind.broadcast(&PeerMessage::Block(bytes));
     }
 
-    fn hear(&mut self, mind: &mut Mind, _: ReplicaId, message: &PeerMessage) -> bool {
+    fn hear(&mut self, mind: &mut Mind<T>, _: ReplicaId, message: &PeerMessage) -> bool {
         if let PeerMessage::Block(_) = message
             && let Some((_, blocks)) = mind.seen.last_key_value()
         {
             for block in blocks.values() {
-                self.seen.extend(Payload::from_bytes(block.payload()).unwrap_or_default().operations);
+                self.seen.extend(Payload::<T>::from_bytes(block.payload()).unwrap_or_default().operations);
             }
         }
         true
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if !matches!(message, PeerMessage::Block(_)) {
             mind.send(to, &message);
         }
     }
 }
 
-/// One bit of some messages is wrong.
+/// Flips one bit in some messages.
 pub struct BitFlipper {
     often: u64,
 }
@@ -342,7 +343,7 @@ impl BitFlipper {
         Self { often: rng.between(1, 10) }
     }
 
-    fn garble(&self, mind: &mut Mind, to: ReplicaId, message: &PeerMessage) {
+    fn garble<T: Target>(&self, mind: &mut Mind<T>, to: ReplicaId, message: &PeerMessage) {
         let Ok(mut bytes) = message.encode() else { return };
         if mind.rng.chance(self.often, 10) {
             let at = mind.rng.below(bytes.len() as u64) as usize;
@@ -352,14 +353,14 @@ impl BitFlipper {
     }
 }
 
-impl Conduct for BitFlipper {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for BitFlipper {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         for to in mind.peers() {
             self.garble(mind, to, &PeerMessage::Block(block.bytes().to_vec()));
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         self.garble(mind, to, &message);
     }
 }

@@ -1,24 +1,24 @@
-//! Liars who send too much.
+//! Adversaries that flood their peers.
 
 use std::sync::Arc;
 
-use super::{Conduct, Mind};
-use crate::keys::START_MS;
+use super::{Behavior, Mind, Target};
+use crate::START_MS;
 use crate::limits::{ACCEPT_WINDOW, MAX_FRAME};
 use crate::stream::Stream;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::hash;
 use torrens_order::{BlockRef, OrderPublic, VerifiedBlock};
-use torrens_replica::message::PeerMessage;
+use torrens_state::message::PeerMessage;
 
-/// Names that no block has, of all authors.
-pub(super) fn invented(mind: &mut Mind, round: u64) -> Vec<BlockRef> {
+/// References to nonexistent blocks, one for each author.
+pub(super) fn invented<T: Target>(mind: &mut Mind<T>, round: u64) -> Vec<BlockRef> {
     let salt = mind.rng.bytes(8);
     let name = |author: ReplicaId| BlockRef { round, author, digest: hash("invented", &[&salt, &[author.0]]) };
     mind.public.committee.ids().map(name).collect()
 }
 
-/// Now and then a block of the next round whose parents do not exist.
+/// Sends blocks for future rounds whose parents do not exist.
 pub struct InventedParents;
 
 impl InventedParents {
@@ -27,8 +27,8 @@ impl InventedParents {
     }
 }
 
-impl Conduct for InventedParents {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for InventedParents {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         if mind.rng.chance(1, 2) {
             return mind.broadcast(&PeerMessage::Block(block.bytes().to_vec()));
         }
@@ -41,7 +41,7 @@ impl Conduct for InventedParents {
     }
 }
 
-/// Blocks as far ahead as others keep them, one less, one more, and much more.
+/// Sends blocks at, around and far beyond the edge of the round window.
 pub struct FutureSpammer;
 
 impl FutureSpammer {
@@ -50,8 +50,8 @@ impl FutureSpammer {
     }
 }
 
-impl Conduct for FutureSpammer {
-    fn tick(&mut self, mind: &mut Mind) {
+impl<T: Target> Behavior<T> for FutureSpammer {
+    fn tick(&mut self, mind: &mut Mind<T>) {
         let base = mind.quorum_round();
         for ahead in [ACCEPT_WINDOW - 1, ACCEPT_WINDOW, ACCEPT_WINDOW + 1, 1 << 20] {
             for _ in 0..4 {
@@ -63,7 +63,7 @@ impl Conduct for FutureSpammer {
     }
 }
 
-/// Old blocks of everybody, over and over.
+/// Replays old blocks of all authors.
 pub struct StaleFlooder;
 
 impl StaleFlooder {
@@ -72,8 +72,8 @@ impl StaleFlooder {
     }
 }
 
-impl Conduct for StaleFlooder {
-    fn tick(&mut self, mind: &mut Mind) {
+impl<T: Target> Behavior<T> for StaleFlooder {
+    fn tick(&mut self, mind: &mut Mind<T>) {
         let old: Vec<Vec<u8>> = mind
             .seen
             .values()
@@ -90,7 +90,7 @@ impl Conduct for StaleFlooder {
     }
 }
 
-/// Says everything several times.
+/// Sends every message several times.
 pub struct ValidFlooder {
     times: u64,
 }
@@ -101,20 +101,20 @@ impl ValidFlooder {
     }
 }
 
-impl Conduct for ValidFlooder {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for ValidFlooder {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         for _ in 0..self.times {
             mind.broadcast(&PeerMessage::Block(block.bytes().to_vec()));
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         for _ in 0..self.times {
             mind.send(to, &message);
         }
     }
 
-    fn hear(&mut self, mind: &mut Mind, from: ReplicaId, message: &PeerMessage) -> bool {
+    fn hear(&mut self, mind: &mut Mind<T>, from: ReplicaId, message: &PeerMessage) -> bool {
         if matches!(message, PeerMessage::Block(_)) {
             for to in mind.peers().into_iter().filter(|&to| to != from) {
                 mind.send(to, message);
@@ -124,7 +124,7 @@ impl Conduct for ValidFlooder {
     }
 }
 
-/// Asks for everything there is, for what is not, and for rounds that it says it waits for, without end.
+/// Continually requests existing and nonexistent blocks, and claims to wait for rounds.
 pub struct FetchFlooder;
 
 impl FetchFlooder {
@@ -133,8 +133,8 @@ impl FetchFlooder {
     }
 }
 
-impl Conduct for FetchFlooder {
-    fn tick(&mut self, mind: &mut Mind) {
+impl<T: Target> Behavior<T> for FetchFlooder {
+    fn tick(&mut self, mind: &mut Mind<T>) {
         for _ in 0..8 {
             mind.broadcast(&PeerMessage::Fetch { refs: Vec::new(), above: 0 });
         }
@@ -153,7 +153,7 @@ impl Conduct for FetchFlooder {
     }
 }
 
-/// Bytes that no link lets through, or that are no message.
+/// Sends oversized and malformed messages.
 pub struct Oversize;
 
 impl Oversize {
@@ -162,8 +162,8 @@ impl Oversize {
     }
 }
 
-impl Conduct for Oversize {
-    fn tick(&mut self, mind: &mut Mind) {
+impl<T: Target> Behavior<T> for Oversize {
+    fn tick(&mut self, mind: &mut Mind<T>) {
         for to in mind.peers() {
             match mind.rng.below(4) {
                 0 => mind.send_bytes(to, vec![0; MAX_FRAME]),
@@ -178,7 +178,7 @@ impl Conduct for Oversize {
     }
 }
 
-/// Blocks of its own as another epoch, another network and another coin would have them.
+/// Also signs its blocks for another epoch or another network.
 pub struct EpochReplayer;
 
 impl EpochReplayer {
@@ -187,8 +187,8 @@ impl EpochReplayer {
     }
 }
 
-impl Conduct for EpochReplayer {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for EpochReplayer {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         let header = block.header().clone();
         let own = (*mind.public).clone();
         let other = match mind.rng.below(3) {

@@ -1,16 +1,16 @@
-//! Liars about the state: its signed heads, and the copies that others make of it.
+//! Attacks on signed state roots (heads) and state sync.
 
 use std::collections::BTreeMap;
 
-use super::{Conduct, Mind};
+use super::{Behavior, Mind, Target};
 use crate::limits::MAX_HEAD_MESSAGE;
 use crate::stream::Stream;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::{HeadShare, HeadSignature};
 use torrens_core::crypto::digest::Digest;
-use torrens_registry::protocol::head::{Head, SignedHead};
-use torrens_replica::message::{PeerMessage, StatePart};
+use torrens_state::head::{Head, SignedHead};
+use torrens_state::message::{PeerMessage, StatePart};
 
 fn share_message(head: &Head, share: HeadShare) -> PeerMessage {
     PeerMessage::HeadShare(codec::encode(&(head, share)))
@@ -20,7 +20,7 @@ fn read_share(bytes: &[u8]) -> Option<(Head, HeadShare)> {
     codec::decode(bytes, MAX_HEAD_MESSAGE).ok()
 }
 
-/// The head with something changed that it says of the state.
+/// The head with one field changed.
 fn altered(rng: &mut Stream, head: &Head) -> Head {
     let mut head = *head;
     match rng.below(4) {
@@ -32,7 +32,7 @@ fn altered(rng: &mut Stream, head: &Head) -> Head {
     head
 }
 
-/// Shares that are none, good shares of heads that are none, and heads of its own making.
+/// Sends invalid shares, valid shares of wrong heads, and forged heads.
 pub struct BadHeads;
 
 impl BadHeads {
@@ -41,8 +41,8 @@ impl BadHeads {
     }
 }
 
-impl Conduct for BadHeads {
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+impl<T: Target> Behavior<T> for BadHeads {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         let lie = match &message {
             PeerMessage::HeadShare(bytes) => read_share(bytes).map(|(head, _)| {
                 let wrong = altered(&mut mind.rng, &head);
@@ -63,14 +63,14 @@ impl Conduct for BadHeads {
     }
 }
 
-/// A checkpoint that nobody signed.
-fn forged(mind: &mut Mind, head: &Head) -> PeerMessage {
+/// A checkpoint with a random signature.
+fn forged<T: Target>(mind: &mut Mind<T>, head: &Head) -> PeerMessage {
     let head = Head { checkpoint: true, ..*head };
     let bytes = mind.rng.bytes(96).try_into().expect("96 bytes");
     PeerMessage::Head(SignedHead { head, signature: HeadSignature::from_bytes(&bytes) }.to_bytes())
 }
 
-/// Signs no head, and tells nobody of one.
+/// Withholds its shares and signed heads.
 pub struct NoHeads;
 
 impl NoHeads {
@@ -79,15 +79,15 @@ impl NoHeads {
     }
 }
 
-impl Conduct for NoHeads {
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+impl<T: Target> Behavior<T> for NoHeads {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if !matches!(message, PeerMessage::HeadShare(_) | PeerMessage::Head(_)) {
             mind.send(to, &message);
         }
     }
 }
 
-/// Whoever asks is shown the lowest head that it ever saw, and its first shares again and again.
+/// Always sends its oldest signed head and its oldest share.
 #[derive(Default)]
 pub struct StaleHeads {
     signed: BTreeMap<u64, SignedHead>,
@@ -100,8 +100,8 @@ impl StaleHeads {
     }
 }
 
-impl Conduct for StaleHeads {
-    fn hear(&mut self, _: &mut Mind, _: ReplicaId, message: &PeerMessage) -> bool {
+impl<T: Target> Behavior<T> for StaleHeads {
+    fn hear(&mut self, _: &mut Mind<T>, _: ReplicaId, message: &PeerMessage) -> bool {
         if let PeerMessage::Head(bytes) = message
             && let Some(signed) = SignedHead::from_bytes(bytes)
         {
@@ -110,7 +110,7 @@ impl Conduct for StaleHeads {
         true
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         let message = match message {
             PeerMessage::HeadShare(bytes) => {
                 if let Some((head, _)) = read_share(&bytes) {
@@ -130,8 +130,7 @@ impl Conduct for StaleHeads {
     }
 }
 
-/// Serves state that is not what was signed: pieces with wrong bytes, of wrong length or of another place, wrong lists
-/// of pieces; or says that it has none.
+/// Answers state requests with altered, truncated or misplaced chunks and manifests, or not at all.
 pub struct LyingState;
 
 impl LyingState {
@@ -140,8 +139,8 @@ impl LyingState {
     }
 }
 
-impl Conduct for LyingState {
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+impl<T: Target> Behavior<T> for LyingState {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         let PeerMessage::StateAnswer { height, part, mut bytes } = message else { return mind.send(to, &message) };
         let at = mind.rng.below(bytes.len() as u64) as usize;
         let lie = match mind.rng.below(6) {

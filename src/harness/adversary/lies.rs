@@ -1,18 +1,18 @@
-//! Liars who answer wrong, and those who lie about time.
+//! Adversaries that send false replies or false times.
 
 use std::sync::Arc;
 
-use super::{Conduct, Mind};
-use crate::keys::START_MS;
+use super::{Behavior, Mind, Target};
+use crate::START_MS;
 use crate::limits::MAX_ROUND;
 use crate::stream::Stream;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_order::VerifiedBlock;
-use torrens_order::startup::{Answer, Question};
-use torrens_replica::message::PeerMessage;
+use torrens_order::startup::Question;
+use torrens_state::message::PeerMessage;
 
-/// Claims rounds that it never reached, forgets what it holds of the asker, or shows somebody else's block instead.
+/// Gives starting replicas false rounds, and omits or substitutes their last block.
 pub struct LyingStartup;
 
 impl LyingStartup {
@@ -21,8 +21,8 @@ impl LyingStartup {
     }
 }
 
-impl Conduct for LyingStartup {
-    fn hear(&mut self, mind: &mut Mind, from: ReplicaId, message: &PeerMessage) -> bool {
+impl<T: Target> Behavior<T> for LyingStartup {
+    fn hear(&mut self, mind: &mut Mind<T>, from: ReplicaId, message: &PeerMessage) -> bool {
         let PeerMessage::StartupQuery { nonce } = message else { return true };
         let question = Question { asker: from, nonce: *nonce };
         let top = mind.quorum_round();
@@ -39,13 +39,7 @@ impl Conduct for LyingStartup {
     }
 }
 
-impl Mind {
-    fn answer(&self, question: Question, own_last: u64, held: Option<&VerifiedBlock>) -> Answer {
-        Answer::new(&self.public, self.me, &self.identity, question, own_last, held)
-    }
-}
-
-/// Answers to a request for blocks: nothing, old ones, one over and over, bytes that are none.
+/// Answers requests for blocks with nothing, old blocks, duplicates or garbage.
 pub struct LyingServer;
 
 impl LyingServer {
@@ -54,8 +48,8 @@ impl LyingServer {
     }
 }
 
-impl Conduct for LyingServer {
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+impl<T: Target> Behavior<T> for LyingServer {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         let PeerMessage::Blocks(sound) = &message else { return mind.send(to, &message) };
         let answer = match mind.rng.below(5) {
             0 => return,
@@ -67,8 +61,8 @@ impl Conduct for LyingServer {
         mind.send(to, &PeerMessage::blocks(answer));
     }
 
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
-        // Only to some, so that others have to ask.
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
+        // Send to only half of the peers, so that the others must request the block.
         let mut peers = mind.peers();
         mind.rng.shuffle(&mut peers);
         for &to in &peers[peers.len() / 2..] {
@@ -77,7 +71,7 @@ impl Conduct for LyingServer {
     }
 }
 
-/// Its clock is off by anything from a second to centuries, in either direction, and jumps.
+/// Its clock jumps by anything from a second to centuries, in either direction.
 pub struct ClockLiar;
 
 impl ClockLiar {
@@ -86,14 +80,14 @@ impl ClockLiar {
     }
 }
 
-impl Conduct for ClockLiar {
-    fn clock_error(&mut self, mind: &mut Mind) -> Option<i64> {
+impl<T: Target> Behavior<T> for ClockLiar {
+    fn clock_error(&mut self, mind: &mut Mind<T>) -> Option<i64> {
         let far = 1000i64 << mind.rng.below(34);
         Some(if mind.rng.chance(1, 2) { far } else { -far })
     }
 }
 
-/// Leaves rounds out, and makes blocks for them much later.
+/// Skips rounds, and creates blocks for them much later.
 pub struct BackDater {
     left_out: Vec<u64>,
 }
@@ -104,8 +98,8 @@ impl BackDater {
     }
 }
 
-impl Conduct for BackDater {
-    fn block(&mut self, mind: &mut Mind, block: &Arc<VerifiedBlock>) {
+impl<T: Target> Behavior<T> for BackDater {
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
         if mind.rng.chance(1, 2) {
             self.left_out.push(block.round());
         } else {
@@ -113,13 +107,13 @@ impl Conduct for BackDater {
         }
     }
 
-    fn send(&mut self, mind: &mut Mind, to: ReplicaId, message: PeerMessage) {
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
         if !matches!(message, PeerMessage::Block(_) | PeerMessage::Blocks(_)) {
             mind.send(to, &message);
         }
     }
 
-    fn tick(&mut self, mind: &mut Mind) {
+    fn tick(&mut self, mind: &mut Mind<T>) {
         let Some(round) = self.left_out.pop() else { return };
         let mut parents = mind.references(round.saturating_sub(1));
         parents.retain(|parent| parent.author != mind.me);

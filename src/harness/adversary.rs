@@ -1,0 +1,75 @@
+//! Byzantine replicas: a correct core, and an adversary between it and the network.
+//!
+//! The adversary holds the keys of its own replica only. It sees what the core sends and receives, and may send anything
+//! at any time.
+
+pub mod blocks;
+pub mod burdens;
+pub mod collusion;
+pub mod floods;
+pub mod heads;
+pub mod lies;
+mod mind;
+pub mod openings;
+pub(crate) mod requests;
+pub mod timing;
+
+use std::sync::Arc;
+
+pub use self::mind::{Mind, Secrets};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::bls::SealingPublic;
+use torrens_order::VerifiedBlock;
+use torrens_state::message::PeerMessage;
+use torrens_state::payload::Attachment;
+
+/// The kind of state machine under attack.
+pub trait Target: 'static {
+    /// The machine's own lists in a payload.
+    type Vote: Attachment;
+    type Part: Attachment;
+    type Genesis;
+    /// The replicated state, as the adversary's core holds it.
+    type State;
+    /// A part of the state that machine-specific adversaries aim at.
+    type Scope;
+    /// What those adversaries read from the state.
+    type Observed: Default;
+
+    /// The key to which requests are sealed.
+    fn sealing(genesis: &Self::Genesis) -> SealingPublic;
+
+    /// A scope that clients change, and one that replicas change by vote.
+    fn scopes(genesis: &Self::Genesis) -> (Self::Scope, Option<Self::Scope>);
+
+    fn observe(state: &Self::State, me: ReplicaId, scope: &Self::Scope) -> Self::Observed;
+}
+
+/// The payload of a target's blocks.
+pub type Payload<T> = torrens_state::payload::Payload<<T as Target>::Vote, <T as Target>::Part>;
+
+/// Filters the messages of a correct core, and adds others. The defaults change nothing.
+pub trait Behavior<T: Target>: Send {
+    /// The core has created a block.
+    fn block(&mut self, mind: &mut Mind<T>, block: &Arc<VerifiedBlock>) {
+        mind.broadcast(&PeerMessage::Block(block.bytes().to_vec()));
+    }
+
+    /// The core sends any other message, or a block to one replica.
+    fn send(&mut self, mind: &mut Mind<T>, to: ReplicaId, message: PeerMessage) {
+        mind.send(to, &message);
+    }
+
+    /// A message has arrived. Returns whether the core receives it.
+    fn hear(&mut self, _mind: &mut Mind<T>, _from: ReplicaId, _message: &PeerMessage) -> bool {
+        true
+    }
+
+    /// Called four times a second.
+    fn tick(&mut self, _mind: &mut Mind<T>) {}
+
+    /// A new error of the core's clock, in milliseconds.
+    fn clock_error(&mut self, _mind: &mut Mind<T>) -> Option<i64> {
+        None
+    }
+}

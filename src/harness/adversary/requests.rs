@@ -1,0 +1,150 @@
+//! Adversaries that follow the consensus protocol, so that whatever they add to their blocks is ordered.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::blocks::{edit, spoil_shares};
+use super::{Behavior, Mind, Payload};
+use crate::limits::{MAX_OPERATION, MAX_OPERATIONS_PER_BLOCK, MAX_REQUEST, MAX_REQUEST_LIFETIME_MS};
+use crate::strategies::AnyService;
+use crate::stream::Stream;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_ledger::Request;
+use torrens_order::VerifiedBlock;
+use torrens_state::message::PeerMessage;
+
+/// Requests that it may add before it has seen any.
+const FIRST_CREDIT: usize = 8;
+/// Requests that it may add for each one that it sees. Without a bound, it would keep the cluster busy forever.
+const CREDIT_PER_REQUEST: usize = 3;
+
+#[derive(Clone, Copy)]
+enum Attack {
+    /// Well-formed requests whose bodies are copies of others', mostly altered. They bypass admission.
+    Mutated,
+    /// Undecodable bytes, random bodies, expired requests and requests for another network.
+    Garbage,
+    /// Exact copies of requests, before and after their execution.
+    Replayed,
+    /// Requests at and above the size limit.
+    Oversized,
+    /// Invalid signature shares instead of its own.
+    FalseShares,
+}
+
+pub struct Injector {
+    attack: Attack,
+    /// Requests in the blocks of other replicas.
+    seen: BTreeSet<Vec<u8>>,
+    credit: usize,
+}
+
+impl Injector {
+    fn new(attack: Attack) -> Self {
+        Self { attack, seen: BTreeSet::new(), credit: FIRST_CREDIT }
+    }
+
+    pub fn mutated(_: &mut Stream) -> Self {
+        Self::new(Attack::Mutated)
+    }
+
+    pub fn garbage(_: &mut Stream) -> Self {
+        Self::new(Attack::Garbage)
+    }
+
+    pub fn replayed(_: &mut Stream) -> Self {
+        Self::new(Attack::Replayed)
+    }
+
+    pub fn oversized(_: &mut Stream) -> Self {
+        Self::new(Attack::Oversized)
+    }
+
+    pub fn false_shares(_: &mut Stream) -> Self {
+        Self::new(Attack::FalseShares)
+    }
+
+    fn invent(&self, rng: &mut Stream, network: Digest, now: Timestamp) -> Option<Vec<u8>> {
+        let nonce = rng.bytes(16).try_into().expect("16 bytes");
+        let encode = |network, expires, body: &[u8]| Request::new(network, expires, nonce, body).as_bytes().to_vec();
+        let expires = Timestamp(now.0 + MAX_REQUEST_LIFETIME_MS / 2);
+        let seen = self.seen.iter().nth(rng.below(self.seen.len() as u64) as usize);
+        let length = rng.below(40) as usize;
+        Some(match self.attack {
+            Attack::Mutated => encode(network, expires, &mutate(rng, Request::parse(seen?).ok()?.body())),
+            Attack::Garbage => match rng.below(6) {
+                0 => rng.bytes(4 * length),
+                1 => encode(network, Timestamp(1), &rng.bytes(length)),
+                2 => encode(Digest::ZERO, expires, &rng.bytes(length)),
+                3 => encode(network, expires, &[]),
+                _ => encode(network, expires, &rng.bytes(length)),
+            },
+            Attack::Replayed => seen?.clone(),
+            Attack::Oversized => {
+                let length = *rng.pick(&[MAX_REQUEST, MAX_REQUEST + 1, MAX_REQUEST + 1, MAX_OPERATION + 1])?;
+                encode(network, expires, &vec![rng.below(256) as u8; length])
+            }
+            Attack::FalseShares => return None,
+        })
+    }
+
+    fn tamper(&mut self, mind: &mut Mind<AnyService>, now: Timestamp, payload: &mut Payload<AnyService>) {
+        if let Attack::FalseShares = self.attack {
+            spoil_shares::<AnyService>(&mut mind.rng, payload);
+            for vote in &mut payload.votes {
+                vote.share = flip_last_bit(&vote.share);
+            }
+        }
+        let count = (mind.rng.below(3) as usize).min(self.credit);
+        let added: Vec<_> = (0..count).filter_map(|_| self.invent(&mut mind.rng, mind.public.network, now)).collect();
+        self.credit -= added.len();
+        payload.operations.extend(added);
+        payload.operations.truncate(MAX_OPERATIONS_PER_BLOCK);
+    }
+}
+
+fn flip_last_bit<T: Clone + serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
+    let mut bytes = torrens_core::codec::encode(value);
+    bytes.last_mut().into_iter().for_each(|byte| *byte ^= 1);
+    torrens_core::codec::decode(&bytes, bytes.len()).unwrap_or_else(|_| value.clone())
+}
+
+fn mutate(rng: &mut Stream, body: &[u8]) -> Vec<u8> {
+    let mut body = body.to_vec();
+    let at = rng.below(body.len() as u64) as usize;
+    match (rng.below(5), body.get_mut(at)) {
+        (0, Some(byte)) => *byte ^= 1 << rng.below(8),
+        (1, Some(byte)) => *byte = 0xff,
+        (2, _) => body.truncate(at),
+        (3, _) => body.extend(rng.bytes(1 + at % 8)),
+        _ => {}
+    }
+    body
+}
+
+impl Behavior<AnyService> for Injector {
+    fn block(&mut self, mind: &mut Mind<AnyService>, block: &Arc<VerifiedBlock>) {
+        let now = block.header().timestamp;
+        mind.broadcast_with(block, |mind| {
+            edit::<AnyService>(block.payload(), |payload| self.tamper(mind, now, payload))
+        });
+    }
+
+    fn send(&mut self, mind: &mut Mind<AnyService>, to: ReplicaId, message: PeerMessage) {
+        let message = mind.with_what_was_sent(message);
+        mind.send(to, &message);
+    }
+
+    fn hear(&mut self, mind: &mut Mind<AnyService>, _: ReplicaId, _: &PeerMessage) -> bool {
+        let is_correct = |author| author != mind.me && !mind.fellows.contains(author);
+        if let Some(block) = mind.heard.take().filter(|block| is_correct(block.author())) {
+            let requests = Payload::<AnyService>::from_bytes(block.payload()).unwrap_or_default().operations;
+            for request in requests.into_iter().filter(|bytes| Request::parse(bytes).is_ok()) {
+                self.credit += if self.seen.insert(request) { CREDIT_PER_REQUEST } else { 0 };
+            }
+        }
+        true
+    }
+}
