@@ -26,7 +26,10 @@ pub use self::sandbox::Sandbox;
 #[doc(hidden)]
 pub use self::view::Rows;
 pub use self::view::View;
+use crate::limits::MAX_BLIND_VOTES;
+use crate::payload::Attachment;
 use crate::service::Interface;
+use torrens_threshold::blind::BlindVote;
 
 /// The default [`Interface`]: rows of bytes, replies of bytes, and threshold signatures.
 #[derive(Clone, Copy, Debug)]
@@ -38,4 +41,13 @@ impl Interface for Standard {
     type Refusal = Refusal;
     type Context<'a> = Context<'a>;
     type Outcome = Result<Vec<u8>, Refusal>;
+}
+
+impl Attachment for BlindVote {
+    const MAX_PER_BLOCK: usize = MAX_BLIND_VOTES;
+
+    /// Decoding has already limited the size of the share.
+    fn is_bounded(&self) -> bool {
+        true
+    }
 }

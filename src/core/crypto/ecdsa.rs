@@ -67,7 +67,7 @@ pub use self::batch::{Batch, FactorShares, Factors, PresignatureShare, Presignat
 pub use self::curve::P256;
 pub use self::dealing::{Dealing, Decoded, Phase};
 pub use self::instance::{Answer, Instance, message_hash};
-pub use self::keys::{EcdsaPublic, EcdsaSecret, spki_der};
+pub use self::keys::{EcdsaPublic, EcdsaSecret, spki_der, verify};
 
 /// r and s, each 32 bytes, big-endian.
 pub type Signature = [u8; 64];

@@ -36,6 +36,9 @@ pub enum Refusal {
     /// A membership proposal was valid on admission, but no longer when it was executed.
     #[error("the proposal conflicts with a change that was ordered before it")]
     Conflict,
+    /// Only a sealed request can end like this. Others wait until there is room.
+    #[error("too many signatures are in progress: send a new request later")]
+    Overloaded,
 }
 
 /// A limit on what one request may do.

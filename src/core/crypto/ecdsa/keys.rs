@@ -27,6 +27,13 @@ pub fn spki_der(point: &Coordinates) -> Vec<u8> {
     [&SPKI_PREFIX[..], &point.0].concat()
 }
 
+/// Verifies an ordinary ECDSA signature with SHA-256.
+#[must_use]
+pub fn verify(point: &Coordinates, message: &[u8], signature: &Signature) -> bool {
+    let sec1 = [&[4], &point.0[..]].concat();
+    UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, sec1).verify(message, signature).is_ok()
+}
+
 /// A public key, with the commitment to each member's share.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Encoded", into = "Encoded")]
@@ -115,8 +122,7 @@ impl EcdsaPublic {
     /// Verifies an ordinary ECDSA signature, with `ring`.
     #[must_use]
     pub fn verify(&self, message: &[u8], signature: &Signature) -> bool {
-        let sec1 = [&[4], &self.coordinates.0[..]].concat();
-        UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, sec1).verify(message, signature).is_ok()
+        verify(&self.coordinates, message, signature)
     }
 }
 
