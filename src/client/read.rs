@@ -12,12 +12,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::throttling::Throttling;
 use super::transport::{Backoff, Transport};
-use super::vote::Votes;
 use super::{Agreed, Client, NotConfirmed, Refused};
 use crate::limits;
 use crate::report::quota::{TitleQuotaReport, ZoneQuotaReport};
 use crate::report::{Answer, CertificateReport, ClusterStatus, HistoryReport, ReplicaStatus, StatusReport};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_state::vote::Votes;
 use torrens_zone::name::Name;
 
 /// The state of the cluster, and what each replica says of itself.

@@ -37,19 +37,10 @@ use torrens_core::time::Timestamp;
 use torrens_registry::ca::crl::serial_text;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::title::{Event, HistoryEntry, NOBODY, Title};
+pub use torrens_state::vote::Answer;
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
 use torrens_zone::rrset::{Rrset, Rtype};
-
-/// What a replica read from its own state, and how far that state had come.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Answer<T> {
-    /// Commits executed.
-    pub height: u64,
-    pub agreed_time: Timestamp,
-    /// Nothing, if there is no such thing at this height.
-    pub body: T,
-}
 
 /// What became of an operation.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

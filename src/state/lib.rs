@@ -24,6 +24,7 @@ mod seat_map;
 pub mod service;
 pub mod standard;
 pub mod statement;
+pub mod vote;
 pub mod window;
 
 pub use self::epochs::Epochal;

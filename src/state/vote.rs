@@ -10,11 +10,19 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
-use crate::report::Answer;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::time::Timestamp;
 
-/// What f + 1 replicas said alike.
+/// What a replica read from its state, with the height and consensus time of that state.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Answer<T> {
+    /// Commits executed.
+    pub height: u64,
+    pub agreed_time: Timestamp,
+    pub body: T,
+}
+
+/// An answer that f + 1 replicas gave.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Agreed<T> {
     /// The greatest height that f + 1 replicas claim to have given this answer at or above: a correct replica did.
@@ -26,7 +34,7 @@ pub struct Agreed<T> {
 
 /// Answers to one question, gathered until f + 1 of them are equal.
 ///
-/// A replica may be asked several times while the directory moves on, so several of its answers count, each for its own
+/// A replica may be asked several times while the state changes, so several of its answers count, each for its own
 /// body only: every one that a correct replica gave was true after the question was asked.
 pub struct Votes<T> {
     committee: Committee,
