@@ -154,6 +154,8 @@ fn a_refresh_erases_the_old_shares_and_rotates_the_keys() {
         });
     }
     expect_metric(bed, "torrens_epoch ", |epoch| epoch == 2);
+    let settings = bed.run("proposal settings").ok();
+    assert_eq!(settings.lines().filter(|line| line.trim_end().ends_with(" online")).count(), 4, "{settings}");
     assert!(await_erasure(bed, "replica-0"), "the RSA share is still needed");
 
     steps.next("the operator erases the shares in a credential");

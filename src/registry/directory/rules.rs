@@ -64,7 +64,7 @@ struct Members {
     committee: Committee,
     /// Keys that sign blocks, by replica.
     identities: Vec<PublicKey>,
-    /// Keys that sign approvals, by replica. Each equals the block-signing key until its operator registers another.
+    /// Keys that sign approvals, by replica. Each is the member's first block key until its operator registers another.
     approval_keys: Vec<PublicKey>,
 }
 

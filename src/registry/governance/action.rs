@@ -103,9 +103,10 @@ impl VerifiedAction {
             return Err(Rejection::BadApproval.because(format!("{member} is not a member of this cluster")));
         };
         if !key.verify(&action.digest(&rules.network(), member).0, &signature) {
+            // Block keys rotate, so a different approval key may still be the one in `secrets.key`.
             let remedy = match rules.block_key(member) == Some(key) {
                 true => "sign with the keys in the replica's directory (--dir DIR), for this cluster",
-                false => "it has registered an offline key, so sign with --approval-key FILE",
+                false => "sign for this cluster, with --approval-key FILE if it has registered an offline key",
             };
             return Err(Rejection::BadApproval
                 .because(format!("the signature does not match the approval key of {member}, {key}: {remedy}")));

@@ -241,3 +241,17 @@ fn a_signature_covers_the_cluster_the_member_and_the_action() {
     assert_eq!(read(&good, &offline), Err("bad-approval"));
     assert_eq!(read(&Action::Approve(id).sign(&NETWORK, one, &key(51)), &offline), Ok(()));
 }
+
+#[test]
+fn a_rotated_block_key_is_not_taken_for_an_offline_approval_key() {
+    let mut refreshed = rules();
+    let keys = |seeds: [u8; 4]| seeds.map(|seed| key(seed).public()).into();
+    refreshed.set_members(refreshed.committee().clone(), keys([60, 61, 62, 63]), keys([0, 1, 2, 3]));
+    let read = |seed| {
+        let signed = Action::Approve(Digest([9; 32])).sign(&NETWORK, ReplicaId(1), &key(seed));
+        VerifiedAction::read(&signed.to_bytes(), &refreshed).map(drop).map_err(|refusal| refusal.to_string())
+    };
+    assert_eq!(read(1), Ok(()));
+    let message = read(61).unwrap_err();
+    assert!(message.contains("--approval-key FILE if it has registered an offline key"), "{message}");
+}
