@@ -28,9 +28,10 @@ Examples:
   torrens check names.example. --trust cluster.toml --server 192.0.2.1:53
 
 Queries every replica for the zone's SOA, DNSKEY and heartbeat records and for its latest signed state root. Also checks
-the CA chain, the CRLs and the TSA certificate. Everything is validated against the cluster file and the local clock,
-except the state of each replica's TLS certificate, which the replica reports. Use --server to compare secondaries with
-the replicas. A key that former members could use gets a warning, which does not change the exit code.
+the CA chain, the CRLs and the TSA certificate. Everything is validated against the local clock and the cluster's
+current keys, which are proven from the cluster file. Only the state of each replica's TLS certificate is taken as the
+replica reports it. Use --server to compare secondaries with the replicas. An exposed key gets a warning, which does not
+change the exit code.
 
 Columns:
   serial           SOA serial that the server serves

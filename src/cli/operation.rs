@@ -200,7 +200,8 @@ async fn write_receipt(
             OperationResult::Refused { .. } => "refused",
         };
         Failure::NotConfirmed(format!(
-            "{word} at position {}, but the receipt could not be fetched: {error}\nTo fetch it within the next ten minutes:\n  \
+            "{word} at position {}, but the receipt could not be fetched: {error}\nOutcomes are kept for ten \
+             minutes, or less under load. To fetch it:\n  \
              torrens title prove --operation {digest} --out FILE",
             done.position
         ))

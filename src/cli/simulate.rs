@@ -41,7 +41,7 @@ pub struct Args {
     /// Number of replicas [default: chosen by the seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=16))]
     replicas: Option<u8>,
-    /// Fault structure file; the replicas of one fail-prone set are Byzantine
+    /// Failure structure file; the replicas of one fail-prone set are Byzantine
     #[arg(long, value_name = "FILE", conflicts_with = "replicas")]
     structure: Option<PathBuf>,
     /// Use real state root signatures and verify every share (otherwise done for one seed in 50)

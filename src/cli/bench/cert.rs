@@ -9,7 +9,7 @@ use crate::cli::output::{Failure, Report};
 Latency columns:
   ordered  from submission until f + 1 replicas report the same outcome
   signed   from submission until a replica has the certificate
-A title can have 64 valid certificates, so a run with --names 200 stops after 12,800.
+One set of names can have 16 unexpired certificates, so a run with --names 200 stops after 3,200.
 
 Examples:
   torrens bench cert

@@ -26,8 +26,8 @@ use torrens_zone::rrset::Rtype;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Without NAME, each replica is authorized for its host name in the cluster file, provided that the name has an address
-record with the replica's DNS address. The replicas then obtain their certificates within seconds.
+Without NAME, each replica is authorized for the host name in its current API address, provided that the name has an
+address record with the replica's DNS address. The replicas then obtain their certificates within seconds.
 
 With NAME, the selected replicas are authorized for that name. Their operators must list it under `tls_names` in
 replica.toml. Any one of these replicas can then serve under the name.

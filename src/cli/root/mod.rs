@@ -115,8 +115,8 @@ fn report(directory: &Path, outcome: &Outcome) -> Report {
         Progress::Unconfirmed(fingerprint) => (
             format!(
                 "All members' keys are in the directory. Their fingerprint is\n\n  {fingerprint}\n\nCompare it with \
-                 every member, in person or by phone: whoever replaced keys in transit could control the \
-                 root. If all have the same, add --fingerprint to this command and run it again."
+                 every member, in person or by phone: an attacker who replaced keys in transit could control \
+                 the root. If all have the same, add --fingerprint to this command and run it again."
             ),
             json!({ "result": "unconfirmed", "fingerprint": fingerprint.to_string() }),
         ),

@@ -52,7 +52,7 @@ fn text(report: &EpochReport, former_may_stop: bool) -> String {
         let _ = writeln!(text, "Shares are refreshed every {}{next}.", Period(interval));
     }
     if !report.keys.is_empty() {
-        text += "Keys of which former members hold shares:\n";
+        text += "Key exposure:\n";
     }
     for KeyExposure { key, exposed, former_holders, .. } in &report.keys {
         let _ = match (exposed, former_holders.unwrap_or_default()) {
@@ -123,5 +123,24 @@ mod tests {
         assert!(
             matches!(&troubles[..], [only] if only.what.contains("key 7 of example.") && only.what.contains("roll it"))
         );
+    }
+
+    #[test]
+    fn keys_that_a_refresh_replaces_do_not_imply_former_members() {
+        let key = KeyExposure { key: "key 7 of example.".into(), exposed: true, former_holders: None, remedy: None };
+        let report = EpochReport {
+            epoch: 1,
+            structure: "1 of 4".into(),
+            members: Vec::new(),
+            former: Vec::new(),
+            stale_keys: Vec::new(),
+            transition: None,
+            failure: None,
+            refresh_interval: None,
+            next_refresh: None,
+            keys: vec![key],
+        };
+        let text = text(&report, false);
+        assert!(text.ends_with("Key exposure:\n  key 7 of example.: exposed\n") && !text.contains("former"), "{text}");
     }
 }

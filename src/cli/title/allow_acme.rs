@@ -15,7 +15,7 @@ use torrens_zone::rrset::Rtype;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 An authorized account can order certificates with any ACME client, from any replica's directory at
-http://HOST:5304/acme/directory. Without this authorization, an account must pass a dns-01 challenge
+https://HOST:5304/acme/directory. Without this authorization, an account must pass a dns-01 challenge
 for each order.
 
 Identify the account by its key file. certbot stores it as accounts/…/private_key.json under

@@ -18,8 +18,9 @@ const DEFAULT_DELAY: u32 = 7 * 86_400;
 #[command(after_help = "\
 A title can have three parties, each with its own keys: owners, lock and recovery. Once a lock is set,
 two of the three must sign to change the title's keys or protection, or to transfer it. A request from
-one party is delayed, and the others can cancel it with `torrens title cancel`. The owners control
-records and certificates on their own, unless you set --lock-records yes.
+one party is delayed, and the owners or the lock can cancel it with `torrens title cancel`. Recovery
+keys can cancel only their own request. The owners control records and certificates on their own,
+unless you set --lock-records yes.
 
 Settings that you omit are unchanged. Removing an owner revokes the name's certificates, as
 `torrens title rekey` does. New owner keys and a new lock key must also sign: pass them with --key.

@@ -22,8 +22,9 @@ the name was not transferred during a period.
 The receipt of a large title has only the records that you select with --at. Each of those names is
 proven to have exactly the listed records, or none.
 
-A receipt for an operation's outcome is available by digest for at least ten minutes. Accepted
-operations stay in the title's history permanently.
+A receipt for an operation's outcome is available by digest for ten minutes. Under load, the outcomes
+of refused operations and record changes are discarded earlier. Accepted operations stay in the
+title's history permanently.
 
 Examples:
   torrens title prove alice.names.example --out alice.receipt

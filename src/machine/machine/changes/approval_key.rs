@@ -19,7 +19,7 @@ impl Kind for ApprovalKeyChange {
         if let Some(before) = snapshot.configuration().member(member) {
             preview.replace("approval key", before.approval_key, self.key);
         }
-        preview.note(format!("Whoever holds the new key approves for {member}. Confirm the key with its operator."));
+        preview.note(format!("The holder of the new key approves for {member}. Confirm the key with its operator."));
         preview.note(format!("The approvals that {member} gave to open proposals are discarded."));
         preview
     }

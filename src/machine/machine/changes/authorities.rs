@@ -151,8 +151,7 @@ impl Kind for AddRoot {
         }
         let (mut preview, root) = (Preview::default(), &set.roots[set.roots.len() - 1]);
         preview.add(format!("root {}", root.number));
-        preview
-            .note("Whoever holds its key can issue certificates. Compare the key with the one that you helped create.");
+        preview.note("Its key holders can issue certificates. Compare the key with the one that you helped create.");
         preview.note(format!("It joins the trust bundle. Its holders must then certify the issuing CA {SIGN}."));
         for zone in snapshot.configuration().zones.keys() {
             match (snapshot.authorities().permits(zone), root.permits(zone)) {

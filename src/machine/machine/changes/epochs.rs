@@ -110,7 +110,7 @@ fn note_exposure(snapshot: &Snapshot, roster: &Roster, replace_keys: bool, previ
         let keys = shared.iter().map(|key| key.key.as_str()).collect::<Vec<_>>().join(", ");
         preview.note(format!("Too few former members (at most {most}) have shares from one epoch to use {keys}."));
     }
-    let holders = if replace_keys { "Whoever has the old shares" } else { "Former members" };
+    let holders = if replace_keys { "Holders of the old shares" } else { "Former members" };
     for key in &exposed {
         preview.note(format!("{holders} could use {}: {}.", key.key, key.remedy.as_deref().unwrap_or_default()));
     }

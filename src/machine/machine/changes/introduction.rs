@@ -27,8 +27,7 @@ impl Kind for Introduction {
         let mut preview = Preview::default();
         self.details().into_iter().for_each(|line| preview.add(line));
         preview.note("Resolvers that have the old DS record or trust anchor can validate the zone.");
-        preview
-            .note("Whoever holds enough shares of the old key can sign any record in the zone while it is published.");
+        preview.note("Holders of enough shares of the old key can sign any record in the zone while it is published.");
         preview.note(
             "The old key is withdrawn when the parent has replaced its DS record, or before the signature expires.",
         );

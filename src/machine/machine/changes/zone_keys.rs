@@ -156,7 +156,7 @@ impl Kind for AddForeignKeys {
     fn preview(&self, _: &Snapshot) -> Preview {
         let mut preview = Preview::default();
         self.details().into_iter().for_each(|line| preview.add(line));
-        preview.note("Whoever holds one of these keys can sign any record in the zone, without its owner or a quorum.");
+        preview.note("The holder of any of these keys can sign any record in the zone, without its owner or a quorum.");
         preview.note("CDS and CDNSKEY records ask the parent to list both operators' keys.");
         preview.note("The cluster's key is not rolled until the foreign keys have been removed.");
         preview
