@@ -1,0 +1,264 @@
+//! Executes ordered bytes. The crate's documentation lists the possible results.
+
+use std::sync::Arc;
+
+use super::{Header, Ledger};
+use crate::limits::{
+    DUPLICATE_GRACE_COMMITS, LIFETIME_SLACK_MS, MAX_BLIND_TASKS, MAX_DUPLICATES_CREDITED, MAX_INVALID_PER_BLOCK,
+    MAX_PENDING_SIGNATURES, MAX_REQUEST_LIFETIME_MS, MAX_VERIFIED_PER_BLOCK,
+};
+use crate::proposal::Approved;
+use crate::records::{Entry, Record};
+use crate::request::{Frame, check_expiry};
+use crate::{Outcome, Rejection, Signed, request_id};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_state::envelope::operation_of;
+use torrens_state::standard::{self, Completed, Invocation, Refusal};
+use torrens_state::statement::is_statement;
+use torrens_state::{Epochal, ExecutedBy, Machine, Moment, Service};
+
+/// What became of ordered bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Executed,
+    /// They would not pass admission. They may have an outcome, and need not be proposed again.
+    Invalid,
+    /// They have left no trace, and can execute later.
+    Deferred,
+}
+
+/// Limits the statements and proposals of one block, because verifying them is expensive.
+#[derive(Default)]
+struct Verified {
+    all: usize,
+    invalid: usize,
+}
+
+impl Verified {
+    fn count(&mut self, verify: impl FnOnce() -> Fate) -> Fate {
+        if self.all >= MAX_VERIFIED_PER_BLOCK || self.invalid >= MAX_INVALID_PER_BLOCK {
+            return Fate::Deferred;
+        }
+        let fate = verify();
+        self.all += 1;
+        self.invalid += usize::from(fate != Fate::Executed);
+        fate
+    }
+}
+
+impl<S: Service> Ledger<S> {
+    pub(super) fn run_block(
+        &mut self,
+        requests: &[Vec<u8>],
+        proposer: ReplicaId,
+        moment: &Moment,
+        executed: &mut ExecutedBy<Self>,
+    ) {
+        let mut verified = Verified::default();
+        let peer_id = self.membership.member(proposer).map_or(proposer, |member| member.peer_id);
+        for bytes in requests {
+            let id = request_id(bytes);
+            if self.knows(&id) {
+                if self.credits_duplicate(id, proposer) {
+                    executed.carried(proposer).bytes_of_use += bytes.len();
+                }
+                executed.operations.push(id);
+                continue;
+            }
+            let fate = if is_statement(bytes) {
+                verified.count(|| self.run_statement(id, bytes, executed))
+            } else {
+                match self.read(bytes, moment) {
+                    Ok(frame) if frame.is_proposal => {
+                        verified.count(|| self.run_proposal(id, &frame, peer_id, executed))
+                    }
+                    Ok(frame) => self.run_plain(id, &frame, peer_id, moment, executed),
+                    Err(Rejection::ExpiresTooLate { .. }) => Fate::Deferred,
+                    Err(_) => Fate::Invalid,
+                }
+            };
+            match fate {
+                Fate::Executed => executed.carried(proposer).bytes_of_use += bytes.len(),
+                Fate::Invalid => executed.carried(proposer).in_vain += 1,
+                Fate::Deferred => executed.passed_over.push(id),
+            }
+            executed.operations.extend((fate != Fate::Deferred).then_some(id));
+        }
+    }
+
+    /// Correct replicas can propose the same request at about the same time, and must not be slowed down for that.
+    fn credits_duplicate(&mut self, id: Digest, proposer: ReplicaId) -> bool {
+        if self.credited.len() >= MAX_DUPLICATES_CREDITED {
+            self.credited.clear();
+        }
+        let is_recent = |it: &Arc<Outcome>| it.height + DUPLICATE_GRACE_COMMITS > self.core.progress.height;
+        let is_fair = |record: &Record| record.charged_to.is_none() && record.outcome().is_none_or(is_recent);
+        self.records.lookup.get(&id).is_some_and(is_fair) && self.credited.insert((id, proposer))
+    }
+
+    fn now(&self) -> Timestamp {
+        self.core.progress.agreed_time
+    }
+
+    fn read<'a>(&self, bytes: &'a [u8], moment: &Moment) -> Result<Frame<'a>, Rejection> {
+        let frame = Frame::parse_for(bytes, self.core.network)?;
+        let waited = moment.reached.0.saturating_sub(self.now().0);
+        let lifetime = waited.saturating_add(MAX_REQUEST_LIFETIME_MS + LIFETIME_SLACK_MS);
+        check_expiry(frame.expires, self.now(), lifetime).map(|()| frame)
+    }
+
+    fn run_plain(
+        &mut self,
+        id: Digest,
+        frame: &Frame<'_>,
+        proposer: ReplicaId,
+        moment: &Moment,
+        executed: &mut ExecutedBy<Self>,
+    ) -> Fate {
+        if !self.header.keys.is_ready() {
+            return Fate::Deferred;
+        }
+        if let Err(refusal) = standard::admit::<S>(&self.view(self.now()), frame.body) {
+            return self.refuse_inadmissible(id, frame.expires, refusal, proposer, executed);
+        }
+        let Some(result) = self.invoke(frame.body, moment, MAX_PENDING_SIGNATURES).transpose() else {
+            return Fate::Deferred;
+        };
+        self.conclude(id, frame.expires, result, None, executed);
+        Fate::Executed
+    }
+
+    /// Always leaves a record of the envelope, so that it is not decrypted again. A block has only a few envelopes, which
+    /// bounds these records without a quota.
+    pub(super) fn run_sealed(
+        &mut self,
+        envelope: Digest,
+        message: &[u8],
+        moment: &Moment,
+        executed: &mut ExecutedBy<Self>,
+    ) {
+        let bytes = operation_of(message).unwrap_or_default();
+        let id = request_id(bytes);
+        let frame = match self.read(bytes, moment) {
+            Ok(frame) if !frame.is_proposal => frame,
+            // Its outcome is still there, and is the answer to this copy too.
+            Err(Rejection::Expired { .. }) if self.knows(&id) => return self.link(envelope, id, self.now(), executed),
+            Err(Rejection::Expired { .. } | Rejection::ExpiresTooLate { .. }) => {
+                return self.conclude(envelope, self.now(), Err(Refusal::Expired), None, executed);
+            }
+            _ => return self.conclude(envelope, self.now(), Err(Refusal::Malformed), None, executed),
+        };
+        if !self.knows(&id) {
+            let result = standard::admit::<S>(&self.view(self.now()), frame.body)
+                .and_then(|()| self.invoke(frame.body, moment, MAX_BLIND_TASKS)?.ok_or(Refusal::Overloaded));
+            self.conclude(id, frame.expires, result, None, executed);
+        }
+        self.link(envelope, id, frame.expires, executed);
+    }
+
+    fn link(&mut self, envelope: Digest, request: Digest, expires: Timestamp, executed: &mut ExecutedBy<Self>) {
+        self.records.insert(envelope, Record::new(expires, Entry::Envelope(request)), &mut executed.rows);
+        executed.changed = true;
+    }
+
+    /// Calls the service. Gives `None` if that would make more than `most_pending` signatures wait.
+    fn invoke(&mut self, body: &[u8], moment: &Moment, most_pending: usize) -> Result<Option<Completed>, Refusal> {
+        let invocation = Invocation {
+            time: self.now(),
+            parameters: self.genesis.parameters(),
+            keys: &self.header.keys.public,
+            coin: &moment.coin.0,
+            position: self.core.progress.position + 1,
+            signing_room: most_pending.saturating_sub(self.signing.pending()),
+        };
+        standard::execute::<S>(&mut self.rows, invocation, body)
+    }
+
+    /// Without the quota, a Byzantine proposer could fill the state with outcomes that admission exists to prevent.
+    fn refuse_inadmissible(
+        &mut self,
+        id: Digest,
+        expires: Timestamp,
+        refusal: Refusal,
+        proposer: ReplicaId,
+        executed: &mut ExecutedBy<Self>,
+    ) -> Fate {
+        if !self.records.may_charge(proposer) {
+            return Fate::Deferred;
+        }
+        self.conclude(id, expires, Err(refusal), Some(proposer), executed);
+        Fate::Invalid
+    }
+
+    /// Gives a request its position and its outcome, and starts its signatures.
+    fn conclude(
+        &mut self,
+        id: Digest,
+        expires: Timestamp,
+        result: Result<Completed, Refusal>,
+        charged_to: Option<ReplicaId>,
+        executed: &mut ExecutedBy<Self>,
+    ) {
+        let mut signatures = Vec::new();
+        let result = result.map(|Completed { reply, rows, to_sign }| {
+            executed.rows.extend(rows);
+            for (index, to_sign) in to_sign.into_iter().enumerate() {
+                let (key, keys) = (to_sign.key, &self.header.keys);
+                self.signing.open(
+                    (id, index),
+                    keys.number(key),
+                    &to_sign,
+                    &mut self.core.scheduler,
+                    &mut executed.rows,
+                );
+                let public_key = keys.public[key].current;
+                signatures.push(Signed { key, public_key, message: to_sign.message, signature: Vec::new() });
+            }
+            reply
+        });
+        let progress = &mut self.core.progress;
+        progress.position += 1;
+        let (position, height, time) = (progress.position, progress.height, progress.agreed_time);
+        let entry = Entry::Outcome(Arc::new(Outcome { position, height, time, result, signatures }));
+        self.records.insert(id, Record { charged_to, ..Record::new(expires, entry) }, &mut executed.rows);
+        executed.changed = true;
+    }
+
+    /// A refused statement leaves no record. If it is ordered again, it is checked again.
+    fn run_statement(&mut self, id: Digest, bytes: &[u8], executed: &mut ExecutedBy<Self>) -> Fate {
+        let signed = match self.check_statement(bytes, self.now()) {
+            Ok(signed) => signed,
+            Err(Rejection::ExpiresTooLate { .. }) => return Fate::Deferred,
+            Err(_) => return Fate::Invalid,
+        };
+        self.apply_statement(signed.origin.member, &signed.statement, executed);
+        self.records.insert(id, Record::new(signed.valid_until(), Entry::Statement), &mut executed.rows);
+        Fate::Executed
+    }
+
+    fn run_proposal(
+        &mut self,
+        id: Digest,
+        frame: &Frame<'_>,
+        proposer: ReplicaId,
+        executed: &mut ExecutedBy<Self>,
+    ) -> Fate {
+        let Ok(approved) = self.snapshot().check_proposal(frame.body, self.now()) else {
+            return self.refuse_inadmissible(id, frame.expires, Refusal::Conflict, proposer, executed);
+        };
+        let mut header = Header::clone(&self.header);
+        header.next_proposal += 1;
+        match approved {
+            Approved::Epoch(change) => self.start_transition(&change, executed),
+            Approved::CancelEpoch => self.abandon_transition(true, executed),
+            Approved::RefreshSchedule(interval) => self.schedule_refreshes(interval, executed),
+            Approved::ReplaceKey(index) => header.keys.replace(index, &mut self.core.keys),
+        }
+        self.set_header(header, executed);
+        let nothing = Completed { reply: Vec::new(), rows: Vec::new(), to_sign: Vec::new() };
+        self.conclude(id, frame.expires, Ok(nothing), None, executed);
+        Fate::Executed
+    }
+}

@@ -1,0 +1,197 @@
+//! Changes that a quorum of the members must approve.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::genesis::check_committee;
+use crate::limits::{MAX_REQUEST, MIN_REFRESH_INTERVAL_S};
+use crate::{Card, MemberKeys, Snapshot};
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{PublicKey, Signature};
+use torrens_core::time::Timestamp;
+use torrens_state::epochs::EpochChange;
+
+/// What a [`Proposal`] does.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Change {
+    /// Starts an [epoch change](torrens_state::epochs), which gives every member new shares of the same keys. It is
+    /// abandoned unless the newcomers join within a day.
+    Members {
+        /// The peer ids of those that leave.
+        remove: Vec<ReplicaId>,
+        add: Vec<Card>,
+        /// The failure structure over the next epoch's seats. By default, the current one stays if the number of members
+        /// does, and a threshold tolerates as many faults as it can otherwise.
+        committee: Option<Committee>,
+        /// Treats all keys as stolen. The engine replaces its own, and reports those of the service as exposed.
+        expose_keys: bool,
+    },
+    /// Abandons the epoch change in progress.
+    CancelEpoch,
+    /// Sets the seconds between automatic refreshes, or stops them.
+    RefreshSchedule(Option<u32>),
+    /// Generates a new key for this index of `Service::KEYS`. The current one signs until the new one is ready.
+    ReplaceKey(usize),
+}
+
+/// A change to a cluster, with the approvals that it has collected. Members pass it around as bytes, and anybody can submit
+/// it with [`Request::membership`](crate::Request::membership).
+///
+/// The cluster applies proposals in the order of their sequence numbers, so each takes effect at most once, and voids all
+/// others with the same number.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Proposal {
+    terms: Terms,
+    approvals: BTreeMap<PublicKey, Signature>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct Terms {
+    network: Digest,
+    sequence: u64,
+    expires: Timestamp,
+    /// Decoding cards and committees is expensive, so a replica verifies the approvals first.
+    #[serde(with = "codec::bytes")]
+    change: Vec<u8>,
+}
+
+/// A change that is valid in the current state.
+pub(crate) enum Approved {
+    Epoch(EpochChange),
+    CancelEpoch,
+    RefreshSchedule(Option<u32>),
+    ReplaceKey(usize),
+}
+
+impl Change {
+    /// New shares and keys for the same members.
+    pub fn refresh() -> Self {
+        Self::members(Vec::new(), Vec::new())
+    }
+
+    pub fn add(card: Card) -> Self {
+        Self::members(Vec::new(), vec![card])
+    }
+
+    pub fn remove(peer_id: ReplicaId) -> Self {
+        Self::members(vec![peer_id], Vec::new())
+    }
+
+    pub fn replace(peer_id: ReplicaId, card: Card) -> Self {
+        Self::members(vec![peer_id], vec![card])
+    }
+
+    fn members(remove: Vec<ReplicaId>, add: Vec<Card>) -> Self {
+        Self::Members { remove, add, committee: None, expose_keys: false }
+    }
+}
+
+impl Proposal {
+    /// A proposal without approvals. `sequence` is [`Snapshot::next_proposal`].
+    pub fn new(network: Digest, sequence: u64, expires: Timestamp, change: Change) -> Self {
+        Self { terms: Terms { network, sequence, expires, change: codec::encode(&change) }, approvals: BTreeMap::new() }
+    }
+
+    pub fn network(&self) -> Digest {
+        self.terms.network
+    }
+
+    pub fn sequence(&self) -> u64 {
+        self.terms.sequence
+    }
+
+    pub fn expires(&self) -> Timestamp {
+        self.terms.expires
+    }
+
+    /// What an approval agrees to, or `None` if that is malformed.
+    pub fn change(&self) -> Option<Change> {
+        codec::decode(&self.terms.change, MAX_REQUEST).ok()
+    }
+
+    /// What members sign. It does not cover the approvals.
+    pub fn digest(&self) -> Digest {
+        hash("torrens v1 membership proposal", &[&codec::encode(&self.terms)])
+    }
+
+    pub fn approve(&mut self, keys: &MemberKeys) {
+        self.approvals.insert(keys.identity.public(), keys.identity.sign(&self.digest().0));
+    }
+
+    /// Adds the approvals in `other` that are valid for this proposal.
+    pub fn merge(&mut self, other: &Self) {
+        let digest = self.digest();
+        self.approvals.extend(other.approvals.iter().filter(|(key, signature)| key.verify(&digest.0, signature)));
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    /// Does not verify the approvals.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes, MAX_REQUEST).ok()
+    }
+}
+
+impl Snapshot {
+    /// Validates an encoded proposal. The error is not replicated state.
+    pub(crate) fn check_proposal(&self, bytes: &[u8], now: Timestamp) -> Result<Approved, String> {
+        let proposal = Proposal::from_bytes(bytes).ok_or("the proposal is malformed")?;
+        let (Terms { network, sequence, expires, .. }, next) = (&proposal.terms, self.next_proposal());
+        if *network != self.genesis().network() {
+            return Err("the proposal is for another cluster".into());
+        }
+        if *sequence != next {
+            return Err(format!("the proposal has the sequence number {sequence}, but the next one is {next}"));
+        }
+        if *expires < now {
+            return Err(format!("the proposal expired at {expires}"));
+        }
+        let (digest, committee) = (proposal.digest(), self.committee());
+        let has_approved = |seat: &ReplicaId| {
+            let key = self.membership().members[seat.index()].approval_key;
+            proposal.approvals.get(&key).is_some_and(|signature| key.verify(&digest.0, signature))
+        };
+        let approvers: ReplicaSet = committee.ids().filter(has_approved).collect();
+        if !committee.is_quorum(approvers) {
+            let (count, members) = (approvers.len(), committee.len());
+            return Err(format!(
+                "{count} of the {members} members have approved the proposal, and they are not a quorum"
+            ));
+        }
+        self.check_change(proposal.change().ok_or("the proposed change is malformed")?)
+    }
+
+    fn check_change(&self, change: Change) -> Result<Approved, String> {
+        let (membership, epochs) = (self.membership(), self.epochs());
+        match change {
+            Change::Members { .. } if epochs.transition.is_some() => {
+                Err("another epoch change is in progress: wait for it, or cancel it".into())
+            }
+            Change::Members { remove, add, committee, expose_keys } => {
+                let seat = |peer_id| membership.seat_of(peer_id).ok_or_else(|| format!("{peer_id} is not a member"));
+                let remove = remove.into_iter().map(seat).collect::<Result<_, _>>()?;
+                let add = add.iter().map(Card::to_string).collect();
+                let change =
+                    EpochChange { remove, add, committee, replace_keys: expose_keys, ..EpochChange::default() };
+                let roster = change.roster::<Card>(membership, self.committee(), epochs.last_peer_id);
+                check_committee(&roster.map_err(|error| error.to_string())?.committee, self.genesis().keys())?;
+                Ok(Approved::Epoch(change))
+            }
+            Change::CancelEpoch if epochs.transition.is_none() => Err("no epoch change is in progress".into()),
+            Change::CancelEpoch => Ok(Approved::CancelEpoch),
+            Change::RefreshSchedule(Some(seconds)) if seconds < MIN_REFRESH_INTERVAL_S => {
+                Err(format!("refreshes must be at least {MIN_REFRESH_INTERVAL_S} seconds apart"))
+            }
+            Change::RefreshSchedule(interval) => Ok(Approved::RefreshSchedule(interval)),
+            Change::ReplaceKey(index) => {
+                self.header.keys.check_replacement(index).map(|()| Approved::ReplaceKey(index))
+            }
+        }
+    }
+}

@@ -1,0 +1,6 @@
+mod cluster;
+mod execution;
+pub(crate) mod fixture;
+mod formats;
+mod proposals;
+mod replicas;
