@@ -35,7 +35,9 @@ use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use self::core::{Core, Input, Published, Stop};
-pub use self::directory::{Founder, create_member, found, install_founder, install_newcomer, member_keys};
+pub use self::directory::{
+    Founder, create_member, found, install_founder, install_newcomer, member_keys, reveal_dealing,
+};
 pub use self::error::NodeError;
 use self::server::Server;
 use self::startup::Opened;
@@ -98,6 +100,8 @@ pub struct Config {
     pub clients: Listen,
     /// The database is lost or unusable. The node moves what is left of it aside, and syncs the state from its peers. It
     /// counts as faulty until it is [ready](Node::ready). Set this for one start only.
+    ///
+    /// The other files must be intact or restored. After an epoch change, the link key is in `shares/`.
     pub lost_disk: bool,
 }
 

@@ -1,7 +1,5 @@
 //! Generates the consensus keys of a new cluster without a dealer. [`torrens_core::crypto::dealing`] describes the scheme.
 
-use rand_chacha::ChaCha20Rng;
-use rand_core::SeedableRng;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -16,6 +14,7 @@ use torrens_core::crypto::dealing::{Dealing, DealtKey, Group, Ristretto, add_up,
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::crypto::lsss::Sharing;
+use torrens_core::crypto::seeded::SeededRng;
 
 /// The places of the keys among a founder's dealings.
 const COIN: usize = 0;
@@ -28,7 +27,7 @@ const SEALING: usize = 2;
 /// the next step. The messages are signed and contain no readable secret, so any channel will do.
 ///
 /// 1. [`commitment`](Self::commitment) binds the founder to its dealings, so that it cannot adapt them to the others.
-/// 2. [`dealing`](Self::dealing) reveals them, with each share encrypted to its owner.
+/// 2. `torrens_engine::node::reveal_dealing` reveals them, with each share encrypted to its owner.
 /// 3. [`confirmation`](Self::confirmation) says that the founder's shares are valid, and which genesis it has computed.
 ///
 /// [`finish`](Self::finish) then gives the genesis and the founder's shares. Every step follows from the plan, the keys and
@@ -84,7 +83,7 @@ impl<'a> Founder<'a> {
         let own = (keys.identity.public(), keys.transport().key());
         let seat = committee.ids().find(|seat| (plan.cards()[seat.index()].identity(), members[seat.index()]) == own);
         let seat = seat.ok_or(FoundingError::NotAFounder)?;
-        let rng = &mut ChaCha20Rng::from_seed(*keys.dealing_seed(&plan_digest.0));
+        let rng = &mut SeededRng::new(keys.dealing_seed(&plan_digest.0));
         let place = |key| place(&plan_digest, key, seat);
         let dealings = [
             deal::<Ristretto>(&CoinPublic::sharing(committee), &members, &place(COIN), rng),
@@ -104,8 +103,10 @@ impl<'a> Founder<'a> {
         self.sign(Content::Commitment(commit(&self.dealings)))
     }
 
-    /// The message of the second round.
-    pub fn dealing(&self, commitments: &[impl AsRef<[u8]>]) -> Result<Vec<u8>, FoundingError> {
+    /// The message of the second round. The caller must durably record it before publishing it, and never publish a
+    /// different one for the same plan. Otherwise a founder that has seen the dealings could commit again and choose the
+    /// keys. `torrens_engine::node::reveal_dealing` does this.
+    pub fn unrecorded_dealing(&self, commitments: &[impl AsRef<[u8]>]) -> Result<Vec<u8>, FoundingError> {
         let commitments = self.read(commitments, |content| match content {
             Content::Commitment(digest) => Some(digest),
             _ => None,
@@ -243,7 +244,8 @@ fn commit(dealings: &[Dealing; 3]) -> Digest {
 pub fn found(plan: &Plan, keys: &[MemberKeys]) -> Result<(Genesis, Vec<Shares>), FoundingError> {
     let founders = keys.iter().map(|keys| Founder::new(plan, keys)).collect::<Result<Vec<_>, _>>()?;
     let commitments: Vec<_> = founders.iter().map(Founder::commitment).collect();
-    let dealings = founders.iter().map(|founder| founder.dealing(&commitments)).collect::<Result<Vec<_>, _>>()?;
+    let dealings =
+        founders.iter().map(|founder| founder.unrecorded_dealing(&commitments)).collect::<Result<Vec<_>, _>>()?;
     // All founders have the same dealings here, so confirmations would add nothing.
     let assembled = founders.iter().map(|founder| founder.assemble(&dealings));
     let (mut geneses, shares): (Vec<_>, _) = assembled.collect::<Result<_, _>>()?;
@@ -268,7 +270,7 @@ mod tests {
         let (plan, keys) = (plan::<Store>(), [0, 1, 2, 3].map(keys));
         let mut founders: Vec<_> = keys.iter().map(|keys| Founder::new(&plan, keys).unwrap()).collect();
         let commitments: Vec<_> = founders.iter().rev().map(Founder::commitment).collect();
-        let dealings: Vec<_> = founders.iter().map(|it| it.dealing(&commitments).unwrap()).collect();
+        let dealings: Vec<_> = founders.iter().map(|it| it.unrecorded_dealing(&commitments).unwrap()).collect();
         let confirmations: Vec<_> = founders.iter().map(|it| it.confirmation(&dealings).unwrap()).collect();
 
         // A new process continues from the encoded plan and keys.
@@ -283,18 +285,21 @@ mod tests {
         assert_eq!(Founder::new(&plan, &own).err(), Some(FoundingError::NotAFounder));
 
         let first = &founders[0];
-        assert!(matches!(first.dealing(&commitments[1..]), Err(FoundingError::Missing { seat: ReplicaId(3), .. })));
-        assert_eq!(first.dealing(&dealings), Err(FoundingError::Unreadable(0)));
+        assert!(matches!(
+            first.unrecorded_dealing(&commitments[1..]),
+            Err(FoundingError::Missing { seat: ReplicaId(3), .. })
+        ));
+        assert_eq!(first.unrecorded_dealing(&dealings), Err(FoundingError::Unreadable(0)));
         let other_plan = Plan::new::<Store>(plan.cards().to_vec(), b"", Timestamp(1)).unwrap();
         let stray = Founder::new(&other_plan, &keys[1]).unwrap().commitment();
-        assert_eq!(first.dealing(&[&commitments[..], &[stray]].concat()), Err(FoundingError::Unreadable(4)));
+        assert_eq!(first.unrecorded_dealing(&[&commitments[..], &[stray]].concat()), Err(FoundingError::Unreadable(4)));
         let twice = [&commitments[..], &[founders[1].sign(Content::Commitment(Digest::ZERO))]].concat();
-        assert_eq!(culprit(first.dealing(&twice)), (1, "sent two different messages in one round"));
+        assert_eq!(culprit(first.unrecorded_dealing(&twice)), (1, "sent two different messages in one round"));
         let dissent = [&confirmations[..3], &[founders[3].sign(Content::Confirmation(Digest::ZERO))]].concat();
         assert_eq!(culprit(first.finish(&dealings, &dissent)), (3, "confirmed another genesis"));
 
         founders[3].dealings[COIN].spoil(0);
-        let changed = [&dealings[..3], &[founders[3].dealing(&commitments).unwrap()]].concat();
+        let changed = [&dealings[..3], &[founders[3].unrecorded_dealing(&commitments).unwrap()]].concat();
         assert_eq!(
             culprit(founders[0].confirmation(&changed)),
             (3, "revealed other dealings than it had committed to")
@@ -302,7 +307,7 @@ mod tests {
         assert_eq!(
             culprit({
                 let commitments: Vec<_> = founders.iter().map(Founder::commitment).collect();
-                let dealings: Vec<_> = founders.iter().map(|it| it.dealing(&commitments).unwrap()).collect();
+                let dealings: Vec<_> = founders.iter().map(|it| it.unrecorded_dealing(&commitments).unwrap()).collect();
                 founders[0].confirmation(&dealings)
             }),
             (3, "dealt this founder an invalid share")

@@ -17,4 +17,6 @@ pub mod lsss;
 mod memory;
 pub mod merkle;
 pub mod p256;
+#[doc(hidden)]
+pub mod seeded;
 pub mod shoup;

@@ -19,7 +19,7 @@ use super::now;
 use super::server::Server;
 use crate::limits::{
     CLIENT_FIXED_COST_US, CLIENT_IDLE_MS, CORE_BATCH, MAX_CALLS_PER_CONNECTION, MAX_RECEIPTS_PER_CONNECTION,
-    MAX_WAIT_MS, MIN_QUEUED_REQUEST_BYTES, WRITE_BATCH, WRITE_TIMEOUT_MS,
+    MAX_WAIT_MS, MIN_QUEUED_REQUEST_BYTES, WAIT_COST_US, WRITE_BATCH, WRITE_TIMEOUT_MS,
 };
 use crate::wire::{self, Answer, Call, FrameError, Query, Response, Subject};
 use torrens_core::crypto::digest::Digest;
@@ -31,17 +31,27 @@ use torrens_state::membership::CONFIGURATION_ROW;
 /// How often a connection looks for calls that have waited too long.
 const TICK: Duration = Duration::from_secs(1);
 
+/// A call's id, the core's answer if it has one, and CPU time that turned out to be wasted.
+type FromCore = (u64, Option<Answer>, Duration);
+
 /// Lets the core answer a call. It holds the call's share of the node's queues until it is used or dropped.
 pub(super) struct ReplyTo {
     id: u64,
-    answers: mpsc::UnboundedSender<(u64, Answer)>,
+    answers: mpsc::UnboundedSender<FromCore>,
+    /// The cost of admission, which is free if the request is new and enters the pool.
+    cost: Duration,
     _permit: OwnedSemaphorePermit,
 }
 
 impl ReplyTo {
     pub fn send(self, answer: Answer) {
         // The connection may have ended.
-        let _ = self.answers.send((self.id, answer));
+        let _ = self.answers.send((self.id, Some(answer), self.cost));
+    }
+
+    /// Charges the client for admission. The call keeps waiting.
+    pub fn charge(self) {
+        let _ = self.answers.send((self.id, None, self.cost));
     }
 }
 
@@ -51,13 +61,21 @@ struct Waiting {
     since: Instant,
     /// The request whose outcome it waits for, or `None` for a receipt.
     request: Option<Digest>,
+    _slot: Pass,
+}
+
+impl Waiting {
+    fn cost(&self, now: Instant) -> Duration {
+        Duration::from_micros(WAIT_COST_US * (now - self.since).as_secs())
+    }
 }
 
 struct Connection<'a> {
     server: &'a Server,
+    pass: &'a Pass,
     waiting: Vec<Waiting>,
     /// The core sends at most one answer for each call in `waiting`.
-    answers: mpsc::UnboundedSender<(u64, Answer)>,
+    answers: mpsc::UnboundedSender<FromCore>,
     /// Frames that have not been written.
     out: Vec<u8>,
     /// CPU time that the client has not been charged for.
@@ -72,7 +90,8 @@ pub(super) async fn serve(server: &Server, stream: impl AsyncRead + AsyncWrite, 
         stream::unfold(BufReader::new(reader), |mut reader| async { Some((Call::read(&mut reader).await, reader)) });
     let mut calls = pin!(calls);
     let (answers, mut answered) = mpsc::unbounded_channel();
-    let mut connection = Connection { server, waiting: Vec::new(), answers, out: Vec::new(), cost: Duration::ZERO };
+    let mut connection =
+        Connection { server, pass, waiting: Vec::new(), answers, out: Vec::new(), cost: Duration::ZERO };
     let (mut published, mut ticks, mut last_call) = (server.published.clone(), interval(TICK), Instant::now());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -90,7 +109,7 @@ pub(super) async fn serve(server: &Server, stream: impl AsyncRead + AsyncWrite, 
                     connection.call(call?, last_call);
                 }
             }
-            Some((id, answer)) = answered.recv() => connection.answered(id, answer),
+            Some(message) = answered.recv() => connection.answered(message),
             Ok(()) = published.changed(), if !connection.waiting.is_empty() => {
                 if !connection.send_outcomes() {
                     published.mark_changed();
@@ -143,51 +162,54 @@ impl Connection<'_> {
                 next_proposal: state.next_proposal(),
                 keys: state.keys(),
             })),
-            _ if self.waiting.len() >= MAX_CALLS_PER_CONNECTION => Some(Answer::Unavailable),
-            (Query::Submit(bytes), Some(state)) => {
-                let check = self.server.check;
-                self.submit(id, since, request_id(&bytes), state, Some(&|| check(state, &bytes, now())))
-            }
-            (Query::SubmitSealed(bytes), Some(state)) => {
-                let digest = envelope::digest_of_bytes(&bytes);
-                self.submit(id, since, digest, state, Some(&|| state.check_envelope(&bytes)))
-            }
-            (Query::Wait(request), Some(state)) => self.submit(id, since, request, state, None),
-            (Query::Prove(subject), Some(state)) => self.prove(id, since, subject, state),
+            (query, Some(state)) => self.start(id, since, query, state),
         };
         if let Some(answer) = answer {
             respond(&mut self.out, id, answer, snapshot.as_deref());
         }
     }
 
-    /// Waits for the outcome of `request`. If it is unknown, `check` admits it first. Returns the answer if there is one now.
-    fn submit(
-        &mut self,
-        id: u64,
-        since: Instant,
-        request: Digest,
-        state: &Snapshot,
-        check: Option<&dyn Fn() -> Result<Submission, Rejection>>,
-    ) -> Option<Answer> {
-        match (state.status(&request), check) {
-            (Status::Done(outcome), _) => return Some(Answer::Outcome(outcome)),
-            (Status::Unknown, Some(check)) => {
-                let start = Instant::now();
-                if let Err(rejection) = check().and_then(|submission| self.enqueue(id, submission)) {
-                    self.cost += start.elapsed();
-                    return Some(Answer::Rejected(rejection));
-                }
-            }
-            _ => {}
-        }
-        self.waiting.push(Waiting { id, since, request: Some(request) });
-        None
+    /// Starts a call that may have to wait. Returns the answer if there is one now.
+    fn start(&mut self, id: u64, since: Instant, query: Query, state: &Snapshot) -> Option<Answer> {
+        let request = match &query {
+            Query::Submit(bytes) => Some(request_id(bytes)),
+            Query::SubmitSealed(bytes) => Some(envelope::digest_of_bytes(bytes)),
+            Query::Wait(request) => Some(*request),
+            _ => None,
+        };
+        let is_unknown = match request.map(|request| state.status(&request)) {
+            Some(Status::Done(outcome)) => return Some(Answer::Outcome(outcome)),
+            status => matches!(status, Some(Status::Unknown)),
+        };
+        let has_room = self.waiting.len() < MAX_CALLS_PER_CONNECTION;
+        let Some(slot) = self.server.waits.enter_with(self.pass).filter(|_| has_room) else {
+            return Some(Answer::Unavailable);
+        };
+        let started = match query {
+            Query::Submit(bytes) if is_unknown => self.submit(id, &bytes, false, state).map_err(Answer::Rejected),
+            Query::SubmitSealed(bytes) if is_unknown => self.submit(id, &bytes, true, state).map_err(Answer::Rejected),
+            Query::Prove(subject) => self.prove(id, subject, state).ok_or(Answer::Unavailable),
+            _ => Ok(()),
+        };
+        started.map(|()| self.waiting.push(Waiting { id, since, request, _slot: slot })).err()
     }
 
-    fn enqueue(&self, id: u64, submission: Submission) -> Result<(), Rejection> {
+    /// Admits a request and queues it for the core.
+    fn submit(&mut self, id: u64, bytes: &[u8], is_sealed: bool, state: &Snapshot) -> Result<(), Rejection> {
+        let start = Instant::now();
+        let checked = if is_sealed { state.check_envelope(bytes) } else { (self.server.check)(state, bytes, now()) };
+        let mut cost = start.elapsed();
+        // A valid envelope can contain anything, so it is never free.
+        if is_sealed {
+            self.cost += std::mem::take(&mut cost);
+        }
+        checked.and_then(|submission| self.enqueue(id, submission, cost)).inspect_err(|_| self.cost += cost)
+    }
+
+    fn enqueue(&self, id: u64, submission: Submission, cost: Duration) -> Result<(), Rejection> {
         let weight = u32::try_from(submission.bytes().len().max(MIN_QUEUED_REQUEST_BYTES)).unwrap_or(u32::MAX);
         let permit = Arc::clone(&self.server.queue).try_acquire_many_owned(weight).map_err(|_| Rejection::Busy)?;
-        let reply = ReplyTo { id, answers: self.answers.clone(), _permit: permit };
+        let reply = ReplyTo { id, answers: self.answers.clone(), cost, _permit: permit };
         self.server.inputs.try_send(Input::Submit(submission, reply)).map_err(|_| Rejection::Busy)
     }
 
@@ -199,7 +221,8 @@ impl Connection<'_> {
         is_current.then(|| Answer::Receipt(Box::new((*receipt).clone())))
     }
 
-    fn prove(&mut self, id: u64, since: Instant, subject: Subject, state: &Snapshot) -> Option<Answer> {
+    /// Asks the core for a receipt, unless too many are pending.
+    fn prove(&mut self, id: u64, subject: Subject, state: &Snapshot) -> Option<()> {
         self.cost += Duration::from_micros(CLIENT_FIXED_COST_US);
         let row = match subject {
             Subject::Row(key) => (Table::SERVICE, key),
@@ -207,20 +230,17 @@ impl Connection<'_> {
             Subject::Membership => (Table::Meta, CONFIGURATION_ROW.to_vec()),
         };
         let has_room = self.waiting.iter().filter(|call| call.request.is_none()).count() < MAX_RECEIPTS_PER_CONNECTION;
-        let Some(permit) = Arc::clone(&self.server.receipts).try_acquire_owned().ok().filter(|_| has_room) else {
-            return Some(Answer::Unavailable);
-        };
-        let reply = ReplyTo { id, answers: self.answers.clone(), _permit: permit };
-        if self.server.inputs.try_send(Input::Prove(row, reply)).is_err() {
-            return Some(Answer::Unavailable);
-        }
-        self.waiting.push(Waiting { id, since, request: None });
-        None
+        let permit = Arc::clone(&self.server.receipts).try_acquire_owned().ok().filter(|_| has_room)?;
+        let reply = ReplyTo { id, answers: self.answers.clone(), cost: Duration::ZERO, _permit: permit };
+        self.server.inputs.try_send(Input::Prove(row, reply)).ok()
     }
 
     /// Sends the core's answer, unless the call has had another.
-    fn answered(&mut self, id: u64, answer: Answer) {
-        if let Some(index) = self.waiting.iter().position(|call| call.id == id) {
+    fn answered(&mut self, (id, answer, cost): FromCore) {
+        self.cost += cost;
+        if let Some(answer) = answer
+            && let Some(index) = self.waiting.iter().position(|call| call.id == id)
+        {
             self.waiting.remove(index);
             let snapshot = self.snapshot();
             respond(&mut self.out, id, answer, snapshot.as_deref());
@@ -245,13 +265,89 @@ impl Connection<'_> {
             self.waiting.partition_point(|call| now - call.since >= Duration::from_millis(MAX_WAIT_MS) - TICK);
         let snapshot = self.snapshot();
         for call in self.waiting.drain(..expired) {
+            self.cost += call.cost(now);
             let answer = if call.request.is_some() { Answer::Pending } else { Answer::Unavailable };
             respond(&mut self.out, call.id, answer, snapshot.as_deref());
         }
     }
 }
 
+impl Drop for Connection<'_> {
+    /// Closing the connection does not avoid a charge.
+    fn drop(&mut self) {
+        let now = Instant::now();
+        self.pass.charge(self.cost + self.waiting.iter().map(|call| call.cost(now)).sum::<Duration>());
+    }
+}
+
 fn respond(out: &mut Vec<u8>, id: u64, answer: Answer, state: Option<&Snapshot>) {
     let (progress, revision) = state.map(|state| (state.progress(), state.membership().revision)).unwrap_or_default();
     Response { id, height: progress.height, time: progress.agreed_time, revision, answer }.write(out);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::sync_channel;
+
+    use rand_core::OsRng;
+    use tokio::sync::watch;
+
+    use super::*;
+    use crate::limits::{CLIENT_CPU_BURST_US, MAX_WAITING_CALLS};
+    use crate::node::core::Published;
+    use crate::node::gate::Gate;
+    use crate::node::tests::cluster::Cluster;
+    use crate::testing::{Command, Store};
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_link::tls::PresentedKey;
+
+    /// The test plays the core, on the state of a cluster that has generated its keys.
+    #[tokio::test]
+    async fn envelopes_repeats_and_vain_waits_are_charged_and_waits_are_shared_among_prefixes() {
+        let cluster = Cluster::start().await;
+        let state = cluster.node(0).snapshot().unwrap();
+        let request = cluster.request(&Command::Refuse.encode());
+        drop(cluster);
+        let envelope = request.seal(&state.genesis().sealing_key(state.membership()).unwrap(), &mut OsRng).unwrap();
+        let (_publisher, published) = watch::channel(Published { snapshot: Some(Arc::new(state)), membership: None });
+        let (inputs, core) = sync_channel(8);
+        let key = Arc::new(PresentedKey::new(&SecretKey::generate(&mut OsRng)));
+        let server = Server::new(Snapshot::check::<Store>, published, inputs, key);
+        let gate = Gate::new(8);
+        let passes = [0, 1].map(|network| gate.enter([10, 0, network, 1].into()).unwrap());
+        let (answers, mut answered) = mpsc::unbounded_channel();
+        let connect = |pass| {
+            let (waiting, out, cost) = Default::default();
+            Connection { server: &server, pass, waiting, answers: answers.clone(), out, cost }
+        };
+        let start = Instant::now();
+
+        let mut connection = connect(&passes[1]);
+        connection.call(Call { id: 1, query: Query::Submit(request.as_bytes().to_vec()) }, start);
+        assert_eq!(connection.cost, Duration::ZERO);
+        let Ok(Input::Submit(_, reply)) = core.try_recv() else { panic!("the request was not admitted") };
+        reply.charge();
+        connection.answered(answered.try_recv().unwrap());
+        assert!(!std::mem::take(&mut connection.cost).is_zero());
+        connection.call(Call { id: 2, query: Query::SubmitSealed(envelope) }, start);
+        assert!(core.try_recv().is_ok() && !std::mem::take(&mut connection.cost).is_zero());
+        connection.expire(start + Duration::from_secs(100));
+        assert_eq!((connection.waiting.len(), connection.cost), (0, Duration::from_micros(2 * 100 * WAIT_COST_US)));
+
+        let fill = |pass| {
+            let mut connection = connect(pass);
+            for id in 0..MAX_CALLS_PER_CONNECTION as u64 {
+                connection.call(Call { id, query: Query::Wait(Digest::ZERO) }, start);
+            }
+            connection
+        };
+        let greedy = [0; 4].map(|_| fill(&passes[0]));
+        let waiting: usize = greedy.iter().map(|connection| connection.waiting.len()).sum();
+        assert_eq!(waiting, (2 * MAX_WAITING_CALLS).div_ceil(3));
+        assert!(fill(&passes[1]).waiting.len() > MAX_WAITING_CALLS / 5);
+
+        connection.cost = Duration::from_micros(1000 * CLIENT_CPU_BURST_US);
+        drop(connection);
+        assert!(!passes[1].charge(Duration::ZERO).is_zero());
+    }
 }

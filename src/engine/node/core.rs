@@ -192,8 +192,11 @@ impl<S: Service> Core<S> {
             }
             Input::Peer(PeerEvent::Disconnected(_)) | Input::Wake => {}
             Input::Submit(submission, reply) => {
-                if let Err(rejection) = self.replica.submit(&submission) {
-                    reply.send(Answer::Rejected(rejection));
+                let is_repeated = self.replica.pool().contains(&submission.digest());
+                match self.replica.submit(&submission) {
+                    Err(rejection) => reply.send(Answer::Rejected(rejection)),
+                    Ok(()) if is_repeated => reply.charge(),
+                    Ok(()) => {}
                 }
             }
             Input::Prove(row, reply) => {
@@ -259,7 +262,7 @@ impl<S: Service> Core<S> {
         if !self.has_erased_founding_shares && self.head.is_some_and(|head| head.epoch > 0) {
             self.has_erased_founding_shares = true;
             if let Err(error) = self.home.directory.erase_founding_shares() {
-                tracing::error!(%error, "cannot erase the superseded file founding-shares.key: delete it");
+                tracing::error!(%error, "cannot erase the superseded founding shares");
             }
         }
         Ok(())

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `secrets.key` | The member's keys, with a checksum; mode 0600 |
 //! | `founding-shares.key` | A founder's shares, with a checksum; mode 0600. Erased when a later epoch has signed |
+//! | `revealed-PLAN` | The digest of a founder's second message for that plan |
 //! | `shares/` | Encrypted shares and link keys from after the founding |
 //! | `genesis` | The cluster's genesis. It is written last, so it marks a complete directory |
 //! | `membership` | A receipt for the newest known membership, once that differs from the genesis |
@@ -11,7 +12,7 @@
 //! | `lock` | Locked while a node or a set-up function uses the directory |
 
 use std::fs::{self, DirBuilder, File, TryLockError};
-use std::io::{self, Read};
+use std::io::Read;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -21,6 +22,7 @@ use zeroize::Zeroizing;
 use super::{NodeError, now};
 use crate::limits::MAX_MEMBER_FILE;
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::hash;
 use torrens_ledger::{Card, Genesis, MemberKeys, Plan, Receipt, Shares};
 use torrens_link::file;
 use torrens_runtime::shares::{checksum, destroy};
@@ -48,14 +50,15 @@ pub struct Founder {
 /// Founds a cluster and writes the directory of each founder. A founder's peer id is its index. Blocks.
 ///
 /// This process sees all shares. Founders who do not trust one machine each call [`create_member`], run the steps of
-/// [`torrens_ledger::Founder`], and call [`install_founder`].
+/// [`torrens_ledger::Founder`] and [`reveal_dealing`], and call [`install_founder`].
 pub fn found<S: Service>(founders: &[Founder], parameters: &[u8]) -> Result<Genesis, NodeError> {
-    let keys: Vec<MemberKeys> = founders.iter().map(|_| MemberKeys::generate(&mut OsRng)).collect();
+    let mut keys: Vec<MemberKeys> = founders.iter().map(|_| MemberKeys::generate(&mut OsRng)).collect();
     let mut cards = Vec::new();
     for (index, (founder, keys)) in founders.iter().zip(&keys).enumerate() {
         cards.push(Card::new(&format!("replica-{index}"), &founder.peers, &founder.clients, keys)?);
     }
     let (genesis, shares) = torrens_ledger::found(&Plan::new::<S>(cards, parameters, now())?, &keys)?;
+    keys.iter_mut().for_each(|keys| keys.erase_founding_secret(&mut OsRng));
     // No key is written unless all directories are free.
     let directories = founders.iter().map(|founder| Directory::create(&founder.directory));
     for ((directory, keys), shares) in directories.collect::<Result<Vec<_>, _>>()?.iter().zip(&keys).zip(&shares) {
@@ -77,10 +80,30 @@ pub fn create_member(directory: &Path, name: &str, peers: &str, clients: &str) -
 
 /// Reads the keys with which the member in `directory` approves proposals. Its node may be running.
 pub fn member_keys(directory: &Path) -> Result<MemberKeys, NodeError> {
-    read_secret(&directory.join(SECRETS), MemberKeys::from_bytes)
+    // A running node overwrites the file once, just after replacing it.
+    let read = || read_secret(&directory.join(SECRETS), MemberKeys::from_bytes);
+    read().or_else(|_| read())
+}
+
+/// The message of the founder in `directory` for the second round of the founding ceremony.
+///
+/// The call can be repeated with the same commitments. Others are refused for this plan, because their authors may have
+/// seen the dealings, and could then choose the cluster's keys.
+pub fn reveal_dealing(directory: &Path, plan: &Plan, commitments: &[impl AsRef<[u8]>]) -> Result<Vec<u8>, NodeError> {
+    let directory = Directory::lock(directory)?;
+    let message = torrens_ledger::Founder::new(plan, &directory.keys()?)?.unrecorded_dealing(commitments)?;
+    let (name, digest) = (format!("revealed-{}", plan.digest()), hash("torrens v1 revealed dealing", &[&message]));
+    let path = directory.path.join(&name);
+    if path.try_exists().map_err(|error| NodeError::file(&path, error))? && *read(&path, false)? != digest.0 {
+        return Err(NodeError::AlreadyRevealed);
+    }
+    directory.write(&name, &digest.0, 0o644)?;
+    Ok(message)
 }
 
 /// Completes a directory from [`create_member`] with the result of the founding ceremony.
+///
+/// It erases the secret from which the ceremony's steps derive, so they cannot be repeated afterwards.
 pub fn install_founder<S: Service>(directory: &Path, genesis: &Genesis, shares: &Shares) -> Result<(), NodeError> {
     genesis.check_service::<S>()?;
     let directory = Directory::lock(directory)?;
@@ -91,7 +114,8 @@ pub fn install_founder<S: Service>(directory: &Path, genesis: &Genesis, shares: 
     if directory.path.join(GENESIS).exists() {
         return Err(NodeError::file(&directory.path, "already contains a replica"));
     }
-    directory.install(genesis, Some(shares))
+    directory.install(genesis, Some(shares))?;
+    directory.erase_founding_secret()
 }
 
 /// Completes a directory from [`create_member`] for a running cluster, and returns the newcomer's peer id.
@@ -174,10 +198,23 @@ impl Directory {
         path.exists().then(|| read_secret(&path, Shares::from_bytes)).transpose()
     }
 
-    pub fn erase_founding_shares(&self) -> io::Result<()> {
+    pub fn erase_founding_shares(&self) -> Result<(), NodeError> {
         let path = self.path.join(FOUNDING_SHARES);
+        if !path.exists() {
+            return Ok(());
+        }
         let unlink = || fs::remove_file(&path).and_then(|()| File::open(&self.path)?.sync_all());
-        if path.exists() { destroy(&path, unlink) } else { Ok(()) }
+        // The installation may have been interrupted before it erased the secret.
+        let erased = self.erase_founding_secret();
+        destroy(&path, unlink).map_err(|error| NodeError::file(&path, error)).and(erased)
+    }
+
+    /// With the founders' public dealings, that secret would give this member's founding shares.
+    fn erase_founding_secret(&self) -> Result<(), NodeError> {
+        let (path, mut keys) = (self.path.join(SECRETS), self.keys()?);
+        keys.erase_founding_secret(&mut OsRng);
+        let replace = || file::replace(&path, &with_checksum(&keys.to_bytes()), 0o600);
+        destroy(&path, replace).map_err(|error| NodeError::file(&path, format!("cannot be written: {error}")))
     }
 
     /// The saved membership. An unusable file is ignored, because the state and the peers also supply the membership.
@@ -248,7 +285,7 @@ impl Directory {
     }
 
     fn write_secret(&self, name: &str, secret: &[u8]) -> Result<(), NodeError> {
-        self.write(name, &Zeroizing::new([secret, &checksum(secret)].concat()), 0o600)
+        self.write(name, &with_checksum(secret), 0o600)
     }
 
     fn write(&self, name: &str, bytes: &[u8], mode: u32) -> Result<(), NodeError> {
@@ -262,6 +299,10 @@ pub(super) fn verify_membership(bytes: &[u8], genesis: &Genesis) -> Option<(Rece
     let receipt = Receipt::from_bytes(bytes).ok()?;
     let membership = receipt.membership(genesis).ok()?;
     Some((receipt, membership))
+}
+
+fn with_checksum(secret: &[u8]) -> Zeroizing<Vec<u8>> {
+    Zeroizing::new([secret, &checksum(secret)].concat())
 }
 
 fn read_secret<T>(path: &Path, decode: impl FnOnce(&[u8]) -> Option<T>) -> Result<T, NodeError> {
@@ -285,4 +326,16 @@ fn read(path: &Path, is_secret: bool) -> Result<Zeroizing<Vec<u8>>, NodeError> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(metadata.len() as usize + 1));
     file.take(metadata.len()).read_to_end(&mut bytes).map_err(unreadable)?;
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_of_a_secret_file_are_frozen() {
+        let root = tempfile::tempdir().unwrap();
+        Directory::lock(root.path()).unwrap().write_secret(SECRETS, b"abc").unwrap();
+        assert_eq!(fs::read(root.path().join("secrets.key")).unwrap(), [97, 98, 99, 158, 52, 144, 73, 96, 16, 57, 21]);
+    }
 }

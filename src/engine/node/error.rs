@@ -24,6 +24,8 @@ pub enum NodeError {
     Genesis(#[from] GenesisError),
     #[error(transparent)]
     Founding(#[from] FoundingError),
+    #[error("this founder has already revealed its dealings for other commitments: start again from a new plan")]
+    AlreadyRevealed,
     #[error("the receipt does not prove a membership of this cluster: {0}")]
     Unproven(String),
     #[error("the membership does not list this member: it has not been admitted yet, or it has left the cluster")]

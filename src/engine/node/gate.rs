@@ -31,7 +31,7 @@ struct Account {
     cpu: TokenBucket,
 }
 
-/// One open connection. Dropping it frees its slot.
+/// One open connection, or one call that waits. Dropping it frees its slot.
 pub(super) struct Pass {
     gate: Arc<Gate>,
     prefix: Prefix,
@@ -45,7 +45,16 @@ impl Gate {
     /// Admits a connection if its prefix has fewer than twice as many as are still free. One prefix can thus take two
     /// thirds of all connections, the next two thirds of the rest, and so on.
     pub fn enter(self: &Arc<Self>, client: IpAddr) -> Option<Pass> {
-        let (prefix, now, mut usage) = (network_of(client), self.now(), self.usage());
+        self.enter_prefix(network_of(client))
+    }
+
+    /// Like [`Self::enter`], for the client that holds a pass of another gate.
+    pub fn enter_with(self: &Arc<Self>, pass: &Pass) -> Option<Pass> {
+        self.enter_prefix(pass.prefix)
+    }
+
+    fn enter_prefix(self: &Arc<Self>, prefix: Prefix) -> Option<Pass> {
+        let (now, mut usage) = (self.now(), self.usage());
         let own = usage.prefixes.get(&prefix).map_or(0, |account| account.connections);
         if own >= 2 * (self.max_connections - usage.connections) {
             return None;

@@ -16,6 +16,7 @@ use super::core::{Input, Published};
 use super::gate::{Gate, Pass};
 use crate::limits::{
     CLIENT_FIXED_COST_US, HANDSHAKE_TIMEOUT_MS, MAX_CLIENT_CONNECTIONS, MAX_PENDING_RECEIPTS, MAX_QUEUED_REQUEST_BYTES,
+    MAX_WAITING_CALLS,
 };
 use torrens_core::time::Timestamp;
 use torrens_ledger::{Rejection, Snapshot, Submission};
@@ -32,6 +33,8 @@ pub(super) struct Server {
     /// Bytes of requests that may wait for the core.
     pub queue: Arc<Semaphore>,
     pub receipts: Arc<Semaphore>,
+    /// Shares the slots for calls that wait among the client prefixes.
+    pub waits: Arc<Gate>,
     tls: TlsAcceptor,
 }
 
@@ -48,6 +51,7 @@ impl Server {
             inputs,
             queue: Arc::new(Semaphore::new(MAX_QUEUED_REQUEST_BYTES)),
             receipts: Arc::new(Semaphore::new(MAX_PENDING_RECEIPTS)),
+            waits: Gate::new(MAX_WAITING_CALLS),
             tls: Arc::new(tls::server_config_presenting(link_key)).into(),
         })
     }

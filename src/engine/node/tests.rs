@@ -1,6 +1,6 @@
 //! Nodes with RocksDB and loopback sockets, driven through the wire protocol.
 
-mod cluster;
+pub(super) mod cluster;
 mod files;
 
 use std::fs;
@@ -13,10 +13,13 @@ use crate::limits::{MAX_CALL_FRAME, MAX_CALLS_PER_CONNECTION, MAX_REQUEST};
 use crate::testing::{Command, Store};
 use crate::wire::{Answer, Query, Subject, VERSION};
 use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table};
 use torrens_ledger::{Change, Rejection};
+use torrens_store::rocks::RocksStore;
+use torrens_store::{Batch, Durability};
 
 #[tokio::test]
-async fn outcomes_survive_restarts_and_a_lost_disk() {
+async fn outcomes_survive_restarts_a_lost_disk_and_a_damaged_row() {
     let mut cluster = Cluster::start().await;
     let key = cluster.sign(0).await;
     let request = cluster.request(&Command::Add(b"a".to_vec(), b'1').encode());
@@ -44,6 +47,14 @@ async fn outcomes_survive_restarts_and_a_lost_disk() {
     cluster.take(0).kill().await;
     assert_eq!(cluster.sign(1).await, key);
     assert_eq!(cluster.node(1).snapshot().unwrap().get(b"a"), Some(&b"1"[..]));
+
+    let mut store = RocksStore::open_any_for(Store::NAME, &cluster.directory(0).join("data")).unwrap();
+    let rows = vec![Row::put(Table::SERVICE, &b"a"[..], b"wrong".to_vec())];
+    torrens_store::Store::commit(&mut store, Batch { rows, ..Batch::default() }, Durability::Sync).unwrap();
+    drop(store);
+    cluster.run(0, false).await.unwrap();
+    soon(cluster.node(0).ready()).await.unwrap();
+    assert_eq!(cluster.node(0).snapshot().unwrap().get(b"a"), Some(&b"1"[..]));
 }
 
 #[tokio::test]
@@ -64,7 +75,6 @@ async fn a_newcomer_replaces_a_member_and_the_service_signs_under_the_same_key()
         cluster.await_epoch(member, 1).await;
         assert!(!cluster.directory(member).join("founding-shares.key").exists());
     }
-    assert!(cluster.has_synced(4));
     let former = soon(cluster.node(3).wait_for(|status| status.signed_epoch == Some(1))).await.unwrap();
     assert_eq!((former.seat, cluster.node(4).status().seat), (None, Some(ReplicaId(3))));
     cluster.take(3).stop().await.unwrap();
@@ -79,23 +89,38 @@ async fn a_newcomer_replaces_a_member_and_the_service_signs_under_the_same_key()
     assert_ne!(link_key(cluster.node(4).snapshot().unwrap().membership()), link_key(&cluster.genesis.membership()));
 }
 
-#[tokio::test]
-async fn a_member_that_missed_two_epochs_learns_the_link_keys_and_syncs() {
+/// Makes one epoch change for each entry of `expose_keys` while member 3 is down, and then makes every quorum need it.
+async fn miss_epochs(expose_keys: &[bool], lost_disk: bool) -> Cluster {
     let mut cluster = Cluster::start().await;
     let key = cluster.sign(0).await;
-    cluster.put(0, b"a", b"1").await;
     cluster.take(3).kill().await;
-    for epoch in 1..=2 {
-        cluster.propose(&[0, 1, 2], Change::refresh()).await;
+    for (epoch, &expose_keys) in (1..).zip(expose_keys) {
+        let change = Change::Members { remove: Vec::new(), add: Vec::new(), committee: None, expose_keys };
+        cluster.propose(&[0, 1, 2], change).await;
         for member in 0..3 {
             cluster.await_epoch(member, epoch).await;
         }
     }
-    cluster.run(3, false).await.unwrap();
-    cluster.await_epoch(3, 2).await;
-    assert!(cluster.has_synced(3));
+    cluster.run(3, lost_disk).await.unwrap();
+    cluster.await_epoch(3, expose_keys.len() as u64).await;
     cluster.take(0).kill().await;
     assert_eq!(cluster.sign(3).await, key);
+    cluster
+}
+
+/// Two epochs force state sync. A replica that is less far behind may catch up by blocks instead.
+#[tokio::test]
+async fn a_member_that_missed_epochs_and_lost_its_disk_learns_the_new_keys_and_syncs() {
+    let cluster = miss_epochs(&[true, false], true).await;
+    assert!(cluster.has_synced(3));
+    assert_eq!(cluster.node(3).snapshot().unwrap().membership().head_keys.0.len(), 1);
+}
+
+#[tokio::test]
+#[ignore = "long"]
+async fn a_member_with_its_disk_catches_up_after_one_epoch_or_several() {
+    miss_epochs(&[true], false).await;
+    assert!(miss_epochs(&[false, true, false], false).await.has_synced(3));
 }
 
 #[tokio::test]

@@ -28,7 +28,6 @@ pub(crate) mod message;
 mod request;
 mod resharing;
 mod rsa;
-mod seeded;
 #[cfg(test)]
 mod tests;
 

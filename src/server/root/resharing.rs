@@ -26,7 +26,6 @@ use super::exchange::{DEALING, Speaker, Stop, Transcript};
 use super::holders::{KEYS, NewMember, announced_holders, confirmed_holders, finished_share, holder_keys};
 use super::journal::Journal;
 use super::message::Message;
-use super::seeded::SeededRng;
 use super::{Exchange, Fingerprint, Outcome, Progress, Review, RootError, list};
 use crate::config::ConfigError;
 use crate::config::root_share::{AnyRootShare, P256RootShare};
@@ -38,6 +37,7 @@ use torrens_core::crypto::dealing::{self, Checked, Dealing, Group};
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ecdsa::{EcdsaPublic, EcdsaSecret, P256};
 use torrens_core::crypto::lsss::Field;
+use torrens_core::crypto::seeded::SeededRng;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Authority;
 

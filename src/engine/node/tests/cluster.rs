@@ -85,10 +85,9 @@ impl Cluster {
         self.root.path().join(member.to_string())
     }
 
-    /// Whether state sync has replaced its database. A newcomer's first database is already generation 1.
-    pub fn has_synced(&self, member: usize) -> bool {
-        let generation = std::fs::read_to_string(self.directory(member).join("data/current"));
-        generation.is_ok_and(|generation| generation.trim().parse::<u64>().unwrap() > u64::from(member >= 4))
+    /// Whether state sync has replaced a founder's database with a later generation.
+    pub fn has_synced(&self, founder: usize) -> bool {
+        self.directory(founder).join("data/current").exists()
     }
 
     pub async fn run(&mut self, member: usize, lost_disk: bool) -> Result<(), NodeError> {

@@ -4,9 +4,13 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 use super::cluster::Cluster;
-use crate::node::{NodeError, create_member, install_founder, member_keys, now};
+use crate::node::{NodeError, create_member, install_founder, member_keys, now, reveal_dealing};
 use crate::testing::Store;
-use torrens_ledger::Plan;
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::time::Timestamp;
+use torrens_ledger::{Founder, Plan};
 use torrens_state::service::Service;
 use torrens_state::standard::{Context, Refusal, View};
 
@@ -75,7 +79,7 @@ async fn secrets_are_private_checked_and_never_replaced() {
 }
 
 #[test]
-fn a_founder_installs_only_its_own_shares_and_only_once() {
+fn a_founder_reveals_once_and_installs_only_its_own_shares() {
     let root = tempfile::tempdir().unwrap();
     let directories = [1, 2, 3, 4, 5].map(|number| (number, root.path().join(number.to_string())));
     let cards = directories.each_ref().map(|(number, directory)| {
@@ -84,11 +88,38 @@ fn a_founder_installs_only_its_own_shares_and_only_once() {
     });
     let keys = directories.each_ref().map(|(_, directory)| member_keys(directory).unwrap());
     let plan = Plan::new::<Store>(cards[..4].to_vec(), b"", now()).unwrap();
+    let commit =
+        |plan: &Plan| Vec::from_iter(keys[..4].iter().map(|keys| Founder::new(plan, keys).unwrap().commitment()));
+    let reveal = |plan: &Plan, commitments: &[Vec<u8>]| reveal_dealing(&directories[0].1, plan, commitments);
+    let mut commitments = commit(&plan);
+    let dealing = reveal(&plan, &commitments).unwrap();
+    commitments.reverse();
+    assert_eq!(reveal(&plan, &commitments).unwrap(), dealing);
+    // Founder 3 signs a second commitment.
+    let content = (0u8, Digest::ZERO);
+    let signed = hash("torrens v1 founding message", &[&plan.digest().0, &[3], &codec::encode(&content)]);
+    commitments[0] = codec::encode(&(ReplicaId(3), content, keys[3].identity.sign(&signed.0)));
+    assert!(matches!(reveal(&plan, &commitments), Err(NodeError::AlreadyRevealed)));
+    let next = Plan::new::<Store>(cards[..4].to_vec(), b"", Timestamp(1)).unwrap();
+    assert_ne!(reveal(&next, &commit(&next)).unwrap(), dealing);
+
     let (genesis, shares) = torrens_ledger::found(&plan, &keys[..4]).unwrap();
     let install =
         |member: usize, seat: usize| install_founder::<Store>(&directories[member].1, &genesis, &shares[seat]);
     assert!(matches!(install(4, 0), Err(NodeError::NotListed)));
     assert!(install(0, 1).unwrap_err().to_string().contains("another founder"));
     install(0, 0).unwrap();
+    let kept = member_keys(&directories[0].1).unwrap();
+    assert_eq!((kept.identity.public(), kept.link.public()), (keys[0].identity.public(), keys[0].link.public()));
+    assert!(*kept.to_bytes() != *keys[0].to_bytes(), "the founding secret is erased");
     assert!(install(0, 0).unwrap_err().to_string().contains("already contains a replica"));
+}
+
+#[test]
+fn a_local_founding_stores_no_founding_secret() {
+    let cluster = Cluster::found::<Store>();
+    let plan = Plan::new::<Store>(cluster.genesis.cards().to_vec(), b"", cluster.genesis.created()).unwrap();
+    let keys = member_keys(&cluster.directory(0)).unwrap();
+    assert_eq!(keys.identity.public(), plan.cards()[0].identity());
+    assert_eq!(Founder::new(&plan, &keys).err(), Some(torrens_ledger::FoundingError::NotAFounder));
 }

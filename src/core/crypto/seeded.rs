@@ -3,10 +3,10 @@
 use rand_core::{CryptoRng, Error, RngCore, impls};
 use zeroize::Zeroizing;
 
-use torrens_core::crypto::digest::hash;
+use super::digest::hash;
 
 /// Hashes the seed with a counter, and buffers no output.
-pub(super) struct SeededRng {
+pub struct SeededRng {
     seed: Zeroizing<[u8; 32]>,
     counter: u64,
 }
