@@ -44,6 +44,9 @@ pub struct Cluster<S> {
 impl<S: Service> Cluster<S> {
     /// Runs the dealerless key generation, with fixed randomness.
     pub fn found(replicas: usize, parameters: &[u8]) -> Result<Self, String> {
+        if replicas < 4 {
+            return Err(format!("{replicas} replicas tolerate no fault; use at least 4"));
+        }
         let committee = Committee::new(replicas).map_err(|error| error.to_string())?;
         let rng = &mut Stream::new(0, "founders", 0).generator();
         let keys: Vec<MemberKeys> = committee.ids().map(|_| MemberKeys::generate(rng)).collect();

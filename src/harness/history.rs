@@ -76,7 +76,8 @@ impl History {
         Ok(())
     }
 
-    fn stored(&mut self, by: ReplicaId, id: Digest, outcome: Outcome) -> Result<(), String> {
+    /// As [`Self::wrote`], for one outcome.
+    pub fn stored(&mut self, by: ReplicaId, id: Digest, outcome: Outcome) -> Result<(), String> {
         let position = outcome.position;
         if outcome.result == Err(Refusal::Panicked)
             && !self.executions.contains_key(&position)

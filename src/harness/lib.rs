@@ -44,7 +44,7 @@
 //! runs, such as the platform, the environment or today's date. The membership is fixed, and state roots are signed with
 //! a cheap substitute for threshold signatures.
 
-// The registry's simulator shares the hidden modules.
+// The hidden modules are shared with `torrens-sim`.
 #[doc(hidden)]
 pub mod adversary;
 #[doc(hidden)]

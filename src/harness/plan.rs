@@ -47,6 +47,10 @@ impl Plan {
             _ => turn(ON_PROTOCOLS, seed / 4 * 2 + seed % 2),
         });
         let mut faulty = draw_fail_prone(rng, committee);
+        if strategy.needs_state_sync() {
+            // State sync asks the lowest replicas first, and a small state takes few requests.
+            faulty = committee.ids().take(faulty.len()).collect();
+        }
         let forgetful = faulty.pop_if(|_| adversary.is_none() && seed % 4 == 1);
         let correct: Vec<ReplicaId> = committee.ids().filter(|id| !faulty.contains(id)).collect();
         let lagging = rng.pick(&correct).copied().filter(|_| strategy.needs_state_sync());

@@ -83,6 +83,10 @@ impl<S: Service> Simulation<S> {
 
     /// Runs each seed, and then the first one again to compare the two runs. Stops at the first failure.
     pub fn run(&self) -> Result<Summary, Error> {
+        self.run_seeds(true)
+    }
+
+    pub(crate) fn run_seeds(&self, repeats_first: bool) -> Result<Summary, Error> {
         if self.seeds.is_empty() || self.requests == 0 {
             return Err(Error::Setup("at least one seed and one request are needed".into()));
         }
@@ -105,7 +109,7 @@ impl<S: Service> Simulation<S> {
             first.get_or_insert(run);
         }
         let seed = self.seeds.start;
-        first.map_or(Ok(()), |first| compare_runs(seed, &first, &run(seed)?))?;
+        first.filter(|_| repeats_first).map_or(Ok(()), |first| compare_runs(seed, &first, &run(seed)?))?;
         Ok(summary)
     }
 

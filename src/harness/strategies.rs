@@ -99,7 +99,7 @@ impl Strategy {
 
     /// Whether it attacks sealed requests.
     pub fn needs_sealing(&self) -> bool {
-        self.name.ends_with("-openings") || self.name == "envelope-thief"
+        self.name.ends_with("-openings") || matches!(self.name, "envelope-thief" | "false-shares")
     }
 
     /// Whether it attacks a replica that syncs its state.

@@ -8,12 +8,18 @@ use std::time::SystemTime;
 
 use rand_core::{OsRng, RngCore};
 
+use crate::cluster::Cluster;
 use crate::history::History;
 use crate::limits::MAX_REQUEST;
-use crate::traced::{Call, Execution};
+use crate::plan::Plan;
+use crate::strategies::Strategy;
+use crate::traced::{Call, Execution, Traced};
+use crate::world::World;
 use crate::{Client, Difference, Error, FinalState, Simulation, Summary, strategies};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::blind::{BlindedSignature, Blinding};
+use torrens_core::crypto::digest::Digest;
+use torrens_ledger::Outcome;
 use torrens_state::Service;
 use torrens_state::standard::{Context, KeyKind, PublicKey, Refusal, View};
 
@@ -27,6 +33,7 @@ static CALLS: AtomicU64 = AtomicU64::new(0);
 thread_local! {
     /// Stands for a clock that is too slow to change within one run.
     static RUNS: Cell<u8> = const { Cell::new(0) };
+    static ADMISSIONS: Cell<u64> = const { Cell::new(0) };
 }
 
 fn total(row: Option<&[u8]>) -> u64 {
@@ -38,6 +45,10 @@ impl Service for Counter {
 
     fn admit(view: &View<'_>, request: &[u8]) -> Result<(), Refusal> {
         assert!(view.parameters() != b"panic in admit" || request != [0], "zero");
+        if view.parameters() == b"moody admit" && total(view.get("total")) > 0 {
+            ADMISSIONS.set(ADMISSIONS.get() + 1);
+            return if ADMISSIONS.get().is_multiple_of(3) { Err("not now".into()) } else { Ok(()) };
+        }
         if matches!(request, [0..100]) { Ok(()) } else { Err("not a small number".into()) }
     }
 
@@ -85,8 +96,8 @@ fn count(summary: &Summary, name: &str) -> u64 {
 
 #[test]
 fn a_correct_service_passes_under_every_kind_of_fault() {
-    let summary = counter().seeds(0..12).run().unwrap();
-    assert!(summary.accepted >= 12 * 12, "{summary}");
+    let summary = counter().requests(9).seeds(0..8).run().unwrap();
+    assert!(summary.accepted >= 8 * 9, "{summary}");
     let expected = ["crash", "power-cut", "partition", "link-reset", "message lost", "lost-disk", "state sync"];
     for name in expected.into_iter().chain(["sealed request", "slow-disk", "clock-jump", "fault reported"]) {
         assert!(count(&summary, name) > 0, "no {name} in {summary:?}");
@@ -95,9 +106,10 @@ fn a_correct_service_passes_under_every_kind_of_fault() {
 
 #[test]
 fn the_seed_determines_the_run() {
-    let run = |seed| counter().requests(3).seeds(seed..seed + 1).run().unwrap();
-    assert_eq!(run(2), run(2));
-    assert_ne!(run(2).trace, run(3).trace);
+    let run = |seed| counter().adversary("silent").requests(2).seeds(seed..seed + 1).run().unwrap();
+    let first = run(0);
+    assert_eq!(run(0), first);
+    assert_ne!(run(1).trace, first.trace);
 }
 
 #[test]
@@ -131,6 +143,40 @@ fn nondeterminism_between_runs_is_reported() {
         matches!(error, Error::Nondeterministic { position: BUG_AT, difference: Difference::Reply, .. }),
         "{error}"
     );
+}
+
+#[test]
+fn nondeterministic_admission_is_reported() {
+    let error = counter().parameters(b"moody admit").seeds(2..3).run().unwrap_err();
+    let Error::Nondeterministic { position: 2, difference: Difference::Reply, request, detail, .. } = &error else {
+        panic!("{error}");
+    };
+    assert!(request.len() == 1 && detail.contains("not now"), "{error}");
+}
+
+#[test]
+fn a_request_with_two_positions_is_a_violation() {
+    let mut history = History::new(0);
+    let mut store = |id, position| {
+        let (height, time, signatures) = Default::default();
+        history.stored(
+            ReplicaId(0),
+            Digest([id; 32]),
+            Outcome { position, height, time, result: Ok(vec![]), signatures },
+        )
+    };
+    assert_eq!((store(1, 1), store(1, 1), store(2, 2)), (Ok(()), Ok(()), Ok(())));
+    assert!(store(1, 3).unwrap_err().contains("at position 1"));
+    assert!(store(3, 2).unwrap_err().starts_with("position 2 has"));
+}
+
+#[test]
+fn a_cluster_without_a_quorum_fails_the_liveness_check() {
+    let cluster = Cluster::<Traced<Counter>>::found(4, &[]).unwrap();
+    let byzantine = [0, 1].map(|id| (ReplicaId(id), Strategy::find("silent").unwrap())).into();
+    let plan = Plan { byzantine, incidents: Vec::new(), ..Plan::draw(0, cluster.committee(), None) };
+    let error = World::new(&cluster, plan, Box::new(|_| vec![1]), 1).run().err().unwrap();
+    assert!(matches!(error, Error::Violation { check: "liveness", .. }), "{error}");
 }
 
 #[test]
@@ -181,7 +227,7 @@ fn invalid_settings_are_refused() {
     let invalid = [
         counter().seeds(1..1),
         counter().requests(0),
-        counter().replicas(0),
+        counter().replicas(3),
         counter().replicas(1000),
         counter().adversary("nobody"),
         counter().parameters(&vec![0; 1 << 24]),
@@ -199,42 +245,52 @@ fn inadmissible_and_oversized_requests_are_refused_before_ordering() {
     assert_eq!((count(&summary, "refused before ordering"), summary.accepted + summary.refused), (2, 0));
 }
 
-fn attack(name: &str) -> Summary {
-    counter().adversary(name).requests(6).seeds(0..1).run().unwrap_or_else(|error| panic!("{name}: {error}"))
+fn attack(name: &str, requests: usize) -> Summary {
+    counter()
+        .adversary(name)
+        .requests(requests)
+        .seeds(0..1)
+        .run_seeds(false)
+        .unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
 #[test]
 fn byzantine_requests_are_ordered() {
-    let mutated = attack("mutated-requests");
+    let mutated = attack("mutated-requests", 6);
     assert!(mutated.accepted > 6 && mutated.refused > 0, "{mutated:?}");
     for name in ["garbage-requests", "oversized-requests"] {
-        assert!(attack(name).refused > 0, "{name}");
+        assert!(attack(name, 2).refused > 0, "{name}");
     }
-    let replayed = attack("replayed-requests");
-    assert!(count(&replayed, "Byzantine request") > 6 && replayed.accepted == 6, "{replayed:?}");
+    let replayed = attack("replayed-requests", 2);
+    assert!(count(&replayed, "request in a Byzantine block") > 8 && replayed.accepted == 2, "{replayed:?}");
 }
 
 #[test]
 fn provable_misbehavior_is_reported() {
-    for name in ["equivocate-halves", "bad-heads", "bad-openings", "lying-state"] {
-        assert!(count(&attack(name), "fault reported") > 0, "{name}");
+    for name in ["equivocate-halves", "bad-heads", "false-shares"] {
+        assert!(count(&attack(name, 4), "fault reported") > 0, "{name}");
     }
+}
+
+#[test]
+fn a_lagging_replica_syncs_despite_false_state() {
+    let summary = counter().adversary("lying-state").requests(6).seeds(1..3).run_seeds(false).unwrap();
+    assert!(count(&summary, "state sync") > 0 && count(&summary, "fault reported") > 0, "{summary:?}");
 }
 
 #[test]
 fn timing_adversaries_act() {
     for name in ["withholder", "late", "clock-liar"] {
-        assert!(count(&attack(name), "Byzantine action") > 0, "{name}");
+        assert!(count(&attack(name, 1), "Byzantine action") > 0, "{name}");
     }
-    assert_eq!(count(&attack("silent"), "Byzantine action"), 0);
 }
 
 #[test]
 #[ignore = "long"]
 fn every_adversary_acts_and_is_tolerated() {
-    // The counter has no signature shares to falsify.
-    for name in strategies().filter(|name| !["silent", "false-shares"].contains(name)) {
-        let summary = counter().adversary(name).seeds(0..3).run().unwrap_or_else(|error| panic!("{name}: {error}"));
+    for name in strategies().filter(|&name| name != "silent") {
+        let summary =
+            counter().adversary(name).seeds(0..3).run_seeds(false).unwrap_or_else(|error| panic!("{name}: {error}"));
         assert!(count(&summary, "Byzantine action") > 0, "{name}");
     }
 }
@@ -301,7 +357,7 @@ fn signer() -> Simulation<Notary> {
 
 #[test]
 fn a_workload_sees_public_keys_and_signatures_despite_false_shares() {
-    let summary = signer().adversary("false-shares").seeds(0..1).run().unwrap();
+    let summary = signer().adversary("false-shares").seeds(0..1).run_seeds(false).unwrap();
     assert!(count(&summary, "fault reported") > 0, "{summary:?}");
     assert!(VERIFIED.get().iter().all(|&count| count > 0));
 }

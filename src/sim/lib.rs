@@ -42,6 +42,8 @@
 //!
 //! Epoch changes have their own runs, in the module `epochs`.
 //!
+//! The network, the faults, and the adversaries and checks that apply to any service are in [`torrens_harness`].
+//!
 //! # What counts towards f
 //!
 //! Byzantine replicas count, together with replicas whose disk was lost, damaged or rolled back

@@ -208,7 +208,7 @@ pub(super) fn spoil_shares<T: Target>(rng: &mut Stream, payload: &mut Payload<T>
 }
 
 /// Replaces each decryption share with an empty or invalid one.
-fn spoil_openings<T: Target>(rng: &mut Stream, payload: &mut Payload<T>) {
+pub(super) fn spoil_openings<T: Target>(rng: &mut Stream, payload: &mut Payload<T>) {
     for Opening { share, .. } in &mut payload.openings {
         let mut bytes = codec::encode(share);
         let at = rng.below(bytes.len() as u64) as usize;

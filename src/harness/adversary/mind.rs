@@ -31,7 +31,7 @@ pub struct Mind<T: Target> {
     /// Envelopes that it has decrypted.
     pub read: Vec<Vec<u8>>,
     pub heads: Box<dyn HeadSigning>,
-    /// The first of [`Target::scopes`].
+    /// The first of [`Target::scopes`]. The names of this field and the next are part of a released API.
     pub zone: T::Scope,
     /// The second of [`Target::scopes`].
     pub primary_zone: Option<T::Scope>,

@@ -3,11 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::blocks::{edit, spoil_shares};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::blocks::{edit, spoil_openings, spoil_shares};
 use super::{Behavior, Mind, Payload};
 use crate::limits::{MAX_OPERATION, MAX_OPERATIONS_PER_BLOCK, MAX_REQUEST, MAX_REQUEST_LIFETIME_MS};
 use crate::strategies::AnyService;
 use crate::stream::Stream;
+use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -30,7 +34,7 @@ enum Attack {
     Replayed,
     /// Requests at and above the size limit.
     Oversized,
-    /// Invalid signature shares instead of its own.
+    /// Invalid signature and decryption shares instead of its own.
     FalseShares,
 }
 
@@ -39,11 +43,12 @@ pub struct Injector {
     /// Requests in the blocks of other replicas.
     seen: BTreeSet<Vec<u8>>,
     credit: usize,
+    invented: usize,
 }
 
 impl Injector {
     fn new(attack: Attack) -> Self {
-        Self { attack, seen: BTreeSet::new(), credit: FIRST_CREDIT }
+        Self { attack, seen: BTreeSet::new(), credit: FIRST_CREDIT, invented: 0 }
     }
 
     pub fn mutated(_: &mut Stream) -> Self {
@@ -66,13 +71,13 @@ impl Injector {
         Self::new(Attack::FalseShares)
     }
 
-    fn invent(&self, rng: &mut Stream, network: Digest, now: Timestamp) -> Option<Vec<u8>> {
+    fn invent(&mut self, rng: &mut Stream, network: Digest, now: Timestamp) -> Option<Vec<u8>> {
         let nonce = rng.bytes(16).try_into().expect("16 bytes");
         let encode = |network, expires, body: &[u8]| Request::new(network, expires, nonce, body).as_bytes().to_vec();
         let expires = Timestamp(now.0 + MAX_REQUEST_LIFETIME_MS / 2);
         let seen = self.seen.iter().nth(rng.below(self.seen.len() as u64) as usize);
         let length = rng.below(40) as usize;
-        Some(match self.attack {
+        let request = match self.attack {
             Attack::Mutated => encode(network, expires, &mutate(rng, Request::parse(seen?).ok()?.body())),
             Attack::Garbage => match rng.below(6) {
                 0 => rng.bytes(4 * length),
@@ -83,16 +88,20 @@ impl Injector {
             },
             Attack::Replayed => seen?.clone(),
             Attack::Oversized => {
-                let length = *rng.pick(&[MAX_REQUEST, MAX_REQUEST + 1, MAX_REQUEST + 1, MAX_OPERATION + 1])?;
+                // The last size makes the whole payload invalid.
+                let length = [MAX_REQUEST, MAX_REQUEST + 1, MAX_REQUEST, MAX_OPERATION + 1][self.invented % 4];
                 encode(network, expires, &vec![rng.below(256) as u8; length])
             }
             Attack::FalseShares => return None,
-        })
+        };
+        self.invented += 1;
+        Some(request)
     }
 
     fn tamper(&mut self, mind: &mut Mind<AnyService>, now: Timestamp, payload: &mut Payload<AnyService>) {
         if let Attack::FalseShares = self.attack {
             spoil_shares::<AnyService>(&mut mind.rng, payload);
+            spoil_openings::<AnyService>(&mut mind.rng, payload);
             for vote in &mut payload.votes {
                 vote.share = flip_last_bit(&vote.share);
             }
@@ -105,10 +114,10 @@ impl Injector {
     }
 }
 
-fn flip_last_bit<T: Clone + serde::Serialize + serde::de::DeserializeOwned>(value: &T) -> T {
-    let mut bytes = torrens_core::codec::encode(value);
+fn flip_last_bit<T: Clone + Serialize + DeserializeOwned>(value: &T) -> T {
+    let mut bytes = codec::encode(value);
     bytes.last_mut().into_iter().for_each(|byte| *byte ^= 1);
-    torrens_core::codec::decode(&bytes, bytes.len()).unwrap_or_else(|_| value.clone())
+    codec::decode(&bytes, bytes.len()).unwrap_or_else(|_| value.clone())
 }
 
 fn mutate(rng: &mut Stream, body: &[u8]) -> Vec<u8> {

@@ -109,9 +109,10 @@ impl<S: Service> World<'_, S> {
                 outage.into_iter().for_each(|outage| self.crash(outage.replica, 0));
             }
             (Gap::Open(since), Some(Outage { replica, loses_disk })) => {
-                let mut checkpoints = self.correct().filter_map(|(_, core)| core.checkpoint());
-                let is_signed = checkpoints.any(|signed| signed.head.agreed_time >= since);
-                drop(checkpoints);
+                let is_signed = self
+                    .correct()
+                    .filter_map(|(_, core)| core.checkpoint())
+                    .any(|signed| signed.head.agreed_time >= since);
                 if !is_signed && (!self.is_healed || self.now < self.progressed_at + LONGEST_OUTAGE) {
                     return;
                 }
@@ -122,6 +123,10 @@ impl<S: Service> World<'_, S> {
                 }
                 (self.gap, self.progressed_at) = (Gap::Closed, self.now);
                 self.restart(replica);
+                // Byzantine replicas connect first, so that they get its requests for the state.
+                for peer in self.plan.byzantine.keys().copied().collect::<Vec<_>>() {
+                    self.link_up(replica, peer);
+                }
             }
             _ => {}
         }

@@ -144,7 +144,7 @@ impl<'a, S: Service> World<'a, S> {
             let block = self.verifier.verify(&self.public, bytes).ok();
             let payload = block.and_then(|block| Payload::<AnyService>::from_bytes(block.payload()).ok());
             for request in payload.unwrap_or_default().operations {
-                self.count("Byzantine request");
+                self.count("request in a Byzantine block");
                 self.history.learn(&request);
             }
         }
