@@ -245,43 +245,40 @@ fn inadmissible_and_oversized_requests_are_refused_before_ordering() {
     assert_eq!((count(&summary, "refused before ordering"), summary.accepted + summary.refused), (2, 0));
 }
 
-fn attack(name: &str, requests: usize) -> Summary {
-    counter()
-        .adversary(name)
-        .requests(requests)
-        .seeds(0..1)
-        .run_seeds(false)
-        .unwrap_or_else(|error| panic!("{name}: {error}"))
+/// Asserts that an attack has the expected effect in one of the first seeds. Whether it does depends on the schedule: a
+/// false share, for example, is noticed only if it arrives early enough to be used.
+fn assert_effect(name: &str, requests: usize, has_effect: impl Fn(&Summary) -> bool) {
+    let run = |seed| counter().adversary(name).requests(requests).seeds(seed..seed + 1).run_seeds(false);
+    assert!((0..8).any(|seed| has_effect(&run(seed).unwrap_or_else(|error| panic!("{name}: {error}")))), "{name}");
 }
 
 #[test]
 fn byzantine_requests_are_ordered() {
-    let mutated = attack("mutated-requests", 6);
-    assert!(mutated.accepted > 6 && mutated.refused > 0, "{mutated:?}");
-    for name in ["garbage-requests", "oversized-requests"] {
-        assert!(attack(name, 2).refused > 0, "{name}");
-    }
-    let replayed = attack("replayed-requests", 2);
-    assert!(count(&replayed, "request in a Byzantine block") > 8 && replayed.accepted == 2, "{replayed:?}");
+    assert_effect("mutated-requests", 6, |run| run.accepted > 6 && run.refused > 0);
+    assert_effect("garbage-requests", 2, |run| run.refused > 0);
+    assert_effect("oversized-requests", 2, |run| run.refused > 0);
+    assert_effect("replayed-requests", 2, |run| {
+        assert_eq!(run.accepted, 2);
+        count(run, "request in a Byzantine block") > 8
+    });
 }
 
 #[test]
 fn provable_misbehavior_is_reported() {
     for name in ["equivocate-halves", "bad-heads", "false-shares"] {
-        assert!(count(&attack(name, 4), "fault reported") > 0, "{name}");
+        assert_effect(name, 4, |run| count(run, "fault reported") > 0);
     }
 }
 
 #[test]
 fn a_lagging_replica_syncs_despite_false_state() {
-    let summary = counter().adversary("lying-state").requests(6).seeds(1..3).run_seeds(false).unwrap();
-    assert!(count(&summary, "state sync") > 0 && count(&summary, "fault reported") > 0, "{summary:?}");
+    assert_effect("lying-state", 6, |run| count(run, "state sync") > 0 && count(run, "fault reported") > 0);
 }
 
 #[test]
 fn timing_adversaries_act() {
     for name in ["withholder", "late", "clock-liar"] {
-        assert!(count(&attack(name, 1), "Byzantine action") > 0, "{name}");
+        assert_effect(name, 1, |run| count(run, "Byzantine action") > 0);
     }
 }
 
