@@ -98,8 +98,8 @@ pub enum Answer {
 pub struct Status {
     /// The revision of the membership.
     pub revision: u64,
-    /// The sequence number that the next membership proposal must have.
-    pub next_proposal: u64,
+    /// What the next membership proposal must be based on.
+    pub next_proposal: torrens_ledger::Basis,
     /// In the order of `Service::KEYS`.
     pub keys: Vec<KeyReport>,
 }

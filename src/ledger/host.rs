@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 
-use crate::limits::{HEAD_INTERVAL_MS, NONCES_AHEAD};
+use crate::limits::{HEAD_INTERVAL_MS, MAX_POOL_BYTES_FOR_SEALED, NONCES_AHEAD};
 use crate::request::Form;
 use crate::{Genesis, Ledger, MemberKeys, Rejection, Shares, Statement, Submission, request_id};
 use torrens_core::committee::ReplicaId;
@@ -16,7 +16,7 @@ use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
 use torrens_driver::heads::ThresholdKey;
-use torrens_driver::host::{Content, Proposal};
+use torrens_driver::host::{Content, Local, Proposal, Source};
 use torrens_driver::pool::{Independent, Kind};
 use torrens_driver::recovery::{Loader, RecoverError, recover};
 use torrens_driver::{FarBehind, FoundingShares, Host, Launch, Tuning};
@@ -75,6 +75,11 @@ impl<S: Service> Host for LedgerHost<S> {
             Form::Statement { expires } => Kind::Operation { valid_until: expires, place: Independent::Direct },
             Form::Sealed(_) => Kind::Envelope { seen_at: None },
         }
+    }
+
+    fn check_capacity(&self, local: &Local<'_, Self>, submission: &Submission, _: Source) -> Result<(), Rejection> {
+        let is_new_envelope = matches!(submission.form, Form::Sealed(_)) && !local.pool.contains(&submission.digest);
+        if is_new_envelope && local.pool.bytes() >= MAX_POOL_BYTES_FOR_SEALED { Err(Rejection::Busy) } else { Ok(()) }
     }
 
     fn busy() -> Rejection {

@@ -18,9 +18,10 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
+use torrens_order::Commit;
 use torrens_state::membership::Membership;
 use torrens_state::payload::Nothing;
-use torrens_state::standard::{KeyKind, Rows, Standard, View};
+use torrens_state::standard::{Rows, Standard, View};
 use torrens_state::{Core, ExecutedBy, Machine, Moment, Service};
 use torrens_threshold::blind::{BlindTasks, BlindVote};
 use torrens_threshold::keys::KeyNumber;
@@ -80,7 +81,7 @@ impl<S: Service> Ledger<S> {
     }
 
     fn is_busy(&self) -> bool {
-        self.signing.pending() >= MAX_PENDING_SIGNATURES
+        self.signing.load_when_ordered() >= MAX_PENDING_SIGNATURES || self.records.is_full()
     }
 
     fn set_header(&mut self, header: Header, executed: &mut ExecutedBy<Self>) {
@@ -90,7 +91,7 @@ impl<S: Service> Ledger<S> {
     }
 
     fn complete(&mut self, task: Task, signature: Vec<u8>, executed: &mut ExecutedBy<Self>) {
-        self.signing.complete(task, signature, self.core.progress.agreed_time, &mut self.records, &mut executed.rows);
+        self.signing.complete(task, signature, self.core.progress, &mut self.records, &mut executed.rows);
     }
 }
 
@@ -131,8 +132,17 @@ impl<S: Service> Machine for Ledger<S> {
         self.records.lookup.resolve(request).is_some_and(|record| record.outcome().is_none_or(|it| it.result.is_ok()))
     }
 
+    /// A full ledger admits no request, so only its own commits can advance time and prune outcomes.
     fn has_work(&self, now: Timestamp) -> bool {
-        self.signing.pending() > 0 || self.core.has_work(now)
+        self.signing.pending() > 0 || self.core.has_work(now) || (self.records.is_full() && self.records.can_prune(now))
+    }
+
+    fn ordered(&mut self, commit: &Commit, _: Timestamp) {
+        self.signing.ordered = commit.height;
+    }
+
+    fn begin_commit(&mut self, _: &mut ExecutedBy<Self>) {
+        self.signing.begin_commit(self.core.progress.height);
     }
 
     /// A decrypted request cannot be deferred, so none is decrypted while the service could not execute it.
@@ -170,11 +180,10 @@ impl<S: Service> Machine for Ledger<S> {
         _: Vec<Nothing>,
         executed: &mut ExecutedBy<Self>,
     ) {
-        if !votes.is_empty() && S::KEYS.contains(&KeyKind::Blind) {
-            // Most members' votes arrive when a kernel has already signed, so late ones are no waste.
-            executed.carried(proposer).bytes_of_use += codec::encode(&votes).len();
-            self.signing.blind.on_votes(proposer, self.core.progress.round, &votes);
+        for vote in votes.iter().filter(|vote| self.signing.credits_vote(vote.task, proposer)) {
+            executed.carried(proposer).bytes_of_use += codec::encode(vote).len();
         }
+        self.signing.blind.on_votes(proposer, self.core.progress.round, &votes);
     }
 
     fn signed(&mut self, task: TaskId, signature: Vec<u8>, executed: &mut ExecutedBy<Self>) {
@@ -199,7 +208,7 @@ impl<S: Service> Machine for Ledger<S> {
     }
 
     fn change_seats(&mut self, _: &Membership, _: &mut ExecutedBy<Self>) {
-        self.signing.blind.change_epoch();
+        self.signing.change_epoch();
         self.credited.clear();
     }
 

@@ -17,13 +17,15 @@
 //! |---|---|---|
 //! | Undecodable, oversized, expired, or for another network | Dropped | Nothing |
 //! | A request that has an outcome | Dropped | Nothing more |
-//! | A request whose expiry is too far ahead, or that waits for the service's keys or for room to sign | Deferred | Nothing |
-//! | A request that `admit` refuses, or an invalid proposal | Refused, or deferred once the proposer has used its quota of such outcomes | The outcome |
+//! | A request whose expiry is too far ahead, or that waits for the service's keys, for room to sign or for room for its outcome | Deferred | Nothing |
+//! | A request in a block that has already caused 128 refusals or 8 MiB of writes | Deferred | Nothing |
+//! | A request that `admit` refuses, or an invalid proposal | Refused, or dropped once the proposer has used its quota of such outcomes | The outcome, if refused |
 //! | Any other request | Executed | The outcome |
 //! | A sealed request | As its content, but refused where a plain one would be dropped or deferred | The outcome, and a link to it |
 //!
 //! A deferred request stays in the pools, and is proposed again until it expires. An outcome outlives its request, so no
-//! request executes twice.
+//! request executes twice. Every outcome is final, except that of an envelope which is refused as
+//! [`Premature`](torrens_state::standard::Refusal::Premature).
 //!
 //! The engine does not authenticate clients. A service that needs to must verify signatures in its requests, and should
 //! give them sequence numbers: anybody can put a body that they have seen into a new [`Request`].
@@ -57,7 +59,7 @@ pub use self::host::{LedgerHost, launch};
 pub use self::keys::KeyReport;
 pub use self::ledger::Ledger;
 pub use self::outcome::{Outcome, Signed, Status};
-pub use self::proposal::{Change, Proposal};
+pub use self::proposal::{Basis, Change, Proposal};
 pub use self::receipt::{Receipt, ReceiptError};
 pub use self::request::{Rejection, Request, Submission, request_id};
 pub use self::secrets::{MemberKeys, Shares};

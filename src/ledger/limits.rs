@@ -12,21 +12,37 @@ pub const MAX_REQUEST_LIFETIME_MS: u64 = 600_000;
 pub const LIFETIME_SLACK_MS: u64 = 60_000;
 /// Milliseconds for which an outcome is kept after its request has expired and its signatures are complete.
 pub const OUTCOME_RETENTION_MS: u64 = 60_000;
+/// Milliseconds ahead of consensus time within which a sealed request that expires too late is refused for good.
+pub const MAX_REFUSED_LIFETIME_MS: u64 = 3_600_000;
+/// Bytes of retained outcomes beyond which requests wait: about four million small ones. Unit tests use less.
+pub const MAX_RETAINED_BYTES: usize = if cfg!(test) { 5 * 1024 * 1024 } else { 1024 * 1024 * 1024 };
+/// Bytes that a retained outcome or signature is counted with, apart from its reply or message.
+pub const RECORD_OVERHEAD: usize = 256;
 /// Expired outcomes that one commit deletes: as many as 16 full blocks create.
 pub const MAX_PRUNED_PER_COMMIT: usize = 16 * MAX_OPERATIONS_PER_BLOCK;
 /// Outcomes that are kept for one proposer's inadmissible requests. A correct replica proposes one only if it loses a race.
 pub const MAX_REFUSALS_PER_PROPOSER: usize = 16_384;
+/// Requests of one block that the service may refuse before the others are deferred. Refusing can be expensive.
+pub const MAX_REFUSED_PER_BLOCK: usize = 128;
+/// Bytes of rows that one block's requests may write before the others are deferred: 16 times what it can carry.
+pub const MAX_WRITTEN_PER_BLOCK: usize = 16 * PAYLOAD_FOR_OPERATIONS;
+/// Bytes that each such row is counted with, apart from its key and value.
+pub const ROW_OVERHEAD: usize = 64;
 /// Statements and membership proposals in one block that are examined. Each can cost milliseconds.
 pub const MAX_VERIFIED_PER_BLOCK: usize = 64;
 /// Invalid statements and proposals after which the others in a block are deferred.
 pub const MAX_INVALID_PER_BLOCK: usize = 8;
-/// Signatures in progress beyond which requests that need more are deferred. Sealed requests cannot wait, and
-/// get twice as many.
+/// Signatures in progress beyond which requests are deferred. Sealed requests cannot wait, and get twice as many.
 pub const MAX_PENDING_SIGNATURES: usize = MAX_BLIND_TASKS / 2;
+/// Bytes in a replica's pool beyond which it takes no more envelopes. They drain slowly and cannot be checked by the service,
+/// so they must leave room for plain requests.
+pub const MAX_POOL_BYTES_FOR_SEALED: usize = MAX_POOL_BYTES / 2;
 /// Commits after a request's execution in which another proposer's copy of it does not count as waste.
 pub const DUPLICATE_GRACE_COMMITS: u64 = 256;
 /// Such copies that a replica remembers, so that each is credited once.
 pub const MAX_DUPLICATES_CREDITED: usize = 8 * MAX_OPERATIONS_PER_BLOCK;
+/// The latest blind tasks, for each of which one vote of every member does not count as waste.
+pub const MAX_BLIND_TASKS_CREDITED: u64 = 4 * MAX_BLIND_TASKS as u64;
 
 // --- Founding ---
 
@@ -44,4 +60,4 @@ pub const MAX_MEMBER_CARD: usize = 1024;
 // --- Receipts ---
 
 /// Bytes of an encoded receipt. Its proof takes 64 bytes for every 16,384 rows of the state.
-pub const MAX_RECEIPT: usize = 4 * 1024 * 1024;
+pub const MAX_ROW_RECEIPT: usize = 4 * 1024 * 1024;

@@ -13,6 +13,7 @@ use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::{PublicKey, Signature};
 use torrens_core::time::Timestamp;
 use torrens_state::epochs::EpochChange;
+use torrens_threshold::keys::KeyNumber;
 
 /// What a [`Proposal`] does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -30,7 +31,7 @@ pub enum Change {
         /// Treats all keys as stolen. The engine replaces its own, and reports those of the service as exposed.
         expose_keys: bool,
     },
-    /// Abandons the epoch change in progress.
+    /// Abandons the epoch change that was in progress when the proposal was drafted.
     CancelEpoch,
     /// Sets the seconds between automatic refreshes, or stops them.
     RefreshSchedule(Option<u32>),
@@ -42,17 +43,32 @@ pub enum Change {
 /// it with [`Request::membership`](crate::Request::membership).
 ///
 /// The cluster applies proposals in the order of their sequence numbers, so each takes effect at most once, and voids all
-/// others with the same number.
+/// others with the same number. A proposal is also void once its epoch has ended, even by an automatic refresh, so the
+/// members must approve it between two refreshes.
+///
+/// Members approve with their identity keys, which never rotate. A refresh replaces a member's shares and its block and link
+/// keys, but a thief of its identity key can still approve proposals and announce keys in its name. Replace a compromised
+/// member with a new card, made from new keys ([`Change::replace`]).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Proposal {
     terms: Terms,
     approvals: BTreeMap<PublicKey, Signature>,
 }
 
+/// The state of a cluster that a [`Proposal`] is drafted for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Basis {
+    /// How many proposals the cluster has applied.
+    pub sequence: u64,
+    pub epoch: u64,
+    /// Identifies the epoch change in progress. Only [`Change::CancelEpoch`] depends on it.
+    pub transition: Option<KeyNumber>,
+}
+
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Terms {
     network: Digest,
-    sequence: u64,
+    basis: Basis,
     expires: Timestamp,
     /// Decoding cards and committees is expensive, so a replica verifies the approvals first.
     #[serde(with = "codec::bytes")]
@@ -91,17 +107,17 @@ impl Change {
 }
 
 impl Proposal {
-    /// A proposal without approvals. `sequence` is [`Snapshot::next_proposal`].
-    pub fn new(network: Digest, sequence: u64, expires: Timestamp, change: Change) -> Self {
-        Self { terms: Terms { network, sequence, expires, change: codec::encode(&change) }, approvals: BTreeMap::new() }
+    /// A proposal without approvals. `basis` is [`Snapshot::next_proposal`].
+    pub fn new(network: Digest, basis: Basis, expires: Timestamp, change: Change) -> Self {
+        Self { terms: Terms { network, basis, expires, change: codec::encode(&change) }, approvals: BTreeMap::new() }
     }
 
     pub fn network(&self) -> Digest {
         self.terms.network
     }
 
-    pub fn sequence(&self) -> u64 {
-        self.terms.sequence
+    pub fn basis(&self) -> Basis {
+        self.terms.basis
     }
 
     pub fn expires(&self) -> Timestamp {
@@ -142,12 +158,19 @@ impl Snapshot {
     /// Validates an encoded proposal. The error is not replicated state.
     pub(crate) fn check_proposal(&self, bytes: &[u8], now: Timestamp) -> Result<Approved, String> {
         let proposal = Proposal::from_bytes(bytes).ok_or("the proposal is malformed")?;
-        let (Terms { network, sequence, expires, .. }, next) = (&proposal.terms, self.next_proposal());
+        let (Terms { network, basis, expires, .. }, next) = (&proposal.terms, self.next_proposal());
         if *network != self.genesis().network() {
             return Err("the proposal is for another cluster".into());
         }
-        if *sequence != next {
+        if basis.sequence != next.sequence {
+            let (sequence, next) = (basis.sequence, next.sequence);
             return Err(format!("the proposal has the sequence number {sequence}, but the next one is {next}"));
+        }
+        if basis.epoch != next.epoch {
+            return Err(format!(
+                "the proposal is for epoch {}, but the cluster is in epoch {}",
+                basis.epoch, next.epoch
+            ));
         }
         if *expires < now {
             return Err(format!("the proposal expired at {expires}"));
@@ -164,10 +187,10 @@ impl Snapshot {
                 "{count} of the {members} members have approved the proposal, and they are not a quorum"
             ));
         }
-        self.check_change(proposal.change().ok_or("the proposed change is malformed")?)
+        self.check_change(proposal.change().ok_or("the proposed change is malformed")?, basis)
     }
 
-    fn check_change(&self, change: Change) -> Result<Approved, String> {
+    fn check_change(&self, change: Change, basis: &Basis) -> Result<Approved, String> {
         let (membership, epochs) = (self.membership(), self.epochs());
         match change {
             Change::Members { .. } if epochs.transition.is_some() => {
@@ -184,6 +207,9 @@ impl Snapshot {
                 Ok(Approved::Epoch(change))
             }
             Change::CancelEpoch if epochs.transition.is_none() => Err("no epoch change is in progress".into()),
+            Change::CancelEpoch if basis.transition != self.next_proposal().transition => {
+                Err("the proposal cancels another epoch change than the one in progress".into())
+            }
             Change::CancelEpoch => Ok(Approved::CancelEpoch),
             Change::RefreshSchedule(Some(seconds)) if seconds < MIN_REFRESH_INTERVAL_S => {
                 Err(format!("refreshes must be at least {MIN_REFRESH_INTERVAL_S} seconds apart"))

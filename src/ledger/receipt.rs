@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::MAX_RECEIPT;
+use crate::limits::MAX_ROW_RECEIPT;
 use crate::{Genesis, MEMBERSHIP_ROW, Outcome};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
@@ -107,6 +107,9 @@ impl Receipt {
 
     /// Does not verify it.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, ReceiptError> {
-        bytes.strip_prefix(MARK).and_then(|rest| codec::decode(rest, MAX_RECEIPT).ok()).ok_or(ReceiptError::Malformed)
+        bytes
+            .strip_prefix(MARK)
+            .and_then(|rest| codec::decode(rest, MAX_ROW_RECEIPT).ok())
+            .ok_or(ReceiptError::Malformed)
     }
 }

@@ -6,13 +6,17 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{MAX_META_ROW, MAX_PRUNED_PER_COMMIT, MAX_REFUSALS_PER_PROPOSER, OUTCOME_RETENTION_MS};
+use crate::limits::{
+    MAX_META_ROW, MAX_PRUNED_PER_COMMIT, MAX_REFUSALS_PER_PROPOSER, MAX_RETAINED_BYTES, OUTCOME_RETENTION_MS,
+    RECORD_OVERHEAD,
+};
 use crate::{Outcome, Status};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
+use torrens_state::standard::Refusal;
 
 /// A row of [`Table::Outcome`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,6 +46,8 @@ pub(crate) struct Records {
     /// The complete records, by [`Record::until`].
     expiring: BTreeSet<(Timestamp, Digest)>,
     charges: BTreeMap<ReplicaId, usize>,
+    /// The sum of [`Record::size`].
+    bytes: usize,
 }
 
 impl Record {
@@ -63,6 +69,18 @@ impl Record {
 
     fn is_complete(&self) -> bool {
         self.outcome().is_none_or(|outcome| outcome.is_complete())
+    }
+
+    /// An estimate of its memory, which does not change when signatures arrive.
+    fn size(&self) -> usize {
+        let Some(outcome) = self.outcome() else { return RECORD_OVERHEAD };
+        let result = match &outcome.result {
+            Ok(reply) => reply.len(),
+            Err(Refusal::Service(reason)) => reason.len(),
+            Err(_) => 0,
+        };
+        let signatures = outcome.signatures.iter().map(|signed| RECORD_OVERHEAD + signed.message.len());
+        RECORD_OVERHEAD + result + signatures.sum::<usize>()
     }
 
     fn row(&self, digest: Digest) -> Row {
@@ -118,7 +136,17 @@ impl Records {
         if let Some(proposer) = record.charged_to {
             *self.charges.entry(proposer).or_default() += 1;
         }
+        self.bytes += record.size();
         self.lookup.0.insert(digest, record);
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= MAX_RETAINED_BYTES
+    }
+
+    /// Whether a commit at `now` would delete a record.
+    pub fn can_prune(&self, now: Timestamp) -> bool {
+        self.expiring.first().is_some_and(|(until, _)| *until < now)
     }
 
     /// Whether another inadmissible request of this peer gets an outcome.
@@ -147,7 +175,9 @@ impl Records {
         for _ in 0..MAX_PRUNED_PER_COMMIT {
             let Some(&(_, digest)) = self.expiring.first().filter(|(until, _)| *until < now) else { break };
             self.expiring.pop_first();
-            if let Some(proposer) = self.lookup.0.remove(&digest).and_then(|record| record.charged_to)
+            let Some(record) = self.lookup.0.remove(&digest) else { continue };
+            self.bytes -= record.size();
+            if let Some(proposer) = record.charged_to
                 && let Some(count) = self.charges.remove(&proposer).filter(|count| *count > 1)
             {
                 self.charges.insert(proposer, count - 1);

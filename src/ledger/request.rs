@@ -131,9 +131,12 @@ impl Request {
     }
 
     /// Encrypts the request, so that no replica can read it before its position is fixed. It is public afterwards. Fails
-    /// if the request is too large.
+    /// if the request is too large, or is a membership proposal.
     pub fn seal(&self, key: &SealingKey, rng: &mut impl CryptoRngCore) -> Result<Vec<u8>, Rejection> {
-        Frame::parse(&self.bytes).map(|_| envelope::seal(&self.bytes, key, rng))
+        if Frame::parse(&self.bytes)?.is_proposal {
+            return Err(Rejection::Invalid("a membership proposal cannot be sealed".into()));
+        }
+        Ok(envelope::seal(&self.bytes, key, rng))
     }
 }
 

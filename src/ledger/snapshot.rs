@@ -8,7 +8,7 @@ use crate::limits::MAX_REQUEST_LIFETIME_MS;
 use crate::proposal::Approved;
 use crate::records::{Entry, Lookup, Record};
 use crate::request::{Form, Frame, check_expiry};
-use crate::{Genesis, KeyReport, Rejection, Status, Submission};
+use crate::{Basis, Genesis, KeyReport, Rejection, Status, Submission};
 use torrens_core::committee::Committee;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -28,7 +28,7 @@ pub struct Snapshot {
     pub(crate) header: Arc<Header>,
     pub(crate) rows: Rows,
     pub(crate) records: Lookup,
-    /// Whether the limit of signatures in progress is reached.
+    /// Whether the limit of signatures in progress or of retained outcomes is reached.
     pub(crate) is_busy: bool,
 }
 
@@ -54,9 +54,10 @@ impl Snapshot {
         &self.epochs
     }
 
-    /// The sequence number that the next [`Proposal`](crate::Proposal) must have.
-    pub fn next_proposal(&self) -> u64 {
-        self.header.next_proposal
+    /// What a new [`Proposal`](crate::Proposal) must be based on.
+    pub fn next_proposal(&self) -> Basis {
+        let transition = self.epochs.transition.as_ref().map(|transition| transition.key_entry);
+        Basis { sequence: self.header.next_proposal, epoch: self.membership.epoch, transition }
     }
 
     /// Whether the service's keys exist, so that it takes requests.

@@ -1,3 +1,4 @@
+mod bounds;
 mod cluster;
 mod execution;
 pub(crate) mod fixture;

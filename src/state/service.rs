@@ -16,6 +16,10 @@ pub trait Service<I: Interface = Standard>: 'static {
 
     /// Decides whether a request is worth ordering. The view may be out of date, and a Byzantine replica can order a
     /// request without asking.
+    ///
+    /// With the [`Standard`] interface, every replica calls it again just before [`Self::execute`], and a refusal then
+    /// becomes the request's outcome. It must therefore be deterministic too: its result, including the text of a
+    /// refusal, must depend on nothing but the arguments.
     fn admit(view: &I::View<'_>, request: &[u8]) -> Result<I::Admitted, I::Refusal>;
 
     /// Executes an ordered request. The result and its changes must depend on nothing but the arguments.

@@ -41,7 +41,14 @@ async fn the_bytes_of_responses_are_frozen() {
         (Answer::Rejected(Rejection::Malformed), "0000000701010203040101"),
         (Answer::Pending, "00000006010102030402"),
         (Answer::Value(Some(vec![5])), "00000009010102030403010105"),
-        (Answer::Status(Status { revision: 7, next_proposal: 8, keys: Vec::new() }), "00000009010102030404070800"),
+        (
+            Answer::Status(Status {
+                revision: 7,
+                next_proposal: torrens_ledger::Basis { sequence: 8, epoch: 9, transition: None },
+                keys: Vec::new(),
+            }),
+            "0000000b0101020304040708090000",
+        ),
         (Answer::Unavailable, "00000006010102030406"),
     ] {
         let (response, mut frame) =

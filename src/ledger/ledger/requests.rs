@@ -1,11 +1,15 @@
 //! Executes ordered bytes. The crate's documentation lists the possible results.
+//!
+//! Whether a request executes is decided before the service sees its coin, and only from what was fixed when its commit was
+//! ordered. In particular, nothing here may depend on `Moment::reached`, which a withheld decryption share moves.
 
 use std::sync::Arc;
 
 use super::{Header, Ledger};
 use crate::limits::{
     DUPLICATE_GRACE_COMMITS, LIFETIME_SLACK_MS, MAX_BLIND_TASKS, MAX_DUPLICATES_CREDITED, MAX_INVALID_PER_BLOCK,
-    MAX_PENDING_SIGNATURES, MAX_REQUEST_LIFETIME_MS, MAX_VERIFIED_PER_BLOCK,
+    MAX_PENDING_SIGNATURES, MAX_REFUSED_LIFETIME_MS, MAX_REFUSED_PER_BLOCK, MAX_REQUEST_LIFETIME_MS,
+    MAX_REQUEST_SIGNATURES, MAX_VERIFIED_PER_BLOCK, MAX_WRITTEN_PER_BLOCK, ROW_OVERHEAD,
 };
 use crate::proposal::Approved;
 use crate::records::{Entry, Record};
@@ -13,11 +17,15 @@ use crate::request::{Frame, check_expiry};
 use crate::{Outcome, Rejection, Signed, request_id};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Row;
 use torrens_core::time::Timestamp;
 use torrens_state::envelope::operation_of;
 use torrens_state::standard::{self, Completed, Invocation, Refusal};
 use torrens_state::statement::is_statement;
 use torrens_state::{Epochal, ExecutedBy, Machine, Moment, Service};
+
+// A ledger that is not busy has room for all signatures of one more request.
+const _: () = assert!(MAX_PENDING_SIGNATURES + MAX_REQUEST_SIGNATURES <= MAX_BLIND_TASKS);
 
 /// What became of ordered bytes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,6 +35,26 @@ enum Fate {
     Invalid,
     /// They have left no trace, and can execute later.
     Deferred,
+    /// Like `Deferred`, because the earlier requests of their block have used its [`Budget`].
+    OverBudget,
+}
+
+/// Limits the work that the service does for one block.
+#[derive(Default)]
+struct Budget {
+    refused: usize,
+    written: usize,
+}
+
+impl Budget {
+    fn is_used(&self) -> bool {
+        self.refused >= MAX_REFUSED_PER_BLOCK || self.written >= MAX_WRITTEN_PER_BLOCK
+    }
+
+    fn count_rows(&mut self, rows: &[Row]) {
+        let size = |row: &Row| ROW_OVERHEAD + row.key.len() + row.value.as_ref().map_or(0, Vec::len);
+        self.written += rows.iter().map(size).sum::<usize>();
+    }
 }
 
 /// Limits the statements and proposals of one block, because verifying them is expensive.
@@ -56,7 +84,7 @@ impl<S: Service> Ledger<S> {
         moment: &Moment,
         executed: &mut ExecutedBy<Self>,
     ) {
-        let mut verified = Verified::default();
+        let (mut verified, mut budget) = (Verified::default(), Budget::default());
         let peer_id = self.membership.member(proposer).map_or(proposer, |member| member.peer_id);
         for bytes in requests {
             let id = request_id(bytes);
@@ -70,11 +98,11 @@ impl<S: Service> Ledger<S> {
             let fate = if is_statement(bytes) {
                 verified.count(|| self.run_statement(id, bytes, executed))
             } else {
-                match self.read(bytes, moment) {
+                match self.read(bytes) {
                     Ok(frame) if frame.is_proposal => {
                         verified.count(|| self.run_proposal(id, &frame, peer_id, executed))
                     }
-                    Ok(frame) => self.run_plain(id, &frame, peer_id, moment, executed),
+                    Ok(frame) => self.run_plain(id, &frame, peer_id, moment, &mut budget, executed),
                     Err(Rejection::ExpiresTooLate { .. }) => Fate::Deferred,
                     Err(_) => Fate::Invalid,
                 }
@@ -83,8 +111,15 @@ impl<S: Service> Ledger<S> {
                 Fate::Executed => executed.carried(proposer).bytes_of_use += bytes.len(),
                 Fate::Invalid => executed.carried(proposer).in_vain += 1,
                 Fate::Deferred => executed.passed_over.push(id),
+                Fate::OverBudget => {
+                    // A correct proposer cannot foresee this. The quota ends the credit for one that causes it on purpose.
+                    if self.records.may_charge(peer_id) {
+                        executed.carried(proposer).bytes_of_use += bytes.len();
+                    }
+                    executed.without_room.push((proposer, id));
+                }
             }
-            executed.operations.extend((fate != Fate::Deferred).then_some(id));
+            executed.operations.extend(matches!(fate, Fate::Executed | Fate::Invalid).then_some(id));
         }
     }
 
@@ -102,11 +137,9 @@ impl<S: Service> Ledger<S> {
         self.core.progress.agreed_time
     }
 
-    fn read<'a>(&self, bytes: &'a [u8], moment: &Moment) -> Result<Frame<'a>, Rejection> {
+    fn read<'a>(&self, bytes: &'a [u8]) -> Result<Frame<'a>, Rejection> {
         let frame = Frame::parse_for(bytes, self.core.network)?;
-        let waited = moment.reached.0.saturating_sub(self.now().0);
-        let lifetime = waited.saturating_add(MAX_REQUEST_LIFETIME_MS + LIFETIME_SLACK_MS);
-        check_expiry(frame.expires, self.now(), lifetime).map(|()| frame)
+        check_expiry(frame.expires, self.now(), MAX_REQUEST_LIFETIME_MS + LIFETIME_SLACK_MS).map(|()| frame)
     }
 
     fn run_plain(
@@ -115,18 +148,23 @@ impl<S: Service> Ledger<S> {
         frame: &Frame<'_>,
         proposer: ReplicaId,
         moment: &Moment,
+        budget: &mut Budget,
         executed: &mut ExecutedBy<Self>,
     ) -> Fate {
-        if !self.header.keys.is_ready() {
+        if !self.header.keys.is_ready() || self.is_busy() {
             return Fate::Deferred;
+        }
+        if budget.is_used() {
+            return Fate::OverBudget;
         }
         if let Err(refusal) = standard::admit::<S>(&self.view(self.now()), frame.body) {
+            budget.refused += 1;
             return self.refuse_inadmissible(id, frame.expires, refusal, proposer, executed);
         }
-        let Some(result) = self.invoke(frame.body, moment, MAX_PENDING_SIGNATURES).transpose() else {
-            return Fate::Deferred;
-        };
+        let (result, first_row) = (self.invoke(id, frame.body, moment), executed.rows.len());
+        budget.refused += usize::from(result.is_err());
         self.conclude(id, frame.expires, result, None, executed);
+        budget.count_rows(&executed.rows[first_row..]);
         Fate::Executed
     }
 
@@ -140,43 +178,49 @@ impl<S: Service> Ledger<S> {
         executed: &mut ExecutedBy<Self>,
     ) {
         let bytes = operation_of(message).unwrap_or_default();
-        let id = request_id(bytes);
-        let frame = match self.read(bytes, moment) {
-            Ok(frame) if !frame.is_proposal => frame,
-            // Its outcome is still there, and is the answer to this copy too.
-            Err(Rejection::Expired { .. }) if self.knows(&id) => return self.link(envelope, id, self.now(), executed),
-            Err(Rejection::Expired { .. } | Rejection::ExpiresTooLate { .. }) => {
-                return self.conclude(envelope, self.now(), Err(Refusal::Expired), None, executed);
-            }
-            _ => return self.conclude(envelope, self.now(), Err(Refusal::Malformed), None, executed),
+        let (id, now) = (request_id(bytes), self.now());
+        let frame = Frame::parse_for(bytes, self.core.network).ok();
+        let Some(frame) = frame.filter(|frame| !frame.is_proposal || self.knows(&id)) else {
+            return self.conclude(envelope, now, Err(Refusal::Malformed), None, executed);
         };
+        // An outcome that is still there is the answer to this copy too.
         if !self.knows(&id) {
-            let result = standard::admit::<S>(&self.view(self.now()), frame.body)
-                .and_then(|()| self.invoke(frame.body, moment, MAX_BLIND_TASKS)?.ok_or(Refusal::Overloaded));
+            let result = match check_expiry(frame.expires, now, MAX_REFUSED_LIFETIME_MS) {
+                // It may have executed and been pruned, so its id gets no second outcome.
+                Err(Rejection::Expired { .. }) => {
+                    return self.conclude(envelope, now, Err(Refusal::Expired), None, executed);
+                }
+                Err(_) => return self.conclude(envelope, now, Err(Refusal::Premature), None, executed),
+                // The record of this refusal keeps anybody from executing the plaintext when its time comes.
+                Ok(()) if self.read(bytes).is_err() => Err(Refusal::Expired),
+                Ok(()) if self.signing.load_when_ordered() + MAX_REQUEST_SIGNATURES > MAX_BLIND_TASKS => {
+                    Err(Refusal::Overloaded)
+                }
+                Ok(()) => {
+                    standard::admit::<S>(&self.view(now), frame.body).and_then(|()| self.invoke(id, frame.body, moment))
+                }
+            };
             self.conclude(id, frame.expires, result, None, executed);
         }
-        self.link(envelope, id, frame.expires, executed);
-    }
-
-    fn link(&mut self, envelope: Digest, request: Digest, expires: Timestamp, executed: &mut ExecutedBy<Self>) {
-        self.records.insert(envelope, Record::new(expires, Entry::Envelope(request)), &mut executed.rows);
+        self.records.insert(envelope, Record::new(frame.expires.max(now), Entry::Envelope(id)), &mut executed.rows);
         executed.changed = true;
     }
 
-    /// Calls the service. Gives `None` if that would make more than `most_pending` signatures wait.
-    fn invoke(&mut self, body: &[u8], moment: &Moment, most_pending: usize) -> Result<Option<Completed>, Refusal> {
+    /// Calls the service. There must be room for as many signatures as a request can ask for.
+    fn invoke(&mut self, id: Digest, body: &[u8], moment: &Moment) -> Result<Completed, Refusal> {
         let invocation = Invocation {
             time: self.now(),
             parameters: self.genesis.parameters(),
             keys: &self.header.keys.public,
             coin: &moment.coin.0,
+            id,
             position: self.core.progress.position + 1,
-            signing_room: most_pending.saturating_sub(self.signing.pending()),
         };
         standard::execute::<S>(&mut self.rows, invocation, body)
     }
 
     /// Without the quota, a Byzantine proposer could fill the state with outcomes that admission exists to prevent.
+    /// Beyond it, requests are dropped. Deferred ones would stay in a correct proposer's pool and fill it.
     fn refuse_inadmissible(
         &mut self,
         id: Digest,
@@ -185,10 +229,9 @@ impl<S: Service> Ledger<S> {
         proposer: ReplicaId,
         executed: &mut ExecutedBy<Self>,
     ) -> Fate {
-        if !self.records.may_charge(proposer) {
-            return Fate::Deferred;
+        if self.records.may_charge(proposer) {
+            self.conclude(id, expires, Err(refusal), Some(proposer), executed);
         }
-        self.conclude(id, expires, Err(refusal), Some(proposer), executed);
         Fate::Invalid
     }
 

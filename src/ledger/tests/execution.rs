@@ -2,8 +2,8 @@
 
 use super::fixture::{Log, Notary, Payload, START, Store, Tables, done, founded, keys, request, rng};
 use crate::limits::{
-    LIFETIME_SLACK_MS, MAX_INVALID_PER_BLOCK, MAX_OPERATIONS_PER_BLOCK, MAX_REFUSALS_PER_PROPOSER, MAX_REQUEST,
-    MAX_REQUEST_LIFETIME_MS, OUTCOME_RETENTION_MS,
+    LIFETIME_SLACK_MS, MAX_INVALID_PER_BLOCK, MAX_REFUSALS_PER_PROPOSER, MAX_REFUSED_LIFETIME_MS,
+    MAX_REFUSED_PER_BLOCK, MAX_REQUEST, MAX_REQUEST_LIFETIME_MS, OUTCOME_RETENTION_MS,
 };
 use crate::{Ledger, LedgerHost, Rejection, Request, Statement, Status, request_id};
 use torrens_core::committee::ReplicaId;
@@ -102,11 +102,12 @@ fn a_proposer_can_store_only_so_many_refusals() {
     let block = |requests: &[Request]| {
         (3, Payload { operations: requests.iter().map(|it| it.as_bytes().to_vec()).collect(), ..Payload::default() })
     };
-    let (executed, last) =
-        (log.commit(spam.chunks(MAX_OPERATIONS_PER_BLOCK).map(block).collect()), spam.last().unwrap());
-    assert_eq!((executed.passed_over, log.outcome_rows()), (vec![last.id()], 1 + MAX_REFUSALS_PER_PROPOSER));
+    let (executed, last) = (log.commit(spam.chunks(MAX_REFUSED_PER_BLOCK).map(block).collect()), spam.last().unwrap());
+    assert_eq!((log.ledger.status(&last.id()), log.outcome_rows()), (Status::Unknown, 1 + MAX_REFUSALS_PER_PROPOSER));
+    // It leaves the pools, which such requests would otherwise fill.
+    assert_eq!((executed.operations.last(), executed.passed_over.len()), (Some(&last.id()), 0));
 
-    // Its admissible requests still execute, and another proposer can get the deferred one its outcome.
+    // Its admissible requests still execute, and another proposer can get the dropped one its outcome.
     let fine = request::<Store>(START, 0, "b");
     let _ = log.commit(vec![block(&[last.clone(), fine.clone()]), (1, block(std::slice::from_ref(last)).1)]);
     assert_eq!((log.result(fine.id()), log.result(last.id())), (Ok(vec![2]), Err("taken".into())));
@@ -133,6 +134,54 @@ fn a_sealed_request_has_one_outcome_under_all_its_ids() {
     log.now = inner.expires().0 + 1;
     let [late, copy] = [request::<Store>(START, 0, "b"), inner].map(|it| log.order_sealed(it.as_bytes()));
     assert_eq!((log.result(late), log.result(copy)), (Err(Refusal::Expired), Ok(vec![1])));
+}
+
+#[test]
+fn a_sealed_request_that_expires_too_late_is_refused_for_good_or_marked_as_premature() {
+    let (mut log, network) = (Log::<Store>::new(), founded::<Store>().0.network());
+    let expires = Timestamp(START + MAX_REFUSED_LIFETIME_MS);
+    let refused = Request::new(network, expires, [0; 16], b"a");
+    let premature = Request::new(network, Timestamp(expires.0 + 1), [0; 16], b"b");
+    let [first, copy, other] = [&refused, &refused, &premature].map(|it| log.order_sealed(it.as_bytes()));
+    assert_eq!(log.result(other), Err(Refusal::Premature));
+
+    log.now = expires.0;
+    let _ = log.order(3, &[]);
+    let _ = log.order(3, &[&refused, &premature]);
+    for id in [first, copy, refused.id()] {
+        assert_eq!((log.result(id), log.ledger.snapshot().outcome_key(&id)), (Err(Refusal::Expired), refused.id()));
+    }
+    let again = log.order_sealed(premature.as_bytes());
+    assert_eq!((log.ledger.snapshot().get("a"), log.result(again)), (None, Ok(vec![1])));
+}
+
+#[test]
+fn the_coin_of_a_request_does_not_depend_on_the_requests_before_it() {
+    let [one, two] = ["coin 1", "coin 2"].map(|body| request::<Store>(START, 0, body));
+    let coins = [[&one, &two], [&two, &one]].map(|block| {
+        let mut log = Log::<Store>::new();
+        let _ = log.order(0, &block);
+        [&one, &two].map(|it| log.result(it.id()).unwrap())
+    });
+    assert_eq!(coins[0], coins[1]);
+    assert_ne!(coins[0][0], coins[0][1]);
+}
+
+#[test]
+fn delaying_a_decryption_changes_nothing_in_the_commit_that_waits() {
+    let expires = Timestamp(START + MAX_REQUEST_LIFETIME_MS + LIFETIME_SLACK_MS + 1);
+    let [sealed, early] =
+        [b"coin 1", b"coin 2"].map(|body| Request::new(founded::<Store>().0.network(), expires, [0; 16], body));
+    let timely = request::<Store>(START, 0, "coin 3");
+    let [prompt, delayed] = [0, 5000].map(|delay| {
+        let mut log = Log::<Store>::new();
+        log.order_envelope(sealed.as_bytes(), &[&early, &timely]);
+        log.now += delay;
+        log.decrypt();
+        [&sealed, &early, &timely].map(|it| log.ledger.status(&it.id()))
+    });
+    assert_eq!(prompt, delayed);
+    assert!(matches!(prompt, [Status::Done(_), Status::Unknown, Status::Done(_)]));
 }
 
 #[test]

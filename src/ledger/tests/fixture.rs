@@ -6,7 +6,10 @@ use std::sync::{Arc, OnceLock};
 use rand_chacha::ChaCha20Rng;
 use rand_core::SeedableRng;
 
-use crate::{Card, Change, Genesis, Ledger, MemberKeys, Outcome, Plan, Proposal, Request, Shares, Status, found};
+use crate::limits::MAX_REPLY;
+use crate::{
+    Basis, Card, Change, Genesis, Ledger, MemberKeys, Outcome, Plan, Proposal, Request, Shares, Status, found,
+};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::digest::Digest;
@@ -23,7 +26,8 @@ pub const START: u64 = 1_800_000_000_000;
 
 pub type Payload = torrens_state::payload::Payload<BlindVote, Nothing>;
 
-/// Stores each request once, and replies with the number of rows. It refuses "regret" only after writing it.
+/// Stores each request once, and replies with the number of rows. It refuses "regret" only after writing it. Requests that
+/// start with "coin", "large" or "wide" get the coin, get the largest reply, or write half a MiB.
 pub struct Store;
 
 impl Service for Store {
@@ -35,7 +39,15 @@ impl Service for Store {
 
     fn execute(context: &mut Context<'_>, request: &[u8]) -> Result<Vec<u8>, Refusal> {
         context.put(request, context.parameters())?;
-        if request == b"regret" { Err("regret".into()) } else { Ok(vec![context.scan("").count() as u8]) }
+        match request {
+            b"regret" => Err("regret".into()),
+            _ if request.starts_with(b"coin") => Ok(context.coin().to_vec()),
+            _ if request.starts_with(b"large") => Ok(vec![0; MAX_REPLY]),
+            _ if request.starts_with(b"wide") => {
+                (0..16).try_for_each(|at| context.put([request, &[at]].concat(), [0; 32 * 1024])).map(|()| Vec::new())
+            }
+            _ => Ok(vec![context.scan("").count() as u8]),
+        }
     }
 }
 
@@ -84,8 +96,13 @@ pub fn request<S: Service>(now: u64, nonce: u128, body: impl AsRef<[u8]>) -> Req
     Request::new(founded::<S>().0.network(), Timestamp(now + 30_000), nonce.to_be_bytes(), body.as_ref())
 }
 
+/// A proposal for epoch 0.
 pub fn approved<S: Service>(sequence: u64, change: Change, members: &[u8]) -> Proposal {
-    let mut proposal = Proposal::new(founded::<S>().0.network(), sequence, Timestamp(START + 3_600_000), change);
+    approved_on::<S>(Basis { sequence, epoch: 0, transition: None }, change, members)
+}
+
+pub fn approved_on<S: Service>(basis: Basis, change: Change, members: &[u8]) -> Proposal {
+    let mut proposal = Proposal::new(founded::<S>().0.network(), basis, Timestamp(START + 7 * 86_400_000), change);
     members.iter().for_each(|member| proposal.approve(&keys(*member)));
     proposal
 }
@@ -168,6 +185,7 @@ impl<S: Service> Log<S> {
         let [executed, reloaded] = [&mut self.ledger, &mut self.tables.load()]
             .map(|ledger| torrens_state::execute(ledger, &commit, commit.agreed_time));
         assert!((&executed.rows, &executed.passed_over) == (&reloaded.rows, &reloaded.passed_over));
+        assert_eq!(executed.without_room, reloaded.without_room);
         self.tables.apply(&executed.rows);
         executed
     }
@@ -182,10 +200,23 @@ impl<S: Service> Log<S> {
 
     /// Orders an envelope with these contents, and then its decryption shares. Returns its digest.
     pub fn order_sealed(&mut self, contents: &[u8]) -> Digest {
-        let (genesis, shares) = founded::<S>();
-        let envelope = torrens_state::envelope::seal(contents, &genesis.sealing().key(), &mut rng(self.height));
+        let digest = self.order_envelope(contents, &[]);
+        self.decrypt();
+        digest
+    }
+
+    /// Orders an envelope and plain requests in one block, which then waits for [`Self::decrypt`].
+    pub fn order_envelope(&mut self, contents: &[u8], plain: &[&Request]) -> Digest {
+        let envelope =
+            torrens_state::envelope::seal(contents, &founded::<S>().0.sealing().key(), &mut rng(self.height));
         let digest = torrens_state::envelope::digest_of_bytes(&envelope);
-        let _ = self.commit(vec![(0, Payload { sealed: vec![envelope], ..Payload::default() })]);
+        let operations = plain.iter().map(|request| request.as_bytes().to_vec()).collect();
+        let _ = self.commit(vec![(0, Payload { sealed: vec![envelope], operations, ..Payload::default() })]);
+        digest
+    }
+
+    pub fn decrypt(&mut self) {
+        let shares = &founded::<S>().1;
         let openings = |member: u8| {
             let owed = self.ledger.core().sealed.owed_by(ReplicaId(member));
             let share = &shares[usize::from(member)].sealing;
@@ -193,7 +224,6 @@ impl<S: Service> Log<S> {
             (member, Payload { openings: openings.collect(), ..Payload::default() })
         };
         let _ = self.commit([0, 1].map(openings).into());
-        digest
     }
 
     pub fn result(&self, digest: Digest) -> Result<Vec<u8>, Refusal> {

@@ -1,7 +1,7 @@
 //! Who can change a cluster.
 
-use super::fixture::{Log, START, Store, approved, card, founded, keys, proposing};
-use crate::{Change, Proposal, Rejection, Request};
+use super::fixture::{Log, START, Store, approved, approved_on, card, founded, keys, proposing};
+use crate::{Basis, Change, Proposal, Rejection, Request};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -48,10 +48,38 @@ fn a_proposal_needs_a_quorum_of_members_and_applies_once() {
     for (network, expires, reason) in
         [(Digest::ZERO, u64::MAX, "another cluster"), (founded::<Store>().0.network(), START, "expired")]
     {
-        let mut proposal = Proposal::new(network, 2, Timestamp(expires), hourly.clone());
+        let mut proposal =
+            Proposal::new(network, log.ledger.snapshot().next_proposal(), Timestamp(expires), hourly.clone());
         QUORUM.iter().for_each(|member| proposal.approve(&keys(*member)));
         assert_invalid(&mut log, &proposal, reason);
     }
+}
+
+#[test]
+fn a_proposal_is_bound_to_its_epoch_and_a_cancellation_to_its_transition() {
+    let mut log = Log::<Store>::new();
+    let hourly = Change::RefreshSchedule(Some(3600));
+    let other_epoch = Basis { epoch: 1, ..log.ledger.snapshot().next_proposal() };
+    assert_invalid(&mut log, &approved_on::<Store>(other_epoch, hourly.clone(), QUORUM), "for epoch 1");
+    apply(&mut log, &approved::<Store>(0, hourly, QUORUM));
+    apply(&mut log, &approved::<Store>(1, Change::add(card(4)), QUORUM));
+    let late = approved_on::<Store>(log.ledger.snapshot().next_proposal(), Change::CancelEpoch, QUORUM);
+
+    // The newcomer never joins, and an automatic refresh follows.
+    log.now = log.ledger.snapshot().epochs().transition.as_ref().unwrap().expires.0;
+    let _ = log.order(0, &[]);
+    log.now += 3_600_000;
+    let _ = log.order(0, &[]);
+    assert_invalid(&mut log, &late, "another epoch change");
+    let timely = approved_on::<Store>(log.ledger.snapshot().next_proposal(), Change::CancelEpoch, QUORUM);
+    apply(&mut log, &timely);
+}
+
+#[test]
+fn a_proposal_cannot_be_sealed() {
+    let request = proposing::<Store>(START, &approved::<Store>(0, Change::refresh(), QUORUM));
+    let sealed = request.seal(&founded::<Store>().0.sealing().key(), &mut super::fixture::rng(0));
+    assert!(matches!(sealed, Err(Rejection::Invalid(_))));
 }
 
 #[test]
@@ -80,7 +108,7 @@ fn an_epoch_change_starts_and_can_be_cancelled() {
     assert_invalid(&mut log, &approved::<Store>(1, Change::refresh(), QUORUM), "in progress");
     assert_invalid(&mut log, &approved::<Store>(1, Change::CancelEpoch, &[0, 1, 4]), "not a quorum");
 
-    apply(&mut log, &approved::<Store>(1, Change::CancelEpoch, QUORUM));
+    apply(&mut log, &approved_on::<Store>(snapshot.next_proposal(), Change::CancelEpoch, QUORUM));
     let snapshot = log.ledger.snapshot();
     assert!(snapshot.epochs().transition.is_none() && snapshot.membership().joining.is_empty());
     assert_eq!(snapshot.membership().revision, 2);

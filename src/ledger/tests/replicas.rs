@@ -1,15 +1,21 @@
 //! Keys, signatures, epochs and receipts, with real replicas.
 
 use super::cluster::Cluster;
-use super::fixture::{Log, Notary, Store, approved, founded, proposing, request, rng};
-use crate::limits::{MAX_PENDING_SIGNATURES, MAX_REQUEST_SIGNATURES};
+use super::fixture::{Log, Notary, Payload, Store, approved_on, founded, proposing, request, rng};
+use crate::limits::{
+    MAX_PENDING_SIGNATURES, MAX_POOL_BYTES_FOR_SEALED, MAX_REFUSED_PER_BLOCK, MAX_REQUEST, MAX_REQUEST_SIGNATURES,
+};
 use crate::{Change, MEMBERSHIP_ROW, Outcome, Receipt, ReceiptError, Rejection, Request, Status};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::bls::blind::BlindedSignature;
 use torrens_core::rows::Table;
 use torrens_core::time::Timestamp;
 use torrens_state::Machine;
 use torrens_state::epochs::HeadKeyChain;
 use torrens_state::standard::{PublicKey, Refusal};
+use torrens_threshold::TaskId;
+use torrens_threshold::blind::BlindVote;
 
 fn started() -> (Cluster, Vec<PublicKey>) {
     let mut cluster = Cluster::new();
@@ -35,7 +41,7 @@ fn assert_signed(outcome: &Outcome, key: &PublicKey) {
 }
 
 fn propose(cluster: &mut Cluster, change: Change) {
-    let proposal = approved::<Notary>(cluster.snapshot().next_proposal(), change, &[1, 2, 3]);
+    let proposal = approved_on::<Notary>(cluster.snapshot().next_proposal(), change, &[1, 2, 3]);
     let request = proposing::<Notary>(cluster.now, &proposal);
     cluster.submit(&request);
     assert_eq!(cluster.outcome(&request).result, Ok(Vec::new()));
@@ -59,13 +65,23 @@ fn replicas_generate_keys_and_sign_within_bounds() {
 
     // The rest runs on one ledger, for which nobody signs.
     let mut log = Log::<Notary>::resume(cluster.replay(3));
+    let vote = |task| BlindVote { task: TaskId(task), attempt: 0, share: codec::decode(&[0], 1).unwrap() };
+    // Only tasks 0 and 1 were issued, and each is credited once.
+    for (tasks, credited) in [(&[2, u64::MAX][..], 0), (&[0, 1, 1], 2), (&[0], 0)] {
+        let votes = tasks.iter().copied().map(vote).collect();
+        let mut executed = log.commit(vec![(3, Payload { votes, ..Payload::default() })]);
+        assert_eq!(executed.carried(ReplicaId(3)).bytes_of_use, credited * codec::encode(&vote(0)).len());
+    }
+
     let invalid = request::<Notary>(log.now, 0, [&[2, 1][..], &[0xff; 96]].concat());
     let batch = [0, MAX_REQUEST_SIGNATURES as u8];
     let count = (MAX_PENDING_SIGNATURES / MAX_REQUEST_SIGNATURES) as u128;
     let flood: Vec<_> = (0..=count).map(|nonce| request::<Notary>(log.now, nonce, batch)).collect();
     let (last, unsigned) = (flood.last().unwrap(), request::<Notary>(log.now, 0, [0, 0]));
-    let executed = log.order(0, &flood.iter().chain([&invalid, &unsigned]).collect::<Vec<_>>());
-    assert_eq!(executed.passed_over, [last.id()]);
+    // Whether a request signs can depend on its coin, so that must not decide whether it waits.
+    let waiting = request::<Notary>(log.now, 1, [0, 0]);
+    let block: Vec<_> = [&invalid, &unsigned].into_iter().chain(&flood).chain([&waiting]).collect();
+    assert_eq!(log.order(0, &block).passed_over, [last.id(), waiting.id()]);
     assert_eq!(
         (log.result(invalid.id()), log.result(unsigned.id())),
         (Err(Refusal::InvalidBlindedMessage), Ok(Vec::new()))
@@ -75,6 +91,25 @@ fn replicas_generate_keys_and_sign_within_bounds() {
     let _ = log.order(0, &[]);
     assert_eq!((log.ledger.status(&flood[0].id()), log.outcome_rows() as u128), (Status::Signing, count));
     assert!(log.ledger.has_work(Timestamp(log.now)));
+}
+
+#[test]
+fn a_burst_of_refused_requests_drains_and_envelopes_leave_room_in_the_pool() {
+    let (mut cluster, _) = started();
+    let (now, count) = (cluster.now, 5 * MAX_REFUSED_PER_BLOCK as u128);
+    let burst: Vec<_> = (0..count).map(|nonce| request::<Notary>(now, nonce, "")).collect();
+    burst.iter().for_each(|request| cluster.submit(request));
+    cluster.run_until("the refusals", |replica| burst.iter().all(|request| replica.machine().knows(&request.id())));
+    assert_eq!(cluster.outcome(&burst[0]).result, Err(Refusal::Malformed));
+
+    let large = |nonce: usize| request::<Notary>(now, nonce as u128, vec![0; MAX_REQUEST]);
+    let count = MAX_POOL_BYTES_FOR_SEALED / MAX_REQUEST;
+    (0..count).for_each(|nonce| cluster.submit(&large(nonce)));
+    let envelope = large(count).seal(&founded::<Notary>().0.sealing().key(), &mut rng(0)).unwrap();
+    let submission = cluster.snapshot().check_envelope(&envelope).unwrap();
+    assert_eq!(cluster.nodes[0].replica.submit(&submission), Err(Rejection::Busy));
+    assert_eq!(cluster.nodes[3].replica.submit(&submission), Ok(()));
+    cluster.submit(&large(count));
 }
 
 #[test]

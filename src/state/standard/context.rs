@@ -9,7 +9,7 @@ use super::{KeyHistory, KeyKind, Limit, PublicKey, Refusal, Rows, View};
 use crate::service::Service;
 use torrens_core::codec;
 use torrens_core::crypto::bls::blind::BlindedMessage;
-use torrens_core::crypto::digest::Domain;
+use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 
@@ -37,9 +37,9 @@ pub struct Invocation<'a> {
     pub keys: &'a [KeyHistory],
     /// The coin of the commit.
     pub coin: &'a [u8; 32],
+    /// The id of the request.
+    pub id: Digest,
     pub position: u64,
-    /// How many signatures the cluster can take on now.
-    pub signing_room: usize,
 }
 
 /// A call of [`Context::sign`].
@@ -84,10 +84,22 @@ impl Context<'_> {
         self.invocation.position
     }
 
-    /// A random value for this request, the same at each call. Nobody can predict it before the request is in a block.
-    /// Everybody can compute it afterwards, so it is not a secret.
+    /// A random value for this request, the same at each call: a hash of the request's id and the coin of its commit.
+    ///
+    /// Nobody can predict it before the request is in a block. Once the commit is ordered, no replica can change the value,
+    /// or decide whether the request executes in that commit. The engine never defers a request after calling `execute`.
+    ///
+    /// It has these limits:
+    ///
+    /// - It is not a secret: everybody can compute it once the commit is ordered.
+    /// - A client can draw again with a new request. A refusal undoes every write, so charge for a draw and return `Ok`
+    ///   for a losing one.
+    /// - Byzantine replicas can learn a commit's coin before correct ones do. If they also control the network's timing, they
+    ///   can influence which commit includes a block, and so choose among a few values.
+    /// - If the memory for outcomes is full and a decryption is delayed by more than a minute, that delay can decide whether a
+    ///   request is deferred.
     pub fn coin(&self) -> [u8; 32] {
-        COIN.hash(&[self.invocation.coin, &self.invocation.position.to_be_bytes()]).0
+        COIN.hash(&[self.invocation.coin, &self.invocation.id.0]).0
     }
 
     /// Writes a row.
@@ -202,22 +214,17 @@ pub fn admit<S: Service>(view: &View<'_>, request: &[u8]) -> Result<(), Refusal>
     guarded(|| S::admit(view, request))
 }
 
-/// Calls [`Service::execute`], and restores `rows` unless the result is `Ok(Some(_))`. `Ok(None)` means that the request
-/// needs more signatures than there is room for.
-pub fn execute<S: Service>(
-    rows: &mut Rows,
-    invocation: Invocation<'_>,
-    request: &[u8],
-) -> Result<Option<Completed>, Refusal> {
+/// Calls [`Service::execute`], and restores `rows` if it refuses.
+pub fn execute<S: Service>(rows: &mut Rows, invocation: Invocation<'_>, request: &[u8]) -> Result<Completed, Refusal> {
     let (before, to_sign) = Default::default();
     let mut context = Context { rows, invocation, before, writes: 0, written_bytes: 0, to_sign, failure: None };
     let result = guarded(|| S::execute(&mut context, request));
     let result = context.failure.take().map_or(result, Err);
     match result.and_then(|reply| Limit::Reply.check(reply.len()).map(|()| reply)) {
-        Ok(reply) if context.to_sign.len() <= invocation.signing_room => Ok(Some(context.commit(reply))),
-        other => {
+        Ok(reply) => Ok(context.commit(reply)),
+        Err(refusal) => {
             context.roll_back();
-            other.map(|_| None)
+            Err(refusal)
         }
     }
 }

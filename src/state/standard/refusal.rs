@@ -39,6 +39,10 @@ pub enum Refusal {
     /// Only a sealed request can end like this. Others wait until there is room.
     #[error("too many signatures are in progress: send a new request later")]
     Overloaded,
+    /// The only refusal that is not final. A sealed request expires more than an hour after consensus time, which is too
+    /// long to remember it. This is the outcome of its envelope alone: the request is now public, and can still execute.
+    #[error("the sealed request expires too far in the future: it was not executed, but may be later")]
+    Premature,
 }
 
 /// A limit on what one request may do.

@@ -2,6 +2,7 @@
 
 use super::{Invocation, KeyHistory, PublicKey, Refusal, Rows, View, admit, execute};
 use crate::service::Service;
+use torrens_core::crypto::digest::hash;
 use torrens_core::time::Timestamp;
 
 /// Runs requests one by one in memory, for a service's unit tests. The limits and refusals are those of a cluster.
@@ -42,8 +43,9 @@ impl Sandbox {
         self.to_sign.clear();
         admit::<S>(&self.view(), request)?;
         let Self { time, position, ref parameters, ref keys, .. } = *self;
-        let invocation = Invocation { time, parameters, keys, coin: &[0; 32], position, signing_room: usize::MAX };
-        let completed = execute::<S>(&mut self.rows, invocation, request)?.expect("a sandbox has unlimited room");
+        let id = hash("torrens v1 sandbox request", &[&position.to_be_bytes()]);
+        let invocation = Invocation { time, parameters, keys, coin: &[0; 32], id, position };
+        let completed = execute::<S>(&mut self.rows, invocation, request)?;
         self.to_sign.extend(completed.to_sign.into_iter().map(|it| (it.key, it.message)));
         Ok(completed.reply)
     }

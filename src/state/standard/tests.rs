@@ -109,16 +109,14 @@ fn a_refused_request_changes_no_row_and_signs_nothing() {
 }
 
 #[test]
-fn only_net_changes_are_stored_and_only_if_there_is_room_to_sign() {
+fn only_net_changes_are_stored() {
     let keys = [KeyHistory { current: key(), retired: Vec::new() }];
     let (time, coin) = (Timestamp(0), &[0; 32]);
-    let invocation = |signing_room| Invocation { time, parameters: &[], keys: &keys, coin, position: 1, signing_room };
+    let id = torrens_core::crypto::digest::Digest::ZERO;
+    let invocation = Invocation { time, parameters: &[], keys: &keys, coin, id, position: 1 };
     let mut rows = Rows::new();
-    execute::<Scripted>(&mut rows, invocation(0), b"seed").unwrap().unwrap();
-    let before = rows.clone();
-    assert!(execute::<Scripted>(&mut rows, invocation(0), b"undo").unwrap().is_none());
-    assert_eq!(rows, before);
-    let completed = execute::<Scripted>(&mut rows, invocation(1), b"undo").unwrap().unwrap();
+    execute::<Scripted>(&mut rows, invocation, b"seed").unwrap();
+    let completed = execute::<Scripted>(&mut rows, invocation, b"undo").unwrap();
     assert_eq!(completed.rows, [Row::delete(Table::SERVICE, *b"b")]);
 }
 
