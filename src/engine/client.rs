@@ -19,9 +19,8 @@
 //!
 //! # Membership
 //!
-//! The genesis is the only trust anchor. When a replica announces a newer membership or presents another link key, the
-//! client fetches the membership with a proof to a signed state root, and continues with the new members. Until then it
-//! relies on the members that it knows. If none of their addresses works any more, use [`Client::refresh_from`].
+//! The client follows changes of the membership by itself, with proofs to signed state roots. See [`Client`] for what it
+//! trusts until it has learned of a change.
 
 mod connection;
 mod error;
@@ -29,6 +28,7 @@ mod read;
 mod replica;
 mod roster;
 mod submit;
+mod survey;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -40,7 +40,7 @@ use std::time::Duration;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
-use torrens_ledger::Genesis;
+use torrens_ledger::{Genesis, Receipt, ReceiptError};
 
 pub use self::error::Error;
 use self::roster::Shared;
@@ -50,6 +50,23 @@ use crate::limits::CLIENT_TIMEOUT_MS;
 /// A client of one cluster. Its methods need a Tokio runtime.
 ///
 /// Clones are cheap, and share one connection to each replica, which carries many requests at a time.
+///
+/// # What it trusts
+///
+/// A client starts from the membership in the genesis, or from a saved one ([`Self::from_receipt`]). Before its first
+/// operation, and before the next one whenever five minutes have passed, it asks all the members that it knows for a
+/// newer membership. It adopts any that is proven, and asks again. It continues when a quorum reports its membership as
+/// current. Since members may have left, it also continues three seconds after f + 1 have answered. Operations wait for
+/// this within their time limit. In between, any response that announces a newer membership makes it fetch the proof.
+///
+/// A client that has missed changes therefore still trusts the last membership that it knows. It is safe if at most f of
+/// those members are faulty, **counting those that have left since and kept their keys**. If more are, it is safe only if
+/// a correct replica delivers a newer proof before that check ends. Otherwise f + 1 of them can forge replies and reads.
+/// Those that kept enough shares of that membership's keys can also read its sealed requests, and forge receipts and
+/// memberships.
+///
+/// To limit this, save [`Self::membership_receipt`] after changes, and start from it. If none of the known addresses works
+/// any more, use [`Self::refresh_from`].
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -80,6 +97,17 @@ impl Client {
     pub fn new(genesis: &Genesis) -> Self {
         let shared = Arc::new(Shared::new(genesis.clone()));
         Self { shared, timeout: Duration::from_millis(CLIENT_TIMEOUT_MS), via: None }
+    }
+
+    /// Creates a client that starts from a saved [`Self::membership_receipt`], and so never trusts members that had left by
+    /// then.
+    ///
+    /// Store the receipt as safely as the genesis: it is verified, but an older one would be valid too.
+    pub fn from_receipt(genesis: &Genesis, membership: &Receipt) -> Result<Self, ReceiptError> {
+        membership.membership(genesis)?;
+        let client = Self::new(genesis);
+        client.shared.adopt(membership).map_err(|_| ReceiptError::Malformed)?;
+        Ok(client)
     }
 
     /// Returns a clone with another time limit for each operation. The default is 30 seconds.

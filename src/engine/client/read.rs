@@ -105,7 +105,7 @@ impl Client {
         self.in_time(&trouble, self.prove(Subject::Outcome(*id), is_recent, verify, &trouble)).await
     }
 
-    /// A verified proof of the current membership. A newcomer needs one to join.
+    /// A verified proof of the current membership. A newcomer needs one to join, and [`Self::from_receipt`] starts from one.
     pub async fn membership_receipt(&self) -> Result<Receipt, Error> {
         self.membership().await?;
         let is_recent = |roster: &Roster, receipt: &Receipt| {
@@ -137,7 +137,7 @@ impl Client {
         trouble: &Trouble,
     ) -> Agreed<T> {
         loop {
-            let roster = self.shared.roster();
+            let roster = self.shared.surveyed_roster(trouble).await;
             if let Some(agreed) =
                 self.shared.while_current(&roster, self.vote_in(&roster, &query, &read, trouble)).await
             {
@@ -202,7 +202,7 @@ impl Client {
     ) -> Receipt {
         let query = Query::Prove(subject);
         loop {
-            let roster = self.shared.roster();
+            let roster = self.shared.surveyed_roster(trouble).await;
             let attempt = async {
                 let order = self.shared.order(&roster, &random_digest()).into_iter().zip(0..);
                 let mut calls: FuturesUnordered<_> =

@@ -11,9 +11,10 @@ use torrens_state::membership::Member;
 
 use super::connection::{Connection, Failure};
 use super::lock;
-use crate::limits::{CLIENT_AVOID_MS, CLIENT_REDIAL_MS, CLIENT_RETRY_MS, CLIENT_WIDEN_MS};
+use crate::limits::{CLIENT_AVOID_MS, CLIENT_REDIAL_MS, CLIENT_RETRY_MS, CLIENT_SHUN_MS, CLIENT_WIDEN_MS};
 use crate::wire::{Answer, Query};
 
+const AVOID: Duration = Duration::from_millis(CLIENT_AVOID_MS);
 const REDIAL: Duration = Duration::from_millis(CLIENT_REDIAL_MS);
 
 pub(super) struct Replica {
@@ -22,7 +23,7 @@ pub(super) struct Replica {
     link_key: PublicKey,
     /// The result of the latest attempt to connect, and when it ended.
     dialled: tokio::sync::Mutex<Option<Dialled>>,
-    /// If it is avoided, when that started or when it was last probed.
+    /// If it is avoided, when the next probe is due.
     avoided: Mutex<Option<Instant>>,
     /// When it was last asked for the membership.
     followed: Mutex<Option<Instant>>,
@@ -69,16 +70,21 @@ impl Replica {
 
     /// Ranks it last until it passes a probe.
     pub fn avoid(&self) {
-        lock(&self.avoided).get_or_insert_with(Instant::now);
+        lock(&self.avoided).get_or_insert_with(|| Instant::now() + AVOID);
+    }
+
+    /// Like [`Self::avoid`], but postpones the probe, which a replica that stalls only requests would pass.
+    pub fn shun(&self) {
+        *lock(&self.avoided) = Some(Instant::now() + Duration::from_millis(CLIENT_SHUN_MS));
     }
 
     /// Also starts a probe if one is due, so that no request has to wait for a replica that is still down. The probe
     /// passes if the replica promptly shows that it has reached `height`.
     pub fn is_avoided(self: &Arc<Self>, height: u64) -> bool {
         let mut avoided = lock(&self.avoided);
-        let Some(since) = &mut *avoided else { return false };
-        if since.elapsed() >= Duration::from_millis(CLIENT_AVOID_MS) {
-            *since = Instant::now();
+        let Some(due) = &mut *avoided else { return false };
+        if Instant::now() >= *due {
+            *due = Instant::now() + AVOID;
             tokio::spawn(Arc::clone(self).probe(height));
         }
         true

@@ -18,11 +18,13 @@ use torrens_state::rank::rank;
 use super::connection::{Connection, Failure};
 use super::lock;
 use super::replica::Replica;
+use super::survey::Survey;
 use crate::limits::CLIENT_CONNECT_MS;
 use crate::wire::{Answer, Query, Response, Subject};
 
 pub(super) struct Shared {
     pub genesis: Genesis,
+    pub survey: Survey,
     roster: watch::Sender<Arc<Roster>>,
     height: AtomicU64,
     /// By peer id.
@@ -70,11 +72,17 @@ impl Shared {
     pub fn new(genesis: Genesis) -> Self {
         let roster = Roster::new(&genesis, genesis.membership(), &[]).expect("a genesis has a consistent membership");
         let roster = watch::Sender::new(Arc::new(roster));
-        Self { genesis, roster, height: AtomicU64::new(0), faulty: Mutex::default() }
+        Self { genesis, survey: Survey::default(), roster, height: AtomicU64::new(0), faulty: Mutex::default() }
     }
 
     pub fn roster(&self) -> Arc<Roster> {
         Arc::clone(&self.roster.borrow())
+    }
+
+    /// Replaces the roster without a proof.
+    #[cfg(test)]
+    pub fn assume(&self, membership: Membership) {
+        self.roster.send_replace(Arc::new(Roster::new(&self.genesis, membership, &[]).unwrap()));
     }
 
     /// Runs `attempt` to its end, or returns `None` as soon as `roster` is outdated.

@@ -4,7 +4,9 @@
 //! others as soon as one of these fails or disagrees, and after `CLIENT_WIDEN_MS` in any case.
 //!
 //! Replicas admit a request against their own state, so one may take what f + 1 others reject. The client therefore
-//! reports a rejection only if no replica can be holding the request, and otherwise waits for the outcome.
+//! reports a rejection only if no replica can be holding the request, and otherwise waits for the outcome. While it
+//! waits, it offers the request again to those that rejected it. A holder that outlasts f + 1 matching rejections may
+//! only pretend to have taken the request, so later requests go to it last.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +17,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use rand_core::{OsRng, RngCore};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -31,6 +33,9 @@ use super::tally::Tally;
 use super::{Client, Error, Reply, lock};
 use crate::limits::{CLIENT_REDIAL_MS, CLIENT_WIDEN_MS, PROPOSAL_LIFETIME_MS, REQUEST_GRACE_MS};
 use crate::wire::{Answer, Query, Response};
+
+const WIDEN: Duration = Duration::from_millis(CLIENT_WIDEN_MS);
+const FORGOTTEN: &str = "it has expired, and the replicas may have forgotten its outcome";
 
 /// A request whose outcome is unknown.
 #[derive(Clone)]
@@ -78,10 +83,10 @@ impl Client {
         self.send(request.request.clone(), request.is_sealed, Some(request.holders.clone())).await
     }
 
-    /// Drafts the next proposal, which is valid for a day. A quorum of the members must approve it.
+    /// Drafts the next proposal, which is valid for a day or until the epoch ends. A quorum of the members must approve it.
     pub async fn propose(&self, change: Change) -> Result<Proposal, Error> {
-        let sequence = self.status().await?.next_proposal;
-        Ok(Proposal::new(self.genesis().network(), sequence, from_now(PROPOSAL_LIFETIME_MS), change))
+        let basis = self.status().await?.next_proposal;
+        Ok(Proposal::new(self.genesis().network(), basis, from_now(PROPOSAL_LIFETIME_MS), change))
     }
 
     /// Submits an approved proposal. A reply means that the change has started, not that it is complete.
@@ -108,11 +113,13 @@ impl Client {
         is_sealed: bool,
         holders: Option<BTreeSet<ReplicaId>>,
     ) -> Result<Reply, Error> {
+        let is_resumed = holders.is_some();
         let delivery = Delivery {
             client: self,
             request: &request,
             is_sealed,
-            was_sent: AtomicBool::new(holders.is_some()),
+            is_resumed,
+            was_sent: AtomicBool::new(is_resumed),
             holders: Mutex::new(holders.unwrap_or_default()),
             trouble: Mutex::new("no replica responded".into()),
         };
@@ -122,12 +129,17 @@ impl Client {
                 if outcome.result == Err(Refusal::Expired)
                     && outcome.time.0 >= request.expires().0 + OUTCOME_RETENTION_MS =>
             {
-                "the replicas no longer remember requests of its age".into()
+                FORGOTTEN.into()
+            }
+            // Only the envelope was refused. The request is public now, and anybody can submit it once it is valid.
+            Ok(Ok(outcome)) if is_sealed && outcome.result == Err(Refusal::Premature) => {
+                "it was decrypted, but expires too far ahead to execute yet: check the client's clock".into()
             }
             Ok(Ok(outcome)) if outcome.signatures.iter().all(|signed| signed.verify()) => {
                 return reply(request.id(), Arc::unwrap_or_clone(outcome));
             }
             Ok(Ok(_)) => "f + 1 replicas reported an invalid signature, so more than f are faulty".into(),
+            Ok(Err(Rejection::Expired { .. })) if is_resumed => FORGOTTEN.into(),
             Ok(Err(rejection)) => return Err(Error::Rejected(rejection)),
             Err(_) => format!("timed out after {:?}: {}", self.timeout, lock(&delivery.trouble)),
         };
@@ -161,6 +173,7 @@ struct Delivery<'a> {
     client: &'a Client,
     request: &'a Request,
     is_sealed: bool,
+    is_resumed: bool,
     was_sent: AtomicBool,
     /// The peer ids of the replicas that got the request and did not decline it.
     holders: Mutex<BTreeSet<ReplicaId>>,
@@ -180,7 +193,7 @@ impl Delivery<'_> {
     async fn run(&self) -> Result<Arc<Outcome>, Rejection> {
         let shared = &self.client.shared;
         loop {
-            let roster = shared.roster();
+            let roster = shared.surveyed_roster(&self.trouble).await;
             let Some(result) = shared.while_current(&roster, self.attempt(&roster)).await else { continue };
             let outcome = result?;
             shared.observe(outcome.height);
@@ -215,7 +228,9 @@ impl Delivery<'_> {
         let (mut submitting, mut watching) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
         let (mut calls, mut tally, mut delay) =
             (FuturesUnordered::new(), Tally::new(roster.committee.clone()), Duration::ZERO);
-        let mut widen = std::pin::pin!(sleep(Duration::from_millis(CLIENT_WIDEN_MS)));
+        let mut tick = std::pin::pin!(sleep(WIDEN));
+        // The holders at the previous tick.
+        let mut held = BTreeSet::new();
         let mut is_late = false;
         let mut failure = String::new();
         loop {
@@ -232,11 +247,27 @@ impl Delivery<'_> {
             }
             let Event { seat, was_submit, paused, result } = tokio::select! {
                 Some(event) = calls.next() => event,
-                () = &mut widen, if !is_late => {
+                () = &mut tick => {
+                    tick.as_mut().reset(Instant::now() + WIDEN);
                     (carriers, is_late) = (everybody, true);
+                    let holders = lock(&self.holders).clone();
+                    match tally.rejection() {
+                        // The holders from an earlier attempt stay holders, so waiting would only end in a timeout.
+                        Some(expired @ Rejection::Expired { .. }) if self.is_resumed => return Err(expired.clone()),
+                        Some(_) if !self.is_resumed => {
+                            let seats = holders.intersection(&held).filter_map(|&id| roster.membership.seat_of(id));
+                            seats.for_each(|seat| roster.replica(seat).shun());
+                        }
+                        _ => {}
+                    }
+                    held = holders;
+                    // All at once, because each counts as a holder until it has answered.
+                    for seat in tally.rejecting().intersection(unfinished).difference(submitting).iter() {
+                        submitting.insert(seat);
+                        calls.push(start(seat, true, Duration::ZERO));
+                    }
                     continue;
                 }
-                else => std::future::pending().await,
             };
             match result.map(|response| (response.answer, response.height)) {
                 Ok((Answer::Outcome(outcome), _)) => {

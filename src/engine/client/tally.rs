@@ -29,12 +29,12 @@ impl Tally {
 
     /// The outcome that f + 1 replicas report.
     pub fn outcome(&self) -> Option<&Arc<Outcome>> {
-        self.agreed(&self.outcomes)
+        self.agreed(&self.outcomes, PartialEq::eq)
     }
 
     /// The rejection that f + 1 replicas report.
     pub fn rejection(&self) -> Option<&Rejection> {
-        self.agreed(&self.rejections)
+        self.agreed(&self.rejections, is_same_reason)
     }
 
     /// The replicas that have reported an outcome.
@@ -63,9 +63,20 @@ impl Tally {
         summary
     }
 
-    fn agreed<'a, T: PartialEq>(&self, votes: &'a BTreeMap<ReplicaId, T>) -> Option<&'a T> {
+    fn agreed<'a, T>(&self, votes: &'a BTreeMap<ReplicaId, T>, is_same: impl Fn(&T, &T) -> bool) -> Option<&'a T> {
         votes.values().find(|&vote| {
-            self.committee.is_kernel(votes.iter().filter(|(_, other)| *other == vote).map(|(&seat, _)| seat).collect())
+            self.committee
+                .is_kernel(votes.iter().filter(|(_, other)| is_same(other, vote)).map(|(&seat, _)| seat).collect())
         })
+    }
+}
+
+/// Ignores `now`, which each replica reads from its own clock.
+fn is_same_reason(one: &Rejection, other: &Rejection) -> bool {
+    use Rejection::{Expired, ExpiresTooLate};
+    match (one, other) {
+        (Expired { expires: one, .. }, Expired { expires: other, .. })
+        | (ExpiresTooLate { expires: one, .. }, ExpiresTooLate { expires: other, .. }) => one == other,
+        _ => one == other,
     }
 }

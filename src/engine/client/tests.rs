@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::net::TcpListener;
 use torrens_core::crypto::digest::Digest;
+use torrens_ledger::{Receipt, ReceiptError};
 
 use self::mock::Mock;
 use super::{Client, Error};
@@ -140,6 +141,7 @@ async fn clients_follow_a_change_of_members_and_keys() {
     connected.submit(&add(1)).await.unwrap();
     let founding = connected.membership_receipt().await.unwrap();
 
+    let addresses = [0, 1].map(|seat| cluster.node(ReplicaId(seat)).unwrap().client_address());
     let newcomer = cluster.replace(ReplicaId(0)).await.unwrap();
     // From now on, no quorum exists without the newcomer.
     cluster.kill(ReplicaId(1)).await;
@@ -159,6 +161,40 @@ async fn clients_follow_a_change_of_members_and_keys() {
     let directed = cluster.client();
     directed.refresh_from(&cluster.node(newcomer).unwrap().client_address().to_string()).await.unwrap();
     assert_eq!(directed.shared.roster().membership.epoch, 1);
+
+    // The former member and one current member are f + 1 of the genesis. They deny the change.
+    let mut liars = Vec::new();
+    for (seat, address) in (0..).zip(addresses) {
+        let keys = node::member_keys(&cluster.directory(ReplicaId(seat)).unwrap()).unwrap();
+        let lie = |query: &Query| match query {
+            Query::Status => Some(mock::status()),
+            Query::Get(_) => Some(Answer::Value(Some(b"lie".to_vec()))),
+            _ => Some(mock::outcome(b"lie")),
+        };
+        liars.push(Mock::start(TcpListener::bind(address).await.unwrap(), &keys.link, lie));
+    }
+    let asks_the_liars_first = || {
+        let client = cluster.client().with_timeout(PATIENCE);
+        (2..4).for_each(|seat| client.shared.roster().replica(ReplicaId(seat)).avoid());
+        client
+    };
+    assert_eq!(asks_the_liars_first().submit_sealed(&add(4)).await.unwrap().output, [1, 2, 3, 4]);
+    assert!(asks_the_liars_first().get("log").await.unwrap().unwrap().starts_with(&[1, 2, 3]));
+    assert_eq!(liars[0].submissions(), 0);
+
+    // A saved proof protects a client even if it reaches only the liars.
+    let mut saved = Receipt::from_bytes(&late.membership_receipt().await.unwrap().to_bytes()).unwrap();
+    let restored = Client::from_receipt(cluster.genesis(), &saved).unwrap();
+    assert!(restored.with_timeout(PATIENCE).get("log").await.unwrap().unwrap().starts_with(&[1, 2, 3]));
+    for replica in cluster.replicas() {
+        cluster.kill(replica).await;
+    }
+    let isolated = Client::from_receipt(cluster.genesis(), &saved).unwrap();
+    assert_eq!(isolated.shared.roster().membership.epoch, 1);
+    let read = isolated.with_timeout(Duration::from_millis(200)).get("log").await;
+    assert!(matches!(read, Err(Error::Unavailable(_))), "{read:?}");
+    saved.value = founding.value;
+    assert_eq!(Client::from_receipt(cluster.genesis(), &saved).unwrap_err(), ReceiptError::Proof);
     assert!([connected, late].iter().all(|client| client.faulty().is_empty()));
 }
 
@@ -174,7 +210,7 @@ async fn clients_follow_replaced_state_root_and_sealing_keys() {
     cluster.replace(ReplicaId(1)).await.unwrap();
     cluster.refresh().await.unwrap();
 
-    for (client, byte) in [(connected, 2), (cluster.client().with_timeout(PATIENCE), 3)] {
+    for (client, byte) in [(connected.clone(), 2), (cluster.client().with_timeout(PATIENCE), 3)] {
         let reply = client.submit_sealed(&add(byte)).await.unwrap();
         assert_eq!(reply.output, Vec::from_iter(1..=byte));
         let membership = client.membership().await.unwrap();
@@ -187,4 +223,11 @@ async fn clients_follow_replaced_state_root_and_sealing_keys() {
         assert!(key.verify(&[byte], &signed.signatures[0]));
         assert_eq!(client.faulty(), []);
     }
+
+    // This client reaches the current members, but seals to the replaced key first.
+    let mut outdated = connected.membership().await.unwrap();
+    (outdated.revision, outdated.epoch, outdated.sealing_key) = (0, 0, None);
+    connected.shared.assume(outdated);
+    assert_eq!(connected.submit_sealed(&add(4)).await.unwrap().output, [1, 2, 3, 4]);
+    assert!(connected.shared.roster().membership.sealing_key.is_some());
 }

@@ -10,7 +10,7 @@ use tokio_rustls::TlsAcceptor;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_link::tls;
 
-use crate::wire::{Answer, Call, Query, Response};
+use crate::wire::{Answer, Call, Query, Response, Status};
 use crate::{Outcome, Timestamp};
 
 pub struct Mock {
@@ -59,6 +59,12 @@ impl Mock {
     pub async fn stop(mut self) {
         self.server.shutdown().await;
     }
+}
+
+/// Reports the membership of the genesis.
+pub fn status() -> Answer {
+    let next_proposal = torrens_ledger::Basis { sequence: 0, epoch: 0, transition: None };
+    Answer::Status(Status { revision: 0, next_proposal, keys: Vec::new() })
 }
 
 pub fn outcome(output: &[u8]) -> Answer {
