@@ -7,10 +7,10 @@ pub use torrens_store::limits::*;
 pub const PAYLOAD_FOR_OPERATIONS: usize = MAX_PAYLOAD / 2;
 /// Bytes of operations that wait at one replica to be ordered.
 pub const MAX_POOL_BYTES: usize = 16 * 1024 * 1024;
-/// Of these, those that one key signed on one title: thousands of changes, or a dozen of the largest.
+/// Of these, the bytes that one key has signed in one chain: thousands of small requests, or a dozen of the largest.
 pub const MAX_TITLE_POOL_BYTES: usize = MAX_POOL_BYTES / 16;
-/// Operations with one number on a title and one signer that wait at a time. One can be accepted: a client that tries
-/// again in other words has two.
+/// Pending requests with the same chain, sequence number and signer. Only one can be accepted, but a client may retry
+/// with a different one.
 pub const MAX_RIVALS: usize = 4;
 /// Rounds that each further replica waits before it proposes an operation that another should have proposed: one to
 /// propose, one to reach here, one in reserve.
@@ -23,9 +23,8 @@ pub const MAX_HOLDING_BYTES: usize = MAX_POOL_BYTES / 4;
 /// Sealed operations that all replicas together propose between two ticks: 32 a second, each for some 6 ms of every
 /// core thread, leave four fifths of it to everything else.
 pub const SEALED_PER_TICK: usize = 8;
-/// Bytes of large operations that one replica proposes between two ticks, beside the first: five operations of 20 kB a
-/// second where there are four. Each takes everybody as long as a dozen small ones, and there is no signing what more
-/// of them change.
+/// Bytes of paced large requests that one replica proposes per tick, after the first: five requests of 20 kB per second
+/// in a cluster of four. Each costs as much as a dozen small ones.
 pub const LARGE_BYTES_PER_TICK: usize = 6 * 1024;
 /// Ticks after a small operation during which large ones are paced.
 pub const SMALL_OPERATION_TICKS: u64 = 2;
@@ -44,8 +43,7 @@ pub const MAX_FORWARDED_AT_ONCE: usize = 32 * 1024;
 pub const MAX_FORWARDED_BYTES: usize = MAX_POOL_BYTES / 16;
 /// Operations of one peer that are looked at between two ticks: what it may forward at one, if they are of usual size.
 pub const MAX_FORWARDED_CHECKS: u32 = 128;
-/// Ticks in which a peer makes up for an operation that it forwarded and that was refused: half as many a second as a
-/// carrier may have for ever ([`VAIN_OPERATION_MS`]).
+/// Penalty in ticks for a peer that forwarded a request that was refused.
 pub const TICKS_FOR_FORWARDED_IN_VAIN: u32 = 2;
 /// Ticks of that at most: two minutes, after which a peer is heard again.
 pub const MAX_OWED_FOR_FORWARDED: u32 = MAX_FORWARDED_CHECKS + 480;

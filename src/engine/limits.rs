@@ -19,6 +19,12 @@ pub const CLIENT_CONNECT_MS: u64 = 5_000;
 pub const CLIENT_WIDEN_MS: u64 = 1_000;
 /// How long a client asks a replica last after it was unreachable or slow.
 pub const CLIENT_AVOID_MS: u64 = 5_000;
+/// How long a client asks a replica last after it held on to a request that f + 1 others rejected.
+pub const CLIENT_SHUN_MS: u64 = 300_000;
+/// How long a client waits for a quorum to confirm the membership, once f + 1 members have answered.
+pub const CLIENT_SURVEY_MS: u64 = 3_000;
+/// How long a client relies on that confirmation.
+pub const CLIENT_SURVEY_INTERVAL_MS: u64 = 300_000;
 /// The first and the longest pause before a client asks a replica again.
 pub const CLIENT_RETRY_MS: (u64, u64) = (20, 500);
 /// The shortest interval at which a client connects to one replica, or asks it for the membership.
@@ -33,7 +39,8 @@ pub const MAX_CLIENT_CONNECTIONS: usize = 4096;
 pub const MAX_CLIENT_PREFIXES: usize = 4 * MAX_CLIENT_CONNECTIONS;
 /// How long a node keeps a client connection on which no complete call arrives.
 pub const CLIENT_IDLE_MS: u64 = 60_000;
-/// One client prefix may spend one part in so many of a core on handshakes, rejected requests and receipts.
+/// One client prefix may spend one part in so many of a core on handshakes, envelopes, rejected or repeated requests,
+/// receipts, and calls that wait in vain.
 pub const CLIENT_CPU_DIVISOR: u32 = 4;
 /// Microseconds of that CPU time that a prefix may spend at once.
 pub const CLIENT_CPU_BURST_US: u64 = 1_000_000;
@@ -43,6 +50,10 @@ pub const CLIENT_FIXED_COST_US: u64 = 250;
 pub const MAX_QUEUED_REQUEST_BYTES: usize = 16 * 1024 * 1024;
 /// Bytes that a queued request counts at least, so that clients fill at most half of [`CORE_INPUTS`].
 pub const MIN_QUEUED_REQUEST_BYTES: usize = 2 * MAX_QUEUED_REQUEST_BYTES / CORE_INPUTS;
+/// Calls that wait at one node. One client prefix can have two thirds of those that the others leave.
+pub const MAX_WAITING_CALLS: usize = 16 * 1024;
+/// Microseconds that a prefix is charged for each second of a wait that ends without an answer: one lookup per commit.
+pub const WAIT_COST_US: u64 = 40;
 /// Receipts that one node prepares at a time.
 pub const MAX_PENDING_RECEIPTS: usize = 1024;
 /// Receipts that it prepares for one connection at a time.

@@ -224,12 +224,8 @@ pub const MAX_AUTHORITY_SET: usize = 512 * 1024;
 pub const MAX_CARD: usize = 1024;
 /// Bytes of an operator's name, which must fit into tables.
 pub const MAX_OPERATOR_NAME: usize = 64;
-/// Bytes of a host name (RFC 1035 §2.3.4).
-pub const MAX_HOST_NAME: usize = 255;
 /// Digits in the name of a member, so that it cannot hold what looks like a fingerprint.
 pub const MAX_NAME_DIGITS: usize = 6;
-/// The shortest interval between scheduled refreshes, in seconds. It leaves time for a member to recover between two.
-pub const MIN_REFRESH_INTERVAL_S: u32 = 3_600;
 
 // --- Quotas ---
 

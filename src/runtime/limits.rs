@@ -46,3 +46,6 @@ pub const BLOCK_BYTES_TICKS: u64 = 240;
 pub const LINK_KEY_RETRY: Duration = Duration::from_secs(1);
 /// Bytes of blocks on the disk beyond which no more than [`MIN_BLOCKS_KEPT_ROUNDS`] are kept.
 pub const STORE_BLOCKS: u64 = 64 * 1024 * 1024;
+/// Rounds kept even if the blocks are large: what a replica [`SYNC_BEHIND_ROUNDS`] behind still needs, while the others
+/// move on.
+pub const MIN_BLOCKS_KEPT_ROUNDS: u64 = SYNC_BEHIND_ROUNDS + 2 * ORDER_DEPTH;

@@ -316,9 +316,6 @@ pub const NICE_OF_CERTIFICATES: i32 = 10;
 
 // --- Storage and state sync ---
 
-/// Rounds kept even if the blocks are large: what a replica [`SYNC_BEHIND_ROUNDS`] behind still needs, while the others
-/// move on.
-pub const MIN_BLOCKS_KEPT_ROUNDS: u64 = SYNC_BEHIND_ROUNDS + 2 * ORDER_DEPTH;
 
 // --- Auditing ---
 

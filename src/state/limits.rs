@@ -109,3 +109,7 @@ pub const MAX_REASON: usize = 256;
 pub const MAX_REQUEST_SIGNATURES: usize = 16;
 /// Bytes of a message that a service has signed. Sign the digest of anything longer.
 pub const MAX_SIGNED_MESSAGE: usize = 4096;
+/// Bytes of a host name (RFC 1035 §2.3.4).
+pub const MAX_HOST_NAME: usize = 255;
+/// The shortest interval between scheduled refreshes, in seconds. It leaves time for a member to recover between two.
+pub const MIN_REFRESH_INTERVAL_S: u32 = 3_600;
