@@ -100,7 +100,7 @@ pub mod founding {
 /// The members of a cluster, and the proposals that change them.
 pub mod membership {
     pub use torrens_core::committee::Committee;
-    pub use torrens_ledger::{Card, Change, MemberKeys, Proposal};
+    pub use torrens_ledger::{Basis, Card, Change, MemberKeys, Proposal};
     pub use torrens_state::membership::{Member, Membership};
 }
 
