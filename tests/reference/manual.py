@@ -107,7 +107,7 @@ class Limits(unittest.TestCase):
         def expand(constant):
             return "(" + re.sub(r"(?:super::)?\b([A-Z]\w+)", lambda it: expand(it[1]), constants[constant]) + ")"
 
-        for page in ("docs/limits.md", "docs/architecture.md"):
+        for page in ("docs/limits.md", "docs/architecture.md", "docs/engine.md"):
             rows = re.findall(r"\| ([^|]+) \| `([A-Z0-9_]+)` \|$", read(page), re.M)
             self.assertTrue(rows, page)
             for text, constant in rows:

@@ -8,9 +8,11 @@ mod service;
 mod tests;
 mod wallet;
 
+use std::time::UNIX_EPOCH;
+
 use torrens_engine::crypto::OsRng;
 use torrens_engine::crypto::ed25519::SecretKey;
-use torrens_engine::{Client, LocalCluster, Refusal, ReplicaId, Reply, client, codec};
+use torrens_engine::{Client, LocalCluster, Refusal, ReplicaId, Reply, Timestamp, client, codec};
 
 use crate::service::{Account, Action, MAX_ENCODED, Mint, OpeningBalances, Request};
 use crate::wallet::{Token, Withdrawal};
@@ -28,12 +30,12 @@ async fn main() -> Result<()> {
     let mint = service::token_key(&client.public_key(service::TOKEN_KEY).await?)?;
     println!("Four replicas have generated the mint's key, which none of them knows. Alice has 5 units.");
 
-    let withdrawal = Withdrawal::new(mint, &alice, 2, &mut OsRng);
+    let withdrawal = Withdrawal::new(mint, &alice, 2, deadline()?, &mut OsRng);
     let reply = client.submit(&withdrawal.request).await?;
     let tokens = withdrawal.finish(&reply.signatures).ok_or("the mint's signatures are invalid")?;
     println!("Alice withdraws 2 tokens. The replicas sign them without seeing them.");
 
-    let unfunded = Withdrawal::new(mint, &mallory, 1, &mut OsRng).request;
+    let unfunded = Withdrawal::new(mint, &mallory, 1, deadline()?, &mut OsRng).request;
     expect_refusal("Mallory withdraws without funds", client.submit(&unfunded).await, service::INSUFFICIENT_FUNDS)?;
     let forged = substitute(&unfunded, alice.public())?;
     expect_refusal("Mallory withdraws from Alice's account", client.submit(&forged).await, service::UNAUTHORIZED)?;
@@ -48,7 +50,7 @@ async fn main() -> Result<()> {
     println!("Bob receives that payment. Nothing in it links it to Alice's withdrawal.");
 
     cluster.kill(ReplicaId(3)).await;
-    let withdrawal = Withdrawal::new(mint, &alice, 1, &mut OsRng);
+    let withdrawal = Withdrawal::new(mint, &alice, 1, deadline()?, &mut OsRng);
     let reply = client.submit(&withdrawal.request).await?;
     let token = withdrawal.finish(&reply.signatures).ok_or("the mint's signature is invalid")?.remove(0);
     println!("Replica 3 is killed. Alice withdraws another token from the other three.");
@@ -77,6 +79,11 @@ async fn main() -> Result<()> {
     }
     cluster.stop().await;
     Ok(())
+}
+
+/// Five minutes from now.
+fn deadline() -> Result<Timestamp> {
+    Ok(Timestamp(UNIX_EPOCH.elapsed()?.as_millis().try_into()?).later_by(300))
 }
 
 fn expect_refusal(attempt: &str, result: Result<Reply, client::Error>, reason: &str) -> Result<()> {

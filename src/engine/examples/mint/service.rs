@@ -3,13 +3,14 @@
 //! A token is a one-time Ed25519 key that the mint has signed blindly, and is worth one unit. The mint first sees that key when
 //! the token is spent, so it cannot tell which withdrawal the token came from.
 //!
-//! A real mint would also have denominations, and would replace its key periodically so that it can delete old rows.
+//! Only the current key counts, so replacing it (`Change::ReplaceKey`) voids all unspent tokens. A real mint would accept a
+//! retired key for a while and then delete its rows. It would also have denominations.
 
 use serde::{Deserialize, Serialize};
-use torrens_engine::crypto::blind::{BlindKey, BlindSignature, BlindedMessage};
+use torrens_engine::crypto::blind::{BlindKey, BlindSignature};
 use torrens_engine::crypto::ed25519::{self, Signature};
 use torrens_engine::crypto::{Digest, hash};
-use torrens_engine::{Context, KeyKind, PublicKey, Refusal, Service, View, codec};
+use torrens_engine::{Context, KeyKind, PublicKey, Refusal, Service, Timestamp, View, codec};
 
 /// The index of the token key in [`Service::KEYS`].
 pub const TOKEN_KEY: usize = 0;
@@ -22,6 +23,8 @@ pub const ISSUED: &[u8] = b"issued/";
 pub const SPENT: &[u8] = b"spent/";
 
 pub const UNAUTHORIZED: &str = "the signature does not authorize this request";
+pub const TOO_LATE: &str = "the deadline of the withdrawal has passed";
+pub const FOREIGN_MESSAGE: &str = "another account has paid for this blinded message";
 pub const INSUFFICIENT_FUNDS: &str = "insufficient funds";
 pub const COUNTERFEIT: &str = "the mint did not sign this token";
 pub const DOUBLE_SPEND: &str = "the token is already spent";
@@ -41,8 +44,18 @@ pub struct Request {
 
 #[derive(Serialize, Deserialize)]
 pub enum Action {
-    Withdraw { account: Account, blinded: Vec<BlindedMessage> },
-    Spend { token: ed25519::PublicKey, mint_signature: BlindSignature, recipient: Account },
+    /// Anyone can submit a copy of a refused withdrawal until its `deadline`, so keep the blindings until then.
+    /// The blinded messages stay encoded, because validating them is expensive.
+    Withdraw {
+        account: Account,
+        deadline: Timestamp,
+        blinded: Vec<Vec<u8>>,
+    },
+    Spend {
+        token: ed25519::PublicKey,
+        mint_signature: BlindSignature,
+        recipient: Account,
+    },
 }
 
 impl Action {
@@ -67,6 +80,7 @@ impl Service for Mint {
             return Err(UNAUTHORIZED.into());
         }
         match action {
+            Action::Withdraw { deadline, .. } if view.time() > deadline => Err(TOO_LATE.into()),
             Action::Withdraw { blinded, .. } if !(1..=MAX_TOKENS_PER_WITHDRAWAL).contains(&blinded.len()) => {
                 Err(format!("a withdrawal takes 1 to {MAX_TOKENS_PER_WITHDRAWAL} tokens").into())
             }
@@ -79,19 +93,23 @@ impl Service for Mint {
 
     fn execute(context: &mut Context<'_>, request: &[u8]) -> Result<Vec<u8>, Refusal> {
         match codec::decode::<Request>(request, MAX_ENCODED)?.action {
-            Action::Withdraw { account, blinded } => {
-                let mut funds = balance(&context.view(), &account)?;
-                for message in blinded.iter().map(BlindedMessage::to_bytes) {
-                    // Signing a message again gives the same token, so it is free. Replaying a withdrawal then costs the
-                    // account nothing, and a wallet that missed the reply can ask again.
-                    let row = [ISSUED, &message].concat();
-                    if context.get(&row).is_none() {
-                        funds = funds.checked_sub(1).ok_or(INSUFFICIENT_FUNDS)?;
-                        context.put(row, account.0)?;
+            Action::Withdraw { account, blinded, .. } => {
+                for message in &blinded {
+                    // Signing a message again gives the same token, so its buyer pays only once. A replayed withdrawal then
+                    // costs nothing, and a wallet that missed the reply can ask again.
+                    let row = [ISSUED, message].concat();
+                    match context.get(&row) {
+                        Some(buyer) if buyer == account.0 => {}
+                        Some(_) => return Err(FOREIGN_MESSAGE.into()),
+                        None => {
+                            let funds = balance(&context.view(), &account)?.checked_sub(1).ok_or(INSUFFICIENT_FUNDS)?;
+                            context.put(balance_row(&account), codec::encode(&funds))?;
+                            context.put(row, account.0)?;
+                        }
                     }
+                    // This refuses an invalid point, and a refusal undoes the writes.
                     context.sign(TOKEN_KEY, message)?;
                 }
-                context.put(balance_row(&account), codec::encode(&funds))?;
             }
             Action::Spend { token, recipient, .. } => {
                 // All replicas execute requests in the same order, so of two racing spends the same one comes second.

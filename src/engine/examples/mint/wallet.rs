@@ -1,9 +1,9 @@
 //! The user's side: builds requests, and turns the mint's blinded signatures into tokens.
 
-use torrens_engine::codec;
 use torrens_engine::crypto::CryptoRngCore;
 use torrens_engine::crypto::blind::{BlindKey, BlindSignature, BlindedSignature, Blinding};
 use torrens_engine::crypto::ed25519::SecretKey;
+use torrens_engine::{Timestamp, codec};
 
 use crate::service::{Account, Action, Request};
 
@@ -22,14 +22,20 @@ pub struct Token {
 }
 
 impl Withdrawal {
-    pub fn new(mint: BlindKey, account: &SecretKey, count: usize, rng: &mut impl CryptoRngCore) -> Self {
+    pub fn new(
+        mint: BlindKey,
+        account: &SecretKey,
+        count: usize,
+        deadline: Timestamp,
+        rng: &mut impl CryptoRngCore,
+    ) -> Self {
         let prepare = |_| {
             let key = SecretKey::generate(rng);
             let (blinded, blinding) = mint.blind(&key.public().0, rng);
-            (blinded, (key, blinding))
+            (blinded.to_bytes().to_vec(), (key, blinding))
         };
         let (blinded, secrets) = (0..count).map(prepare).unzip();
-        let request = sign(Action::Withdraw { account: account.public(), blinded }, &mint, account);
+        let request = sign(Action::Withdraw { account: account.public(), deadline, blinded }, &mint, account);
         Self { request, mint, secrets }
     }
 
@@ -52,6 +58,6 @@ impl Token {
     }
 }
 
-fn sign(action: Action, mint: &BlindKey, key: &SecretKey) -> Vec<u8> {
+pub fn sign(action: Action, mint: &BlindKey, key: &SecretKey) -> Vec<u8> {
     codec::encode(&Request { signature: key.sign(&action.digest(mint).0), action })
 }
