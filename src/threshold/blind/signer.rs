@@ -7,6 +7,7 @@ use zeroize::Zeroizing;
 use super::{BlindTasks, BlindVote, Task};
 use crate::limits::{MAX_BLIND_VOTES, SHARE_DEADLINE_ROUNDS};
 use crate::task::TaskId;
+use torrens_core::codec;
 use torrens_core::crypto::bls::blind::BlindSecret;
 use torrens_core::label::Label;
 
@@ -40,9 +41,11 @@ impl<L: Label> BlindSigner<L> {
     pub fn votes(&mut self, tasks: &BlindTasks<L>, round: u64) -> Vec<BlindVote> {
         self.sent.retain(|_, lost| round < *lost);
         let due = self.due(tasks, round).take(MAX_BLIND_VOTES);
-        let votes: Vec<BlindVote> = due
-            .map(|(id, task, secret)| BlindVote { task: id, attempt: task.attempt, share: secret.sign(&task.message) })
-            .collect();
+        let vote = |(id, task, secret): (TaskId, &Task<L>, &BlindSecret)| {
+            let share = secret.sign(&task.message, &codec::encode(&(id, round)));
+            BlindVote { task: id, attempt: task.attempt, share }
+        };
+        let votes: Vec<BlindVote> = due.map(vote).collect();
         self.sent.extend(votes.iter().map(|vote| (vote.task, round.saturating_add(SHARE_DEADLINE_ROUNDS))));
         votes
     }

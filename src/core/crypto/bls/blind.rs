@@ -42,6 +42,7 @@ use crate::committee::{Committee, ReplicaId};
 use crate::crypto::dealing::Group;
 use crate::crypto::digest::hash;
 use crate::crypto::lsss::Field;
+use crate::crypto::seeded::SeededRng;
 use crate::limits::MAX_SHARES_PER_REPLICA;
 
 /// One replica's share of a blind signing key. Wiped when dropped.
@@ -148,10 +149,27 @@ impl Blinding {
 }
 
 impl BlindSecret {
-    /// This replica's share of the answer to `message`. It is deterministic.
-    pub fn sign(&self, message: &BlindedMessage) -> BlindShare {
-        let points = self.0.scalars.iter().map(|scalar| scalar.sign_g2(message.0).to_bytes());
-        BlindShare(points.map(|bytes| nested(&bytes).expect("a signature has 96 bytes")).collect())
+    /// This replica's share of the answer to `message`. It does not depend on `nonce`.
+    ///
+    /// Multiplication is not constant-time, and a user can have a point of its choice signed repeatedly. Each scalar is
+    /// therefore split into two random summands, which derive from the secret and `nonce`. The nonce may be public, but
+    /// should differ between calls.
+    pub fn sign(&self, message: &BlindedMessage, nonce: &[u8]) -> BlindShare {
+        let sign = |[mask, rest]: &[Element; 2]| encode_g2(&combination([(mask.0, message.0), (rest.0, message.0)]));
+        BlindShare(self.summands(message, nonce).iter().map(sign).collect())
+    }
+
+    fn summands(&self, message: &BlindedMessage, nonce: &[u8]) -> Zeroizing<Vec<[Element; 2]>> {
+        let secret = self.to_bytes();
+        let seed = Zeroizing::new(hash("torrens v1 blind share mask", &[&secret, &message.to_bytes(), nonce]).0);
+        let mut rng = SeededRng::new(seed);
+        let split = |bytes| {
+            let scalar = Zeroizing::new(PublicKeys::scalar_from_bytes(bytes).expect("a share is reduced"));
+            let mask = Element::random(&mut rng);
+            [mask, scalar.minus(&mask)]
+        };
+        // The first byte is the seat.
+        Zeroizing::new(secret[1..].as_chunks().0.iter().map(split).collect())
     }
 }
 

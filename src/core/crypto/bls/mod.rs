@@ -26,8 +26,9 @@
 //! outside the prime-order subgroup (by multiplying by the order). It accepts the identity, which [`group`] rejects.
 //! Decoding also rejects a committee's key shares unless they lie on one polynomial of the correct degree.
 //!
-//! Known weakness: the crate's multiplication by a secret scalar is not constant-time. Each share is computed once per
-//! message, in the node's own loop, and is sent inside a block, so an attacker cannot time an individual computation.
+//! Known weakness: the crate's multiplication by a secret scalar is not constant-time. Shares are computed in the node's
+//! own loop and sent inside blocks, which makes them hard to time. A state root or a ciphertext gets one share. A blinded
+//! message can be chosen and repeated at will, so [`blind`] masks the scalar anew for each share.
 
 pub mod blind;
 pub mod dealing;

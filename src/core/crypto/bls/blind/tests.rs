@@ -19,7 +19,7 @@ fn dealt(seed: u64) -> (BlindPublic, Vec<BlindSecret>) {
 }
 
 fn shares(secrets: &[BlindSecret], message: &BlindedMessage) -> Vec<(ReplicaId, BlindShare)> {
-    secrets.iter().map(|secret| (secret.index(), secret.sign(message))).collect()
+    secrets.iter().map(|secret| (secret.index(), secret.sign(message, b""))).collect()
 }
 
 /// A point of the curve whose order divides the cofactor.
@@ -62,6 +62,18 @@ fn a_signature_does_not_depend_on_the_blinding_or_the_signers() {
 }
 
 #[test]
+fn each_nonce_masks_the_scalar_differently_and_gives_the_same_share() {
+    let (public, secrets) = dealt(1);
+    let (blinded, _) = public.key().blind(MESSAGE, &mut rng(2));
+    let mask = |member: usize, nonce: &[u8]| secrets[member].summands(&blinded, nonce)[0][0];
+    assert!(mask(0, b"1") != mask(0, b"2") && mask(0, b"1") != mask(1, b"1"));
+    let unmasked = secrets[0].0.scalars[0].sign_g2(blinded.0).to_bytes();
+    for nonce in [b"1", b"2"] {
+        assert_eq!(secrets[0].sign(&blinded, nonce), BlindShare(vec![nested(&unmasked).unwrap()]));
+    }
+}
+
+#[test]
 fn exactly_the_kernels_can_sign() {
     for committee in [Committee::new(4).unwrap(), Committee::weighted(&[2, 2, 1, 1, 1], 2).unwrap()] {
         let (public, secrets) = deal(&committee, &mut rng(1));
@@ -83,7 +95,7 @@ fn invalid_shares_fail_alone_and_in_combination() {
     let [blinded, other] = [2, 3].map(|seed| public.key().blind(MESSAGE, &mut rng(seed)).0);
     let (valid, author) = (shares(&secrets, &blinded), ReplicaId(1));
     let invalid = [
-        secrets[1].sign(&other),
+        secrets[1].sign(&other, b""),
         valid[2].1.clone(),
         BlindShare(Vec::new()),
         BlindShare(vec![[[0xff; 32]; 3]]),
@@ -128,7 +140,7 @@ fn keys_messages_and_signatures_are_frozen() {
     let lines = [
         codec::encode(&key),
         codec::encode(&blinded),
-        codec::encode(&secrets[0].sign(&blinded)),
+        codec::encode(&secrets[0].sign(&blinded, b"")),
         codec::encode(&answer),
         codec::encode(&blinding.unblind(&key, MESSAGE, &answer).unwrap()),
     ];
