@@ -68,5 +68,5 @@ pub(crate) const ECDSA_RESEND_ROUNDS: u64 = 30;
 pub(crate) const MAX_ECDSA_EXPECTED_BYTES: usize = 4 * MAX_ECDSA_BATCHES * MAX_ECDSA_MESSAGE;
 /// Blind signatures in progress. Each costs every replica about 10 ms, so this is about ten seconds of work.
 pub const MAX_BLIND_TASKS: usize = 1024;
-/// Shares of blind signatures in one block. Each takes its author a millisecond or two.
+/// Shares of blind signatures in one block. Each takes its author a few milliseconds.
 pub const MAX_BLIND_VOTES: usize = 32;
