@@ -101,9 +101,9 @@ pub use listing::Listing;
 pub use next::local_time;
 pub use read::{ReplicaWord, Status};
 pub use submit::{Confirmed, Refused, Submission, came_too_late};
+pub use torrens_state::vote::Agreed;
 #[doc(hidden)]
 pub use transport::Transport;
-pub use torrens_state::vote::Agreed;
 
 use configuration::current::Current;
 use liars::Liars;

@@ -164,7 +164,7 @@ impl<H: Host> Replica<H> {
     }
 
     /// Sends clients' requests that have not been ordered to all other members, which may be able to propose them.
-    pub(crate) fn forward(&self, operations: Vec<(Kind<H::Place>, Arc<[u8]>)>) -> Effects<H> {
+    pub(crate) fn forward(&self, operations: impl IntoIterator<Item = (Kind<H::Place>, Arc<[u8]>)>) -> Effects<H> {
         let mut effects = Vec::new();
         for (kind, bytes) in operations {
             let message = match kind {

@@ -22,7 +22,7 @@
 //! between any two effects, power cuts, slow disks, pauses, wrong clocks and sealed requests. During each run, all clocks
 //! jump ahead by a minute.
 //!
-//! In three seeds out of four, `f` replicas are Byzantine and follow one of the [`strategies`]. They equivocate, withhold
+//! In three seeds out of four, `f` replicas are Byzantine and follow one of the [`strategies()`]. They equivocate, withhold
 //! or delay blocks, lie about time, send false shares and state roots, or flood their peers. Some order garbage, oversized,
 //! replayed or altered requests without admission. In the fourth seed, one of the `f` loses its disk instead, and syncs
 //! its state from the others.

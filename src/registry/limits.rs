@@ -276,7 +276,6 @@ pub const MAX_PUBLIC_SUFFIX_DEPTH: usize = 4;
 
 // --- Replication ---
 
-
 /// Bytes of a member's name in a proposal, as on a card.
 pub const MAX_MEMBER_NAME: usize = 64;
 /// Bytes of a member's host name (RFC 1035 §2.3.4).

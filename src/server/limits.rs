@@ -316,7 +316,6 @@ pub const NICE_OF_CERTIFICATES: i32 = 10;
 
 // --- Storage and state sync ---
 
-
 // --- Auditing ---
 
 /// Bytes of a response on the log's routes: a page, or a part of a checkpoint.

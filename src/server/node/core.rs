@@ -58,7 +58,7 @@ pub enum Input {
     Submit(Submission, oneshot::Sender<Result<(), AdmissionError>>),
     /// A zone as its primary serves it.
     Transferred(Box<ZoneFile>, oneshot::Sender<Result<(), NotVotedFor>>),
-    /// [`Replica::make_statement`]. The sender repeats it until the snapshot shows it.
+    /// For `Replica::make_statement`. The sender repeats it until the snapshot shows it.
     Statement(Box<Statement>),
     /// [`Replica::prove`].
     Prove(Vec<(Table, Vec<u8>)>, oneshot::Sender<Option<(SignedHead, Vec<Proof>)>>),

@@ -215,14 +215,16 @@ impl Scenario {
         let (configuration, genesis) = (cluster.configuration(), cluster.founders.genesis());
         let committee = configuration.committee.as_ref().unwrap_or(&genesis.committee);
         let last_peer_id = cluster.nodes.keys().next_back().copied();
-        torrens_registry::governance::epochs::roster(change, configuration, committee, last_peer_id).is_ok_and(|roster| {
-            let correct =
-                roster.committee.ids().zip(&roster.members).filter(|(_, member)| !self.is_faulty(member.peer_id));
-            let (seats, founders): (Vec<_>, Vec<_>) =
-                correct.map(|(seat, member)| (seat, member.founding_seat())).unzip();
-            roster.committee.is_quorum(seats.into_iter().collect())
-                && genesis.committee.is_kernel(founders.into_iter().flatten().collect())
-        })
+        torrens_registry::governance::epochs::roster(change, configuration, committee, last_peer_id).is_ok_and(
+            |roster| {
+                let correct =
+                    roster.committee.ids().zip(&roster.members).filter(|(_, member)| !self.is_faulty(member.peer_id));
+                let (seats, founders): (Vec<_>, Vec<_>) =
+                    correct.map(|(seat, member)| (seat, member.founding_seat())).unzip();
+                roster.committee.is_quorum(seats.into_iter().collect())
+                    && genesis.committee.is_kernel(founders.into_iter().flatten().collect())
+            },
+        )
     }
 }
 

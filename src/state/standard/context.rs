@@ -70,7 +70,7 @@ impl Context<'_> {
     }
 
     /// See [`View::scan`].
-    pub fn scan<'s, P: AsRef<[u8]>>(&'s self, prefix: P) -> impl Iterator<Item = (&'s [u8], &'s [u8])> {
+    pub fn scan<P: AsRef<[u8]>>(&self, prefix: P) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.view().scan(prefix)
     }
 

@@ -188,7 +188,7 @@ fn an_empty_pool_delays_work_and_urgent_tasks_go_first() -> Outcome {
     let mut world = World::new(4, 4);
     let messages: Vec<Vec<u8>> = (0..MAX_ECDSA_BATCH as u8 + 9).map(|index| vec![index]).collect();
     let bulk = world.scheduler.open_bulk(&world.label, Joined::new(messages.clone())).unwrap();
-    let late = world.scheduler.open_after(Some(world.label.clone()), bulk).unwrap();
+    let late = world.scheduler.open_after(Some(world.label), bulk).unwrap();
     let [cancelled, urgent] = world.open(2)[..] else { unreachable!() };
     world.messages.insert(bulk, messages);
     world.scheduler.prioritize(urgent);

@@ -76,5 +76,5 @@ fn an_rsa_task_without_enough_founders_delays_no_other() {
         world.commit(0, 0);
     }
     assert_eq!((world.veteran.pending(), world.veteran.pending_certificates()), (1, 1));
-    assert!(world.history.iter().all(|it| it.key() != &None));
+    assert!(world.history.iter().all(|it| !it.is_rsa()));
 }

@@ -80,5 +80,5 @@ fn a_liar_is_looked_for_once_for_all_that_it_spoiled_together() {
     world.run_until_signed(100);
     assert!(asked_with_proof(&world) > 1, "some of them were spoiled");
     assert_eq!(world.faults.len(), 1, "{:?}", world.faults);
-    assert!(world.messages.values().all(|(key, _)| *key == None));
+    assert!(world.messages.values().all(|(key, _)| key.is_none()));
 }

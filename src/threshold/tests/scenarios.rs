@@ -455,7 +455,7 @@ fn rsa_tasks_are_assigned_a_few_at_a_time_and_after_frost_tasks() {
     }
     let mut scheduler = world.veteran.clone();
     for (tasks, key) in [(3 * MAX_CERTIFICATES_AT_ONCE, None), (5, Some(label()))] {
-        (0..tasks).for_each(|_| drop(scheduler.open(key.clone(), b"message".to_vec())));
+        (0..tasks).for_each(|_| drop(scheduler.open(key, b"message".to_vec())));
     }
     let step = scheduler.step(world.round + 1, &[0; 32], world.alive);
     let keys: Vec<&Option<KeyNumber>> = step.assignments.iter().map(|assignment| assignment.key()).collect();

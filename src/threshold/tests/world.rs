@@ -238,7 +238,7 @@ impl World {
             signer.enter_epoch(Some(id));
             assert!(signer.share_bytes(&label()).is_none());
             signer.set_share(label(), Some(KeyShare::Ed25519(secret)));
-            let mut with_nonces = self.history.iter().filter(|it| it.key() != &None);
+            let mut with_nonces = self.history.iter().filter(|it| !it.is_rsa());
             assert!(with_nonces.all(|assignment| signer.sign(assignment).is_none()), "its nonces are erased");
             self.signers.push(signer);
         }
@@ -269,14 +269,14 @@ impl World {
     pub fn open(&mut self, count: usize, key: &Option<KeyNumber>) {
         for _ in 0..count {
             let message = format!("message {}", self.messages.len()).into_bytes();
-            let spares_proofs = *key == None && !self.always_proven;
+            let spares_proofs = key.is_none() && !self.always_proven;
             let open = |scheduler: &mut Scheduler<KeyNumber>| match spares_proofs {
                 true => scheduler.open_unproven(message.clone()),
-                false => scheduler.open(key.clone(), message.clone()),
+                false => scheduler.open(*key, message.clone()),
             };
             let id = open(&mut self.veteran).unwrap();
             assert_eq!(open(&mut self.joiner), Ok(id));
-            self.messages.insert(id, (key.clone(), message));
+            self.messages.insert(id, (*key, message));
         }
     }
 

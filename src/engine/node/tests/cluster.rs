@@ -138,7 +138,7 @@ impl Cluster {
         let outcome = self.execute(member, &self.request(&Command::Sign(b"message".to_vec()).encode())).await;
         let signed = &outcome.signatures[0];
         assert!(signed.public_key.verify(b"message", &signed.signature));
-        signed.public_key.clone()
+        signed.public_key
     }
 
     /// Submits to one replica until it has an outcome.

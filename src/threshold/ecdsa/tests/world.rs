@@ -105,7 +105,7 @@ impl World {
     fn start(&self, id: ReplicaId) -> (ReplicaId, Participant<KeyNumber>) {
         let mut process = Participant::new(id);
         let share = EcdsaSecret::from_bytes(id, &self.keys.shares[id.index()].to_bytes(), &self.keys.public);
-        process.set_share(self.label.clone(), share);
+        process.set_share(self.label, share);
         (process.cheat, process.uses) = (self.byzantine.get(&id).copied().flatten(), Some(Vec::new()));
         (id, process)
     }
@@ -141,7 +141,7 @@ impl World {
     /// Starts an epoch of `n` members with new keys. The existing processes take the first seats, in reverse order.
     pub fn change_seats(&mut self, n: usize) {
         self.keys = Self::new(n, self.rng.next_u64()).keys;
-        self.scheduler.set_ecdsa_key(self.label.clone(), Arc::clone(&self.keys.public));
+        self.scheduler.set_ecdsa_key(self.label, Arc::clone(&self.keys.public));
         self.scheduler.change_seats(&self.keys.coin, []);
         self.store();
         self.round += 1 << 40;
@@ -154,7 +154,7 @@ impl World {
             process.enter_epoch(id);
             process.cheat = None;
             let share = EcdsaSecret::from_bytes(id, &self.keys.shares[id.index()].to_bytes(), &self.keys.public);
-            process.set_share(self.label.clone(), share);
+            process.set_share(self.label, share);
             self.processes.push((id, process));
         }
     }
@@ -163,7 +163,7 @@ impl World {
     pub fn open(&mut self, count: usize) -> Vec<TaskId> {
         let open = |_| {
             let message = self.fresh().to_vec();
-            let task = self.scheduler.open(Some(self.label.clone()), message.clone()).unwrap();
+            let task = self.scheduler.open(Some(self.label), message.clone()).unwrap();
             self.messages.insert(task, vec![message]);
             task
         };
@@ -300,7 +300,7 @@ impl World {
 fn load(keys: &Keys, label: &KeyNumber, rows: &Rows) -> Scheduler<KeyNumber> {
     let mut scheduler = Scheduler::new(keys.coin.committee().clone(), BTreeMap::new(), None);
     scheduler.enable_ecdsa(Digest::ZERO, keys.coin.clone());
-    scheduler.set_ecdsa_key(label.clone(), Arc::clone(&keys.public));
+    scheduler.set_ecdsa_key(*label, Arc::clone(&keys.public));
     scheduler.load(rows.get(META_KEY).map(Vec::as_slice), &Default::default(), &Default::default()).unwrap();
     scheduler.load_ecdsa(rows).unwrap();
     scheduler
