@@ -21,8 +21,9 @@
 //!    and adds it to its pool (`Replica::submit`).
 //! 2. A replica includes it in a block (`Order::propose`), syncs the block to disk and broadcasts it (`Shell::perform`).
 //! 3. The other replicas add the block to their DAG (`Order::receive`) until a committed leader orders it.
-//! 4. Every replica executes the commit (`Machine::execute`). [`directory::decide::decide`] accepts or refuses the
-//!    operation, and `Directory::apply` changes the state. An operation beyond its proposer's budget is deferred.
+//! 4. Every replica executes the commit (`torrens_state::execute`), which passes each operation to the registry's
+//!    service (`machine::service`). [`directory::decide::decide`] accepts or refuses it, and `Directory::apply` changes
+//!    the state. An operation beyond its proposer's budget is deferred.
 //! 5. The zone batches changes into a new version (`ZoneMachine::start`), and the scheduler assigns signers
 //!    (`Scheduler::step`). Their signature shares (`Signer::sign`) travel in later blocks.
 //! 6. A replica serves the version as soon as it has received all shares (`ZoneMachine::foresee`). The version becomes

@@ -51,8 +51,8 @@ pub const MAX_OWED_FOR_FORWARDED: u32 = MAX_FORWARDED_CHECKS + 480;
 /// be pulled by those who need them: more than a correct author has under way at full load, when blocks take sixteen
 /// rounds to be ordered.
 pub const MAX_IDLE_BYTES: usize = 16 * PAYLOAD_FOR_OPERATIONS;
-/// Of these, what is forgotten at each tick: 256 KiB a second, for what a correct replica carries in vain. It is what a
-/// liar can fill the others' disks with.
+/// Bytes deducted from that total at each tick, 256 KiB a second, because correct replicas also propose some useless data.
+/// A Byzantine replica can fill the others' disks at this rate.
 pub const IDLE_BYTES_PER_TICK: usize = 64 * 1024;
 /// Bytes of messages that brought nothing, of one peer between two ticks, after which it is not read from until the
 /// next, but for what `INBOUND_BYTES` has room for: a megabyte takes some 3 ms to decrypt, copy
@@ -84,7 +84,7 @@ pub const PENDING_HEADS: usize = 8;
 /// Shares kept of each peer: it may be some heads ahead of us.
 pub const HEADS_PER_PEER: usize = 4;
 /// Rounds of blocks kept below the newest signed checkpoint: minutes at the fastest pace, days on a quiet cluster.
-/// Whoever is further behind copies the state.
+/// A replica that is further behind uses state sync.
 pub const BLOCKS_KEPT_ROUNDS: u64 = 10 * ORDER_DEPTH;
 /// Rounds pruned at a time: each step leaves a tombstone.
 pub const PRUNE_STEP_ROUNDS: u64 = 1024;

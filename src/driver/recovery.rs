@@ -86,7 +86,7 @@ pub struct Recovery<M> {
     pub order: Recovered,
     /// Round of the last own block by the own record; `None` if it was lost with an earlier disk.
     pub own_last: Option<u64>,
-    /// Whether the state was lost, or given up, and began anew.
+    /// Whether the state was lost or discarded, and restarted from the genesis.
     pub forgot: bool,
     /// Number of this start, above all that the order knows.
     pub boot: u64,
