@@ -119,7 +119,8 @@ fn run<M: Machine>(machine: &mut M, held: Held<M::Vote, M::Part>, last: &Commit,
     core.keys.advance(&coin.0, &mut core.scheduler);
     crate::epochs::step(machine, executed);
     machine.request_signatures(executed);
-    let step = machine.core_mut().scheduler.step(last.round, &coin.0, alive);
+    let retries = machine.signing_retries();
+    let step = machine.core_mut().scheduler.step_with(retries, last.round, &coin.0, alive);
     executed.assignments.extend(step.assignments);
     handle_events(machine, step.events, executed);
     machine.end_commit(&moment, executed);

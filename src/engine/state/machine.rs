@@ -25,7 +25,7 @@ use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_threshold::keygen::Keys;
-use torrens_threshold::{Assignment, Scheduler, TaskId};
+use torrens_threshold::{Assignment, Retries, Scheduler, TaskId};
 
 /// A replicated state machine. Every method must be deterministic, and none may panic, whatever was ordered.
 #[expect(unused_variables, reason = "the default methods do nothing")]
@@ -142,6 +142,11 @@ pub trait Machine: Sized + 'static {
     /// Whether new sharings record the commit that started them ([`Keys::set_origin`]).
     fn records_sharing_origins(&self) -> bool {
         false
+    }
+
+    /// How signing tasks are retried. A running cluster can change this only at an agreed commit.
+    fn signing_retries(&self) -> Retries {
+        Retries::Doubling
     }
 
     /// How many keys the members have shared outside the cluster so far. Their exposure is tracked too.

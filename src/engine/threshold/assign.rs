@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::nonces::{NonceRef, Taken};
+use super::retries::Retries;
 use super::scheduler::{Event, Fault, FaultKind, Scheduler};
 use super::task::{Assignment, Attempt, Proofs, State, TaskId};
-use crate::limits::{CERTIFICATE_DEADLINE_ROUNDS, MAX_DEADLINE_DOUBLINGS, SHARE_DEADLINE_ROUNDS};
+use crate::limits::{CERTIFICATE_DEADLINE_ROUNDS, SHARE_DEADLINE_ROUNDS};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::frost::{CheckedCommitment, FrostPublic};
@@ -35,18 +36,24 @@ pub(crate) struct StepInput<'a> {
     round: u64,
     coin: &'a [u8; 32],
     alive: ReplicaSet,
+    pub retries: Retries,
 }
 
 impl<L: Label> Scheduler<L> {
+    /// [`Self::step_with`] for [`Retries::Doubling`].
+    pub fn step(&mut self, round: u64, coin: &[u8; 32], alive: ReplicaSet) -> Step<L> {
+        self.step_with(Retries::Doubling, round, coin, alive)
+    }
+
     /// Ends a commit. `round` is the committed leader's round, and never decreases. `coin` was unknown until that
     /// leader was fixed. `alive` has the replicas with recently ordered blocks.
-    pub fn step(&mut self, round: u64, coin: &[u8; 32], alive: ReplicaSet) -> Step<L> {
-        let input = StepInput { round, coin, alive };
+    pub fn step_with(&mut self, retries: Retries, round: u64, coin: &[u8; 32], alive: ReplicaSet) -> Step<L> {
+        let input = StepInput { round, coin, alive, retries };
         let mut step = Step::default();
         self.expire_overdue(&input, &mut step);
         self.expire_overdue_bulks(round);
         for id in std::mem::take(&mut self.to_demote).iter() {
-            self.demote(id, round);
+            self.demote(id, &input);
         }
         self.await_fixed(round, &mut step);
         let assigned = self.assign_frost(&input, &mut step);
@@ -96,14 +103,15 @@ impl<L: Label> Scheduler<L> {
         step.assignments.push(self.assignment(id, number));
     }
 
-    /// Removes a replica from the preferred signers. The tasks that wait for it are reassigned in this step.
-    fn demote(&mut self, id: ReplicaId, round: u64) {
-        self.state.standing(id).demote(round);
+    /// Removes a replica from the preferred signers. [`Retries`] decides which of its tasks are reassigned at once.
+    fn demote(&mut self, id: ReplicaId, input: &StepInput) {
+        let ends = |attempt| input.retries.ends_at_demotion(attempt);
+        self.state.standing(id).demote(input.round);
         self.dirty.cursors = true;
-        self.abandon_bulks_of(id);
+        self.abandon_bulks_of(id, ends);
         let owed: Vec<_> = self.state.owed[&id].iter().copied().collect();
         for (task, attempt) in owed {
-            if self.state.frost(task).is_some_and(|state| state.current == Some(attempt)) {
+            if ends(attempt) && self.state.frost(task).is_some_and(|state| state.current == Some(attempt)) {
                 self.state.abandon_current(task);
                 self.dirty.tasks.insert(task);
             }
@@ -151,7 +159,7 @@ impl<L: Label> Scheduler<L> {
                 next = TaskId(id.0 + 1);
                 continue;
             };
-            let distance = SHARE_DEADLINE_ROUNDS << number.min(MAX_DEADLINE_DOUBLINGS);
+            let distance = input.retries.rounds(SHARE_DEADLINE_ROUNDS, number);
             let deadline = Some(input.round.saturating_add(distance));
             let attempt = Attempt { signers, shares: BTreeMap::new(), deadline, probe_of: None };
             let number = self.state.insert_attempt(id, attempt);
@@ -205,7 +213,7 @@ impl<L: Label> Scheduler<L> {
         let order = self.preference(input, task, attempt).into_iter().filter(|&id| Some(id) != included);
         let mut chosen = BTreeMap::new();
         for id in included.into_iter().chain(order).filter(|&id| holders.contains(id)) {
-            if let Some(checked) = self.peek_checked(id, input.round, &key, step) {
+            if let Some(checked) = self.peek_checked(id, input, &key, step) {
                 chosen.insert(id, checked);
             } else if Some(id) == included {
                 return None;
@@ -226,7 +234,7 @@ impl<L: Label> Scheduler<L> {
     fn peek_checked(
         &mut self,
         id: ReplicaId,
-        round: u64,
+        input: &StepInput,
         key: &FrostPublic,
         step: &mut Step<L>,
     ) -> Option<CheckedCommitment> {
@@ -235,7 +243,7 @@ impl<L: Label> Scheduler<L> {
             return Some(checked);
         }
         self.take(id);
-        self.demote(id, round);
+        self.demote(id, input);
         let bytes = [commitment.hiding, commitment.binding].concat();
         let kind = FaultKind::BadCommitment;
         step.events.push(Event::Fault(Fault { culprit: id, kind, round: ordered_in, answer_to: None, bytes }));
@@ -250,12 +258,12 @@ impl<L: Label> Scheduler<L> {
     }
 
     /// All replicas in order of preference: live ones in good standing, then demoted ones, then those not seen
-    /// recently. The coin determines the order within each group.
+    /// recently. [`Retries`] ranks the demoted ones, and the coin breaks ties.
     pub(crate) fn preference(&self, input: &StepInput, task: TaskId, attempt: u32) -> Vec<ReplicaId> {
-        let demoted = self.state.demoted();
+        let rank = |id| self.state.standings[&id].last_demotion().map(|round| input.retries.rank(round));
         let mut order: Vec<ReplicaId> = self.committee.ids().collect();
         shuffle(&mut order, input.coin, task, attempt);
-        order.sort_by_key(|&id| (!input.alive.contains(id), demoted.contains(id)));
+        order.sort_by_key(|&id| (!input.alive.contains(id), rank(id)));
         order
     }
 }

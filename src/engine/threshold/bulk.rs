@@ -6,8 +6,8 @@
 //!
 //! Differences from other tasks:
 //!
-//! * Only the latest attempt counts, and late shares of earlier ones are ignored. Deadlines double up to hours, so some
-//!   attempt outlasts any delay.
+//! * Only the latest attempt counts, and late shares of earlier ones are ignored. Deadlines grow, so some attempt
+//!   outlasts any delay.
 //! * Bulks carry no probes. Only single tasks restore a demoted replica.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use super::nonces::NonceRef;
 use super::scheduler::{Event, Fault, FaultKind, Scheduler, UnknownKey};
 use super::stored::CorruptRows;
 use super::task::{Assignment, OrderedShare, Role, TaskId};
-use crate::limits::{BULK_DEADLINE_ROUNDS, MAX_DEADLINE_DOUBLINGS};
+use crate::limits::BULK_DEADLINE_ROUNDS;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::frost::NonceCommitment;
@@ -195,11 +195,16 @@ impl<L: Label> Scheduler<L> {
         }
     }
 
-    /// Drops the attempts that wait for a share from `author`. Returns whether there were any.
-    pub(crate) fn abandon_bulks_of(&mut self, author: ReplicaId) -> bool {
+    /// Drops the attempts that wait for a share from `author` and whose number `ends` selects. Returns whether
+    /// there were any.
+    pub(crate) fn abandon_bulks_of(&mut self, author: ReplicaId, ends: impl Fn(u32) -> bool) -> bool {
         let mut owed = false;
         for (id, bulk) in &mut self.bulks.tasks {
-            if bulk.attempt.take_if(|attempt| attempt.owes(author)).is_some() {
+            if bulk
+                .attempt
+                .take_if(|attempt| attempt.owes(author) && ends(bulk.attempts_made.saturating_sub(1)))
+                .is_some()
+            {
                 self.bulks.dirty.insert(*id);
                 owed = true;
             }
@@ -237,7 +242,7 @@ impl<L: Label> Scheduler<L> {
                 continue;
             };
             let signers = Arc::new(signers);
-            let distance = BULK_DEADLINE_ROUNDS << number.min(MAX_DEADLINE_DOUBLINGS);
+            let distance = input.retries.rounds(BULK_DEADLINE_ROUNDS, number);
             let deadline = round.saturating_add(distance);
             let bulk = self.bulks.tasks.get_mut(&id).expect("seen above");
             bulk.attempts_made = number.checked_add(1).expect("each attempt takes a round: not 2³² of them");

@@ -48,7 +48,9 @@
 //!
 //! Take a batch whose holders include all correct members, who are a quorum. It becomes ready, and its bindings are
 //! signed, unless it is discarded. That takes a justified complaint, which suspends a Byzantine dealer, or the restart
-//! of a correct member. Suspensions grow until one outlasts any delay.
+//! of a correct member. Suspensions grow until one outlasts any delay. Signing therefore needs a quorum of processes
+//! that stay up from their enrolment to their answer, and a restarted member may have to wait
+//! [`ECDSA_ENROLMENT_ROUNDS`](crate::limits::ECDSA_ENROLMENT_ROUNDS) to enrol.
 //!
 //! A batch that lacks an enrolled member is *partial*: it is stuck if that member is correct and a Byzantine one is
 //! silent. It does not count as supply, and the messages that are bound to it also wait for other presignatures. The

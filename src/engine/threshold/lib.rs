@@ -28,8 +28,9 @@
 //! 3. Each signer includes its share in its next block. The first attempt to have all its shares ordered determines the
 //!    signature (`shares`), so all replicas compute the same bytes. A replica may use a signature, and a message
 //!    derived from it, before then ([`early`]).
-//! 4. A signer that misses the deadline is demoted, and all tasks waiting for it are reassigned in the same step. So is
-//!    any task with an invalid share; that share is a fault, and its block is the evidence.
+//! 4. A signer that misses the deadline is demoted, and the task is reassigned in the same step, with others that
+//!    wait for that signer ([`Retries`]). So is any task with an invalid share; that share is a fault, and its block is
+//!    the evidence.
 //! 5. Demoted replicas are selected only when too few others are available. Each is occasionally given a *probe*: an
 //!    extra attempt at some task with that replica among the signers. A valid share restores its standing (`standing`).
 //!
@@ -51,14 +52,22 @@
 //!
 //! While a kernel has nonces, every open task is either assigned or waiting for a deadline. An attempt can fail only
 //! through a signer, which is then demoted. There are n − f ≥ f + 1 correct signers, either in good standing or
-//! selected for lack of others. Deadlines double until they exceed any message delay, and a late share still completes
+//! selected for lack of others. Deadlines grow until they exceed any message delay, and a late share still completes
 //! its attempt. Byzantine replicas that answer probes but fail real attempts are probed at increasing intervals, as are
 //! those that claim to have restarted.
+//!
+//! Restarts can leave every correct signer demoted. With [`Retries::RoundRobin`], a signer that fails an attempt then
+//! ranks behind the live signers that were demoted in earlier rounds. From the round after the last demotion of a correct
+//! signer, and while those have nonces, each Byzantine signer therefore fails a task once per epoch, and once more for
+//! each probe that it answers. Until then it can answer just before each deadline, which delays every task.
 //!
 //! # Deviations
 //!
 //! * ROAST keeps every session open indefinitely. Here only a task's latest sixteen attempts stay live
-//!   ([`crate::limits::MAX_LIVE_ATTEMPTS`]); an adversary would have to delay messages for hours to outlast them.
+//!   ([`crate::limits::MAX_LIVE_ATTEMPTS`]). Liveness then relies on the growing deadlines.
+//! * ROAST never selects a signer that owes a share or has sent an invalid one. Here such a signer is only demoted,
+//!   because a correct one may have lost its share with a block or its nonce in a restart. ROAST's bound on the number
+//!   of attempts therefore holds only once the deadlines exceed the delays.
 //! * An author's batch numbers must increase but may have gaps, because a block can be lost with its batch.
 //! * An RSA key uses threshold RSA (Shoup, EUROCRYPT 2000), which needs neither nonces nor a fixed signer set. A few
 //!   replicas are asked first, then all. Any kernel of valid shares suffices, and proofs are requested only after an
@@ -77,6 +86,7 @@ pub mod keys;
 #[doc(hidden)]
 pub mod limits;
 pub mod nonces;
+mod retries;
 mod rsa;
 mod rsa_key;
 pub mod scheduler;
@@ -91,6 +101,7 @@ mod tests;
 
 pub use assign::Step;
 pub use nonces::{NonceBatch, NonceRef};
+pub use retries::Retries;
 pub use scheduler::{Event, Fault, FaultKind, Liars, RsaCombiner, Scheduler, UnknownKey};
 pub use signer::{RsaJob, RsaSigner, Signer};
 pub use stored::CorruptRows;

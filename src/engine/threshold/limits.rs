@@ -30,7 +30,7 @@ pub const MAX_UNPROVEN_CERTIFICATES_AT_ONCE: usize = 16;
 pub const CERTIFICATE_DEADLINE_ROUNDS: u64 = 64;
 /// Maximum doublings of a deadline's distance: 2¹⁹ rounds take more than an hour at the fastest pace.
 pub const MAX_DEADLINE_DOUBLINGS: u32 = 15;
-/// Attempts at one task whose late shares still count. Deadlines double, so the sixteenth is hours after the first.
+/// Attempts at one task whose late shares still count. Their deadlines add up to over 2,000 rounds.
 pub const MAX_LIVE_ATTEMPTS: usize = 16;
 /// Rounds from a demotion to the first probe: a few deadlines, so that the cause of the delay may have passed.
 pub const PROBE_ROUNDS: u64 = 64;

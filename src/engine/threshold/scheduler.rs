@@ -183,7 +183,7 @@ impl<L: Label> Scheduler<L> {
                 self.to_demote.insert(author);
             }
         }
-        if self.abandon_bulks_of(author) {
+        if self.abandon_bulks_of(author, |_| true) {
             self.to_demote.insert(author);
         }
     }

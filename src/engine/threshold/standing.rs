@@ -38,6 +38,11 @@ impl Standing {
         self.next_probe = round.saturating_add(self.spacing());
     }
 
+    /// The round of the last demotion, unless the replica is in good standing.
+    pub fn last_demotion(&self) -> Option<u64> {
+        self.demoted.then_some(self.demoted_at)
+    }
+
     pub fn is_probe_due(&self, round: u64) -> bool {
         self.demoted && self.next_probe <= round
     }

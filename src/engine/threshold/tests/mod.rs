@@ -1,5 +1,6 @@
 mod early;
 mod epochs;
+mod retries;
 mod rsa;
 mod scenarios;
 mod world;

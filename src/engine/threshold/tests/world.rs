@@ -12,8 +12,8 @@ use crate::keys::KeyNumber;
 use crate::keys::KeyShare;
 use crate::stored::META_KEY;
 use crate::{
-    Assignment, Event, Fault, Liars, NonceBatch, Role, RsaCombiner, RsaJob, RsaSigner, Scheduler, Share, ShareEntry,
-    Signer, TaskId,
+    Assignment, Event, Fault, Liars, NonceBatch, Retries, Role, RsaCombiner, RsaJob, RsaSigner, Scheduler, Share,
+    ShareEntry, Signer, TaskId,
 };
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::{self, CoinPublic};
@@ -58,9 +58,6 @@ pub enum Behavior {
 /// Constant system randomness. Nonces must differ even so.
 const NOT_FRESH: [u8; 32] = [7; 32];
 
-/// Blocks of one replica wait this many commits until they are ordered.
-const LAG: usize = 2;
-
 struct Block {
     round: u64,
     nonces: Option<NonceBatch>,
@@ -73,6 +70,10 @@ pub struct World {
     pub rng: ChaCha20Rng,
     pub round: u64,
     pub alive: ReplicaSet,
+    /// Both policies are in use, so the seed selects one.
+    pub retries: Retries,
+    /// Blocks of one replica wait this many commits until they are ordered.
+    pub lag: usize,
     pub behavior: Vec<Behavior>,
     /// `joiner` reloads its state from the rows before each commit, and `veteran` never does.
     pub veteran: Scheduler<KeyNumber>,
@@ -180,6 +181,8 @@ impl World {
             rng,
             round: 0,
             alive: committee.ids().collect(),
+            retries: if seed.is_multiple_of(2) { Retries::RoundRobin } else { Retries::Doubling },
+            lag: 2,
             behavior: behaviors,
             veteran: scheduler.clone(),
             joiner: scheduler,
@@ -313,8 +316,8 @@ impl World {
         self.open(rsa_tasks, &None);
         let mut coin = [0; 32];
         self.rng.fill_bytes(&mut coin);
-        let step = self.veteran.step(self.round, &coin, self.alive);
-        assert_eq!(step, self.joiner.step(self.round, &coin, self.alive));
+        let step = self.veteran.step_with(self.retries, self.round, &coin, self.alive);
+        assert_eq!(step, self.joiner.step_with(self.retries, self.round, &coin, self.alive));
         self.record(step.events);
         self.keep_rows();
         self.assignments += step.assignments.len();
@@ -446,7 +449,7 @@ impl World {
     fn refill(&mut self) {
         for id in self.committee.ids() {
             let behavior = self.behavior[id.index()];
-            while self.links[id.index()].len() < LAG {
+            while self.links[id.index()].len() < self.lag {
                 self.links[id.index()].push_back(Block { round: self.round, nonces: None, shares: Vec::new() });
             }
             if behavior == Behavior::BootsAlways {
@@ -504,7 +507,7 @@ impl World {
         }
         self.veteran.hear(id, &entries);
         let link = &mut self.links[id.index()];
-        while link.len() < LAG {
+        while link.len() < self.lag {
             link.push_back(Block { round: self.round, nonces: None, shares: Vec::new() });
         }
         link.back_mut().unwrap().shares.extend(entries);

@@ -14,12 +14,13 @@ use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::rules::{
-    RULES_ROW, WITH_BEACONS, WITH_KEY_CONFIRMATION, WITH_PROPOSALS, WITH_SHARING_ORIGINS,
+    RULES_ROW, WITH_BEACONS, WITH_KEY_CONFIRMATION, WITH_PROPOSALS, WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS,
 };
 use torrens_registry::governance::Membership;
 use torrens_registry::governance::card::Card;
 use torrens_registry::signing::TaskId;
 use torrens_state::{Core, Moment};
+use torrens_threshold::Retries;
 use torrens_zone::name::Name;
 
 impl torrens_state::Machine for Machine {
@@ -184,6 +185,10 @@ impl torrens_state::Machine for Machine {
 
     fn records_sharing_origins(&self) -> bool {
         self.rules.in_force() >= WITH_SHARING_ORIGINS
+    }
+
+    fn signing_retries(&self) -> Retries {
+        if self.rules.in_force() >= WITH_ROUND_ROBIN_RETRIES { Retries::RoundRobin } else { Retries::Doubling }
     }
 
     fn offline_keys(&self) -> u32 {

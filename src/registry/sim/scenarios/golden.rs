@@ -19,6 +19,7 @@ mod proposals;
 mod protections;
 mod registration;
 mod rejoining;
+mod retries;
 mod terms;
 mod time_stamps;
 mod updates;
@@ -340,6 +341,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
         log.time += minutes * MINUTE;
         log.settle();
     }
+    retries::retries(&mut log);
     (Genesis::clone(&log.fixture.genesis), log.steps)
 }
 

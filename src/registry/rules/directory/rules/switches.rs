@@ -69,4 +69,5 @@ switches! {
     16 WITH_CRL_AFTER_RENEWAL            "an issuer signs a new CRL as soon as it has a new certificate";
     16 WITH_ROOT_HOLDERS                 "operators can record that the current members hold a root's shares";
     16 WITH_BOUNDED_STRUCTURES           "the work to validate a proposed failure structure is limited";
+    16 WITH_ROUND_ROBIN_RETRIES          "signing deadlines grow linearly, and demoted signers are tried round-robin";
 }

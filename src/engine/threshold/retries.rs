@@ -1,0 +1,39 @@
+//! How the scheduler retries a FROST task, and how it ranks demoted signers for FROST and RSA.
+
+use crate::limits::MAX_DEADLINE_DOUBLINGS;
+
+/// The retry policy. It changes the replicated state, so all replicas must use the same one at each commit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Retries {
+    /// Each attempt doubles the deadline, and the coin chooses among demoted signers. After repeated restarts of all
+    /// signers, a silent one can delay a task for hours.
+    Doubling,
+    /// Deadlines grow linearly, every retry gets its full time, and the signer that was demoted longest ago is chosen
+    /// first.
+    RoundRobin,
+}
+
+impl Retries {
+    /// The rounds that attempt `number` may take, if attempt 0 may take `first`.
+    pub(crate) fn rounds(self, first: u64, number: u32) -> u64 {
+        match self {
+            Self::Doubling => first << number.min(MAX_DEADLINE_DOUBLINGS),
+            Self::RoundRobin => first * (u64::from(number) + 1),
+        }
+    }
+
+    /// Whether attempt `number` is abandoned when a signer is demoted for another task. If all were, the short deadlines
+    /// of new tasks could keep ending a retry before its slow but correct signers answer.
+    pub(crate) fn ends_at_demotion(self, number: u32) -> bool {
+        self == Self::Doubling || number == 0
+    }
+
+    /// The sort key of a signer that was last demoted in this round.
+    pub(crate) fn rank(self, demoted_at: u64) -> u64 {
+        match self {
+            Self::Doubling => 0,
+            Self::RoundRobin => demoted_at,
+        }
+    }
+}
