@@ -3,8 +3,8 @@
 use crate::handover::Credentials;
 use crate::host::{PayloadOf, Proposal};
 use crate::limits::{
-    MAX_OPENINGS_PER_BLOCK, MAX_PAYLOAD, MAX_SHARES_PER_BLOCK, MAX_SIGNED_AT_ONCE, MAX_UNUSED_NONCES, QUIET_MS,
-    REPROPOSE_ROUNDS,
+    LATE_OPERATION_MS, MAX_OPENINGS_PER_BLOCK, MAX_PAYLOAD, MAX_SHARES_PER_BLOCK, MAX_SIGNED_AT_ONCE,
+    MAX_UNUSED_NONCES, QUIET_MS, REPROPOSE_ROUNDS,
 };
 use crate::pool::Taken;
 use crate::{Effect, Effects, Host, Replica};
@@ -44,7 +44,7 @@ impl<H: Host> Replica<H> {
         self.compare_clocks();
         let due = self.is_due(now);
         let Some(round) = self.order.next_round().filter(|_| due) else { return effects };
-        self.held_back = !self.held_back && self.is_after_quiet(now);
+        self.held_back = !self.held_back && self.is_previous_round_stale(now);
         let payload = if self.held_back { PayloadOf::<H>::default() } else { self.payload(round, fresh) };
         let proposed = self.order.propose(now, &payload.to_bytes()).into_iter().collect();
         effects.extend(self.perform(proposed));
@@ -79,11 +79,12 @@ impl<H: Host> Replica<H> {
         if shown { vec![Effect::Publish { signatures: true }] } else { Vec::new() }
     }
 
-    /// Whether the previous round would give a consensus time too far behind the clock to execute requests at. This is
-    /// always true for a fast clock, so no two blocks in a row are held back.
-    fn is_after_quiet(&self, now: Timestamp) -> bool {
-        let agreed = self.order.time_of_round_before();
-        agreed.is_none_or(|agreed| agreed.0.saturating_add(QUIET_MS) < now.0)
+    /// Whether the previous round would give a consensus time too far from the clock to execute requests at, because
+    /// the cluster was idle or the clocks were set back. This is always true for a wrong clock, so no two blocks in a
+    /// row are held back.
+    fn is_previous_round_stale(&self, now: Timestamp) -> bool {
+        let current = now.0.saturating_sub(QUIET_MS)..=now.0.saturating_add(LATE_OPERATION_MS);
+        self.order.time_of_round_before().is_none_or(|reading| !current.contains(&reading.0))
     }
 
     /// Measures the lead of the local clock over consensus time after each commit. Timers subtract it; otherwise a fast

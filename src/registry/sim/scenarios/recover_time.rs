@@ -365,3 +365,19 @@ fn replicas_that_crash_lag_or_sync_state_switch_at_the_same_commit() {
     }
     assert!(joined > 0, "no replica copied the state");
 }
+
+/// The last round of the idle cluster has timestamps from before the correction. They must not date the approval.
+#[test]
+fn clocks_can_be_corrected_just_before_the_last_approval() {
+    for seed in 0..8 {
+        let mut world = World::new(seed, &ALL);
+        world.run_until_quiet();
+        jump(&mut world, YEAR);
+        let proposal = proposal(&mut world, None);
+        let id = open(&mut world, proposal).unwrap();
+        world.run_until_quiet();
+        world.set_clocks_ahead(0);
+        world.act(2, governance::Action::Approve(id)).unwrap();
+        assert_eq!(world.record(id).status, Status::Applied, "seed {seed}: {:?}", world.record(id).failure);
+    }
+}
