@@ -33,7 +33,7 @@ impl<H: Host> Replica<H> {
 
     fn take(&mut self, from: ReplicaId, message: PeerMessage) -> Effects<H> {
         match message {
-            PeerMessage::Block(bytes) if self.sync.is_some() => self.sync_blocks(from, &[bytes]),
+            PeerMessage::Block(bytes) if self.sync.is_some() => self.sync_broadcast(from, bytes),
             PeerMessage::Blocks(blocks) if self.sync.is_some() => self.sync_blocks(from, &blocks),
             PeerMessage::Block(bytes) => self.receive_block(from, &bytes),
             PeerMessage::Blocks(blocks) => {

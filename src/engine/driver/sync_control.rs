@@ -8,6 +8,7 @@ use crate::sync::{Step, Sync};
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::mutants::{Mutant, planted};
+use torrens_order::VerifiedBlock;
 use torrens_state::{Epochal, Machine};
 
 /// How far behind a signed checkpoint a replica syncs state instead of fetching blocks.
@@ -112,6 +113,13 @@ impl<H: Host> Replica<H> {
     pub(super) fn sync_blocks(&mut self, from: ReplicaId, blocks: &[Vec<u8>]) -> Effects<H> {
         let public = Arc::clone(&self.public);
         self.drive_sync(|sync, peers| sync.receive_blocks(from, blocks, &public, peers))
+    }
+
+    pub(super) fn sync_broadcast(&mut self, from: ReplicaId, block: Vec<u8>) -> Effects<H> {
+        // A broadcast of another block is not an empty answer, for which its sender would be excluded.
+        let reference = VerifiedBlock::peek(&self.public, &block);
+        let is_missing = self.sync.as_ref().zip(reference).is_some_and(|(sync, block)| sync.is_missing(&block));
+        if is_missing { self.sync_blocks(from, &[block]) } else { Vec::new() }
     }
 
     /// Repeats the requests. If no peer is left to ask, starts over with all of them, at a newer checkpoint if there is

@@ -77,7 +77,11 @@ impl Sync {
         Ok(Some(batch))
     }
 
-    /// Stages those blocks from `from` that are still missing.
+    pub fn is_missing(&self, block: &BlockRef) -> bool {
+        self.frontier.contains(block)
+    }
+
+    /// Stages those blocks from `from` that are still missing. Excludes it if it was asked for blocks and sent none of them.
     pub fn receive_blocks(
         &mut self,
         from: ReplicaId,
@@ -89,7 +93,7 @@ impl Sync {
         if self.layout.is_none() || !self.waiting.is_empty() || is_fetching_rows || self.given_up.contains(from) {
             return Vec::new();
         }
-        let wanted = |bytes| Some((VerifiedBlock::peek(public, bytes).filter(|it| self.frontier.contains(it))?, bytes));
+        let wanted = |bytes| Some((VerifiedBlock::peek(public, bytes).filter(|it| self.is_missing(it))?, bytes));
         let wanted: BTreeMap<BlockRef, &[u8]> = blocks.iter().map(Vec::as_slice).filter_map(wanted).collect();
         let is_signed = |(name, bytes): (&BlockRef, &&[u8])| {
             self.block_key(name.author, public).is_some_and(|key| VerifiedBlock::is_signed_by(bytes, name, &key))
