@@ -95,12 +95,22 @@ pub struct Stored {
     pub first_block: u64,
 }
 
+impl Stored {
+    /// The height of the checkpoint, signed or due, whose rows are exactly the stored ones. The executed height does not
+    /// show that, because commits that wait for decryption change rows without advancing it.
+    pub(crate) fn exact_checkpoint(&mut self) -> Option<u64> {
+        let root = self.tree.root();
+        let mut known = self.checkpoint.map(|signed| signed.head).into_iter().chain(self.due);
+        known.find(|head| head.checkpoint && head.root == root).map(|head| head.height)
+    }
+}
+
 /// A locally computed head that is not signed yet.
 struct Pending {
     head: Head,
     digest: Digest,
     is_durable: bool,
-    /// This replica's peer id. All replica ids in this struct are peer ids.
+    /// This replica's signature share.
     share: Option<HeadShare>,
 }
 

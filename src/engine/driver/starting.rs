@@ -36,7 +36,7 @@ pub enum Absence {
     Copying,
     #[error(
         "this replica is asking its peers for its own latest blocks, and too few have replied. Do not stop or restart \
-         another replica until they have"
+         another replica until they have, unless the cluster has lost its quorum for good"
     )]
     Asking,
     #[error(
@@ -106,7 +106,7 @@ impl<H: Host> Replica<H> {
     /// ordered but not yet stored as executed.
     pub fn launch(launch: Launch<H>) -> (Self, Effects<H>) {
         let Launch { peer_id, recovery, tuning, mut signer, far_behind, nonces_ahead, verifier, rng, .. } = launch;
-        let Recovery { machine, order: recovered, own_last, forgot, heads, staged, .. } = recovery;
+        let Recovery { machine, order: recovered, own_last, forgot, mut heads, staged, .. } = recovery;
         let (epoch, seat) = (machine.epoch(), machine.membership().seat_of(peer_id));
         let public = Arc::new(tuning(machine.order_public()));
         let (order, effects) = Order::observing(Arc::clone(&public), seat_in_order(seat, own_last, epoch), recovered);
@@ -122,6 +122,9 @@ impl<H: Host> Replica<H> {
             founders.own = Some(head);
             founding = (epoch == 0).then_some((coin, sealing));
         }
+        // A state sync leaves no copy for peers, and a crash can interrupt one.
+        let mut kept: Effects<H> =
+            heads.exact_checkpoint().map(|height| Effect::KeepCopy { height }).into_iter().collect();
         let heads = Heads::new(peer_id, public.network, keyring, launch.head_interval_ms, heads);
         let sync = staged.map(|staged| Sync::resume(peer_id, staged));
         let sync = sync.filter(|sync| !heads.is_under_replaced_key(sync.signed()));
@@ -179,13 +182,10 @@ impl<H: Host> Replica<H> {
         for block in replica.order.unordered().cloned().collect::<Vec<_>>() {
             replica.note_operations(&block);
         }
-        // The state is exactly at a checkpoint, as after a sync or a crash at the close. Peers may need a copy.
         let height = replica.machine.core().progress.height;
         let is_signed = replica.heads.checkpoint().is_some_and(|signed| signed.head.height == height);
-        let mut kept = Vec::new();
         if is_signed || replica.is_at_close() {
-            kept.push(Effect::KeepCopy { height });
-            // The members' blocks were dropped during the sync, and an idle cluster sends no more.
+            // The members' blocks may have been dropped during a sync, and an idle cluster sends no more.
             replica.peer_budgets.mark_dropped(replica.other_members().collect());
         }
         kept.extend(replica.perform(effects));

@@ -8,7 +8,7 @@ pub enum Absence {
     Copying,
     #[error(
         "this replica is asking its peers for its own latest blocks, and too few have replied. Do not stop or restart \
-         another replica until they have"
+         another replica until they have, unless the cluster has lost its quorum for good"
     )]
     Asking,
     #[error(
