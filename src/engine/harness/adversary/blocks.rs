@@ -192,7 +192,8 @@ pub(super) fn spoil_shares<T: Target>(rng: &mut Stream, payload: &mut Payload<T>
     for entry in &mut payload.shares {
         match rng.below(4) {
             0 => entry.attempt += 1,
-            1 => entry.task.0 += rng.between(1, 3),
+            // ECDSA messages have the highest task id.
+            1 => entry.task.0 = entry.task.0.wrapping_add(rng.between(1, 3)),
             _ => match &mut entry.share {
                 Share::Frost(share) => {
                     let sum = share.sum.as_mut().filter(|_| rng.chance(1, 2));

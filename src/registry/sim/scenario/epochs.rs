@@ -65,6 +65,7 @@ impl Cluster {
     }
 
     fn take(&mut self, step: Step, rng: &mut Stream) -> Result<(), Stop> {
+        self.run_until("a replica has started", |cluster| !cluster.epochs.is_empty())?;
         let epoch = self.configuration().epoch;
         let mut change = self.draw_change(step, rng);
         if step != Step::Expired && !self.tolerates(&change) {
