@@ -24,6 +24,8 @@ pub struct Work {
     repaid_by_work: BTreeMap<u64, u64>,
     /// The ticks at which each replica was checked since its last start.
     looks: BTreeMap<ReplicaId, u64>,
+    /// The restarts and state syncs of correct replicas.
+    restarts: usize,
 }
 
 impl Checker for Work {
@@ -38,7 +40,7 @@ impl Checker for Work {
     fn see(&mut self, sight: &Sight<'_>) -> Result<(), String> {
         let (by, work, rounds) = match sight {
             Sight::Started { by, .. } => {
-                self.looks.remove(by);
+                self.restarts += usize::from(self.looks.remove(by).is_some());
                 return Ok(());
             }
             Sight::Wrote { rows, .. } => {
@@ -76,8 +78,8 @@ impl Checker for Work {
             within("validate an operation", work.refused, operations)?;
             let lookups = u64::from(MAX_FETCH_COST + 1) * LOOKUPS_PER_FETCH_COST as u64 * ticks;
             within("look up a block on disk", work.lookups, lookups)?;
-            // Each correct replica may accept some, which the others then need.
-            let bytes = replicas * (MAX_IDLE_BYTES + MAX_PAYLOAD);
+            // Each correct replica may accept some, which the others then need. It forgets their number when it restarts.
+            let bytes = (replicas + self.restarts) * (MAX_IDLE_BYTES + MAX_PAYLOAD);
             within("store a byte", work.idle_bytes as u64, bytes as u64)?;
         }
         Ok(())

@@ -22,10 +22,11 @@ const COMMITS: u64 = 400;
 /// Further commits for up to four proposals of two steps each, and two key generations of six.
 const PROPOSAL_COMMITS: u64 = 20 * COMMITS;
 
-/// The time and height by which everything must be complete.
+/// Everything must be complete within [`PATIENCE`] and so many commits after this time and height.
 pub struct Deadline {
-    at: Micros,
+    since: Micros,
     height: u64,
+    commits: u64,
 }
 
 impl Cluster {
@@ -33,16 +34,32 @@ impl Cluster {
     pub fn set_deadline(&mut self) {
         let proposals = if self.plan.has_proposals() || self.has_epochs { PROPOSAL_COMMITS } else { 0 };
         let commits = COMMITS * self.plan.clients as u64 * (1 + self.plan.acts as u64) + proposals;
-        self.deadline = Some(Deadline { at: self.now + PATIENCE, height: self.observed.height + commits });
+        self.deadline = Some(Deadline { since: self.now, height: self.observed.height, commits });
     }
 
     pub(super) fn check_deadline(&mut self) {
         let (now, height) = (self.now, self.observed.height);
-        if self.deadline.as_ref().is_some_and(|deadline| now > deadline.at || height > deadline.height) {
+        let Some(deadline) = &self.deadline else { return };
+        let has_used =
+            |part| now > deadline.since + PATIENCE / part || height > deadline.height + deadline.commits / part;
+        if has_used(1) {
             let (seconds, state) = (now / (1000 * MS), self.describe());
             let what =
                 format!("the network has healed, but work remains after {seconds} s and {height} commits\n{state}");
             self.violate("validity", what);
+        } else if has_used(2) {
+            self.skip_to_consensus_time();
+        }
+    }
+
+    /// Wrong clocks on more than f replicas can leave consensus time minutes ahead. Operations still execute, but no state
+    /// root is due until the clocks catch up. This skips that wait, once in a run.
+    fn skip_to_consensus_time(&mut self) {
+        const SKIPPED: &str = "waited for consensus time";
+        let lead = self.newest().map_or(0, |machine| machine.progress().agreed_time.0.saturating_sub(self.time().0));
+        if lead > 0 && self.owners.is_idle() && self.times("clock-jump") > 0 && self.times(SKIPPED) == 0 {
+            self.count(SKIPPED);
+            self.clock_base.0 += lead;
         }
     }
 

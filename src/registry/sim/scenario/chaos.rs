@@ -10,6 +10,9 @@ use torrens_harness::world::{Faults, Fuse, Lifecycle, TICK};
 
 /// The time that a fault of links or of all processes has to itself. None lasts longer than two thirds of it.
 const SPACING: Micros = 3600 * MS;
+/// How long faults continue while ECDSA signatures are pending. A restart erases presignatures, so signing needs a quorum
+/// of processes that stay up for several commits, which constant crashes can prevent indefinitely.
+const ECDSA_FAULT_TIME: Micros = 20_000 * MS;
 
 #[derive(Clone, Copy)]
 enum Fault {
@@ -30,6 +33,8 @@ pub struct Chaos {
     next_at: Micros,
     /// When slow members become fast again.
     slow_until: Micros,
+    /// When a replica last had no pending ECDSA signature.
+    signed_at: Micros,
     rng: Stream,
 }
 
@@ -41,7 +46,8 @@ impl Chaos {
         let crashes = [CrashAtWrite, CrashAtShareWrite].repeat(3);
         let all = (0..INCIDENT_KINDS).map(Incident).chain([SlowMember]).chain(crashes);
         let faults = all.filter(|_| rng.chance(1, 2)).collect();
-        Self { faults, every: rng.between(2, 10), disk_faults: rng.between(1, 3), next_at: 0, slow_until: 0, rng }
+        let (every, disk_faults) = (rng.between(2, 10), rng.between(1, 3));
+        Self { faults, every, disk_faults, next_at: 0, slow_until: 0, signed_at: 0, rng }
     }
 }
 
@@ -58,6 +64,18 @@ impl Cluster {
         if self.now >= chaos.slow_until {
             self.nodes.values_mut().for_each(|node| node.lag = 0);
         }
+        if self.newest().is_some_and(|machine| machine.scheduler().ecdsa_status().waiting == 0) {
+            chaos.signed_at = self.now;
+        }
+        if self.now < chaos.signed_at + ECDSA_FAULT_TIME {
+            self.inject_from(&mut chaos);
+        } else {
+            self.count("faults paused for ECDSA");
+        }
+        self.chaos = Some(chaos);
+    }
+
+    fn inject_from(&mut self, chaos: &mut Chaos) {
         if let Some(id) = self.plan.forgetful.filter(|_| chaos.disk_faults > 0 && chaos.rng.chance(1, 20)) {
             chaos.disk_faults -= 1;
             self.fail_disk(id, &mut chaos.rng);
@@ -90,7 +108,6 @@ impl Cluster {
             }
             _ => {}
         }
-        self.chaos = Some(chaos);
     }
 
     fn fail_disk(&mut self, id: ReplicaId, rng: &mut Stream) {
