@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use super::manifest::{LATEST_FILE, Manifest, Shares, read_shares};
+use super::manifest::{FILE, LATEST_FILE, Manifest, Shares, read_shares};
 use crate::limits::{BACKUP_CHECK_INTERVAL, BACKUP_STALE_AFTER};
 use crate::node::api::Api;
 use crate::node::process::clock;
@@ -57,7 +57,8 @@ impl Freshness {
     }
 
     fn read(&self, home: &Path, epoch: u64) -> BackupStatus {
-        let Some(newest) = Manifest::read(&home.join(LATEST_FILE)) else {
+        // A restored directory has only the manifest of the backup that it came from.
+        let Some(newest) = [LATEST_FILE, FILE].into_iter().find_map(|name| Manifest::read(&home.join(name))) else {
             let is_overdue = self.started.elapsed() > BACKUP_STALE_AFTER;
             return BackupStatus {
                 time: None,
@@ -84,6 +85,18 @@ fn problem(newest: &Manifest, epoch: u64, shares: &Shares, now: Timestamp) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_restored_replica_knows_the_backup_that_it_came_from() {
+        let home = tempfile::tempdir().unwrap();
+        let manifest = |epoch| Manifest { epoch, time: clock::system(), ..Manifest::default() };
+        let problem = |epoch| Freshness::default().read(home.path(), epoch).problem;
+        manifest(1).write(&home.path().join(FILE)).unwrap();
+        assert_eq!(problem(1), None);
+        assert!(problem(2).unwrap().contains("from epoch 1"));
+        manifest(2).record(home.path());
+        assert_eq!(problem(2), None);
+    }
 
     #[test]
     fn a_backup_is_stale_after_an_epoch_change_a_new_share_or_two_days() {
