@@ -130,6 +130,11 @@ fn operators_set_consensus_time_back_after_the_clocks_are_corrected() {
     await_resigning(&bed, 365);
     assert!(!delv(&bed, 0, ZONE, ZONE, "SOA").starts_with("; fully validated"));
 
+    let early = bed.propose("recover-time", &[]);
+    bed.as_operator(1, &format!("approve {early} --yes"), &[]).ok();
+    let last = bed.as_operator(2, &format!("approve {early} --yes"), &[]);
+    assert!(last.code == 1 && last.err.contains("correct them and propose again"), "{}{}", last.out, last.err);
+
     // Replica 3 misses the recovery. The others have their clocks corrected while they run.
     replicas.pop();
     set_clocks(&bed, 0);

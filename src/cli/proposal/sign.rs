@@ -272,6 +272,10 @@ pub(super) async fn submit(client: &Client, signed: &SignedAction) -> Result<Rep
     };
     let mut json = found.as_ref().map_or_else(|| json!({ "id": id.to_string() }), Found::json);
     (json["result"], json["position"]) = ("accepted".into(), position.into());
-    let state = found.map(|found| found.text(&client.cluster().committee)).unwrap_or_default();
+    let state = found.as_ref().map(|found| found.text(&client.cluster().committee)).unwrap_or_default();
+    if found.is_some_and(|found| found.detail.report.status == Status::Failed) {
+        let text = format!("accepted at position {position}, but the proposal failed and changed nothing\n\n{state}");
+        return Ok(Report { exit: Exit::Refused, text, json });
+    }
     Ok(Report::accepted(format!("accepted at position {position}\n\n{state}"), json))
 }
