@@ -389,13 +389,13 @@ fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure
     });
     let (dir, root_share) = (dir.display(), root_share.unwrap_or_default());
     let exception = plan.dealer().map(|id| format!(", except that {} generated the CA keys", plan.name(id)));
-    let standby = if is_successor { successor::STANDBY } else { "" };
+    let (standby, replace) = if is_successor { (successor::STANDBY, " --replace") } else { ("", "") };
     let text = format!(
         "All {} members completed the ceremony. No machine has held a complete cluster key{}.\n\
          {root_share}Start the replica: torrens replica --dir {dir}\n{standby}\
          Each member should publish the cluster fingerprint independently: {fingerprint}\n\
-         Clients run `torrens trust add http://{}/ --fingerprint \"{fingerprint}\"`. Trust anchors for resolvers and \
-         TLS clients are in {dir}/trust.\n",
+         Clients run `torrens trust add http://{}/ --fingerprint \"{fingerprint}\"{replace}`. Trust anchors for \
+         resolvers and TLS clients are in {dir}/trust.\n",
         plan.members.len(),
         exception.unwrap_or_default(),
         plan.members[0].facts.http,

@@ -31,8 +31,8 @@ use std::path::PathBuf;
 
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report};
-use torrens_client::Client;
 use torrens_client::report::proposals::ConfigurationReport;
+use torrens_client::{Client, Cluster};
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_server::node::ceremony::cluster_file;
@@ -81,10 +81,20 @@ struct Connection {
 impl Connection {
     /// Connects to a cluster that has proposals, and reads its settings.
     async fn open(&mut self) -> Result<(Client, ConfigurationReport), Failure> {
-        if let Some(file) = self.dir.as_deref().map(cluster_file).filter(|file| file.exists()) {
-            self.cluster.default_to(file);
+        let own = self.dir.as_deref().map(cluster_file).filter(|file| file.exists());
+        if let Some(file) = &own {
+            self.cluster.default_to(file.clone());
         }
         let client = self.cluster.client()?;
+        if let Some(file) =
+            own.filter(|file| Cluster::load(file).is_ok_and(|own| own.network != client.cluster().network))
+        {
+            eprintln!(
+                "warning: --cluster or TORRENS_CLUSTER names another cluster than that of --dir. To use the replica's own, \
+                 pass --cluster {}",
+                file.display()
+            );
+        }
         let settings = client.settings().await?.ok_or_else(|| {
             Failure::Usage(format!(
                 "proposals require protocol version {WITH_PROPOSALS}: activate it first with `torrens network upgrade`"
