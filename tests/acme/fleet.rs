@@ -36,8 +36,12 @@ fn a_fleet_behind_one_address_is_never_refused() {
     }
     let mut command = unshare();
     command.arg(std::env::current_exe().unwrap()).env(ISOLATED, "1");
-    let run =
-        Run::of(command.args(["--exact", "--nocapture", "acme::fleet::a_fleet_behind_one_address_is_never_refused"]));
+    let run = Run::of(command.args([
+        "--exact",
+        "--ignored",
+        "--nocapture",
+        "acme::fleet::a_fleet_behind_one_address_is_never_refused",
+    ]));
     eprint!("{}", run.err);
     assert!(run.ok().contains("1 passed"));
 }

@@ -18,7 +18,7 @@ def found(cluster: Cluster, planner: Cli, members: list[Cli]) -> None:
     plan(planner, "plan.toml")
 
     joining = [
-        cluster.spawn(f"join-{i}", cli.binary, *f"network join plan.toml --fixture-primes --dir replica-{i}".split())
+        cluster.spawn(f"join-{i}", cli.binary, *f"network join plan.toml {primes(cli)} --dir replica-{i}".split())
         for i, cli in zip(REPLICAS, members)
     ]
     try:
@@ -29,6 +29,12 @@ def found(cluster: Cluster, planner: Cli, members: list[Cli]) -> None:
     files = {(cluster / f"replica-{replica}/cluster.toml").read_text() for replica in REPLICAS}
     expect(len(files), 1, "distinct cluster.toml files")
     (cluster / "cluster.toml").write_text(files.pop())
+
+
+def primes(cli: Cli) -> str:
+    """The option that skips the search for RSA primes. Only a debug build has it."""
+    option = "--fixture-primes"
+    return option if option in cli.run("network join --help").stdout else ""
 
 
 def start(cli: Cli) -> None:

@@ -1,8 +1,10 @@
 """The runbook: wrong clocks, and a cluster that was off for a long time."""
 
-from drills.checks import concurrently, contains
+from functools import partial
+
+from drills.checks import concurrently, contains, eventually
 from drills.drill import drill
-from drills.host import ZONE
+from drills.host import ZONE, Host
 from drills.manual import entry
 from drills.site import Site, proposal_id
 from lab.clock import DAY
@@ -41,6 +43,11 @@ def cluster_off_for_fifty_days(site: Site) -> None:
     site.verify()
 
 
+def check_clock(site: Site, member: Host) -> None:
+    """libfaketime takes up to a second to show a step to a running replica."""
+    assert abs(member.metrics()["torrens_clock_seconds"] - site.now()) < 60, f"{member.name} has a wrong clock"
+
+
 AHEAD = ("ConsensusTimeAhead", "SignaturesNotYetValid", "CertificateNotYetValid", "CrlUnusable")
 
 
@@ -56,6 +63,8 @@ def all_clocks_ahead(site: Site) -> None:
     site.await_problem("TorrensConsensusTimeAhead")
     for member in site.members:
         member.follow(entry("ClockOff"))
+    for member in site.members:
+        eventually(partial(check_clock, site, member))
 
     assert author.follow(entry("SignaturesNotYetValid"), may_fail=["torrens check"]).code != 0, (
         f"{ZONE} passed its check"
