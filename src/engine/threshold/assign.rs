@@ -260,7 +260,7 @@ impl<L: Label> Scheduler<L> {
     /// All replicas in order of preference: live ones in good standing, then demoted ones, then those not seen
     /// recently. [`Retries`] ranks the demoted ones, and the coin breaks ties.
     pub(crate) fn preference(&self, input: &StepInput, task: TaskId, attempt: u32) -> Vec<ReplicaId> {
-        let rank = |id| self.state.standings[&id].last_demotion().map(|round| input.retries.rank(round));
+        let rank = |id| self.state.standings[&id].last_demotion().map(|round| input.retries.rank(round, attempt));
         let mut order: Vec<ReplicaId> = self.committee.ids().collect();
         shuffle(&mut order, input.coin, task, attempt);
         order.sort_by_key(|&id| (!input.alive.contains(id), rank(id)));
@@ -291,6 +291,17 @@ mod tests {
         let mut ids: Vec<_> = (0..7).map(ReplicaId).collect();
         shuffle(&mut ids, &[7; 32], TaskId(3), 1);
         assert_eq!(ids.iter().map(|id| id.0).collect::<Vec<_>>(), [5, 4, 3, 1, 2, 0, 6]);
+    }
+
+    #[test]
+    fn the_longest_demoted_signer_goes_first_but_not_for_ever() {
+        let committee = torrens_core::committee::Committee::new(7).unwrap();
+        let mut scheduler = Scheduler::<crate::keys::KeyNumber>::new(committee.clone(), BTreeMap::new(), None);
+        committee.ids().for_each(|id| scheduler.state.standing(id).demote(id.0.into()));
+        let input = StepInput { round: 7, coin: &[1; 32], alive: committee.everybody(), retries: Retries::RoundRobin };
+        let kernel = |attempt| scheduler.preference(&input, TaskId(0), attempt)[..3].to_vec();
+        assert!((0..18).chain([19, 20]).all(|attempt| kernel(attempt) == [0, 1, 2].map(ReplicaId)));
+        assert!((18..100).any(|attempt| kernel(attempt).iter().all(|id| id.0 >= 2)));
     }
 
     #[test]

@@ -59,7 +59,10 @@
 //! Restarts can leave every correct signer demoted. With [`Retries::RoundRobin`], a signer that fails an attempt then
 //! ranks behind the live signers that were demoted in earlier rounds. From the round after the last demotion of a correct
 //! signer, and while those have nonces, each Byzantine signer therefore fails a task once per epoch, and once more for
-//! each probe that it answers. Until then it can answer just before each deadline, which delays every task.
+//! each probe that it answers. Until then it can answer just before each deadline, which delays every task. Correct
+//! signers that are slower than the first deadline are demoted again and again, so the coin still chooses among the
+//! demoted ones at every third attempt from the eighteenth. Those attempts are outside the bound, and eventually have
+//! only correct signers.
 //!
 //! # Deviations
 //!
@@ -67,7 +70,7 @@
 //!   ([`crate::limits::MAX_LIVE_ATTEMPTS`]). Liveness then relies on the growing deadlines.
 //! * ROAST never selects a signer that owes a share or has sent an invalid one. Here such a signer is only demoted,
 //!   because a correct one may have lost its share with a block or its nonce in a restart. ROAST's bound on the number
-//!   of attempts therefore holds only once the deadlines exceed the delays.
+//!   of attempts therefore holds only while correct shares meet the first deadline.
 //! * An author's batch numbers must increase but may have gaps, because a block can be lost with its batch.
 //! * An RSA key uses threshold RSA (Shoup, EUROCRYPT 2000), which needs neither nonces nor a fixed signer set. A few
 //!   replicas are asked first, then all. Any kernel of valid shares suffices, and proofs are requested only after an

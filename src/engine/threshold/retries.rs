@@ -1,6 +1,6 @@
 //! How the scheduler retries a FROST task, and how it ranks demoted signers for FROST and RSA.
 
-use crate::limits::MAX_DEADLINE_DOUBLINGS;
+use crate::limits::{MAX_DEADLINE_DOUBLINGS, MAX_LIVE_ATTEMPTS};
 
 /// The retry policy. It changes the replicated state, so all replicas must use the same one at each commit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,11 +29,12 @@ impl Retries {
         self == Self::Doubling || number == 0
     }
 
-    /// The sort key of a signer that was last demoted in this round.
-    pub(crate) fn rank(self, demoted_at: u64) -> u64 {
-        match self {
-            Self::Doubling => 0,
-            Self::RoundRobin => demoted_at,
-        }
+    /// The sort key of a signer that was last demoted in this round, for attempt `number`.
+    ///
+    /// If other tasks keep demoting slow correct signers, two Byzantine ones could take turns at the front. The coin
+    /// therefore decides every third attempt of a task that has had many.
+    pub(crate) fn rank(self, demoted_at: u64, number: u32) -> u64 {
+        let is_drawn = self == Self::Doubling || number as usize > MAX_LIVE_ATTEMPTS && number.is_multiple_of(3);
+        if is_drawn { 0 } else { demoted_at }
     }
 }
