@@ -138,6 +138,8 @@ pub fn draw_incidents(
 
 /// The number of kinds that [`draw_incident`] has.
 pub const INCIDENT_KINDS: u64 = 9;
+/// The largest clock error that it draws.
+pub const MAX_CLOCK_JUMP_MS: u64 = 120_000;
 
 /// Draws one incident of this kind among `all` processes. Only a link fault can affect one that is not `correct`.
 pub fn draw_incident(
@@ -162,7 +164,9 @@ pub fn draw_incident(
         }
         3 => Incident::SlowDisk { process, sync: rng.between(5, 400) * MS, lasts: rng.between(100, 2000) * MS },
         4 => Incident::Pause { process, lasts: rng.between(50, 2500) * MS },
-        5 => Incident::ClockJump { process, by: rng.between(0, 240_000) as i64 - 120_000 },
+        5 => {
+            Incident::ClockJump { process, by: rng.between(0, 2 * MAX_CLOCK_JUMP_MS) as i64 - MAX_CLOCK_JUMP_MS as i64 }
+        }
         6 => {
             let at = all.iter().position(|&it| it == process)?;
             let other = all[(at + rng.between(1, all.len() as u64 - 1) as usize) % all.len()];

@@ -5,6 +5,7 @@ use crate::check::Sight;
 use crate::delays::{MS, Micros};
 use crate::operation::Act;
 use torrens_core::committee::ReplicaId;
+use torrens_harness::faults::MAX_CLOCK_JUMP_MS;
 use torrens_harness::world::{EventLoop, Lifecycle, Stop, TICK};
 use torrens_machine::host::{RegistryReplica, Replica};
 use torrens_registry::ca::certificate::verify_signature;
@@ -57,7 +58,10 @@ impl Cluster {
     fn skip_to_consensus_time(&mut self) {
         const SKIPPED: &str = "waited for consensus time";
         let lead = self.newest().map_or(0, |machine| machine.progress().agreed_time.0.saturating_sub(self.time().0));
-        if lead > 0 && self.owners.is_idle() && self.times("clock-jump") > 0 && self.times(SKIPPED) == 0 {
+        let (jumps, committee) = (self.times("clock-jump") as usize, &self.epoch().public.committee);
+        let tolerated = if committee.is_threshold() { committee.faults() } else { 1 };
+        let is_explained = jumps > 0 && jumps + self.adversaries.len() > tolerated && lead <= MAX_CLOCK_JUMP_MS;
+        if lead > 0 && is_explained && self.owners.is_idle() && self.times(SKIPPED) == 0 {
             self.count(SKIPPED);
             self.clock_base.0 += lead;
         }
