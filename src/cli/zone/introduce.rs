@@ -122,8 +122,9 @@ impl Args {
             Step::Signed(file) => {
                 let file = file.display().to_string();
                 let _ = writeln!(text, "Signed. In the successor, run `torrens proposal new introduce-key {file}`.");
-                text += "Append that file to introduction.txt in the directory of each old replica and restart it, so that \
-                         resolvers learn the new key before you switch. A replica refuses it during a key rollover.\n";
+                text += "Append that file to introduction.txt in the directory of each old replica, make it readable by the \
+                         replica and restart it, so that resolvers learn the new key before you switch. A replica \
+                         refuses it during a key rollover.\n";
                 json!({ "result": "signed", "file": file })
             }
         };
