@@ -115,10 +115,11 @@ test test-long: export RUST_TEST_THREADS ?= $(shell echo $$(( $$(nproc) + 1 )))
 debug-binary: setup
 	cargo build --bin torrens --test allocations
 
-compat: $(if $(BINARY),setup,debug-binary) $(PYTHON)/ready
+compat: debug-binary $(PYTHON)/ready
 	for release in $(RELEASES); do \
 	  echo "upgrading from $$release" && old=$$(tests/compat/build_release.sh $$release) && \
-	  $(PYTHON)/bin/python -B tests/compat/upgrade.py "$$old" $(or $(BINARY),$(TARGET_DIR)/debug/torrens) $(COMPAT_PORT_BASE) || exit; \
+	  $(PYTHON)/bin/python -B tests/compat/upgrade.py "$$old" $(or $(BINARY),$(TARGET_DIR)/debug/torrens) $(COMPAT_PORT_BASE) \
+	    $(TARGET_DIR)/debug/torrens || exit; \
 	done
 
 compat-fixture: setup $(PYTHON)/ready

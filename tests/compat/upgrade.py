@@ -1,6 +1,9 @@
 """Upgrades a cluster replica by replica under write load. `make compat` runs this.
 
-Usage: upgrade.py OLD_BINARY NEW_BINARY PORT_BASE
+Usage: upgrade.py OLD_BINARY NEW_BINARY PORT_BASE [NEW_DEBUG_BINARY]
+
+OLD_BINARY is a debug build. Debug builds check RSA shares with fewer trials, so only another debug build can join its
+founding ceremony. Pass NEW_DEBUG_BINARY if NEW_BINARY is a release build.
 """
 
 import shutil
@@ -179,11 +182,11 @@ def check_founding(cluster: Cluster, planner: Cli, members: list[Cli]) -> None:
     records.check_dns(planner, ZONE, "NS", ZONE)
 
 
-def main(old_binary: str, new_binary: str, port_base: str) -> None:
+def main(old_binary: str, new_binary: str, port_base: str, debug_binary: str | None = None) -> None:
     scenarios: list[Callable[[Cluster, Cli, Cli], None]] = [
         check_upgrade,
         epochs.check,
-        lambda cluster, old, new: check_founding(cluster, old, [old, new, old, new]),
+        lambda cluster, old, _: check_founding(cluster, old, [old, Cli("new", debug_binary or new_binary, cluster)] * 2),
         # The old release refuses a new plan's protocol version; see exchange.py.
         lambda cluster, old, new: check_founding(cluster, new, [new] * 4),
     ]
