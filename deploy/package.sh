@@ -38,7 +38,7 @@ ln -s copyright "$doc/LICENSE"
 install -m 644 -t "$doc" ../README.md ../CHANGELOG.md ../CONTRIBUTING.md ../SECURITY.md
 install -D -m 644 -t "$doc/docs" ../docs/*.md ../docs/*.json ../docs/*.png
 install -D -m 644 -t "$doc/config" ../config/*.toml
-install -D -m 644 -t "$doc/deploy" Containerfile ./*.conf torrens-*.service
+install -D -m 644 -t "$doc/deploy" Containerfile ./*.conf ./*.yaml torrens-*.service
 install -D -m 644 -t "$doc/deploy/prometheus" prometheus/*
 
 install -m 755 -t "$root/DEBIAN" debian/postinst debian/prerm debian/postrm
@@ -60,6 +60,6 @@ Description: Byzantine-fault-tolerant DNS registry and certificate authority
  Several operators, who need not trust each other, each run a replica. Together
  they register names, serve them with DNSSEC and issue certificates for them.
  .
- This package contains the replica, the client commands and the manual.
+ This package contains the replica, the agent, the commands and the manual.
 END
 dpkg-deb --root-owner-group --build "$root" "$out" >/dev/null

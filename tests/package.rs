@@ -61,6 +61,8 @@ fn the_package_installs_the_command_manual_completions_units_and_directories() {
         ("/usr/lib/systemd/system/torrens-replica.service", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-certificate@.service", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-certificate@.timer", "-rw-r--r--"),
+        ("/usr/lib/systemd/system/torrens-agent.service", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/deploy/external-dns.yaml", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-backup.service", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-backup.timer", "-rw-r--r--"),
         ("/usr/share/doc/torrens/copyright", "-rw-r--r--"),
@@ -95,7 +97,9 @@ fn the_package_names_its_libraries_and_any_shell_can_run_its_scripts() {
 
 #[test]
 fn the_systemd_units_are_sandboxed() {
-    for unit in ["torrens-replica.service", "torrens-certificate@.service", "torrens-backup.service"] {
+    for unit in
+        ["torrens-replica.service", "torrens-certificate@.service", "torrens-backup.service", "torrens-agent.service"]
+    {
         let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy").join(unit);
         // It fails if the exposure is above 2.0 of 10.
         let mut analyze = Command::new("systemd-analyze");

@@ -1,16 +1,15 @@
-//! What tools need to reach the agent: a secret, and a file for each that has it the way this tool reads it. So no
-//! secret has to be copied by hand, stands on a command line, or is printed into somebody's log.
+//! The TSIG key of the agent, and a file with it for each DNS client, so that nobody has to print or copy the secret.
 //!
 //! ```text
 //! tsig.key        algorithm:name:secret, for `knsupdate -k`; made once, and read at every start
 //! nsupdate.key    for `nsupdate -k`
 //! certbot.ini     for `certbot --dns-rfc2136-credentials`
-//! lego.env        variables for `lego --dns rfc2136`, read by a shell: `env` would have them on its command line
+//! lego.env        shell variables for lego; version 5 still reads the names of version 4
 //! ```
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -24,6 +23,7 @@ use torrens_zone::access::TsigKey;
 /// As tools know the key.
 const NAME: &str = "torrens-agent";
 const SECRET: u32 = 0o600;
+const KEY: &str = "tsig.key";
 const LEGO: &str = "lego.env";
 
 /// Where an agent listens if it is not told.
@@ -48,27 +48,84 @@ fn nameserver(server: SocketAddr) -> String {
     format!("RFC2136_NAMESERVER={server}\n")
 }
 
-/// The keys in the folder, of which one is made if there is none; the other files are written anew for the first of
-/// them.
+/// Returns the TSIG keys in `folder`, generating one if necessary, and writes the clients' files for the first key.
 pub fn prepare(folder: &Path, server: SocketAddr) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
+    prepare_with_key(folder, server, None)
+}
+
+/// Like [`prepare`], but reads the keys from `key_file` if it is given.
+#[doc(hidden)]
+pub fn prepare_with_key(
+    folder: &Path,
+    server: SocketAddr,
+    key_file: Option<&Path>,
+) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
     made.map_err(|error| ConfigError::new(folder, None, format!("cannot create the directory: {error}")))?;
-    let path = folder.join("tsig.key");
-    if !path.exists() {
+    let repaired = remove_group_access(folder);
+    if repaired > 0 {
+        tracing::warn!("removed group access from {repaired} private files in {}", folder.display());
+    }
+    let path = key_file.map_or_else(|| folder.join(KEY), Path::to_owned);
+    if key_file.is_none() && !path.exists() {
         let mut secret = Zeroizing::new([0; 32]);
         OsRng.fill_bytes(&mut *secret);
         let secret = Zeroizing::new(BASE64.encode(&*secret));
         let line = Zeroizing::new(format!("hmac-sha256:{NAME}:{}\n", *secret));
         file::write_new(&path, line.as_bytes(), SECRET)?;
     }
-    let keys = tsig_keys::read(&path)?;
+    let keys = tsig_keys::parse(&path, &file::read_credential(&path)?)?;
     let Some(key) = keys.first() else {
-        return Err(ConfigError::new(&path, None, "contains no key: delete the file to generate a new one"));
+        let remedy = key_file.map_or("delete the file to generate a new one", |_| "expected algorithm:name:secret");
+        return Err(ConfigError::new(&path, None, format!("contains no key: {remedy}")));
     };
     for (name, text) in files(key, server) {
         file::replace(&folder.join(name), text.as_bytes(), SECRET)?;
     }
     Ok(keys)
+}
+
+/// Undoes `fsGroup`, with which Kubernetes makes every file of a volume group-writable at each mount. Returns the number
+/// of files changed.
+///
+/// Symbolic links, files that all users can access and files that cannot be changed are skipped. If such a file is an
+/// exposed secret, its reader reports that.
+fn remove_group_access(folder: &Path) -> usize {
+    let repair = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => remove_group_access(&entry.path()),
+        Ok(metadata) if metadata.is_file() && metadata.permissions().mode() & 0o077 == 0o060 => {
+            usize::from(fs::set_permissions(entry.path(), fs::Permissions::from_mode(SECRET)).is_ok())
+        }
+        _ => 0,
+    };
+    fs::read_dir(folder).into_iter().flatten().flatten().map(repair).sum()
+}
+
+/// The startup message, with an example command for each client.
+#[doc(hidden)]
+pub fn introduction(address: SocketAddr, others: &[SocketAddr], folder: &Path, key_file: Option<&Path>) -> String {
+    let key_file = key_file.map_or_else(|| folder.join(KEY), Path::to_owned);
+    let (folder, resolver) = (shell_word(&folder.to_string_lossy()), shell_word(&address.to_string()));
+    let (key_file, ip, port) = (key_file.display(), address.ip(), address.port());
+    let others: String = others.iter().map(|other| format!("Also listening on {other}.\n")).collect();
+    format!(
+        "Listening on {address}. Example client commands:\n  \
+         certbot   certbot certonly --dns-rfc2136 --dns-rfc2136-credentials {folder}/certbot.ini -d NAME\n  \
+         lego 5    (set -a; . {folder}/lego.env; lego run --accept-tos --dns dnsupdate --dns.propagation.disable-ans \
+         --dns.resolvers {resolver} -d NAME)\n  \
+         lego 4    (set -a; . {folder}/lego.env; lego --accept-tos --dns rfc2136 --dns.disable-cp \
+         --dns.resolvers {resolver} -m EMAIL -d NAME run)\n  \
+         nsupdate  nsupdate -k {folder}/nsupdate.key    # first input line: server {ip} {port}\n\
+         For other clients, the TSIG key is in {key_file} as algorithm:name:secret.\n{others}"
+    )
+}
+
+/// Quotes `text` for a POSIX shell, if necessary.
+pub(crate) fn shell_word(text: &str) -> String {
+    if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/.:-_".contains(&byte)) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 fn files(key: &TsigKey, server: SocketAddr) -> [(&'static str, Zeroizing<String>); 3] {
@@ -90,8 +147,6 @@ fn files(key: &TsigKey, server: SocketAddr) -> [(&'static str, Zeroizing<String>
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
     use super::*;
 
     #[test]
@@ -130,5 +185,35 @@ mod tests {
             assert!(fs::read_to_string(&path).unwrap().contains(&secret), "{name}");
             assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, SECRET, "{name}");
         }
+    }
+
+    #[test]
+    fn group_access_is_removed_but_a_public_secret_is_refused() {
+        let state = tempfile::tempdir().unwrap();
+        let (folder, outside, server) = (state.path().join("agent"), state.path().join("x"), ADDRESS.parse().unwrap());
+        let chmod = |path: &Path, mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+        let mode = |path: &Path| path.metadata().unwrap().permissions().mode() & 0o777;
+        let (first, key) = (prepare(&folder, server).unwrap(), folder.join(KEY));
+        fs::write(&outside, "").unwrap();
+        std::os::unix::fs::symlink(&outside, folder.join("link")).unwrap();
+        chmod(&outside, 0o660);
+        chmod(&key, 0o660);
+        assert_eq!(prepare(&folder, server).unwrap()[0].secret(), first[0].secret());
+        assert_eq!((mode(&key), mode(&outside)), (SECRET, 0o660));
+        chmod(&key, 0o664);
+        assert!(prepare(&folder, server).is_err_and(|error| error.to_string().contains("chmod 600")));
+    }
+
+    #[test]
+    fn a_missing_key_file_is_not_generated() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("typo");
+        assert!(prepare_with_key(folder.path(), ADDRESS.parse().unwrap(), Some(&path)).is_err() && !path.exists());
+    }
+
+    #[test]
+    fn example_commands_quote_paths_and_addresses() {
+        let text = introduction("[::1]:53".parse().unwrap(), &[], Path::new("/my state"), None);
+        assert!(text.contains(". '/my state'/lego.env;") && text.contains("--dns.resolvers '[::1]:53' "), "{text}");
     }
 }

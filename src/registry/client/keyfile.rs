@@ -5,9 +5,9 @@
 
 pub mod bind;
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use pkcs8::PrivateKeyInfoRef;
@@ -31,11 +31,17 @@ pub fn load(path: &Path) -> Result<SecretKey, InputError> {
 pub(super) fn from_text(path: &Path, text: &str) -> Result<SecretKey, InputError> {
     let key = parse(text).map_err(|(line, what)| InputError::new(path, line, what))?;
     if let Ok(metadata) = std::fs::metadata(path)
-        && metadata.permissions().mode() & 0o077 != 0
+        && is_exposed(&metadata)
     {
         tracing::warn!("{}: this key file is accessible to other users; run `chmod 600` on it", path.display());
     }
     Ok(key)
+}
+
+/// systemd credentials and Kubernetes Secrets belong to root and have mode 0440, which the service cannot change.
+fn is_exposed(metadata: &Metadata) -> bool {
+    let mode = metadata.permissions().mode() & 0o777;
+    mode & 0o077 != 0 && (metadata.uid(), mode) != (0, 0o440)
 }
 
 /// Writes a new key file. An existing file is left as it is.

@@ -14,7 +14,12 @@ use torrens_zone::access::TsigKey;
 
 /// Reads the file, if nobody but its owner can.
 pub fn read(path: &Path) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
-    let text = file::read_secret(path)?;
+    parse(path, &file::read_secret(path)?)
+}
+
+/// Parses text that was read from `path`.
+#[doc(hidden)]
+pub fn parse(path: &Path, text: &str) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
     let mut keys: Vec<Arc<TsigKey>> = Vec::new();
     for (number, line) in (1..).zip(text.lines().map(str::trim)) {
         let wrong = |what: String| ConfigError::new(path, number, what);
