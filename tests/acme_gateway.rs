@@ -3,6 +3,7 @@
 mod byzantine;
 mod client;
 mod protocol;
+mod stock_clients;
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::credentials::Binding;
 use super::problem::{Problem, Response, document, with_header};
-use super::request::{Jws, Origin, Signed, parse_object};
+use super::request::{Jws, Origin, Signed, WITHDRAWN, parse_object, unusable_account};
 use super::store::Record;
 use super::{Gateway, random_id};
 use crate::limits::{MAX_GATEWAY_CONTACT, MAX_GATEWAY_CONTACTS};
@@ -52,7 +52,7 @@ impl Gateway {
             }
         }
         if only_return_existing == Some(true) {
-            return Err(Problem::bad_request("accountDoesNotExist", "this agent has no account with that key"));
+            return Err(unusable_account(existing.map_or("this agent has no account with that key", |_| WITHDRAWN)));
         }
         let credential =
             binding.as_ref().map(|it| self.credentials.verify(it, &signed.key, &signed.url)).transpose()?;

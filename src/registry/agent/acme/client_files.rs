@@ -8,6 +8,7 @@ use zeroize::Zeroizing;
 
 use super::SECRET;
 use super::credentials::MacKey;
+use crate::tools::shell_word;
 use torrens_client::files::{ConfigError, file};
 
 /// Marks the place of the secret in a template. No path or URL contains it.
@@ -33,7 +34,7 @@ pub fn write(folder: &Path, endpoint: &Endpoint<'_>, key: &MacKey) -> Result<(),
     Ok(())
 }
 
-fn templates(endpoint: &Endpoint<'_>, kid: &str) -> [(&'static str, String); 7] {
+fn templates(endpoint: &Endpoint<'_>, kid: &str) -> [(&'static str, String); 8] {
     let Endpoint { url, ca_path, roots } = endpoint;
     let (shell_url, shell_ca) = (shell_word(url), shell_word(ca_path));
     // Caddy, Apache and YAML all read JSON's string syntax.
@@ -44,7 +45,17 @@ fn templates(endpoint: &Endpoint<'_>, kid: &str) -> [(&'static str, String); 7] 
          LEGO_EAB_HMAC={HMAC}\n"
     );
     let generic = format!("ACME_URL={shell_url}\nACME_CA={shell_ca}\nACME_EAB_KID={kid}\nACME_EAB_HMAC={HMAC}\n");
-    let caddy = format!("cert_issuer acme {{\n\tdir {url}\n\ttrusted_roots {ca}\n\teab {kid} {HMAC}\n}}\n");
+    // Caddy gives a private name to its own CA unless a policy lists that name, and it drops a site's policy if that
+    // equals the global one. `disable_http_challenge` keeps them different when both files are imported.
+    let caddy_site = format!(
+        "# Import this file in each site block.\ntls {{\n\tissuer acme {{\n\t\tdir {url}\n\t\ttrusted_roots {ca}\n\
+         \t\teab {kid} {HMAC}\n\t\tdisable_http_challenge\n\t}}\n}}\n"
+    );
+    let caddy_global = format!(
+        "# Deprecated: Caddy ignores this global option for names under .internal, .home.arpa and .local.\n\
+         # Import site.caddy in each site block instead.\n\
+         cert_issuer acme {{\n\tdir {url}\n\ttrusted_roots {ca}\n\teab {kid} {HMAC}\n}}\n"
+    );
     let apache = format!(
         "MDCertificateAuthority {url}\nMDCACertificateFile {ca}\nMDExternalAccountBinding {kid} {HMAC}\n\
          MDCertificateAgreement accepted\n"
@@ -85,7 +96,8 @@ spec:
         ("certbot.ini", certbot),
         ("lego.env", lego),
         ("acme.env", generic),
-        ("Caddyfile", caddy),
+        ("site.caddy", caddy_site),
+        ("Caddyfile", caddy_global),
         ("apache.conf", apache),
         ("traefik.yml", traefik),
         ("cert-manager.yaml", cert_manager),
@@ -99,19 +111,12 @@ pub fn introduction(folder: &Path, endpoint: &Endpoint<'_>) -> String {
         "Serving ACME at {url}. Client configuration is in {folder}:\n  \
          certbot       REQUESTS_CA_BUNDLE={ca} certbot certonly --config {folder}/certbot.ini --standalone -d NAME\n  \
          lego 5        (set -a; . {folder}/lego.env; lego run --accept-tos --http -d NAME)\n  \
-         Caddy         import Caddyfile in the global options block\n  \
+         Caddy         import site.caddy in each site block\n  \
          Traefik       add traefik.yml to the static configuration\n  \
          Apache        include apache.conf, and add MDomain NAME\n  \
          cert-manager  kubectl apply -f cert-manager.yaml\n  \
          Others        acme.env has the URL, the CA file and the external account binding\n"
     )
-}
-
-fn shell_word(text: &str) -> String {
-    if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/.:-_".contains(&byte)) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ impl MacKey {
                 SECRET,
             )?;
         }
-        let key = serde_json::from_str::<Self>(&file::read_secret(&path)?).ok();
+        let key = serde_json::from_str::<Self>(&file::read_credential(&path)?).ok();
         let key = key.filter(|key| is_token(&key.kid) && key.secret().len() >= 32);
         key.ok_or_else(|| ConfigError::new(&path, None, "is not a valid credential: delete it to generate a new one"))
     }
@@ -188,7 +188,8 @@ impl Credentials {
         let verifies = |key: &MacKey| hmac::verify(&hmac::Key::new(algorithm, &key.secret()), signed.as_bytes(), &mac);
         if self.by_kid.get(&header.kid).is_none_or(|(key, _)| verifies(key).is_err()) {
             return Err(Problem::unauthorized(
-                "the external account binding does not match a credential of this agent",
+                "the external account binding does not match a credential of this agent: if the credential was \
+                 replaced, give the client its current file from the agent's acme/clients directory",
             ));
         }
         let jwk: Jwk = parse_object(&decode(&binding.payload)?, "external account binding")?;

@@ -50,7 +50,8 @@ impl Jws {
             return Err(Problem::malformed("the protected header contains `crit`, but no extensions are supported"));
         }
         if !ALGORITHMS.contains(&header.alg.as_str()) {
-            return Err(Problem::bad_request("badSignatureAlgorithm", "unsupported signature algorithm"));
+            let detail = format!("unsupported signature algorithm: use one of {}", ALGORITHMS.join(", "));
+            return Err(Problem::bad_request("badSignatureAlgorithm", detail));
         }
         if header.kid.is_some() == header.jwk.is_some() {
             return Err(Problem::malformed("the protected header must contain either `jwk` or `kid`"));
@@ -61,13 +62,15 @@ impl Jws {
     /// The key in the `jwk` field.
     pub fn embedded_key(&self) -> Result<Account, Problem> {
         let jwk = self.header.jwk.as_ref().ok_or_else(|| Problem::malformed("this request must use `jwk`"))?;
-        let detail = "the key must be P-256, P-384, Ed25519, or RSA with 2048 to 4096 bits";
-        Account::of_jwk(jwk).ok_or_else(|| Problem::bad_request("badPublicKey", detail))
+        Account::check_jwk(jwk).map_err(|detail| Problem::bad_request("badPublicKey", detail))
     }
 
     /// Verifies the signature and returns the payload.
     pub fn verify(self, key: &Account) -> Result<Vec<u8>, Problem> {
-        if self.header.alg != key.algorithm() || !self.signed.is_signed_by(key) {
+        if self.header.alg != key.algorithm() {
+            return Err(Problem::malformed(format!("this key type requires the algorithm {}", key.algorithm())));
+        }
+        if !self.signed.is_signed_by(key) {
             return Err(Problem::malformed("invalid signature"));
         }
         Ok(self.signed.payload)
@@ -80,6 +83,19 @@ pub fn parse_object<T: DeserializeOwned>(json: &[u8], what: &str) -> Result<T, P
         return Err(Problem::malformed(format!("the {what} must be a JSON object")));
     }
     serde_json::from_slice(json).map_err(|error| Problem::malformed(format!("invalid {what}: {error}")))
+}
+
+pub const WITHDRAWN: &str = "the account's credential was replaced or withdrawn";
+
+/// Refuses a client's stored account. Current Caddy then registers again, but most clients need their user's help.
+pub fn unusable_account(cause: &str) -> Problem {
+    let detail = format!(
+        "{cause}. Give the client its current file from the agent's acme/clients directory, delete the client's stored \
+         account, and request its certificates again. The account is in /etc/letsencrypt/accounts/HOST:PORT (certbot), \
+         .lego/accounts/HOST_PORT (lego), acme/HOST-PORT-acme-directory in the data directory (Caddy), acme.json \
+         (Traefik), ~/.acme.sh/ca/HOST (acme.sh) or the Secret torrens-account (cert-manager)"
+    );
+    Problem::bad_request("accountDoesNotExist", detail)
 }
 
 /// An account that may use the gateway.
@@ -136,14 +152,11 @@ impl Gateway {
     }
 
     fn caller(&self, origin: &Origin, url: &str) -> Result<Caller, Problem> {
-        let missing = |detail| Problem::bad_request("accountDoesNotExist", detail);
         let account = url.strip_prefix(&origin.account_url("")).and_then(|id| self.accounts.get(id));
-        let account = account.ok_or_else(|| missing("this agent has no such account: register again"))?;
+        let account = account.ok_or_else(|| unusable_account("this agent has no such account"))?;
         account.check_active()?;
-        // This error type prompts clients to register again, with the credential that they have now.
         let credential = self.credentials.get(account.credential.as_deref(), origin);
-        let credential = credential
-            .ok_or_else(|| missing("the account's credential was withdrawn: register again with a current one"))?;
+        let credential = credential.ok_or_else(|| unusable_account(WITHDRAWN))?;
         Ok(Caller { account, credential })
     }
 }

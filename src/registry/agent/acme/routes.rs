@@ -34,7 +34,8 @@ impl Gateway {
         let path = request.uri().path().to_owned();
         let response = self.route(origin, &path, request).await.unwrap_or_else(|problem| {
             // Clients do not always show why they were refused.
-            if ["unauthorized", "externalAccountRequired", "rejectedIdentifier"].contains(&problem.kind.as_str()) {
+            let logged = ["unauthorized", "accountDoesNotExist", "externalAccountRequired", "rejectedIdentifier"];
+            if logged.contains(&problem.kind.as_str()) {
                 tracing::warn!("ACME request from {peer} refused: {problem}");
             }
             problem.to_response()
