@@ -14,6 +14,7 @@ use super::output::{Exit, Failure, Report};
 use torrens_client::files::rollback::Rollback;
 use torrens_replica::export::{Exported, export};
 use torrens_server::config::zone::Source;
+use torrens_server::node::ceremony::zone_file_stem;
 use torrens_store::rocks::open_rows;
 use torrens_zone::master::{Checked, Findings};
 use torrens_zone::name::Name;
@@ -85,9 +86,7 @@ impl ExportArgs {
         let (mut text, mut json) = (String::new(), Vec::new());
         let mut rollback = Rollback::default();
         for Exported { file, owned, protected } in zones {
-            let label = file.apex.to_string();
-            let name = if file.apex.label_count() == 0 { "root" } else { label.trim_end_matches('.') };
-            let path = self.out.join(format!("{name}.zone"));
+            let path = self.out.join(format!("{}.zone", zone_file_stem(&file.apex)));
             write_new(&path, &file.to_text(), &mut rollback)
                 .map_err(|error| Failure::Usage(format!("cannot write {}: {error}", path.display())))?;
             let records: usize = file.records.values().map(|rrset| rrset.rdatas().len()).sum();

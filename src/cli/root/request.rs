@@ -11,7 +11,7 @@ use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::limits::MAX_REPLICAS;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Algorithm;
-use torrens_registry::ca::root::check_zones;
+use torrens_registry::ca::root::certifiable_zones;
 use torrens_registry::directory::rules::WITH_ECDSA;
 use torrens_registry::governance::authorities::{AuthoritySet, Root};
 use torrens_server::root::{Exchange, Request, Task};
@@ -104,9 +104,7 @@ pub(super) fn signing_task(
 pub(super) async fn generation_task(client: &Client) -> Result<Task, Failure> {
     client.refresh().await?;
     let cluster = client.cluster();
-    // A zone whose name is not a host name can have no certificates.
-    let zones = cluster.zones.iter().map(|zone| zone.name.clone());
-    let zones = zones.filter(|zone| check_zones(std::slice::from_ref(zone)).is_ok()).collect();
+    let zones = certifiable_zones(&cluster.zones.iter().map(|zone| zone.name.clone()).collect::<Vec<_>>());
     Ok(Task::Generate { committee: cluster.committee.clone(), zones })
 }
 

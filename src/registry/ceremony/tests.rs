@@ -502,8 +502,9 @@ fn a_plan_that_cannot_produce_a_cluster_is_refused() {
     let label = "a".repeat(60);
     let long = Name::parse(&format!("{label}.{label}.{label}.{label}.example."), None).unwrap();
     assert!(refused(&|plan| plan.zones[0].0.apex = long.clone()).contains("too long for a heartbeat record"));
-    let reverse = Name::parse("0/25.2.0.192.in-addr.arpa.", None).unwrap();
-    assert!(refused(&|plan| plan.zones[0].0.apex = reverse.clone()).contains("cannot issue certificates for zone"));
+    for apex in [Name::parse("*.example.", None).unwrap(), torrens_zone::label::reserved("0")] {
+        assert!(refused(&|plan| plan.zones[0].0.apex = apex.clone()).contains("cannot issue certificates for zone"));
+    }
     assert!(refused(&|plan| plan.created = Timestamp(u64::MAX)).contains("certificate authority"));
     assert!(refused(&|plan| plan.zones[0].1.validity = 1).contains("policy of example."));
 }

@@ -74,6 +74,7 @@ pub mod progress;
 mod proposals;
 mod read;
 pub mod receipt;
+mod record_changes;
 pub mod report;
 pub mod seen;
 mod served;
@@ -97,6 +98,8 @@ pub use cluster::Cluster;
 #[doc(hidden)]
 pub use listing::Listing;
 pub use next_operation::local_time;
+#[doc(hidden)]
+pub use read::escaped;
 pub use read::{ReplicaWord, Status};
 pub use submit::{Confirmed, Refused, Submission, came_too_late};
 pub use torrens_state::vote::Agreed;

@@ -264,7 +264,7 @@ async fn ask<T: DeserializeOwned>(
 }
 
 /// A name as one segment of a path: everything but letters, digits, dots and hyphens percent-encoded.
-pub(super) fn escaped(name: &Name) -> String {
+pub fn escaped(name: &Name) -> String {
     let mut path = String::new();
     for byte in name.to_string().bytes() {
         match byte {

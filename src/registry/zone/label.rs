@@ -16,6 +16,12 @@ pub fn reserved(first: &str) -> Name {
     parent.child(first.as_bytes()).expect("a label of at most 20 bytes")
 }
 
+/// Whether `name` could be a result of [`reserved`].
+#[doc(hidden)]
+pub fn is_reserved(name: &Name) -> bool {
+    name.parent().is_some_and(|parent| parent.as_wire() == PARENT)
+}
+
 /// Which key signs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum KeyId {

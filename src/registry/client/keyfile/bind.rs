@@ -54,7 +54,8 @@ pub(super) fn parse(text: &str) -> Result<SecretKey, Complaint> {
 pub fn export(folder: &Path, name: &Name, key: &SecretKey) -> Result<PathBuf, InputError> {
     let record = owner_key(&key.public());
     let rdata = &record.rdatas()[0];
-    let stem = format!("K{name}+{:03}+{:05}", rdata[3], key_tag(rdata));
+    // BIND writes the slash of an RFC 2317 name in the same way.
+    let stem = format!("K{}+{:03}+{:05}", name.to_string().replace('/', "%2F"), rdata[3], key_tag(rdata));
     let private = folder.join(format!("{stem}.private"));
     let seed = Zeroizing::new(BASE64.encode(&*key.seed()));
     let text = Zeroizing::new(format!("{FORMAT}v1.3\n{ALGORITHM}15 (ED25519)\n{KEY}{}\n", *seed));

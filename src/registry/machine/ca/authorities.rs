@@ -13,10 +13,14 @@ use torrens_registry::ca::certificate::{RsaSignature, assemble};
 use torrens_registry::ca::issuing::{self, Certified};
 use torrens_registry::ca::profile::{BadTime, Period};
 use torrens_registry::ca::renewal::{Founded, Founding, FoundingFacts};
-use torrens_registry::ca::root::{AuthorityError, NOWHERE, NOWHERE_BEFORE, RootFacts, check_zones, root_tbs};
+use torrens_registry::ca::root::{
+    AuthorityError, NOWHERE, NOWHERE_BEFORE, RootFacts, certifiable_zones, check_zones, root_tbs,
+};
 use torrens_registry::directory::rules::{WITH_ECDSA, WITH_NONE_INVALID};
 use torrens_registry::governance::authorities::root_crl_url;
+use torrens_registry::limits::MAX_CONSTRAINED_ZONES;
 use torrens_registry::signing::keys::{founding_issuer, founding_tsa};
+use torrens_zone::label;
 use torrens_zone::name::Name;
 
 /// The issuing CA's threshold key, and its certificate in DER.
@@ -52,7 +56,18 @@ fn validity(created: Timestamp, seconds: u64) -> Result<Period, BadTime> {
 /// Checks that CA certificates can be made for these zones and this founding time.
 pub fn check(zones: &[Name], created: Timestamp) -> Result<(), AuthorityError> {
     validity(created, TWENTY_YEARS)?;
-    check_zones(zones)
+    permitted(zones).map(drop)
+}
+
+/// The zones in the name constraints of a cluster that is founded with `zones`.
+fn permitted(zones: &[Name]) -> Result<Vec<Name>, AuthorityError> {
+    if !(1..=MAX_CONSTRAINED_ZONES).contains(&zones.len()) {
+        return Err(AuthorityError::Zones(zones.len()));
+    }
+    // These cannot be zones at all. A founding zone's apex is also the label of its key.
+    let mut impossible = zones.iter().filter(|zone| zone.is_wildcard() || label::is_reserved(zone));
+    impossible.try_for_each(|zone| check_zones(std::slice::from_ref(zone)))?;
+    Ok(certifiable_zones(zones))
 }
 
 /// Makes the certificates for the issuing `key` and for `root`. Without a root, the issuing CA is self-signed. `sign`
@@ -64,6 +79,7 @@ pub fn certify(
     mut sign: impl FnMut(&[u8]) -> Result<RsaSignature, AuthorityError>,
 ) -> Result<(AuthorityPublic, Option<RootPublic>), AuthorityError> {
     let public_key = root.unwrap_or(key).spki_der();
+    let zones: &[Name] = &permitted(zones)?;
     let facts = |seconds, path_length| {
         let (network, validity) = (hash("torrens v1 authority name", &[&public_key]), validity(created, seconds)?);
         let nowhere = if rules >= WITH_NONE_INVALID { NOWHERE } else { NOWHERE_BEFORE };
@@ -146,7 +162,7 @@ impl EcdsaAuthorities {
             root_key: &self.root.spki_der(),
             issuer_key: &self.issuer.spki_der(),
             tsa_key: Some(&self.tsa.spki_der()),
-            zones: &genesis.zones.iter().map(|zone| zone.apex.clone()).collect::<Vec<_>>(),
+            zones: &permitted(&genesis.zones.iter().map(|zone| zone.apex.clone()).collect::<Vec<_>>())?,
             created: genesis.created,
             root_crl_urls: &genesis.crl_urls.iter().map(|url| root_crl_url(url, 0)).collect::<Vec<_>>(),
         })

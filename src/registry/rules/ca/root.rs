@@ -261,6 +261,20 @@ pub fn check_zones(zones: &[Name]) -> Result<(), AuthorityError> {
     name_constraints(zones, NOWHERE).map(drop)
 }
 
+/// The zones that a new root permits in a cluster with these `zones`.
+///
+/// A zone such as `64/26.2.0.192.in-addr.arpa` or `_msdcs.example` contains no host name, and is left out. If none
+/// remains, the result is [`NOWHERE`], because a root without a dNSName constraint permits every name.
+#[doc(hidden)]
+pub fn certifiable_zones(zones: &[Name]) -> Vec<Name> {
+    let mut zones = zones.to_vec();
+    zones.retain(|zone| check_zones(std::slice::from_ref(zone)).is_ok());
+    if zones.is_empty() {
+        zones.push(Name::parse(NOWHERE, None).expect("a valid name"));
+    }
+    zones
+}
+
 fn name_constraints(zones: &[Name], nowhere: &str) -> Result<NameConstraints, AuthorityError> {
     if zones.is_empty() || zones.len() > MAX_CONSTRAINED_ZONES {
         return Err(AuthorityError::Zones(zones.len()));
@@ -345,6 +359,13 @@ mod tests {
         assert_eq!(dns_names(&constraints_for(&["names.example.", "other."])), ["names.example", "other"]);
         assert!(dns_names(&constraints_for(&["."])).is_empty());
         assert!(dns_names(&constraints_for(&["names.example.", "."])).is_empty());
+    }
+
+    #[test]
+    fn zones_without_host_names_never_widen_the_constraints() {
+        let zones = ["64/26.2.0.192.in-addr.arpa.", "_msdcs.example.", "a.example.", "."].map(name);
+        assert_eq!(certifiable_zones(&zones), zones[2..]);
+        assert_eq!(certifiable_zones(&zones[..2]), [name("none.invalid.")]);
     }
 
     #[test]

@@ -17,7 +17,7 @@
 //!   who may register and at what cost ([`pass`]). The zone's growth rate is limited per proposer, not per operation.
 
 pub mod pass;
-mod signers;
+pub(super) mod signers;
 
 use std::sync::Arc;
 
@@ -35,18 +35,19 @@ use super::refusal::{LabelFault, Refusal};
 use super::rejection::Rejection;
 use super::rrsets::{Edits, Rrsets, edited_names, is_consent};
 use super::rules::{
-    WITH_ACME, WITH_CHALLENGES, WITH_DELAYS, WITH_LARGE_TITLES, WITH_REKEY_REVOKING, WITH_REVOCATION,
-    WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
+    NEWEST, WITH_ACME, WITH_CHALLENGES, WITH_CLASSLESS_TITLES, WITH_DELAYS, WITH_LARGE_TITLES, WITH_RDATA_CASE,
+    WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
 };
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
-use crate::limits::{MAX_CHANGES_TOLD, MAX_NAMES_BELOW_CUT, MAX_SANS, MAX_SPKI, QUOTA_NAMES_PER_RRSET};
+use crate::limits::{MAX_NAMES_BELOW_CUT, MAX_SANS, MAX_SPKI, QUOTA_NAMES_PER_RRSET};
 use torrens_core::codec::CodecError;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
+use torrens_zone::case::Case;
 use torrens_zone::name::Name;
-use torrens_zone::records::{self, RecordsError, check_rrset, check_spelling, check_together};
+use torrens_zone::records::{self, RecordsError, check_spelling, check_together};
 use torrens_zone::rrset::Rtype;
 
 /// What an operation is judged against beside the state: the same on all replicas.
@@ -243,7 +244,8 @@ fn set_records(
     quota: Quota,
     rules: u16,
 ) -> Result<Event, Refusal> {
-    let edits = check_changes(&next.name, changes)?;
+    let case = if rules >= WITH_RDATA_CASE { Case::Preserved } else { Case::Lower };
+    let edits = check_changes(&next.name, changes, case)?;
     *edited = edited_names(&edits);
     let records = next.records.edited(&edits);
     if rules >= WITH_LARGE_TITLES {
@@ -260,8 +262,7 @@ fn set_records(
         return Ok(Event::RecordsSet { changed: changes.iter().map(|change| change.place()).collect() });
     }
     let changed = before.differences_at(&next.records, edited);
-    let first = changed.iter().take(MAX_CHANGES_TOLD).map(|&place| place.clone()).collect();
-    Ok(Event::RecordsChanged { first, count: changed.len() as u32 })
+    Ok(super::changed_rrsets::event(&changed, &next.records, rules))
 }
 
 /// Of the title as it is afterwards.
@@ -299,7 +300,7 @@ pub fn check_network(operation: &Operation, network: Digest) -> Result<(), Refus
 }
 
 /// Nor does one that comes after its time.
-fn check_validity(operation: &Operation, now: Timestamp) -> Result<(), Refusal> {
+pub(super) fn check_validity(operation: &Operation, now: Timestamp) -> Result<(), Refusal> {
     let valid_until = operation.valid_until;
     if valid_until < now { Err(Refusal::Expired { valid_until, now }) } else { Ok(()) }
 }
@@ -334,7 +335,7 @@ fn register(
 ) -> Result<Title, Refusal> {
     let operation = verified.operation();
     let name = operation.title.clone();
-    check_free(directory, &name)?;
+    check_free_in_version(directory, &name, context.rules)?;
     if operation.sequence != 0 {
         return Err(Refusal::WrongSequence { given: operation.sequence, expected: 0 });
     }
@@ -358,12 +359,18 @@ fn register(
     })
 }
 
-/// Whether somebody may register this name.
+/// Whether somebody may register this name in the newest protocol version.
 pub fn check_free(directory: &Directory, name: &Name) -> Result<(), Refusal> {
+    check_free_in_version(directory, name, NEWEST)
+}
+
+fn check_free_in_version(directory: &Directory, name: &Name, rules: u16) -> Result<(), Refusal> {
     if directory.title(name).is_some() {
         return Err(Refusal::NameTaken { name: name.clone() });
     }
-    if let Some(why) = label_fault(name.labels().next().unwrap_or_default()) {
+    if let Some(why) = label_fault(name.labels().next().unwrap_or_default())
+        && !(rules >= WITH_CLASSLESS_TITLES && is_classless_block(name))
+    {
         return Err(Refusal::LabelNotAllowed { name: name.clone(), why });
     }
     if let Some(inner) = directory.zone_beneath(name) {
@@ -373,6 +380,14 @@ pub fn check_free(directory: &Directory, name: &Name) -> Result<(), Refusal> {
         return Err(Rejection::NameReserved.into());
     }
     Ok(())
+}
+
+/// Whether `name` has the form `64/26.2.0.192.in-addr.arpa`, which delegates a block of addresses (RFC 2317).
+fn is_classless_block(name: &Name) -> bool {
+    let labels: Vec<&[u8]> = name.labels().collect();
+    let [first, .., b"in-addr", b"arpa"] = labels[..] else { return false };
+    let is_number = |part: &[u8]| (1..=3).contains(&part.len()) && part.iter().all(u8::is_ascii_digit);
+    first.split(|&byte| byte == b'/').map(is_number).eq([true, true])
 }
 
 /// Letters, digits and hyphens (RFC 5890 §2.3.1), and none of the labels that mean something else.
@@ -439,7 +454,7 @@ fn is_decision(action: &Action) -> bool {
 }
 
 /// Validates each change by itself.
-fn check_changes(title: &Name, changes: &[RecordChange]) -> Result<Edits, Refusal> {
+fn check_changes(title: &Name, changes: &[RecordChange], case: Case) -> Result<Edits, Refusal> {
     if changes.is_empty() {
         return Err(Refusal::NoChanges);
     }
@@ -460,7 +475,7 @@ fn check_changes(title: &Name, changes: &[RecordChange]) -> Result<Edits, Refusa
             return Err(Refusal::ChangedTwice { name, rtype });
         }
         if let Some(rrset) = rrset {
-            check_rrset(&name, rrset)?;
+            case.check_rrset(&name, rrset)?;
             check_spelling(&name, rrset)?;
         }
     }

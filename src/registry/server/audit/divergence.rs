@@ -11,8 +11,8 @@ use super::roots::Mismatch;
 use super::sources::{request, state};
 use crate::config::inherited;
 use crate::limits::{AUDIT_FINDINGS, MAX_STATE_FILE, SYNC_CHUNK};
-use torrens_client::Client;
 use torrens_client::head::ChainedHead;
+use torrens_client::{Client, escaped};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::merkle::root_of;
 use torrens_core::rows::{Row, Table, read_rows};
@@ -158,9 +158,7 @@ impl Auditor {
 /// One replica's receipts for these titles, until it fails to give one.
 async fn receipts(client: Arc<Client>, peer: ReplicaId, names: Vec<Name>) -> Vec<ProvenTitle> {
     let mut proven = Vec::new();
-    for name in
-        names.iter().filter(|name| name.labels().flatten().all(|it| it.is_ascii_alphanumeric() || b"-_*".contains(it)))
-    {
+    for name in names.iter().map(escaped) {
         let Ok(body) = request(&client, peer, &format!("/v1/titles/{name}/receipt"), None).await else { break };
         proven.extend(serde_json::from_slice(&body).ok().as_ref().and_then(ProvenTitle::from_receipt));
     }

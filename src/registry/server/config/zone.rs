@@ -1,11 +1,13 @@
 //! Zones' master files and what they include, read from disk.
 
 use std::fs;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::ConfigError;
-use torrens_zone::master::{Checked, Findings, check_zone, redaction, text_from_bytes};
+use crate::limits::MAX_ZONE_FILE;
+use torrens_zone::master::{Checked, Findings, import_zone, redaction, text_from_bytes};
 use torrens_zone::name::Name;
 
 /// `FILE`, or `ZONE=FILE`: then names in the file are relative to ZONE until it says otherwise, as in other servers,
@@ -22,13 +24,20 @@ impl FromStr for Source {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=') {
             // A file with such a name can be given as ./a=b.
-            Some((zone, path)) if !zone.contains('/') => {
+            Some((zone, path)) if !is_path(zone) => {
                 let origin = Name::parse(zone, None).map_err(|error| format!("{zone}: {error}"))?;
                 Ok(Self { origin: Some(origin), path: path.into() })
             }
             _ => Ok(Self { origin: None, path: text.into() }),
         }
     }
+}
+
+/// Whether the text before `=` is part of a path. A zone's name can also contain a slash (RFC 2317), and must then end
+/// in `.arpa` or a dot.
+fn is_path(text: &str) -> bool {
+    let ends_like_a_zone = text.ends_with('.') || text.to_ascii_lowercase().ends_with(".arpa");
+    text.contains('/') && (text.starts_with(['.', '/']) || !ends_like_a_zone)
 }
 
 impl Source {
@@ -39,7 +48,7 @@ impl Source {
             .read(&self.path)
             .map_err(|error| ConfigError::new(&self.path, None, format!("cannot be read: {error}")))?;
         let mut load = |path: &str| files.read(Path::new(path));
-        let checked = check_zone(&text, &self.path.display().to_string(), self.origin.clone(), &mut load);
+        let checked = import_zone(&text, &self.path.display().to_string(), self.origin.clone(), &mut load);
         Ok(Checked { errors: files.redact(checked.errors), ..checked })
     }
 }
@@ -49,12 +58,15 @@ impl Source {
 #[doc(hidden)]
 pub struct ZoneFiles {
     redactions: Vec<(String, &'static str)>,
+    bytes_read: usize,
 }
 
 impl ZoneFiles {
     #[doc(hidden)]
     pub fn read(&mut self, path: &Path) -> Result<String, String> {
-        let text = text_from_bytes(fs::read(path).map_err(|error| error.to_string())?)?;
+        let bytes = read_bounded(path, MAX_ZONE_FILE - self.bytes_read).map_err(|error| error.to_string())?;
+        self.bytes_read += bytes.len();
+        let text = text_from_bytes(bytes)?;
         self.redactions.extend(redaction(&text).map(|message| (path.display().to_string(), message)));
         Ok(text)
     }
@@ -67,6 +79,26 @@ impl ZoneFiles {
         }
         errors
     }
+}
+
+/// Reads at most `limit` bytes. A larger regular file, or binary data, is refused without reading it all.
+fn read_bounded(path: &Path, limit: usize) -> io::Result<Vec<u8>> {
+    let too_large = || {
+        io::Error::other(format!(
+            "it exceeds the limit of {} MiB for a zone file and its includes",
+            MAX_ZONE_FILE >> 20
+        ))
+    };
+    let file = fs::File::open(path)?;
+    let size = usize::try_from(file.metadata()?.len()).ok().filter(|size| *size <= limit).ok_or_else(too_large)?;
+    let (mut file, mut bytes) = (file.take(limit as u64 + 1), Vec::new());
+    file.by_ref().take(4096).read_to_end(&mut bytes)?;
+    if bytes.windows(4).any(|window| window == [0; 4]) {
+        return Err(io::Error::other("not a zone file: it contains binary data"));
+    }
+    bytes.try_reserve_exact(size)?;
+    file.read_to_end(&mut bytes)?;
+    if bytes.len() > limit { Err(too_large()) } else { Ok(bytes) }
 }
 
 #[cfg(test)]
@@ -100,6 +132,13 @@ mod tests {
         assert_eq!((named.origin, named.path), (Name::parse("names.example.", None).ok(), "db.names".into()));
         let plain: Source = "./a=b.zone".parse().unwrap();
         assert_eq!((plain.origin, plain.path), (None, "./a=b.zone".into()));
+        for zone in ["64/26.2.0.192.in-addr.arpa", "64/26.2.0.192.IN-ADDR.ARPA", "64/26.reverse.example."] {
+            let named: Source = format!("{zone}=zones/db").parse().unwrap();
+            assert_eq!((named.origin, named.path), (Name::parse(zone, None).ok(), "zones/db".into()));
+        }
+        for path in ["zones/a=b.zone", "/zones/10.in-addr.arpa=old", "../a.=b"] {
+            assert_eq!(path.parse(), Ok(Source { origin: None, path: path.into() }));
+        }
         assert!("a..b=x".parse::<Source>().is_err());
     }
 }

@@ -34,6 +34,7 @@ use super::page::Explorer;
 use super::rates::{Budget, Rates, Throttled};
 use super::serve::Source;
 use crate::limits::{COST_OF_HOLDER_LOOKUP, MAX_NAME_TEXT, MAX_NAMES_FOUND};
+use torrens_client::escaped;
 use torrens_client::report::expiry::Standing;
 use torrens_client::report::pages::owner_of;
 use torrens_client::report::{Answer, HistoryLine, HistoryReport, TitleReport};
@@ -107,7 +108,7 @@ async fn domain<E: Explorer>(
         return found(Site::new(backend.address(), &headers).domain(&zone, None, agreed_time));
     }
     match enclosing(backend, &name) {
-        Some(title) => Redirect::to(&format!("/rdap/domain/{}", ldh(&title))).into_response(),
+        Some(title) => Redirect::to(&format!("/rdap/domain/{}", segment(&title))).into_response(),
         None => not_found(&format!("{} is not registered", ldh(&name))),
     }
 }
@@ -256,7 +257,7 @@ impl Site {
             "events": events.into_iter().flatten().collect::<Vec<_>>(),
             "entities": owners.collect::<Vec<_>>(),
             "secureDNS": secure_dns(title, !servers.is_empty()),
-            "links": [self.link("domain", &ldh(&title.name))],
+            "links": [self.link("domain", &segment(&title.name))],
         });
         unicode(&mut domain, &title.name.to_string());
         if !servers.is_empty() {
@@ -278,7 +279,7 @@ impl Site {
         for (version, addresses) in [("v4", v4), ("v6", v6)] {
             if !addresses.is_empty() {
                 server["ipAddresses"][version] = json!(addresses);
-                server["links"] = json!([self.link("nameserver", plain)]);
+                server["links"] = parse(host).iter().map(|host| self.link("nameserver", &segment(host))).collect();
             }
         }
         server
@@ -409,6 +410,11 @@ fn parse(text: &str) -> Option<Name> {
 
 fn ldh(name: &Name) -> String {
     name.to_host()
+}
+
+/// A name as a segment of a URL's path.
+fn segment(name: &Name) -> String {
+    escaped(name).trim_end_matches('.').to_owned()
 }
 
 fn unicode(object: &mut Value, name: &str) {

@@ -6,8 +6,9 @@ use crate::zones::zone_set::{Pending, ZoneSet};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::WITH_RDATA_CASE;
 use torrens_registry::governance::Preview;
-use torrens_registry::governance::zones::content::{Summary, inspect, record_lines};
+use torrens_registry::governance::zones::content::{Summary, has_uppercase, inspect, record_lines};
 use torrens_registry::governance::zones::{AddZone, Content, RemoveZone};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -37,6 +38,13 @@ impl Kind for AddZone {
             return Err(format!("the cluster has reached the limit of {MAX_ZONES} zones, which cannot be raised"));
         }
         let summary = summary(self, zone_set)?;
+        let needs_case = || match &self.content {
+            Content::Inline(bytes) => has_uppercase(bytes),
+            Content::Uploaded(id) => zone_set.uploads.has_uppercase(*id),
+        };
+        if machine.rules.in_force() < WITH_RDATA_CASE && needs_case() {
+            return Err(format!("upper-case names in record data need protocol version {WITH_RDATA_CASE}"));
+        }
         self.check_settings(&summary)?;
         self.algorithm.check(&machine.core.committee)?;
         check_policy(apex, &policy, directory.zones().keys()).map_err(|error| error.to_string())?;

@@ -88,6 +88,20 @@ fn labels_with_a_special_meaning_cannot_be_registered() {
 }
 
 #[test]
+fn a_classless_block_can_be_registered_in_a_reverse_zone_from_version_16() {
+    let file = |apex: &str| parse_zone(INNER, apex, Some(name(apex)), &mut |_: &str| Err(String::new())).unwrap();
+    let files = vec![file("2.0.192.in-addr.arpa."), file("example.")];
+    let directory = Directory::genesis(files, registry().public(), NOW).unwrap().0;
+    let refusal = |title: &str, rules| {
+        let operation = verified(next(&directory, title, Action::Register), &alice());
+        decide(&directory, &operation, Context { rules, ..context(1) }).err().map(|refusal| refusal.code())
+    };
+    assert_eq!(refusal("64/26.2.0.192.in-addr.arpa.", 16), None);
+    assert_eq!(refusal("64/26.2.0.192.in-addr.arpa.", 15), Some("label-not-allowed"));
+    assert_eq!(refusal("64/26.example.", 16), Some("label-not-allowed"));
+}
+
+#[test]
 fn a_name_above_another_zone_is_not_registered() {
     let directory = genesis();
     refused(&directory, next(&directory, "inner.example.", Action::Register), &alice(), "holds-zone");
@@ -176,7 +190,8 @@ fn rdata_that_is_invalid_for_its_type_is_refused() {
     set_refused(put("alice.example.", Rtype::A, 300, &[&[192, 0, 2, 1, 5]]), "bad-record-data");
     set_refused(put("alice.example.", Rtype(52), 300, &[&[3]]), "bad-record-data");
     set_refused(put("alice.example.", Rtype::NS, 300, &[b"\x03ns1"]), "bad-record-data");
-    set_refused(put("alice.example.", Rtype::NS, 300, &[b"\x03NS1\x00"]), "bad-record-data");
+    // The target of an HTTPS record does not keep its case.
+    set_refused(put("alice.example.", Rtype(65), 300, &[b"\x00\x01\x03WWW\x00"]), "bad-record-data");
     set_refused(put("alice.example.", Rtype::A, 300, &[]), "bad-record-data");
 }
 
