@@ -67,7 +67,11 @@ fn render(command: &Command, page: &mut dyn Write) -> io::Result<()> {
     let (title, version) = (command.get_display_name().unwrap_or("torrens"), env!("CARGO_PKG_VERSION"));
     writeln!(page, ".TH {} 1 \"\" \"Torrens {version}\" \"Torrens manual\"", title.to_uppercase())?;
     man.render_name_section(page)?;
-    man.render_synopsis_section(page)?;
+    let mut synopsis = Vec::new();
+    man.render_synopsis_section(&mut synopsis)?;
+    // A group of alternatives can be longer than a line, so allow breaks within it and do not justify it.
+    let synopsis = String::from_utf8_lossy(&synopsis).replace('|', "|\\:").replace("SYNOPSIS\n", "SYNOPSIS\n.na\n");
+    writeln!(page, "{synopsis}.ad")?;
     man.render_description_section(page)?;
     let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let notes = Notes::read(&notes);
