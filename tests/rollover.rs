@@ -1,5 +1,7 @@
 //! Key rollovers and moves between operators, while stock resolvers with warm caches validate the zone.
 
+mod cds;
+mod checkers;
 mod ecdsa;
 mod resolvers;
 mod servers;

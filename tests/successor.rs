@@ -174,7 +174,7 @@ fn owners_and_resolvers_carry_on_after_half_the_members_are_lost() {
     let [_, recovery, server] = ["alice", "recovery", "server"].map(|name| bed.key(name));
     bed.key("bob");
     let unbound = Unbound::start_without_cache(&bed);
-    bed.pass(&format!("key-policy {ZONE} --propagation-delay 1s"), &[]);
+    bed.pass(&format!("key-policy {ZONE} --propagation-delay 1s --cds always"), &[]);
     bed.run(&format!("title register {ALICE} --key alice.key --receipt registered.receipt")).ok();
     bed.run(&format!("title protect {ALICE} --key alice.key --recovery {recovery} --delegate {server}=www:A")).ok();
     bed.run(&format!("title notarise {ALICE} bed/cluster.toml --key alice.key")).ok();
@@ -228,6 +228,7 @@ fn owners_and_resolvers_carry_on_after_half_the_members_are_lost() {
     assert!(serial(new.base, ZONE) > old_serial);
     assert_eq!(describe(|words| new.json(words), ALICE), before);
     assert_eq!(dig(new.base, &format!("{ZONE} NSEC3PARAM")).answers.len(), 1);
+    assert_eq!(new.json(&format!("zone keys {ZONE}"))["cds"], "always");
 
     // Nothing that was signed for the old cluster counts.
     assert_ne!(new.run("title sign draft --key recovery.key").code, 0);

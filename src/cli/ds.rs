@@ -1,18 +1,21 @@
 //! `torrens ds`: the records that a zone's parent should publish, and trust anchors for resolvers.
 
+pub(super) mod waiting;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use self::waiting::Waiting;
 use super::cluster::{CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default};
-use super::output::{Failure, Report};
+use super::output::{Failure, Report, readable};
 use crate::limits::DNSKEY_TTL;
-use torrens_client::Cluster;
 use torrens_client::cluster::Zone;
+use torrens_client::{Cluster, NotConfirmed};
 use torrens_registry::governance::Configuration;
 use torrens_registry::signing::keyring::report::{KeysReport, Work};
-use torrens_registry::signing::keyring::{KeyRing, Trust};
+use torrens_registry::signing::keyring::{CdsPolicy, KeyRing, Trust};
 use torrens_zone::name::Name;
 
 /// How long to wait for the replicas before falling back to the cluster file.
@@ -29,7 +32,7 @@ Examples:
 Publish exactly these DS records in the parent zone, next to the delegation's NS records; the parent may
 use a different TTL. The records change during a key rollover. If the replicas do not answer, the command
 warns and prints the key in the cluster file, which is the zone's first one. It fails instead if it knows
-that the keys have changed.")]
+that the keys have changed. It also warns about each approved change that waits for its notice period.")]
 pub struct Args {
     /// Zone to print [default: all zones of the cluster]
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
@@ -58,8 +61,16 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let cluster = Cluster::load(&file_or_default(self.cluster.as_deref())?)?;
         let client = client_with_default_state(cluster.clone()).with_timeout(TIMEOUT);
+        let mut waiting = Waiting::default();
         // Replicas that are too old to roll keys answer `None`.
-        let answer = if self.offline { Ok(None) } else { client.zone_keys(None).await };
+        let answer: Result<_, NotConfirmed> = async {
+            if self.offline {
+                return Ok(None);
+            }
+            waiting = Waiting::read(&client).await?;
+            client.zone_keys(None).await
+        }
+        .await;
         let (is_silent, current) = match answer {
             Err(error) if self.resolver.is_some() => return Err(error.into()),
             answer => (answer.is_err(), answer.ok().flatten()),
@@ -84,6 +95,15 @@ impl Args {
             zones = vec![zones.swap_remove(at)];
         }
         zones.iter().try_for_each(|report| self.check_keys(report))?;
+        let mut warnings = Vec::new();
+        for report in &mut zones {
+            if self.resolver.is_none() {
+                waiting.add_foreign_keys(report);
+                warnings.extend(parent_warning(report));
+            }
+            warnings.extend(waiting.describe(report));
+        }
+        warnings.iter().for_each(|warning| eprintln!("torrens: warning: {}", readable(warning)));
         let text: String = match self.resolver {
             Some(Resolver::Bind) => bind_conf(&zones),
             Some(Resolver::Unbound) => unbound_conf(&zones),
@@ -92,7 +112,8 @@ impl Args {
                 lines.map(|line| line + "\n").collect()
             }
         };
-        let mut json = json!({ "source": source, "zones": zones.iter().map(to_json).collect::<Vec<_>>() });
+        let zones: Vec<Value> = zones.iter().map(|report| to_json(report, &waiting)).collect();
+        let mut json = json!({ "source": source, "zones": zones, "warnings": warnings });
         if self.resolver.is_some() {
             json["configuration"] = text.as_str().into();
         }
@@ -112,7 +133,7 @@ impl Args {
             ))),
             None => Ok(is_silent.then(|| {
                 "the replicas do not answer, so these are the keys in the cluster file. Do not publish them if a key \
-                 has been rolled since."
+                 has been rolled since, or if the zone is moving between operators."
                     .into()
             })),
         }
@@ -135,6 +156,20 @@ impl Args {
         }
         Ok(())
     }
+}
+
+/// What an operator must know before changing the parent's DS records.
+pub(super) fn parent_warning(report: &KeysReport) -> Option<String> {
+    let zone = &report.zone;
+    if report.cds == CdsPolicy::Delete {
+        return Some(format!("{zone} has the key policy `--cds delete`, so its parent should publish no DS record."));
+    }
+    report.has_unknown_signer().then(|| {
+        format!(
+            "the parent of {zone} lists only keys that the cluster does not know. If another operator still serves \
+             the zone, replacing those DS records breaks it: first pass `torrens proposal new add-foreign-key`."
+        )
+    })
 }
 
 /// A zone whose keys in `saved` are not those in the cluster file. With `only`, other zones are ignored.
@@ -197,7 +232,7 @@ fn unbound_conf(zones: &[KeysReport]) -> String {
     format!("server:\n{}", zones.iter().map(anchor).collect::<String>())
 }
 
-fn to_json(report: &KeysReport) -> Value {
+fn to_json(report: &KeysReport, waiting: &Waiting) -> Value {
     let (ds, dnskey) = (ds_lines(report), dnskey_lines(report));
     json!({
         "zone": report.zone.to_string(),
@@ -205,6 +240,7 @@ fn to_json(report: &KeysReport) -> Value {
         "dnskey": dnskey.first(),
         "ds_records": ds,
         "dnskey_records": dnskey,
+        "waiting": waiting.to_json(&report.zone),
     })
 }
 

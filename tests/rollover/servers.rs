@@ -8,10 +8,14 @@ use crate::support::dns::{dig, try_dig};
 use crate::support::eventually;
 use crate::support::process::{Process, Run, signal};
 
+/// The address of a private root server, for use in a network namespace. DNSViz checks for a route to it.
+pub const ROOT_ADDRESS: &str = "198.41.0.4";
+
 fn nsd(folder: &Path, port: u16, zone: &str, source: &str) -> Process {
     let work = folder.display();
+    let root = if zone == "." { format!(" ip-address: {ROOT_ADDRESS}@{port}\n") } else { String::new() };
     let config = format!(
-        "server:\n ip-address: 127.0.0.1@{port}\n server-count: 1\n username: \"\"\n database: \"\"\n \
+        "server:\n{root} ip-address: 127.0.0.1@{port}\n server-count: 1\n username: \"\"\n database: \"\"\n \
          rrl-ratelimit: 0\n xfrd-reload-timeout: 0\n zonesdir: \"{work}\"\n pidfile: \"{work}/pid\"\n \
          xfrdfile: \"{work}/xfrd\"\n xfrdir: \"{work}\"\n zonelistfile: \"{work}/zones\"\nremote-control:\n \
          control-enable: no\nzone:\n name: \"{zone}\"\n {source}\n"

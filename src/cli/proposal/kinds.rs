@@ -81,6 +81,8 @@ pub(super) enum Kind {
     IntroduceKey(super::introduction::Args),
     /// Replace the issuing CA, or renew its certificate
     RollIssuer(super::authorities::RollArgs),
+    /// Let a new issuing CA take over without waiting for its CRL to reach clients
+    ActivateIssuer(super::authorities::ActivateArgs),
     /// Revoke an issuing CA and all its certificates
     RevokeIssuer(super::authorities::RevokeArgs),
     /// Add a root CA to the trust bundle
@@ -121,11 +123,12 @@ impl Kind {
             Self::Upgrade(args) => Ok(args.change()),
             Self::RollKey(args) => Ok(args.change()),
             Self::KeyPolicy(args) => args.change(context).await,
-            Self::ConfirmDs(args) => args.change(),
+            Self::ConfirmDs(args) => args.change(context).await,
             Self::AddForeignKey(args) => args.change(context).await,
             Self::RemoveForeignKey(args) => Ok(args.change()),
             Self::IntroduceKey(args) => args.change(),
             Self::RollIssuer(args) => Ok(args.change()),
+            Self::ActivateIssuer(args) => Ok(args.change()),
             Self::RevokeIssuer(args) => Ok(args.change()),
             Self::AddRoot(args) => args.change(),
             Self::RetireRoot(args) => Ok(args.change()),

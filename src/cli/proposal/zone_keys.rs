@@ -9,9 +9,11 @@ use crate::cli::zone::keys::keys_of;
 use crate::limits::ASSUMED_DS_TTL;
 use torrens_client::input;
 use torrens_registry::governance::Change;
-use torrens_registry::governance::zone_keys::{AddForeignKeys, ConfirmDs, KeyPolicyChange, RemoveForeignKeys, RollKey};
+use torrens_registry::governance::zone_keys::{
+    AddForeignKeys, CdsPolicyChange, ConfirmDs, KeyPolicyChange, RemoveForeignKeys, RollKey,
+};
 use torrens_registry::signing::keyring::parent::DsSet;
-use torrens_registry::signing::keyring::{Algorithm, KeyPolicy, Trust};
+use torrens_registry::signing::keyring::{Algorithm, CdsPolicy, KeyPolicy, Trust};
 use torrens_zone::master::{check_record_file, parse_seconds};
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
@@ -52,6 +54,7 @@ An option that you omit keeps its value. `torrens zone keys` shows the current v
 
 Examples:
   torrens proposal new key-policy names.example --lifetime 365d --dir /var/lib/torrens
+  torrens proposal new key-policy names.example --cds always --dir /var/lib/torrens
   torrens proposal new key-policy names.example --trust anchor --dir /var/lib/torrens"
 )]
 pub struct PolicyArgs {
@@ -73,6 +76,9 @@ pub struct PolicyArgs {
     /// How long a faulty server may replay replaced keys, or validity for as long as their signature is valid
     #[arg(long, group = "settings", value_name = "DURATION", value_parser = replay_window)]
     replay_window: Option<OptionalDuration>,
+    /// Publish CDS and CDNSKEY records during rollovers and moves (auto) or always, or ask the parent to delete all DS records
+    #[arg(long, group = "settings", value_name = "auto|always|delete", value_parser = cds)]
+    cds: Option<CdsPolicy>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,9 +106,15 @@ fn trust(text: &str) -> Result<Trust, String> {
     found.ok_or_else(|| "expected parent, anchor or both".into())
 }
 
+fn cds(text: &str) -> Result<CdsPolicy, String> {
+    let found = [CdsPolicy::Auto, CdsPolicy::Always, CdsPolicy::Delete].into_iter().find(|cds| cds.to_string() == text);
+    found.ok_or_else(|| "expected auto, always or delete".into())
+}
+
 impl PolicyArgs {
     pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
-        let current = keys_of(context.client, &self.zone).await?.policy;
+        let report = keys_of(context.client, &self.zone).await?;
+        let current = report.policy;
         let policy = KeyPolicy {
             lifetime: self.lifetime.map_or(current.lifetime, |lifetime| lifetime.0),
             propagation_delay: self.propagation_delay.unwrap_or(current.propagation_delay),
@@ -110,7 +122,11 @@ impl PolicyArgs {
             hold_down: self.hold_down.unwrap_or(current.hold_down),
             replay_window: self.replay_window.map_or(current.replay_window, |window| window.0),
         };
-        Ok(Change::KeyPolicy(KeyPolicyChange { zone: self.zone, policy }))
+        let keys = KeyPolicyChange { zone: self.zone, policy };
+        Ok(match self.cds.filter(|cds| *cds != report.cds) {
+            Some(cds) => Change::CdsPolicy(CdsPolicyChange { keys, cds }),
+            None => Change::KeyPolicy(keys),
+        })
     }
 }
 
@@ -126,15 +142,22 @@ pub struct ConfirmArgs {
     /// Zone that waits for its parent
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Name,
-    /// File with all DS records that the parent serves for the zone
+    /// File with all DS records that the parent serves for the zone; may be empty after `key-policy --cds delete`
     #[arg(value_name = "FILE")]
     file: PathBuf,
 }
 
 impl ConfirmArgs {
-    pub fn change(self) -> Result<Change, Failure> {
-        let rrset = read_rrset(&self.file, &self.zone, Rtype::DS)?;
-        Ok(Change::ConfirmDs(ConfirmDs { zone: self.zone, set: DsSet::new(rrset.ttl, rrset.rdatas().to_vec()) }))
+    pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
+        let text = input::read_text(&self.file)?;
+        // A file with only comments is not empty: that is how dig reports a timeout.
+        let set = if text.trim().is_empty() && keys_of(context.client, &self.zone).await?.cds == CdsPolicy::Delete {
+            DsSet::new(0, Vec::new())
+        } else {
+            let rrset = parse_rrset(&text, &self.zone, Rtype::DS).map_err(|what| in_file(&self.file, &what))?;
+            DsSet::new(rrset.ttl, rrset.rdatas().to_vec())
+        };
+        Ok(Change::ConfirmDs(ConfirmDs { zone: self.zone, set }))
     }
 }
 
@@ -160,7 +183,8 @@ impl AddForeignArgs {
     pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
         let mut dnskeys = Vec::new();
         for file in &self.files {
-            dnskeys.extend_from_slice(read_rrset(file, &self.zone, Rtype::DNSKEY)?.rdatas());
+            let rrset = parse_rrset(&input::read_text(file)?, &self.zone, Rtype::DNSKEY);
+            dnskeys.extend_from_slice(rrset.map_err(|what| in_file(file, &what))?.rdatas());
         }
         dnskeys.sort();
         dnskeys.dedup();
@@ -197,12 +221,11 @@ impl RemoveForeignArgs {
     }
 }
 
-/// Reads a file that holds one RRset of this type at the apex, and nothing else.
-fn read_rrset(path: &Path, zone: &Name, rtype: Rtype) -> Result<Rrset, Failure> {
-    let text = input::read_text(path)?;
-    parse_rrset(&text, zone, rtype).map_err(|what| Failure::Usage(format!("{}: {what}", path.display())))
+fn in_file(path: &Path, what: &str) -> Failure {
+    Failure::Usage(format!("{}: {what}", path.display()))
 }
 
+/// Parses a file that holds one RRset of this type at the apex, and nothing else.
 fn parse_rrset(text: &str, zone: &Name, rtype: Rtype) -> Result<Rrset, String> {
     // An error message could quote the secret.
     if text.contains("PrivateKey:") || text.contains("PRIVATE KEY") {

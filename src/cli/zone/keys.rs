@@ -5,6 +5,9 @@ use std::fmt::Write as _;
 use serde_json::json;
 
 use crate::cli::cluster::{ClusterArgs, absolute_name};
+use crate::cli::ds::parent_warning;
+use crate::cli::ds::waiting::Waiting;
+use crate::cli::network::terms::zone_status;
 use crate::cli::output::{Failure, Report, date, table};
 use torrens_client::Client;
 use torrens_registry::signing::keyring::report::{KeyReport, KeysReport, RecordState, Step};
@@ -28,8 +31,21 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        let report = keys_of(&self.cluster.client()?, &self.zone).await?;
-        Ok(Report::accepted(describe(&report), json!(report)))
+        let client = self.cluster.client()?;
+        let status = client.status().await?.cluster.body;
+        let waiting = Waiting::read(&client).await?;
+        let mut report = keys_of(&client, &self.zone).await?;
+        waiting.add_foreign_keys(&mut report);
+        // A new signing policy changes the waits of a rollover. Its proposal has applied, and only announces it.
+        let policy = zone_status(&status, &self.zone).ok().and_then(|zone| zone.terms.as_ref()?.policy.as_ref());
+        let announced = policy.map(|policy| &policy.announced[..]).unwrap_or_default();
+        let mut approved = waiting.describe(&report);
+        approved
+            .extend(announced.iter().map(|next| format!("signing policy from {}: {}", date(next.from), next.policy)));
+        let mut json = json!(report);
+        json["waiting"] = waiting.to_json(&self.zone);
+        json["announced_policies"] = json!(announced);
+        Ok(Report::accepted(describe(&report, &approved), json))
     }
 }
 
@@ -39,9 +55,12 @@ pub(in crate::cli) async fn keys_of(client: &Client, zone: &Name) -> Result<Keys
     report.ok_or_else(|| Failure::Usage(format!("{zone} is not a zone of this cluster: see `torrens status`")))
 }
 
-fn describe(report: &KeysReport) -> String {
+fn describe(report: &KeysReport, approved: &[String]) -> String {
     let header = ["key", "algorithm", "holder", "role", "DNSKEY", "RRSIG", "DS", "trust anchor"];
     let mut text = table(header, report.keys.iter().map(row));
+    if !approved.is_empty() {
+        let _ = writeln!(text, "\nApproved changes that are not in effect yet:\n  {}", approved.join("\n  "));
+    }
     text += if report.next.is_empty() { "\nNo rollover is in progress or scheduled.\n" } else { "\nNext steps:\n" };
     for Step { step, waits_for, until, .. } in &report.next {
         let until = until.map_or_else(String::new, |until| format!(", until {}", date(until)));
@@ -50,8 +69,11 @@ fn describe(report: &KeysReport) -> String {
     if report.keys.iter().any(|key| key.ds.is_some()) && !report.lists_compromised_key() {
         text += &describe_parent(report);
     }
+    if let Some(warning) = parent_warning(report) {
+        let _ = writeln!(text, "\nWarning: {warning}");
+    }
     let settings = report.policy.settings().map(|(option, value)| format!("{option} {value}"));
-    text + &format!("\nKey policy: {}\n", settings.join(", "))
+    text + &format!("\nKey policy: {}, cds {}\n", settings.join(", "), report.cds)
 }
 
 fn row(key: &KeyReport) -> [String; 8] {
@@ -70,7 +92,8 @@ fn row(key: &KeyReport) -> [String; 8] {
 
 fn describe_parent(report: &KeysReport) -> String {
     let lines = |records: &[String]| records.iter().map(|ds| format!("  DS {ds}\n")).collect::<String>();
-    let mut text = format!("\nThe parent should publish:\n{}", lines(&report.ds));
+    let wanted = if report.ds.is_empty() { "  no DS record\n".into() } else { lines(&report.ds) };
+    let mut text = format!("\nThe parent should publish:\n{wanted}");
     match &report.parent_ds {
         Some(seen) if seen.is_empty() => text += "It was last seen with no DS record.\n",
         Some(seen) if seen.len() == report.ds.len() && seen.iter().all(|ds| report.ds.contains(ds)) => {

@@ -24,6 +24,7 @@ pub use self::zones::founding_zones;
 use crate::ca::certificates::Certificate;
 use crate::genesis::Genesis;
 use crate::limits::{MAX_CERTIFICATE_ROW, MAX_META_ROW};
+use crate::zones::key_rings::CDS_POLICY_ROW;
 use crate::zones::zone_set::REMOVED_ROW;
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
@@ -60,7 +61,8 @@ const TABLES: [Table; 7] = [
 ];
 
 /// The key prefixes of the inherited rows of [`Table::Meta`].
-const META_PREFIXES: [&[u8]; 5] = [OPERATOR_NAMES_ROW, REMOVED_ROW, b"quota/", b"primary/policy/", b"set-up/"];
+const META_PREFIXES: [&[u8]; 6] =
+    [CDS_POLICY_ROW, OPERATOR_NAMES_ROW, REMOVED_ROW, b"quota/", b"primary/policy/", b"set-up/"];
 const META_ROWS: [&[u8]; 4] = [ZONES_ROW, TERMS_ROW, DELAYS_ROW, b"rewind"];
 const KEY_RING_ROW: &[u8] = b"key-ring/";
 

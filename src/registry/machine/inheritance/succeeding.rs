@@ -11,6 +11,7 @@ use crate::ca::revocations::Revocations;
 use crate::genesis::Genesis;
 use crate::limits::{MAX_META_ROW, ORDER_VALIDITY_MS, SIG0_BEHIND_S};
 use crate::machine::{Machine, load_directory};
+use crate::zones::key_rings::{CDS_POLICY_ROW, cds_policy_row, load_cds_policy};
 use crate::zones::zone_set::REMOVED_ROW;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -52,7 +53,9 @@ impl Machine {
         let inherited = Table::STATE.into_iter().flat_map(|table| {
             inheritance.rows(table).iter().map(move |(key, value)| Row::put(table, key.clone(), value.clone()))
         });
-        let mut rows: Vec<Row> = inherited.collect();
+        // CDS policies are written with the key rings, so that a removed zone leaves none behind.
+        let mut rows: Vec<Row> =
+            inherited.filter(|row| row.table != Table::Meta || !row.key.starts_with(CDS_POLICY_ROW)).collect();
         for removed in meta.keys().filter(|key| key.starts_with(REMOVED_ROW)) {
             let apex = Name::from_wire(&removed[REMOVED_ROW.len()..]).map_err(|_| damaged("a removed zone"))?;
             while directory.delete_titles(&apex, (genesis.created, inheritance.position()), &mut rows).is_some() {}
@@ -79,7 +82,9 @@ impl Machine {
         machine.succeeded = Some(succeeded);
         for (apex, zone) in &mut machine.zones {
             let mut ring = KeyRing::clone(zone.key_ring());
-            if inheritance.key_policy(apex).is_some_and(|policy| ring.set_policy(policy).is_ok()) {
+            let cds = load_cds_policy(apex, &meta).ok_or_else(|| damaged("a CDS policy"))?;
+            if inheritance.key_policy(apex).is_some_and(|policy| ring.set_policies(policy, cds).is_ok()) {
+                rows.extend((!cds.is_auto()).then(|| cds_policy_row(apex, cds)));
                 rows.extend(zone.set_key_ring(ring, &mut machine.core.keys, genesis.created));
             }
         }

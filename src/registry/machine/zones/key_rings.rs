@@ -4,15 +4,32 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::governance::statements::Handler;
+use crate::limits::MAX_META_ROW;
 use crate::machine::{Executed, Machine, Snapshot};
+use torrens_core::codec;
+use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::governance::Origin;
 use torrens_registry::governance::zone_keys::DsObservation;
-use torrens_registry::signing::keyring::KeyRing;
 use torrens_registry::signing::keyring::parent::DsSet;
 use torrens_registry::signing::keyring::report::{KeysReport, Work};
+use torrens_registry::signing::keyring::{CdsPolicy, KeyRing};
 use torrens_zone::name::Name;
+
+/// Precedes the apex of a zone whose CDS policy is not the default.
+pub(crate) const CDS_POLICY_ROW: &[u8] = b"cds/";
+
+pub(crate) fn cds_policy_row(apex: &Name, cds: CdsPolicy) -> Row {
+    let key = [CDS_POLICY_ROW, apex.as_wire()].concat();
+    if cds.is_auto() { Row::delete(Table::Meta, key) } else { Row::put(Table::Meta, key, codec::encode(&cds)) }
+}
+
+/// Returns `None` if the row is damaged.
+pub(crate) fn load_cds_policy(apex: &Name, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<CdsPolicy> {
+    let row = meta.get(&[CDS_POLICY_ROW, apex.as_wire()].concat());
+    row.map_or(Some(CdsPolicy::Auto), |row| codec::decode(row, MAX_META_ROW).ok())
+}
 
 /// The snapshot's attachment: each zone's ring, its progress, and the end of its introduction.
 pub(crate) struct KeyRings(BTreeMap<Name, (Arc<KeyRing>, Work, Option<Timestamp>)>);
@@ -102,7 +119,7 @@ impl Machine {
     }
 
     /// The DS RRset of `child`, if the cluster itself publishes the delegation.
-    pub(super) fn own_delegation(&self, child: &Name) -> Option<DsSet> {
+    pub(crate) fn own_delegation(&self, child: &Name) -> Option<DsSet> {
         let mut ancestors = std::iter::successors(child.parent(), Name::parent);
         ancestors.find_map(|name| self.zones.get(&name))?.delegation(child)
     }

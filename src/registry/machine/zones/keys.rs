@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::ZoneMachine;
+use super::key_rings::load_cds_policy;
 use super::resigning::Resigning;
 use super::stored::{key_ring_key, resigning_key};
 use crate::genesis::{Genesis, GenesisZone};
@@ -15,7 +16,7 @@ use crate::limits::{DNSKEY_TTL, MAX_META_ROW, MAX_TTL};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
-use torrens_registry::signing::keyring::parent::{DsSet, ds_of};
+use torrens_registry::signing::keyring::parent::DsSet;
 use torrens_registry::signing::keyring::{Algorithm, KeyRing, KeySet, SigningKey};
 use torrens_registry::signing::rrsig::{Validity, dnskey_rdata, signer_of};
 use torrens_zone::name::Name;
@@ -64,6 +65,7 @@ impl ZoneKeys {
     pub fn load(&mut self, apex: &Name, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         let Some(row) = meta.get(&key_ring_key(apex)) else { return Some(()) };
         let (ring, adopted): (KeyRing, KeySet) = codec::decode(row, MAX_META_ROW).ok()?;
+        let ring = ring.with_stored_cds_policy(load_cds_policy(apex, meta)?);
         if !ring.is_valid() || adopted.zone_signers.is_empty() || adopted.key_signers.is_empty() {
             return None;
         }
@@ -156,7 +158,7 @@ impl ZoneMachine {
         if keys.is_empty() {
             return Vec::new();
         }
-        let digests = keys.iter().map(|dnskey| ds_of(&self.apex, dnskey)).collect();
+        let digests = self.keys.adopted.cds(&self.apex);
         vec![Rrset::new(Rtype::CDS, DNSKEY_TTL, digests), Rrset::new(Rtype::CDNSKEY, DNSKEY_TTL, keys.clone())]
     }
 

@@ -4,7 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::directory::rules::{WITH_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS};
+use crate::directory::rules::{
+    WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS,
+};
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
 
@@ -91,6 +93,8 @@ changes! {
     RefreshSchedule(super::epochs::RefreshSchedule) "refresh-schedule";
     Rejoin(super::rejoin::Rejoin) "rejoin";
     RootReshared(super::root_holders::RootReshared) "root-reshared";
+    ActivateIssuer(super::authorities::ActivateIssuer) "activate-issuer";
+    CdsPolicy(super::zone_keys::CdsPolicyChange) "key-policy";
 }
 
 impl Change {
@@ -103,6 +107,8 @@ impl Change {
         match self {
             Self::Rejoin(_) => WITH_REJOIN,
             Self::RootReshared(_) => WITH_ROOT_HOLDERS,
+            Self::ActivateIssuer(_) => WITH_CRL_PREPUBLICATION,
+            Self::CdsPolicy(_) => WITH_CDS_POLICY,
             _ => WITH_PROPOSALS,
         }
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Describe, Subject};
 use crate::directory::terms::Period;
 use crate::signing::keyring::parent::DsSet;
-use crate::signing::keyring::{Algorithm, KeyPolicy};
+use crate::signing::keyring::{Algorithm, CdsPolicy, KeyPolicy};
 use crate::signing::rrsig::key_tag;
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
@@ -26,6 +26,13 @@ pub struct RollKey {
 pub struct KeyPolicyChange {
     pub zone: Name,
     pub policy: KeyPolicy,
+}
+
+/// `key-policy --cds`: replaces the CDS policy together with the other settings.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct CdsPolicyChange {
+    pub keys: KeyPolicyChange,
+    pub cds: CdsPolicy,
 }
 
 /// `confirm-ds`: states which DS records all of the parent's servers return.
@@ -104,12 +111,30 @@ impl Describe for KeyPolicyChange {
     }
 }
 
+impl Describe for CdsPolicyChange {
+    fn subject(&self) -> Subject {
+        self.keys.subject()
+    }
+
+    fn summary(&self) -> String {
+        let effect = if self.cds == CdsPolicy::Delete { " to make its delegation insecure" } else { "" };
+        self.keys.summary() + effect
+    }
+
+    fn details(&self) -> Vec<String> {
+        self.keys.details().into_iter().chain([format!("cds {}", self.cds)]).collect()
+    }
+}
+
 impl Describe for ConfirmDs {
     fn subject(&self) -> Subject {
         Subject::of_zone("parent-ds", &self.zone)
     }
 
     fn summary(&self) -> String {
+        if self.set.records().is_empty() {
+            return format!("confirm that the parent of {} serves no DS record", self.zone);
+        }
         format!("confirm the DS records that the parent of {} serves", self.zone)
     }
 

@@ -14,12 +14,12 @@ use torrens_machine::host::RegistryReplica;
 use torrens_machine::machine::Machine;
 use torrens_registry::directory::operation::{Action, SignedOperation};
 use torrens_registry::governance::zone_keys::{
-    AddForeignKeys, ConfirmDs, DsObservation, KeyPolicyChange, RemoveForeignKeys, RollKey,
+    AddForeignKeys, CdsPolicyChange, ConfirmDs, DsObservation, KeyPolicyChange, RemoveForeignKeys, RollKey,
 };
 use torrens_registry::governance::zones::AddZone;
 use torrens_registry::governance::{Change, Statement, Status};
 use torrens_registry::signing::keyring::parent::{DsSet, ds_of};
-use torrens_registry::signing::keyring::{Algorithm, KeyPolicy, KeyRing, Trust};
+use torrens_registry::signing::keyring::{Algorithm, CdsPolicy, KeyPolicy, KeyRing, Trust};
 use torrens_registry::signing::policy::Policy;
 use torrens_registry::signing::rrsig::{dnskey_rdata, key_tag, signer_of, to_be_signed_by, validity_of};
 use torrens_store::memory::MemoryStore;
@@ -408,4 +408,25 @@ fn a_large_version_opens_a_bounded_number_of_ecdsa_tasks() {
         assert!(most <= MAX_ECDSA_TASKS + 8, "{most} signatures at once");
         assert_reloads(&world);
     }
+}
+
+#[test]
+fn the_delete_signal_survives_restarts_and_a_rollover() {
+    let mut world = World::of_version_14(4, &[0, 1, 2, 3]);
+    world.run_until_quiet();
+    world.upgrade_to_newest();
+    let keys = KeyPolicyChange { zone: apex(&world), policy: ring(&world).policy() };
+    let change = |cds| Change::CdsPolicy(CdsPolicyChange { keys: keys.clone(), cds });
+    world.pass(change(CdsPolicy::Delete));
+    confirm(&mut world, Vec::new());
+    world.pass(roll(&world, false));
+    run_timers(&mut world, true, |world| {
+        assert_eq!(records(world, Rtype::CDS), [[0; 5]]);
+        !ring(world).is_rolling()
+    });
+    world.pass(change(CdsPolicy::Always));
+    world.run_until_quiet();
+    assert_eq!(records(&world, Rtype::CDNSKEY), records(&world, Rtype::DNSKEY));
+    assert!(world.state_rows(2) == world.state_rows(0));
+    assert_eq!(world.faults, []);
 }

@@ -3,11 +3,14 @@
 use super::Kind;
 use crate::limits::HOLD_DOWN_S;
 use crate::machine::{Executed, Machine, Snapshot};
+use crate::zones::key_rings::cds_policy_row;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::terms::Period;
-use torrens_registry::governance::zone_keys::{AddForeignKeys, ConfirmDs, KeyPolicyChange, RemoveForeignKeys, RollKey};
+use torrens_registry::governance::zone_keys::{
+    AddForeignKeys, CdsPolicyChange, ConfirmDs, KeyPolicyChange, RemoveForeignKeys, RollKey,
+};
 use torrens_registry::governance::{Describe, Preview};
-use torrens_registry::signing::keyring::{Algorithm, KeyRing, KeyRingError, Trust};
+use torrens_registry::signing::keyring::{Algorithm, CdsPolicy, KeyRing, KeyRingError, Trust};
 use torrens_zone::name::Name;
 
 /// A copy of the zone's ring after `request`.
@@ -63,7 +66,9 @@ impl Kind for RollKey {
             }
         }
         let (trust, hold_down) = (report.policy.trust, Period(report.policy.hold_down));
-        if trust != Trust::Anchor {
+        if trust != Trust::Anchor && report.cds == CdsPolicy::Delete {
+            preview.note("The old key stays until the parent has no DS record.");
+        } else if trust != Trust::Anchor {
             preview.note("The old key stays until the parent has replaced its DS record.");
         }
         preview.note(match (trust, self.emergency) {
@@ -115,6 +120,43 @@ impl Kind for KeyPolicyChange {
         }
         if self.policy.trust != Trust::Parent && self.policy.hold_down < HOLD_DOWN_S {
             preview.note("Resolvers with the standard hold-down time of 30 days cannot follow a rollover.");
+        }
+        preview
+    }
+}
+
+impl Kind for CdsPolicyChange {
+    fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
+        if machine.key_ring(&self.keys.zone)?.cds_policy() == self.cds {
+            return self.keys.check(machine, now);
+        }
+        changed(machine, &self.keys.zone, |ring| ring.set_policies(self.keys.policy, self.cds)).map(drop)
+    }
+
+    /// Removing the DS records lets anyone forge owners' records. Notice protects them only if the cluster serves the
+    /// parent, because operators can ask any other parent directly.
+    fn notice(&self, machine: &Machine, now: Timestamp) -> u32 {
+        let zone = &self.keys.zone;
+        let affects_owners = self.cds == CdsPolicy::Delete && machine.own_delegation(zone).is_some();
+        if affects_owners { machine.notice_period(zone, now) } else { 0 }
+    }
+
+    fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
+        let ring = changed(machine, &self.keys.zone, |ring| ring.set_policies(self.keys.policy, self.cds));
+        store(machine, &self.keys.zone, ring, executed);
+        executed.rows.push(cds_policy_row(&self.keys.zone, self.cds));
+    }
+
+    fn preview(&self, snapshot: &Snapshot) -> Preview {
+        let mut preview = self.keys.preview(snapshot);
+        let Some(before) = snapshot.key_ring(&self.keys.zone).map(KeyRing::cds_policy) else { return preview };
+        preview.replace("cds", before, self.cds);
+        if self.cds == CdsPolicy::Delete {
+            preview.note("The parent is asked to remove all DS records. Resolvers then accept forged answers.");
+        } else if self.keys.policy.trust != Trust::Anchor
+            && (self.cds == CdsPolicy::Always || before == CdsPolicy::Delete)
+        {
+            preview.note("The parent may add a DS record. Every server of the zone must then serve it signed.");
         }
         preview
     }

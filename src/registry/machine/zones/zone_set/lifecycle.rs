@@ -19,8 +19,8 @@ use torrens_registry::governance::zones::content::decode;
 use torrens_registry::governance::zones::{Content, UploadId, ZonePart};
 use torrens_registry::governance::{Change, Origin};
 use torrens_registry::protocol::progress::Progress;
-use torrens_registry::signing::keyring::Algorithm;
 use torrens_registry::signing::keyring::parent::ds_of;
+use torrens_registry::signing::keyring::{Algorithm, DELETE_CDS};
 use torrens_registry::signing::keys::GeneratedKey;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -222,7 +222,7 @@ impl Machine {
 }
 
 /// The NS, glue and DS records for a published zone. The DS RRset starts from its entry points, and then changes only
-/// as its CDS RRset asks (RFC 7344 §4.1).
+/// as its CDS RRset asks (RFC 7344 §4.1, RFC 8078 §4).
 fn delegation(child: &SignedZone, current_ds: Option<&Rrset>) -> Option<Records> {
     let apex = child.apex();
     let servers = child.rrset(apex, Rtype::NS)?.rrset();
@@ -233,6 +233,7 @@ fn delegation(child: &SignedZone, current_ds: Option<&Rrset>) -> Option<Records>
         records.extend(addresses.map(|rrset| ((host.clone(), rrset.rtype), rrset.rrset())));
     }
     let ds = match (child.rrset(apex, Rtype::CDS).map(RrsetRef::rrset), current_ds) {
+        (Some(cds), _) if cds.rdatas() == [DELETE_CDS] => Rrset::new(Rtype::DS, cds.ttl, Vec::new()),
         (Some(cds), _) => Rrset::new(Rtype::DS, cds.ttl, cds.rdatas().to_vec()),
         (None, Some(ds)) => ds.clone(),
         (None, None) => {

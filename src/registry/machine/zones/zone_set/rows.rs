@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::with_prefix;
 use crate::limits::REMOVED_ROWS_PER_COMMIT;
+use crate::zones::key_rings::CDS_POLICY_ROW;
 use crate::zones::signed_key;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_registry::directory::layout::split_key;
@@ -13,9 +14,10 @@ use torrens_zone::signed::SignedZone;
 
 /// The keys in [`Table::Meta`] that belong to one zone's versions, keys, growth or ballot. The apex follows each
 /// prefix.
-const PREFIXES: [&[u8]; 18] = [
+const PREFIXES: [&[u8]; 19] = [
     b"ahead/",
     b"ahead-tasks/",
+    CDS_POLICY_ROW,
     b"changes/",
     b"denial/",
     b"digest/",

@@ -30,11 +30,12 @@
 //!   validity of signatures over the DNSKEY RRset; here they keep the zone's normal validity.
 //! * In an algorithm rollover with trust anchors, the revoked key signs zone data under its former tag, for validators that
 //!   still cache it unrevoked. RFC 6781 §4.1.4.3 uses a temporary zone-signing key for that.
-//! * CDS and CDNSKEY are published only while the DS RRset is to change or the zone has foreign keys, as RFC 7344 §4.1
-//!   allows. The request to delete the DS RRset (RFC 8078 §4) is never published.
+//! * By default, CDS and CDNSKEY are published only while the DS RRset is to change or the zone has foreign keys, as
+//!   RFC 7344 §4.1 allows. See [`CdsPolicy`].
 
 mod algorithm;
 mod anchor;
+mod cds;
 mod delegation;
 pub mod parent;
 mod predecessor;
@@ -50,6 +51,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::algorithm::Algorithm;
 pub use self::anchor::TrustAnchor;
+pub use self::cds::{CdsPolicy, DELETE_CDS};
 pub use self::delegation::DelegationFault;
 use self::parent::Parent;
 pub use self::requests::KeyRingError;
@@ -78,6 +80,9 @@ pub struct KeyRing {
     created: Option<Timestamp>,
     cached: Cached,
     parent: Parent,
+    /// Stored separately, because protocol version 15 fixed the encoding of the ring.
+    #[serde(skip)]
+    cds: CdsPolicy,
 }
 
 /// A key that a rollover still waits for.
@@ -192,8 +197,8 @@ impl KeyRing {
         let mut key = Key::new(rdata, Some(label));
         key.states_mut().into_iter().for_each(|state| *state = State::Propagated);
         let policy = KeyPolicy::default_for(&apex);
-        let (cached, parent) = Default::default();
-        Self { apex, policy, keys: vec![key], successor: None, algorithm, created: None, cached, parent }
+        let (cached, parent, cds) = Default::default();
+        Self { apex, policy, keys: vec![key], successor: None, algorithm, created: None, cached, parent, cds }
     }
 
     /// Whether a ring that was read from storage has the invariants that its methods rely on.
@@ -232,12 +237,10 @@ impl KeyRing {
         let published = || self.keys.iter().filter(|key| key.dnskey.is_present());
         let mut dnskeys: Vec<Vec<u8>> = published().map(Key::published_rdata).collect();
         dnskeys.sort();
-        let has_cds = self.keys.iter().any(|key| key.ds.is_changing() || !key.is_own() && key.ds.is_present());
-        let cdnskeys = self.keys.iter().filter(|key| has_cds && key.ds.is_present());
         let signing = self.keys.iter().filter(|key| key.rrsig.is_present());
         KeySet {
             dnskeys,
-            cdnskeys: cdnskeys.map(|key| key.rdata.clone()).collect(),
+            cdnskeys: self.cdnskeys(),
             key_signers: published().filter_map(|key| key.signing_key(key_tag(&key.published_rdata()))).collect(),
             zone_signers: signing.filter_map(|key| key.signing_key(key.tag())).collect(),
         }

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256, Sha384};
 
-use super::{Key, KeyRing, SEP, State, Timer, Trust};
+use super::{CdsPolicy, Key, KeyRing, SEP, State, Timer, Trust};
 use crate::limits::{ASSUMED_DS_TTL, MAX_DS_BYTES, MAX_DS_RECORDS, MAX_TTL};
 use crate::signing::rrsig::key_tag;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -124,6 +124,11 @@ impl Parent {
         self.accepted.as_ref().map(|(set, _)| set)
     }
 
+    /// Whether the parent has been seen without DS records since the ring last asked for a change.
+    fn is_seen_empty(&self) -> bool {
+        self.accepted.as_ref().is_some_and(|(set, request)| set.records.is_empty() && *request == self.request)
+    }
+
     /// The RRset that f + 1 replicas report, or else the accepted one. That suffices for a warning, but not for a step.
     pub fn observed(&self, committee: &Committee) -> Option<&DsSet> {
         let is_confirmed = |set: &&DsSet| {
@@ -148,7 +153,8 @@ impl Key {
 impl KeyRing {
     /// Whether the DS RRset matters. Whatever the policy says, it does if the parent is known to list one of the keys.
     pub(super) fn needs_parent(&self) -> bool {
-        self.policy.trust != Trust::Anchor || self.parent_lists_own_key()
+        let is_deleted = self.cds == CdsPolicy::Delete && self.parent.is_seen_empty();
+        self.policy.trust != Trust::Anchor && !is_deleted || self.parent_lists_own_key()
     }
 
     pub(super) fn parent_lists_own_key(&self) -> bool {
@@ -232,8 +238,10 @@ impl KeyRing {
             return;
         }
         // Caches hold the RRset from before a change, which the ring may never have seen.
-        let unseen_ttl = if self.is_progress(&set) { ASSUMED_DS_TTL } else { 0 };
-        let ttl = self.parent.accepted().map_or(unseen_ttl, DsSet::ttl).max(set.ttl);
+        let is_deletion = self.awaits_ds_deletion() && set.records.is_empty();
+        let unseen_ttl = if is_deletion || self.is_progress(&set) { ASSUMED_DS_TTL } else { 0 };
+        let previous = self.parent.accepted().filter(|previous| !is_deletion || !previous.records.is_empty());
+        let ttl = previous.map_or(unseen_ttl, DsSet::ttl).max(set.ttl);
         self.cached.ds = self.cached.ds.max(now.later_by(ttl.into()));
         let (seconds, is_alone) = (self.wait_for(self.cached.ds, now), self.keys.len() == 1);
         for key in &mut self.keys {
@@ -255,7 +263,7 @@ impl KeyRing {
         let listed_own_key = self.parent_lists_own_key();
         self.parent.accepted = Some((set, self.parent.request));
         (self.parent.is_reported, self.parent.needs_recheck) = (is_reported, false);
-        if listed_own_key && !self.parent_lists_own_key() {
+        if is_deletion || listed_own_key && !self.parent_lists_own_key() {
             self.parent.former_ds = Some(Timer::new(seconds, now));
         }
     }

@@ -5,8 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::parent::ds_of;
-use super::{Algorithm, Key, KeyPolicy, KeyRing, State, Trust};
+use super::{Algorithm, CdsPolicy, Key, KeyPolicy, KeyRing, SEP, State, Trust};
 use crate::signing::keys::KeyStatus;
+use crate::signing::rrsig::key_tag;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
@@ -18,6 +19,8 @@ use torrens_zone::rrset::Rtype;
 pub struct KeysReport {
     pub zone: Name,
     pub policy: KeyPolicy,
+    #[serde(default, skip_serializing_if = "CdsPolicy::is_auto")]
+    pub cds: CdsPolicy,
     pub keys: Vec<KeyReport>,
     /// Whether one of the cluster's keys is being replaced.
     pub rolling: bool,
@@ -27,7 +30,7 @@ pub struct KeysReport {
     pub next: Vec<Step>,
     /// The DS records that the parent should publish now.
     pub ds: Vec<String>,
-    /// The DNSKEY records to which those refer.
+    /// The DNSKEY records to which those refer. They remain as trust anchors if the zone asks for no DS record.
     pub dnskey: Vec<String>,
     /// The DS records that the parent was last seen to publish, if it was observed.
     pub parent_ds: Option<Vec<String>>,
@@ -107,6 +110,41 @@ impl KeysReport {
     pub fn lists_compromised_key(&self) -> bool {
         self.keys.iter().any(|key| key.compromised && self.dnskey.contains(&key.record))
     }
+
+    /// Adds the key-signing keys among `dnskeys`, which the zone will publish later, to the records for the parent. The
+    /// zone may be moving in, and then depends on their DS records already.
+    ///
+    /// A key is left out if the parent is known to list the cluster's key and not this one. The zone is then moving out,
+    /// and a DS record would let the other operator sign before the notice period ends.
+    pub fn expect_foreign(&mut self, dnskeys: &[Vec<u8>]) {
+        let lists_cluster = self.keys.iter().any(|key| !key.foreign && self.parent_lists(key.tag));
+        for rdata in dnskeys.iter().filter(|rdata| rdata.get(1).is_some_and(|flags| flags & SEP != 0)) {
+            let is_needed = self.cds != CdsPolicy::Delete && (!lists_cluster || self.parent_lists(key_tag(rdata)));
+            let record = rdata_to_text(Rtype::DNSKEY, rdata);
+            if is_needed && !self.dnskey.contains(&record) {
+                self.ds.push(ds_text(&ds_of(&self.zone, rdata)));
+                self.dnskey.push(record);
+            }
+        }
+    }
+
+    /// Whether the parent was last seen with DS records, all of them for unknown keys.
+    pub fn has_unknown_signer(&self) -> bool {
+        let mut known = self.keys.iter().map(|key| key.tag).chain(self.ds.iter().filter_map(|ds| tag_of(ds)));
+        self.parent_ds.as_ref().is_some_and(|seen| !seen.is_empty()) && !known.any(|tag| self.parent_lists(tag))
+    }
+
+    fn parent_lists(&self, tag: u16) -> bool {
+        self.parent_ds.iter().flatten().any(|ds| tag_of(ds) == Some(tag))
+    }
+}
+
+fn ds_text(rdata: &[u8]) -> String {
+    rdata_to_text(Rtype::DS, rdata).to_ascii_lowercase()
+}
+
+fn tag_of(ds: &str) -> Option<u16> {
+    ds.split(' ').next()?.parse().ok()
 }
 
 impl fmt::Display for Role {
@@ -144,18 +182,19 @@ impl From<State> for RecordState {
 
 impl KeyRing {
     pub fn report(&self, work: &Work) -> KeysReport {
-        let (entry_points, ds_text) =
-            (self.entry_points(), |rdata: &Vec<u8>| rdata_to_text(Rtype::DS, rdata).to_ascii_lowercase());
+        let entry_points = self.entry_points();
+        let listed = entry_points.iter().filter(|_| self.cds != CdsPolicy::Delete);
         KeysReport {
             zone: self.apex.clone(),
             policy: self.policy,
+            cds: self.cds,
             keys: self.keys.iter().map(|key| self.report_key(key)).collect(),
             rolling: self.is_rolling(),
             resigned_percent: work.resigned,
             next: self.next_steps(work),
-            ds: entry_points.iter().map(|dnskey| ds_text(&ds_of(&self.apex, dnskey))).collect(),
+            ds: listed.map(|dnskey| ds_text(&ds_of(&self.apex, dnskey))).collect(),
             dnskey: entry_points.iter().map(|dnskey| rdata_to_text(Rtype::DNSKEY, dnskey)).collect(),
-            parent_ds: self.parent.accepted().map(|set| set.records().iter().map(ds_text).collect()),
+            parent_ds: self.parent.accepted().map(|set| set.records().iter().map(|ds| ds_text(ds)).collect()),
             waits_for_parent_since: self.waits_for_parent(),
             observers: self.parent.reporters().map(|replica| replica.0).collect(),
         }
@@ -204,6 +243,9 @@ impl KeyRing {
             let waits = self.waits(key, work).into_iter();
             steps.extend(waits.map(|(state, reason)| step(&goal, &reason, state.timer().map(|timer| timer.end()))));
         }
+        if self.awaits_ds_deletion() {
+            steps.push(step("make the delegation insecure", "the parent to remove all DS records", None));
+        }
         if self.parent.needs_recheck {
             steps.push(step("rely on the parent's DS records", "a quorum to observe them a second time", None));
         }
@@ -249,7 +291,9 @@ impl KeyRing {
         }
         let verb = if key.ds.is_present() { "publish" } else { "remove" };
         let pending = format!("the parent to {verb} the DS record of key {tag}");
-        wait(key.ds, pending, "the previous DS RRset to expire from caches");
+        if !self.awaits_ds_deletion() {
+            wait(key.ds, pending, "the previous DS RRset to expire from caches");
+        }
         if key.is_revoked() {
             wait(key.anchor, VERSION.into(), "resolvers to see the revocation");
         } else if self.policy.trust != Trust::Parent && key.is_wanted && key.dnskey == State::Propagated {

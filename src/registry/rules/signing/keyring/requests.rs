@@ -2,7 +2,7 @@
 //! [`KeyRing::advance`].
 
 use super::parent::DsSet;
-use super::{Algorithm, Key, KeyPolicy, KeyRing, State, Successor, Timer, Trust};
+use super::{Algorithm, CdsPolicy, Key, KeyPolicy, KeyRing, State, Successor, Timer, Trust};
 use crate::limits::{MAX_DS_RECORDS, MAX_FOREIGN_KEYS, MAX_KEY_WAIT_S, MAX_OWN_KEYS, MIN_KEY_LIFETIME_S};
 use crate::signing::rrsig::key_tag;
 use torrens_core::time::Timestamp;
@@ -76,6 +76,18 @@ pub enum KeyRingError {
     DsMatchesNoKey,
     #[error("these DS records do not show a change that the zone is waiting for: compare them with `torrens ds`")]
     DsUnchanged,
+    #[error("the root zone has no parent to read CDS records")]
+    RootHasNoCds,
+    #[error(
+        "`--cds always` asks the parent for a DS record, which rollovers would ignore with `--trust anchor`: use \
+         `--trust both` or `--cds auto`"
+    )]
+    CdsWithoutParent,
+    #[error(
+        "a zone cannot have both foreign keys and `--cds delete`, which would remove the other operator's DS records \
+         too: remove the keys, or set `--cds auto`"
+    )]
+    DeleteDuringMove,
 }
 
 impl KeyRing {
@@ -116,6 +128,9 @@ impl KeyRing {
         }
         if self.policy.trust != Trust::Parent {
             return Err(KeyRingError::ForeignTrustAnchor);
+        }
+        if self.cds == CdsPolicy::Delete {
+            return Err(KeyRingError::DeleteDuringMove);
         }
         if self.foreign().count() + dnskeys.len() > MAX_FOREIGN_KEYS {
             return Err(KeyRingError::TooManyForeignKeys);
@@ -171,6 +186,9 @@ impl KeyRing {
         if self.apex.is_root() && policy.trust != Trust::Anchor {
             return Err(KeyRingError::RootHasNoParent);
         }
+        if policy.trust == Trust::Anchor && self.cds == CdsPolicy::Always {
+            return Err(KeyRingError::CdsWithoutParent);
+        }
         if policy.trust != Trust::Parent && self.foreign().next().is_some() {
             return Err(KeyRingError::ForeignTrustAnchor);
         }
@@ -189,14 +207,16 @@ impl KeyRing {
     /// Accepts the operators' word that all of the parent's servers return `set`. The first RRset need not show a change,
     /// because it tells the ring the TTL.
     pub fn confirm_ds(&mut self, set: &DsSet, now: Timestamp) -> Result<(), KeyRingError> {
-        let is_wanted = self.parent.needs_recheck || self.parent.accepted().is_none() && self.needs_parent();
+        let is_deletion = self.awaits_ds_deletion() && set.records().is_empty();
+        let is_wanted =
+            is_deletion || self.parent.needs_recheck || self.parent.accepted().is_none() && self.needs_parent();
         if !is_wanted && !self.keys.iter().any(|key| key.ds.is_pending()) {
             return Err(KeyRingError::NotWaiting);
         }
         if !set.is_valid() {
             return Err(KeyRingError::InvalidDs);
         }
-        if !self.is_validated_by(set) {
+        if !is_deletion && !self.is_validated_by(set) {
             return Err(KeyRingError::DsMatchesNoKey);
         }
         if !is_wanted && !self.is_progress(set) {

@@ -36,7 +36,8 @@ impl KeyRing {
             self.successor = Some(Successor::Needed);
         }
         self.parent.needs_recheck &= self.keys.len() > 1 && self.needs_parent();
-        let is_pending = self.parent.needs_recheck || self.keys.iter().any(|key| key.ds.is_pending());
+        let is_pending =
+            self.parent.needs_recheck || self.awaits_ds_deletion() || self.keys.iter().any(|key| key.ds.is_pending());
         self.parent.pending_since = is_pending.then(|| self.parent.pending_since.map_or(now, |since| since.min(now)));
         finished
     }

@@ -10,7 +10,9 @@ use torrens_registry::governance::approval_key::ApprovalKeyChange;
 use torrens_registry::governance::crl_urls::CrlUrlsChange;
 use torrens_registry::governance::registry_key::RegistryKeyChange;
 use torrens_registry::governance::reserved_names::ReservedNamesChange;
+use torrens_registry::governance::zone_keys::{CdsPolicyChange, KeyPolicyChange};
 use torrens_registry::governance::{Action, Change, Proposal};
+use torrens_registry::signing::keyring::{CdsPolicy, KeyPolicy};
 use torrens_zone::master::parse_records;
 
 pub(super) fn act(log: &mut Writer, members: &[u8], action: &Action) {
@@ -53,6 +55,11 @@ pub(super) fn proposals(log: &mut Writer) {
     let cancelled = pass(log, records(&["@ CAA 0 issue \"ca.example\""]));
     act(log, &[0, 1, 3], &Action::Withdraw(cancelled));
     propose(log, 2, records(&["@ TXT expires"]));
+
+    for cds in [CdsPolicy::Auto, CdsPolicy::Delete, CdsPolicy::Always] {
+        let keys = KeyPolicyChange { zone: apex(TITLES), policy: KeyPolicy::default_for(&apex(TITLES)) };
+        pass(log, Change::CdsPolicy(CdsPolicyChange { keys, cds }));
+    }
 
     let (add, remove) = (["vip".into()].into(), ["isatap".into()].into());
     pass(log, Change::ReservedNames(ReservedNamesChange { zone: apex(TITLES), add, remove }));

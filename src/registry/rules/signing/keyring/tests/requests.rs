@@ -398,3 +398,94 @@ fn only_an_emergency_makes_a_rollover_a_fault() {
     ring.roll(true).unwrap();
     assert!(matches!(ring.delegation_fault(&committee), Some(DelegationFault::CompromisedKey(_))));
 }
+
+fn set_cds(ring: &mut KeyRing, cds: CdsPolicy, now: Timestamp) {
+    ring.set_policies(ring.policy(), cds).unwrap();
+    ring.advance(now);
+}
+
+#[test]
+fn permanent_cds_records_name_only_a_key_that_the_parent_can_safely_list() {
+    let (mut ring, old, new) = (default_ring(), dnskey(257, 15, 0), dnskey(257, 15, 1));
+    set_cds(&mut ring, CdsPolicy::Always, START);
+    let mut compromised = ring.clone();
+    compromised.roll(true).unwrap();
+    assert!(compromised.key_set().cdnskeys.is_empty());
+
+    ring.roll(false).unwrap();
+    generate(&mut ring, 15, 1, START);
+    assert_eq!(ring.key_set().cdnskeys, [old]);
+    let now = settle(&mut ring, START);
+    ring.confirm_ds(&ds_set(60, &[&new]), now).unwrap();
+    settle(&mut ring, now);
+    assert_eq!((ring.is_rolling(), ring.key_set().cdnskeys), (false, vec![new]));
+}
+
+#[test]
+fn after_the_delete_signal_a_rollover_waits_until_no_cache_has_a_ds_record() {
+    let (none, old) = (ds_set(0, &[]), ds_set(90_000, &[&dnskey(257, 15, 0)]));
+    for (earlier, ttl) in [(None, ASSUMED_DS_TTL), (Some(&none), ASSUMED_DS_TTL), (Some(&old), old.ttl())] {
+        let mut ring = default_ring();
+        assert_eq!(ring.confirm_ds(&none, START), Err(KeyRingError::DsMatchesNoKey));
+        if let Some(set) = earlier {
+            ring.on_parent_serves(set.clone(), START);
+        }
+        set_cds(&mut ring, CdsPolicy::Delete, START);
+        assert_eq!(ring.waits_for_parent(), Some(START));
+        let (mut observed, now) = start_rollover(ring);
+        assert_eq!(observed.key_set().dnskeys.len(), 2);
+        assert!(observed.report(&Work::default()).ds.is_empty());
+
+        let mut confirmed = observed.clone();
+        confirmed.confirm_ds(&none, now).unwrap();
+        report(&mut observed, &[0, 1, 2], &none, now);
+        for mut ring in [observed, confirmed] {
+            let cached = now.later_by(ttl.into());
+            ring.advance(now.later_by(HOUR / 2));
+            ring.advance(cached);
+            assert_eq!(ring.key_set().dnskeys.len(), 2);
+            let end = settle(&mut ring, cached);
+            assert!(!ring.is_rolling() && ring.waits_for_parent().is_none());
+            assert_eq!(ring.key_set().cds(&apex()), [DELETE_CDS]);
+            set_cds(&mut ring, CdsPolicy::Auto, end);
+            assert_eq!(ring.key_set().cdnskeys, [dnskey(257, 15, 1)]);
+        }
+    }
+}
+
+#[test]
+fn a_cds_policy_that_contradicts_other_settings_is_refused() {
+    let (mut ring, foreign) = (default_ring(), [dnskey(257, 15, 5)]);
+    let (policy, anchor) = (ring.policy(), KeyPolicy { trust: Trust::Anchor, ..ring.policy() });
+    assert_eq!(ring.set_policies(anchor, CdsPolicy::Always), Err(KeyRingError::CdsWithoutParent));
+    assert_eq!(ring, default_ring());
+    set_cds(&mut ring, CdsPolicy::Delete, START);
+    assert_eq!(ring.add_foreign(&foreign), Err(KeyRingError::DeleteDuringMove));
+    set_cds(&mut ring, CdsPolicy::Always, START);
+    assert_eq!(ring.set_policy(anchor), Err(KeyRingError::CdsWithoutParent));
+    ring.add_foreign(&foreign).unwrap();
+    assert_eq!(ring.set_policies(policy, CdsPolicy::Delete), Err(KeyRingError::DeleteDuringMove));
+    let mut root = KeyRing::new(Name::root(), Name::root(), dnskey(257, 15, 0));
+    assert_eq!(root.set_policies(anchor, CdsPolicy::Delete), Err(KeyRingError::RootHasNoCds));
+}
+
+#[test]
+fn an_expected_foreign_key_gets_a_ds_record_unless_the_zone_is_moving_out() {
+    let (own, ksk) = (dnskey(257, 15, 0), dnskey(257, 15, 5));
+    let cases = [
+        (None, 2, false),
+        (Some(vec![&ksk]), 2, true),
+        (Some(vec![&own, &ksk]), 2, false),
+        (Some(vec![&own]), 1, false),
+    ];
+    for (listed, count, is_unknown) in cases {
+        let mut ring = default_ring();
+        if let Some(keys) = listed {
+            ring.on_parent_serves(ds_set(60, &keys), START);
+        }
+        let mut report = ring.report(&Work::default());
+        assert_eq!(report.has_unknown_signer(), is_unknown);
+        report.expect_foreign(&[ksk.clone(), dnskey(256, 15, 6), ksk.clone()]);
+        assert_eq!((report.ds.len(), report.dnskey.len(), report.has_unknown_signer()), (count, count, false));
+    }
+}
