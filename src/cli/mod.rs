@@ -27,6 +27,7 @@ mod cluster;
 mod completions;
 mod draft;
 mod ds;
+mod durations;
 mod key;
 #[cfg(feature = "server")]
 mod log;
@@ -66,7 +67,7 @@ mod tests;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 pub use operation::local_time;
@@ -278,10 +279,18 @@ fn forbid_core_dumps() -> rustix::io::Result<()> {
     limited
 }
 
+/// Parses the command line, and warns about its durations.
+fn parse() -> Result<Cli, clap::Error> {
+    let mut command = Cli::command();
+    let matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    durations::warnings(&command, &matches).iter().for_each(|warning| eprintln!("warning: {warning}"));
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
+}
+
 /// Parses the command line, runs the command, prints its result.
 pub fn main() -> ExitCode {
     let hangup = signals::IgnoredHangup::new();
-    let cli = Cli::try_parse().unwrap_or_else(|error| output::redact_usage_error(error).exit());
+    let cli = parse().unwrap_or_else(|error| output::redact_usage_error(error).exit());
     let _hangup = cli.command.is_service().then_some(hangup);
     if let Err(error) = forbid_core_dumps() {
         eprintln!("warning: cannot disable core dumps, so a crash may write keys to disk: {error}");

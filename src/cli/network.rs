@@ -214,7 +214,13 @@ impl Command {
             Self::Plan(args) => args.run(),
             Self::Show { plan } => {
                 let (plan, succession) = successor::read(&plan)?;
-                let mut report = report(&plan, &address_warnings(&plan));
+                let mut notes = address_warnings(&plan);
+                for (zone, policy) in &plan.zones {
+                    for warning in input::durations::check_policy(policy) {
+                        let _ = writeln!(notes, "warning: in the policy of {}, {warning}", zone.apex);
+                    }
+                }
+                let mut report = report(&plan, &notes);
                 succession.inspect(|succession| successor::describe(succession, &mut report));
                 Ok(report)
             }
@@ -269,6 +275,9 @@ impl PlanArgs {
             member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
             zone: zones,
         };
+        for warning in config::policy::duration_warnings(&written.policy) {
+            let _ = writeln!(notes, "warning: {warning}");
+        }
         let (plan, text) = written.build().and_then(https::authorize_members).map_err(|error| self.locate(error))?;
         let mut rollback = Rollback::default();
         if let Some(key) = new_key {

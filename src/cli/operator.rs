@@ -21,6 +21,7 @@ use crate::limits::MIN_PASSPHRASE;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys, addresses};
 use torrens_client::Cluster;
+use torrens_client::input::durations::check_policy_change;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
@@ -154,6 +155,9 @@ impl Approve {
         let (network, id, identity) = self.member()?;
         let (words, approval) = match draft {
             Draft::Terms(change) => {
+                for warning in check_policy_change(change.policy.as_deref(), change.terms, change.delays) {
+                    eprintln!("warning: {warning}");
+                }
                 (change.in_words(), TermsApproval::new(&network, *change, id, &identity).to_string())
             }
             Draft::Quota(change) => (change.describe(), change.approve(&network, id, &identity).to_string()),

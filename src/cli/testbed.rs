@@ -169,7 +169,9 @@ impl TestbedArgs {
         for id in committee.ids() {
             check_free(&ports(port_base, id)?, !self.no_https, "choose other ports with --port-base P")?;
         }
-        let policies = self.policy.as_deref().map(config::policy::read).transpose()?.unwrap_or_default();
+        let (policies, warnings) =
+            self.policy.as_deref().map(config::policy::read_with_warnings).transpose()?.unwrap_or_default();
+        warnings.iter().for_each(|warning| progress.warn(warning));
         if self.policy.is_none() {
             progress.tell("registration needs no proof of work here, unlike in clusters from `torrens network plan`; use --policy to change this");
         }
@@ -462,6 +464,8 @@ fn write_unbound(directory: &Path, cluster: &Cluster, port: u16) -> anyhow::Resu
     for zone in &cluster.zones {
         let anchor = trust.join(format!("{}.key", zone_file_stem(&zone.name)));
         text += &format!("  trust-anchor-file: \"{}\"\n", anchor.display());
+        // By default, Unbound answers for private and reverse zones itself (RFC 6303).
+        text += &format!("  local-zone: \"{}\" transparent\n", zone.name);
     }
     text += "remote-control:\n  control-enable: no\n";
     for zone in &cluster.zones {

@@ -101,6 +101,7 @@ impl<'a> Options<'a> {
                 options.origins.push(file.map(|path| (path, number)));
             }
         }
+        policy::duration_warnings(&options.text).iter().for_each(|warning| eprintln!("warning: {warning}"));
         Ok(options)
     }
 

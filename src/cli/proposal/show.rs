@@ -9,6 +9,7 @@ use crate::cli::output::{Failure, Report};
 use crate::cli::status::problems::sentence;
 use torrens_client::Client;
 use torrens_client::health::{Check, MemberNames};
+use torrens_client::input::durations;
 use torrens_client::report::proposals::{ProposalDetail, ProposalReport};
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::digest::Digest;
@@ -59,7 +60,7 @@ pub(super) struct Found {
     pub detail: ProposalDetail,
     /// Empty for a closed proposal, which may refer to the seats of an earlier epoch.
     names: MemberNames,
-    /// What operators must also change, in sentences.
+    /// What operators must also change or check, in sentences.
     warnings: Vec<String>,
 }
 
@@ -73,6 +74,7 @@ impl Found {
             let departing = departing?;
             let troubles = departing.iter().filter_map(Check::trouble);
             found.warnings = troubles.map(|it| format!("{} {}", sentence(&it.what), sentence(&it.remedy))).collect();
+            found.warnings.extend(durations::check_change(change).iter().map(|it| format!("The setting {it}.")));
             found.names = names;
         }
         Ok(Some(found))

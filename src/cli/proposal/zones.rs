@@ -64,9 +64,14 @@ impl AddArgs {
     pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
         let Checked { zone, errors, warnings } = self.file.check().map_err(usage)?;
         warnings.to_string().lines().for_each(|warning| eprintln!("warning: {}", readable(warning)));
-        let file = zone.ok_or_else(|| usage(errors))?;
+        let mut file = zone.ok_or_else(|| usage(errors))?;
+        context.client.adapt_case(file.records.values_mut()).await?;
         let policies = match &self.policy {
-            Some(path) => policy::read(path).map_err(usage)?,
+            Some(path) => {
+                let (policies, warnings) = policy::read_with_warnings(path).map_err(usage)?;
+                warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+                policies
+            }
             None => default_policy(&file, context).await?,
         };
         let (file, policy) = policies.assign(vec![file]).map_err(usage)?.remove(0);

@@ -1,5 +1,8 @@
 //! Files that people hand in: bounded, and every complaint names file, line and what is wrong.
 
+#[doc(hidden)]
+pub mod durations;
+
 use std::fmt;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -49,12 +52,16 @@ pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, InputError> {
 pub fn read_up_to(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>, InputError> {
     let unreadable = |error: std::io::Error| InputError::new(path, None, format!("cannot be read: {error}"));
     let file = std::fs::File::open(path).map_err(unreadable)?;
+    let too_large = || InputError::new(path, None, format!("is larger than {limit} bytes"));
+    if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > limit) {
+        return Err(too_large());
+    }
     let size = usize::try_from(limit + 1).expect("some megabytes at most");
     // Never grows, so that no copy of a key is left behind in freed memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(size));
     file.take(limit + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if bytes.len() as u64 > limit {
-        return Err(InputError::new(path, None, format!("is larger than {limit} bytes")));
+        return Err(too_large());
     }
     Ok(bytes)
 }

@@ -12,6 +12,7 @@
 
 mod algorithm;
 mod denial;
+mod durations;
 mod primary;
 mod quota;
 
@@ -26,6 +27,8 @@ use toml::Spanned;
 pub use self::algorithm::{changed_algorithm, check_algorithms};
 #[doc(hidden)]
 pub use self::denial::{check_denial, initial_denial};
+#[doc(hidden)]
+pub use self::durations::{duration_warnings, read_with_warnings};
 use self::primary::WrittenOptions;
 #[doc(hidden)]
 pub use self::quota::changed_quota;
@@ -145,7 +148,7 @@ pub fn initial_primary_policy(zone: &ZoneFile) -> PrimaryPolicy {
 
 /// The policies that a file describes. Refused unless every one of them can be kept.
 pub fn read(path: &Path) -> Result<Policies, ConfigError> {
-    parse_located(&file::read(path)?).map_err(|(line, what)| ConfigError::new(path, line, what))
+    read_with_warnings(path).map(|(policies, _)| policies)
 }
 
 /// The same of text that stands in another file.

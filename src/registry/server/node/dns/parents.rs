@@ -21,6 +21,7 @@ use crate::config::parents::Parent;
 use crate::limits::{PARENT_RETRY, PARENT_TIMEOUT};
 use crate::node::api::Api;
 use crate::node::process::core::Request;
+use torrens_client::input::durations;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::governance::Statement;
@@ -35,6 +36,9 @@ pub(crate) fn observe(parents: &[Parent], api: &Arc<Api>) -> JoinSet<()> {
 
 async fn watch(parent: Parent, api: Arc<Api>) {
     let (zone, interval) = (&parent.zone, Duration::from_secs(parent.check_interval.into()));
+    if let Some(warning) = durations::check("check_interval", parent.check_interval) {
+        tracing::warn!(%zone, "in replica.toml, {warning}");
+    }
     // The latest check: its request number, its time and its result.
     let mut latest: Option<(u64, Instant, Option<DsSet>)> = None;
     // The time until the next check. Failed checks are repeated sooner, at doubling intervals.

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::config::primaries::CheckCommand;
 use crate::limits::CHECK_REPORT_RETRY;
 use crate::node::process::core::{Input, Request};
+use torrens_client::input::durations;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_machine::machine::Snapshot;
@@ -38,6 +39,10 @@ pub fn start(
         tracing::warn!("check commands do not run until the cluster activates protocol version {WITH_PROPOSALS}");
     }
     for command in commands {
+        let seconds = u32::try_from(command.timeout.as_secs()).unwrap_or(u32::MAX);
+        if let Some(warning) = durations::check("check_timeout", seconds) {
+            tracing::warn!(zone = %command.zone, "in replica.toml, {warning}");
+        }
         tasks.spawn(reporter().check_versions(command.clone()));
     }
     tasks.spawn(reporter().withdraw_others(commands.iter().map(|command| command.zone.clone()).collect()));
