@@ -35,7 +35,8 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::crypto::p256::Point;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::crl::serial_text;
-use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::changed_rrsets::ChangedRrsets;
+use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::title::{Event, HistoryEntry, NOBODY, Title};
 pub use torrens_state::vote::Answer;
 use torrens_zone::name::Name;
@@ -274,18 +275,32 @@ impl HistoryLine {
     }
 }
 
-fn describe(event: &Event) -> String {
-    let places = |changed: &[(Name, Rtype)]| -> Vec<String> {
-        changed.iter().take(limits::MAX_EVENT_ITEMS).map(|(name, rtype)| format!("{name} {rtype}")).collect()
+/// Lists the RRsets that are set and those that are deleted, each after its heading.
+fn describe_changes(changes: ChangedRrsets<'_>, [setting, deleting]: [&str; 2]) -> String {
+    let list = |heading: &str, keys: &[(Name, Rtype)], unlisted: usize| {
+        let shown = keys.iter().take(limits::MAX_EVENT_ITEMS).map(|(name, rtype)| format!("{name} {rtype}"));
+        format!("{heading}: {}", some_of(&shown.collect::<Vec<_>>(), keys.len() + unlisted))
     };
+    match changes {
+        ChangedRrsets { set, deleted: [], unlisted } => list(setting, set, unlisted),
+        ChangedRrsets { set: [], deleted, unlisted } => list(deleting, deleted, unlisted),
+        ChangedRrsets { set, deleted, unlisted } => {
+            let more = if unlisted == 0 { String::new() } else { format!("; {unlisted} more set or deleted") };
+            format!("{}; {}{more}", list(setting, set, 0), list(deleting, deleted, 0))
+        }
+    }
+}
+
+fn describe(event: &Event) -> String {
+    const HEADINGS: [&str; 2] = ["records set", "records deleted"];
     match event {
         Event::Genesis { owner } => format!("{FROM_FILE}, owner {owner}"),
         Event::Registered { owner } => format!("{REGISTERED} by {owner}"),
         Event::RecordsSet { changed } => {
-            format!("records set: {}", some_of(&places(changed), changed.len()))
+            describe_changes(ChangedRrsets { set: changed, deleted: &[], unlisted: 0 }, HEADINGS)
         }
         Event::RecordsChanged { count: 0, .. } => "records set, unchanged".into(),
-        Event::RecordsChanged { first, count } => format!("records set: {}", some_of(&places(first), *count as usize)),
+        Event::RecordsChanged { first, count } => describe_changes(ChangedRrsets::read(first, *count), HEADINGS),
         Event::Offered { to } => format!("offered to {to}"),
         Event::Accepted { from, to } => format!("{TRANSFERRED} from {from} to {to}"),
         Event::AcceptedWithCertificates { from, to } => {
@@ -329,9 +344,12 @@ pub fn asked_for(action: &Action) -> String {
     match action {
         Action::Register | Action::RegisterWith { .. } => "to register it".into(),
         Action::Set { changes } => {
-            let places = changes.iter().map(|change| change.place());
-            let places: Vec<String> = places.map(|(name, rtype)| format!("{name} {rtype}")).collect();
-            format!("to set records: {}", some_of(&places, places.len()))
+            let [set, deleted] = [false, true].map(|deletes| {
+                let of_kind = changes.iter().filter(|change| matches!(change, RecordChange::Delete { .. }) == deletes);
+                of_kind.map(RecordChange::place).collect::<Vec<_>>()
+            });
+            let changes = ChangedRrsets { set: &set, deleted: &deleted, unlisted: 0 };
+            describe_changes(changes, ["to set records", "to delete records"])
         }
         Action::Transfer { to } => format!("to offer it to {to}"),
         Action::Accept => "to accept its transfer".into(),
@@ -544,6 +562,21 @@ mod tests {
         let more = TitleReport { omitted: 7, ..title };
         assert_eq!(serde_json::from_str::<TitleReport>(&serde_json::to_string(&more).unwrap()).unwrap(), more);
         assert!(serde_json::from_str::<Answer<Option<TitleReport>>>(&json.replace("ed25519:", "rsa:")).is_err());
+    }
+
+    #[test]
+    fn deletions_are_called_deletions() {
+        let name = Name::parse("a.", None).unwrap();
+        let (key, separator) = ((name.clone(), Rtype::A), (Name::root(), Rtype(0)));
+        for (first, expected) in [
+            (vec![key.clone()], "records set: a. A and 3 more"),
+            (vec![separator.clone(), key.clone()], "records deleted: a. A and 2 more"),
+            (vec![key.clone(), separator, key], "records set: a. A; records deleted: a. A; 1 more set or deleted"),
+        ] {
+            assert_eq!(describe(&Event::RecordsChanged { first, count: 4 }), expected);
+        }
+        let changes = vec![RecordChange::Delete { name, rtype: Rtype::A }];
+        assert_eq!(asked_for(&Action::Set { changes }), "to delete records: a. A");
     }
 
     #[test]

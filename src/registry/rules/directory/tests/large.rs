@@ -7,6 +7,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
+use crate::directory::changed_rrsets::ChangedRrsets;
 use crate::directory::layout::{read_title, records_key};
 use crate::directory::primary::Changes;
 use crate::directory::quota::Quota;
@@ -214,8 +215,11 @@ fn incremental_validation_and_publishing_equal_a_computation_from_scratch() {
             assert_eq!(title.records.size(), Rrsets::from(model).size());
             assert_eq!(applied.dirty, before.dirty_within(title, &title.name), "seed {seed}, step {step}");
             let differences = before.title(&title.name).unwrap().records.differences(&title.records);
-            let first = differences.iter().map(|&key| key.clone()).collect();
-            assert_eq!(applied.entry.event, Event::RecordsChanged { first, count: differences.len() as u32 });
+            let exists = |key: &(Name, Rtype)| title.records.iter().any(|(other, _)| other == key);
+            let (set, deleted): (Vec<_>, Vec<_>) = differences.into_iter().cloned().partition(exists);
+            let Event::RecordsChanged { first, count } = &applied.entry.event else { panic!("another event") };
+            assert_eq!(*count as usize, first.len());
+            assert_eq!(ChangedRrsets::read(first, *count), ChangedRrsets { set: &set, deleted: &deleted, unlisted: 0 });
         }
         case.assert_settles();
         case.must(Action::Transfer { to: bob().public() }, &alice());
