@@ -1,5 +1,8 @@
 //! The page and the registration data, as people and their programs see them: in a browser, and with curl.
 
+mod commands;
+mod lookups;
+
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
@@ -54,10 +57,14 @@ fn the_page_shows_live_changes_to_the_cluster_and_to_a_name() {
     browser.eval(&format!("location.hash = '#/' + encodeURIComponent({HOSTILE_TEXT:?} + '.names.example')"));
     browser.shows(&[HOSTILE_TEXT, "This name is not registered."]);
     browser.eval("location.hash = '#/m\u{fc}nchen.names.example'");
-    browser.shows(&["torrens title register xn--mnchen-3ya.names.example --key my.key"]);
+    browser.shows(&["xn--mnchen-3ya.names.example", "It is not available for registration."]);
     steps.next("a zone");
     browser.eval("location.hash = '#/names.example'");
     browser.shows(&["A zone served by this cluster", "hostmaster.names.example.", "torrens check names.example"]);
+    eventually("the SOA record that is served", || {
+        let (served, shown) = (dig(bed.dns(0), "names.example. SOA").data("SOA").concat(), browser.texts("td"));
+        if shown.contains(&served) { Ok(()) } else { Err(format!("{served} is not in {shown:?}")) }
+    });
     nothing_is_inaccessible(&mut browser);
     browser.eval("location.hash = '#/alice.names.example'");
     browser.shows(&["Owner’s key"]);
@@ -65,15 +72,15 @@ fn the_page_shows_live_changes_to_the_cluster_and_to_a_name() {
     steps.next("an update");
     browser.eval("document.querySelector('[aria-label=Records]').focus()");
     bed.run_with("title set alice.names.example. --key alice.key", &["@ 300 A 192.0.2.77"]).ok();
-    browser.shows(&["192.0.2.77"]);
+    browser.shows(&["192.0.2.77", "records set: A"]);
     assert_eq!(browser.eval("document.activeElement.ariaLabel"), "Records", "the keyboard's focus stays");
     assert_eq!(browser.eval("document.querySelector('[role=status]').textContent"), "records set: A");
 
     steps.next("a replica is killed");
     browser.eval("location.hash = ''");
-    browser.shows(&["All four replicas are online."]);
+    browser.shows(&["All four replicas are online.", "The cluster can take one more failure."]);
     bed.kill_replica(2);
-    browser.shows(&["Three of four replicas are online.", "offline"]);
+    browser.shows(&["Three of four replicas are online.", "offline", "One more failure can pause updates."]);
 
     steps.next("another one hangs: its links stay for a while");
     signal(bed.pid(3), "STOP");
@@ -86,6 +93,22 @@ fn the_page_shows_live_changes_to_the_cluster_and_to_a_name() {
     assert!(browser.requests.iter().all(|url| url.starts_with(&format!("\"{page}"))), "{:?}", browser.requests);
     assert_eq!(browser.complaints, Vec::<String>::new());
     steps.next("end");
+}
+
+/// Goes to the page of a name, and waits until it shows all of `parts`.
+#[track_caller]
+fn look_up(browser: &mut Browser, name: &str, parts: &[&str]) {
+    let go = format!("location.hash = '#/' + encodeURIComponent({})", json!(name));
+    browser.eval(&format!("new Promise((done) => {{ addEventListener('hashchange', () => done()); {go} }})"));
+    browser.shows(parts);
+}
+
+/// Issues a certificate for Alice's title and one host in it.
+fn issue(bed: &Testbed, host: &str) {
+    let request = "req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj / -keyout tls.key -out tls.csr";
+    Run::of(Command::new("openssl").args(request.split(' ')).current_dir(bed.folder.path())).ok();
+    let options = format!("--key alice.key --csr tls.csr --san {host}.alice.names.example --out {host}.pem");
+    bed.run(&format!("cert issue alice.names.example {options}")).ok();
 }
 
 /// Axe (Deque Systems, https://github.com/dequelabs/axe-core, MPL 2.0) looks for what keeps people out: WCAG 2.2 and

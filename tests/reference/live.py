@@ -128,6 +128,9 @@ class Api(unittest.TestCase):
             (400, "malformed", "/v1/sealed", b"x"),
             (415, "unsupported-media-type", "/v1/operations", b"x", "text/plain"),
             (400, "bad-digest", "/v1/operations/x"),
+            (400, "bad-name", "/v1/lookup/a..b"),
+            (400, "bad-query", f"/v1/lookup/{TITLE}/records?from=1-x"),
+            (400, "bad-query", f"/v1/lookup/{TITLE}/certificates?filter={'x' * 256}"),
             (404, "no-such-evidence", "/v1/evidence/1/1"),
         ]:
             actual, _, problem = self.request(*request)

@@ -51,8 +51,14 @@ impl Browser {
             std::fs::create_dir_all(&store).expect("a new folder");
             let store = format!("sql:{}", store.display());
             Run::of(Command::new("certutil").args(["-N", "--empty-password", "-d", &store])).ok();
-            Run::of(Command::new("certutil").args(["-A", "-n", "ca", "-t", "C,,", "-d", &store, "-i"]).arg(authority))
-                .ok();
+            // certutil imports only the first certificate of a file.
+            let bundle = std::fs::read_to_string(authority).expect("a PEM file");
+            for (index, root) in bundle.trim_end().split_inclusive("-----END CERTIFICATE-----").enumerate() {
+                let name = format!("root-{index}");
+                std::fs::write(path(&name), format!("{}\n", root.trim_start())).expect("a new file");
+                let import = ["-A", "-n", name.as_str(), "-t", "C,,", "-d", store.as_str(), "-i"];
+                Run::of(Command::new("certutil").args(import).arg(path(&name))).ok();
+            }
             command.env("HOME", profile.path()).args(["--no-proxy-server", "--host-resolver-rules=MAP * 127.0.0.1"]);
         }
         let process = Process::start(&mut command, &path("log"));
@@ -138,6 +144,19 @@ impl Browser {
             let text = text.as_str().unwrap_or_default();
             if parts.iter().all(|part| text.contains(part)) { Ok(()) } else { Err(text.to_owned()) }
         });
+    }
+
+    /// The text of each element that matches a CSS selector.
+    pub fn texts(&mut self, selector: &str) -> Vec<String> {
+        let texts = self.eval(&format!("[...document.querySelectorAll({selector:?})].map((it) => it.textContent)"));
+        serde_json::from_value(texts).expect("strings")
+    }
+
+    /// Gives the keyboard focus to the visible element with this `aria-label`.
+    #[track_caller]
+    pub fn focus(&mut self, label: &str) {
+        self.eval(&format!("document.querySelector('[aria-label={label:?}]').focus()"));
+        assert_eq!(self.eval("document.activeElement.ariaLabel"), label);
     }
 
     /// Types as from a keyboard, into what has the focus.

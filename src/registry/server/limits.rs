@@ -164,6 +164,16 @@ pub const MAX_PAGE_ADDRESS: usize = 256;
 pub const MAX_OPERATIONS_FOLLOWED: usize = 16;
 /// Seconds that the page's plots go back, with a sample each.
 pub const PAGE_SAMPLES: usize = 300;
+/// Records or certificates in one page of a lookup.
+pub const LOOKUP_PAGE_ITEMS: usize = 25;
+/// Bytes of records or certificates that one lookup request searches.
+pub const LOOKUP_SCAN_BYTES: usize = 128 * 1024;
+/// Bytes in the filter of a lookup.
+pub const MAX_LOOKUP_FILTER: usize = 255;
+/// Commits by which a replica may lag and still count toward the fault margin.
+pub const MAX_HEALTHY_LAG: u64 = 20;
+/// Sets of replicas that the search for the fault margin visits.
+pub const MAX_MARGIN_STEPS: usize = 100_000;
 /// Questions to the registration data service (RDAP) a second from one network of clients: many more than people have.
 pub const RDAP_RATE: u32 = 20;
 /// Which of these a search for an owner counts as: it may look at each title.

@@ -81,7 +81,7 @@ pub(crate) use api::{found, parse_name};
 pub(crate) use problem::Problem;
 pub use rates::Rates;
 pub use readers::Readers;
-pub(crate) use reads::state_routes;
+pub(crate) use reads::{Surcharge, state_routes};
 pub use serve::{Entry, Tls, serve};
 pub(crate) use serve::{Source, serve_on};
 pub use starting::while_starting;

@@ -20,7 +20,7 @@ use crate::limits::READ_UNIT;
 
 /// A response extension: additional read units, for a short reply that took long to compute.
 #[derive(Clone, Copy)]
-pub(super) struct Surcharge(pub u64);
+pub(crate) struct Surcharge(pub u64);
 
 /// Charges the replies of these routes to `reads`.
 pub(super) fn paid_by_length<S: Clone + Send + Sync + 'static>(router: Router<S>, reads: Arc<Rates>) -> Router<S> {

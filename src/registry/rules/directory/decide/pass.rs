@@ -41,9 +41,7 @@ pub fn check(
         return Ok(None);
     }
     let name = &operation.title;
-    let is_reserved =
-        directory.operator_names(&zone.apex).reserves(name) || rules >= WITH_PROPOSALS && has_mail_host(zone, name);
-    if is_reserved && directory.title(name).is_none() {
+    if is_reserved(directory, zone, name, rules) && directory.title(name).is_none() {
         return Err(Rejection::NameReserved.because(format!(
             "{name} is reserved: choose another name, or have the zone's registry sign the registration"
         )));
@@ -77,6 +75,12 @@ pub fn check(
             if paid < price { Err(Refusal::NotPaid { zone: apex(), price }) } else { Ok(Some(Used::Work)) }
         }
     }
+}
+
+/// Whether registering `title` needs the registry's signature under any policy.
+#[doc(hidden)]
+pub fn is_reserved(directory: &Directory, zone: &ZoneRegistry, title: &Name, rules: u16) -> bool {
+    directory.operator_names(&zone.apex).reserves(title) || rules >= WITH_PROPOSALS && has_mail_host(zone, title)
 }
 
 /// Whether an MX record of the apex names a host in `title`.

@@ -64,7 +64,7 @@ pub fn judge(machine: &Machine, store: &dyn Read, record: &SignedRecord) -> Resu
     let current = entries.iter().map(|(_, rrset)| rrset).find(|current| current.rtype == rrset.rtype);
     let wanted = directory.rrsets_at(zone, owner);
     let mut known = published.iter().chain(current).chain(&wanted);
-    if known.any(|known| known.rtype == rrset.rtype && known.rdatas() == rrset.rdatas()) {
+    if known.any(|known| known.has_same_records(rrset)) {
         return Ok(Verdict::Explained);
     }
 

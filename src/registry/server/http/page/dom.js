@@ -1,6 +1,9 @@
 // Elements. Whatever comes from a replica is a text node or an attribute, never markup.
 
-/** `el("a.key", { href }, "text", child)`; children that are null or false are left out. */
+/**
+ * `el("a.key", { href }, "text", child)`; children that are null or false are left out.
+ * @type {(selector: string, attributes?: object | null, ...children: unknown[]) => HTMLElement}
+ */
 export function el(selector, attributes, ...children) {
   const [tag, ...classes] = selector.split(".");
   const element = document.createElement(tag);
@@ -51,3 +54,25 @@ export function renew(element, ...children) {
   old.slice(fresh.length).forEach((child) => child.remove());
   if (focus && !focus.isConnected) alike()[at]?.focus({ preventScroll: true });
 }
+
+/** @type {(heading: string, content?: Node) => HTMLElement} */
+export function section(heading, content = el("div.content")) {
+  const id = heading.toLowerCase().replace(/\W+/g, "-");
+  return el("section", { "aria-labelledby": id }, el("h2", { id }, heading), content);
+}
+
+/**
+ * The first cell of each row is its header.
+ * @type {(label: string, head: string[], rows: unknown[][]) => HTMLElement}
+ */
+export function table(label, head, rows) {
+  const row = ([first, ...cells]) => el("tr", null, el("th", { scope: "row" }, first), cells.map((cell) => el("td", null, cell ?? "–")));
+  const parts = [el("thead", null, el("tr", null, head.map((text) => el("th", { scope: "col" }, text)))), el("tbody", null, rows.map(row))];
+  return el("div.wide", { tabindex: "0", role: "group", "aria-label": label }, el("table", null, parts));
+}
+
+/**
+ * Pairs of a term and its value. Those without a value are left out.
+ * @type {(rows: unknown[][]) => HTMLElement}
+ */
+export const facts = (rows) => el("dl.facts", null, rows.filter(([, value]) => value).map(([term, value]) => el("div", null, el("dt", null, term), el("dd", null, value))));

@@ -1,5 +1,4 @@
 // Which part of the page is shown: `#` the network, `#/NAME` a name.
-import { el } from "./dom.js";
 import { follow } from "./live.js";
 import { Card } from "./name.js";
 import { Network } from "./network.js";
@@ -22,35 +21,25 @@ const named = () => {
 };
 
 /** Shows what the address says, as it is now. */
-async function route() {
+function route() {
   const name = named();
   document.title = name ? `${plain(name)} · Torrens` : "Torrens";
-  if (!name) {
-    card = null;
-    return main.replaceChildren(network.element);
-  }
-  if (card?.name !== name) card = new Card(name);
-  const shown = card;
-  const show = (element) => card === shown && !element.isConnected && main.replaceChildren(element);
-  try {
-    await shown.refresh(state);
-    show(shown.element);
-  } catch {
-    if (!shown.element.isConnected) show(el("p.lead", null, "This replica is not responding."));
-  }
+  if (card?.name !== name) card = name && new Card(name);
+  const view = card ?? network;
+  if (!view.element.isConnected) main.replaceChildren(view.element);
+  view.refresh(state);
 }
 
-window.addEventListener("hashchange", async () => {
-  await route();
+window.addEventListener("hashchange", () => {
+  route();
   scrollTo(0, 0);
   main.querySelector("h1")?.focus({ preventScroll: true });
 });
 
 follow((next) => {
-  const isNews = next.height !== state?.height;
   state = next;
   network.show(next);
-  if (named() && isNews) route();
+  route();
 }, (since, refusal) => network.lost(since, refusal));
 
 search(document.querySelector(".search"), (name) => {

@@ -25,7 +25,7 @@ mod network;
 
 use std::future::Future;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Path, Query, State};
@@ -89,7 +89,8 @@ const FONT: &str = "font/woff2";
 macro_rules! files {
     ($($name:literal $kind:expr,)*) => {
         /// Name, media type, content.
-        const FILES: &[(&str, &str, &[u8])] = &[$(($name, $kind, include_bytes!($name)),)*];
+        static FILES: LazyLock<Vec<(&str, &str, Vec<u8>)>> =
+            LazyLock::new(|| vec![$(($name, $kind, as_served($kind, include_bytes!($name))),)*]);
     };
 }
 
@@ -98,7 +99,12 @@ files! {
     "style.css" "text/css; charset=utf-8",
     "icon.svg" "image/svg+xml",
     "main.js" SCRIPT,
+    "api.js" SCRIPT,
+    "authorities.js" SCRIPT,
+    "commands.js" SCRIPT,
     "dom.js" SCRIPT,
+    "keys.js" SCRIPT,
+    "list.js" SCRIPT,
     "live.js" SCRIPT,
     "name.js" SCRIPT,
     "network.js" SCRIPT,
@@ -110,6 +116,17 @@ files! {
     "text-600.woff2" FONT,
     "mono-400.woff2" FONT,
     "OFL.txt" "text/plain; charset=utf-8",
+}
+
+/// Scripts are served without indentation and comment lines, which include their type annotations. Line numbers are
+/// preserved. A string must therefore not span lines, and code must not follow a comment that starts a line.
+fn as_served(kind: &str, source: &[u8]) -> Vec<u8> {
+    if kind != SCRIPT {
+        return source.to_vec();
+    }
+    let is_comment = |line: &[u8]| matches!(line, [b'/', b'/' | b'*', ..] | [b'*', ..]);
+    let lines = source.split(|&byte| byte == b'\n').map(<[u8]>::trim_ascii);
+    lines.map(|line| if is_comment(line) { &line[..0] } else { line }).collect::<Vec<_>>().join(&b'\n')
 }
 
 /// The page and what it asks for. `reads`: as for the API.
@@ -137,7 +154,7 @@ async fn files(uri: Uri, headers: HeaderMap) -> Response {
 pub(super) fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     let name = if path == "/" { "index.html" } else { path.strip_prefix("/page/")? };
     let (_, kind, content) = FILES.iter().find(|(file, ..)| *file == name)?;
-    let tag = format!("\"{:.16}\"", hash("torrens v1 page", &[content]).to_string());
+    let tag = format!("\"{:.16}\"", hash("torrens v1 page", &[content.as_slice()]).to_string());
     let common = [
         (header::ETAG, tag.as_str()),
         (header::CACHE_CONTROL, "no-cache"),
@@ -148,7 +165,7 @@ pub(super) fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     if headers.get(header::IF_NONE_MATCH).is_some_and(|known| known == tag.as_str()) {
         return Some((StatusCode::NOT_MODIFIED, common).into_response());
     }
-    Some((common, [(header::CONTENT_TYPE, *kind)], *content).into_response())
+    Some((common, [(header::CONTENT_TYPE, *kind)], content.as_slice()).into_response())
 }
 
 async fn network<E: Explorer>(State(backend): State<Arc<E>>) -> Response {

@@ -1,11 +1,18 @@
 // The network: who answers, what the zones are, what happened last.
-import { el, redraw, say } from "./dom.js";
-import { Proposals } from "./proposals.js";
+import { get, onChange } from "./api.js";
+import { authorities } from "./authorities.js";
+import { health } from "./commands.js";
+import { el, redraw, renew, say, section, table } from "./dom.js";
+import { keySummary } from "./keys.js";
+import { List, local } from "./list.js";
+import { proposals } from "./proposals.js";
 import { bars, reach, strip, trace } from "./strip.js";
-import { ago, count, digits, event, nameLink, span, time, upper } from "./words.js";
+import { ago, count, digits, event, nameLink, place, span, time, upper } from "./words.js";
 
 /** Commits that a replica may be behind by what links and samples take. */
 const IN_STEP = 20;
+/** Keys and CAs change rarely. */
+const KEYS_PAUSE_MS = 3000;
 
 export class Network {
   constructor() {
@@ -23,26 +30,43 @@ export class Network {
     this.axis = el("ol");
     const axis = el("div.axis", { "aria-hidden": "true" }, this.axis, el("span", null, "now"));
     this.events = el("ol.events");
-    this.zones = el("div");
-    this.proposals = new Proposals();
+    this.zones = new List("zones", local(() => this.zoneRows, ({ zone, keys }) => `${zone} ${keys}`), zonesTable);
+    this.proposals = proposals();
     this.evidence = el("div");
+    this.ca = el("div.ca");
+    this.checks = el("div");
+    this.loadKeys = onChange(async () => {
+      const [rings, cas] = await Promise.all([get("/v1/keys"), get("/v1/authorities")]);
+      this.keys = new Map(rings.map((ring) => [ring.zone, keySummary(ring)]));
+      renew(this.ca, authorities(cas));
+      return KEYS_PAUSE_MS;
+    });
     this.element = el("div.network", null,
       el("section.state", { "aria-labelledby": "state" }, this.headline, this.promise, this.teller),
       el("section.recorder", { "aria-label": "Recent activity" }, head, this.lanes, el("ul.numbers", { "aria-label": "Metrics over time" }, ...Object.values(this.numbers).map((measure) => measure.element)), axis),
       el("div.columns", null,
-        el("section", { "aria-labelledby": "lately" }, el("h2", { id: "lately" }, "Recent events"), this.events),
-        el("div", null,
-          el("section", { "aria-labelledby": "zones" }, el("h2", { id: "zones" }, "Zones"), this.zones),
-          el("section", { "aria-labelledby": "proposals" }, el("h2", { id: "proposals" }, "Proposals"), this.proposals.element),
-          el("section", { "aria-labelledby": "evidence" }, el("h2", { id: "evidence" }, "Protocol violations"), this.evidence))));
+        section("Zones", this.zones.element),
+        el("div", null, section("Recent events", this.events), section("Proposals", this.proposals.element)),
+        el("div", null, section("Certificate authority", this.ca), section("Protocol violations", this.evidence)),
+        section("Verify independently", this.checks)));
   }
 
-  show({ height, body, series }) {
+  /** Fetches the parts that are not in the live state, which the operator may have restricted. */
+  async refresh(state) {
+    renew(this.checks, health(state?.body));
+    this.proposals.refresh(state?.height);
+    await this.loadKeys(state?.height);
+    const zones = state?.body.zones ?? [...(this.keys?.keys() ?? [])].map((zone) => ({ zone }));
+    this.zoneRows = zones.map((row) => ({ ...row, keys: this.keys?.get(row.zone), left: row.signed_until && span(row.signed_until - Date.now()) }));
+    if (zones.length) this.zones.refresh(JSON.stringify(this.zoneRows));
+  }
+
+  show({ height, body, series, fault_margin: margin }) {
     const { replicas } = body;
     this.element.classList.remove("old");
     const answering = replicas.filter((replica) => replica.answers).length;
     say(this.headline, headline(answering, replicas.length, body.quorum));
-    say(this.promise, `${upper(body.may_fail)} can fail or be compromised, and changing a name still requires its owner’s key.`);
+    renew(this.promise, body.quorum && tolerance(margin), `${upper(body.may_fail)} can fail or be compromised, and changing a name still requires its owner’s key.`);
     redraw(this.teller, [replicas.map(({ id, operator, page, answers }) => [id, operator, page, answers]), body.me], () => told(replicas, body.me));
     for (const [id, lane] of this.replicas) {
       if (id < replicas.length) continue;
@@ -57,8 +81,6 @@ export class Network {
     redraw(this.events, body.events, (events) => happened(events, replicas));
     // Only the text: what has the keyboard's focus stays.
     for (const at of this.events.querySelectorAll("time")) say(at, ago(Date.now() - Date.parse(at.dateTime)));
-    redraw(this.zones, [body.zones, Math.floor(Date.now() / 60_000)], ([zones]) => zonesTable(zones));
-    this.proposals.show(height);
     redraw(this.evidence, body.evidence, (evidence) => proofs(evidence, replicas));
   }
 
@@ -98,6 +120,10 @@ function headline(answering, all, quorum) {
   if (answering === all) return `All ${count(all)} replicas are online.`;
   const some = `${upper(count(answering))} of ${count(all)} replicas are online.`;
   return quorum ? `${some} The cluster is operating normally.` : `${some} Names still resolve, but updates are paused until a quorum is online.`;
+}
+
+function tolerance(margin) {
+  return margin ? el("b", null, `The cluster can take ${count(margin)} more failure${margin > 1 ? "s" : ""}. `) : el("b.wrong", null, "One more failure can pause updates. ");
 }
 
 /** One replica: its name, its trace, how far it is. */
@@ -158,7 +184,7 @@ const MOST_LINES = 10;
 
 /** The newest first. What is done again and again to one name is one line. */
 function happened(events, replicas) {
-  if (!events.length) return el("li.none", null, "No events yet. Register a name to see it here: ", el("code", null, "torrens title register NAME --key my.key"));
+  if (!events.length) return el("li.none", null, "No events yet. Look up a free name to see how to register it.");
   const isSame = (a, b) => a?.kind === "operation" && a.title === b.title && a.event === b.event;
   const lines = [];
   for (const event of events) {
@@ -170,17 +196,15 @@ function happened(events, replicas) {
 
 function line({ kind, position, title, event: what, times, replica, answers }, replicas) {
   if (kind === "operation") {
-    return [el("span.place", { title: "Position in the operation log" }, digits(position)), el("span.what", null, nameLink(title), " ", event(what, title), times > 1 && el("span.times", { title: `${times} times` }, ` ×${times}`))];
+    return [place(position), el("span.what", null, nameLink(title), " ", event(what, title), times > 1 && el("span.times", { title: `${times} times` }, ` ×${times}`))];
   }
   const name = named(replicas.find(({ id }) => id === replica) ?? { id: replica });
   return [el(`span.place.${answers ? "well" : "silent"}`, { "aria-hidden": "true" }, answers ? "●" : "○"), el("span.what", null, el("b", null, name), answers ? " is online" : " is offline")];
 }
 
 function zonesTable(zones) {
-  const rows = zones.map(({ zone, serial, names, signed_until: until }) =>
-    el("tr", null, el("th", { scope: "row" }, nameLink(zone)), el("td", null, serial === null ? "being signed" : String(serial)), el("td", null, digits(names)), el("td", null, until ? time(until, span(until - Date.now())) : "–")));
-  const head = ["Zone", "Serial", "Names", "Signatures expire in"].map((text) => el("th", { scope: "col" }, text));
-  return el("div.wide", { tabindex: "0", role: "group", "aria-labelledby": "zones" }, el("table", null, el("thead", null, el("tr", null, ...head)), el("tbody", null, ...rows)));
+  return table("Served zones", ["Zone", "Serial", "Names", "Signatures expire in", "DNSSEC keys"], zones.map(({ zone, serial, names, signed_until: until, left, keys }) =>
+    [nameLink(zone), serial === null ? "being signed" : serial, names && digits(names), until && time(until, left), keys]));
 }
 
 const MISBEHAVIOUR = { equivocation: "signed two blocks", "coin-share": "signed an invalid coin share" };

@@ -15,6 +15,7 @@ use torrens_zone::name::Name;
 /// What is told of the network in one second.
 pub struct Telling {
     answer: Answer<NetworkReport>,
+    fault_margin: usize,
     /// Seconds since 1970 of the newest sample.
     until: u64,
     samples: VecDeque<Arc<Sample>>,
@@ -122,6 +123,7 @@ struct Series {
 struct Told<'a> {
     #[serde(flatten)]
     answer: &'a Answer<NetworkReport>,
+    fault_margin: usize,
     series: Series,
 }
 
@@ -141,11 +143,16 @@ impl Recorder {
 
     pub fn tell(&self, answer: Answer<NetworkReport>) -> Telling {
         let samples = self.samples.clone();
-        Telling { answer, until: self.until, samples, whole: OnceLock::new(), fresh: OnceLock::new() }
+        Telling { answer, fault_margin: 0, until: self.until, samples, whole: OnceLock::new(), fresh: OnceLock::new() }
     }
 }
 
 impl Telling {
+    /// Adds how many more replicas can fail before the quorum is lost.
+    pub(crate) fn with_fault_margin(self, fault_margin: usize) -> Self {
+        Self { fault_margin, ..self }
+    }
+
     /// With all samples.
     pub fn whole(&self) -> Bytes {
         self.whole.get_or_init(|| self.json(self.samples.len())).clone()
@@ -157,7 +164,7 @@ impl Telling {
     }
 
     fn json(&self, samples: usize) -> Bytes {
-        let told = Told { answer: &self.answer, series: self.series(samples) };
+        let told = Told { answer: &self.answer, fault_margin: self.fault_margin, series: self.series(samples) };
         serde_json::to_vec(&told).expect("reports of our own types always encode").into()
     }
 

@@ -1,6 +1,6 @@
 // Search as you type: a combobox with a list (WAI-ARIA, "Editable combobox with list autocomplete").
 import { el } from "./dom.js";
-import { broken } from "./words.js";
+import { ascii, broken } from "./words.js";
 
 const PAUSE_MS = 90;
 
@@ -74,8 +74,9 @@ export function search(form, go) {
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const text = input.value.trim();
+    // A single suggestion completes the text, but a host's title does not replace the host.
     if (chosen >= 0) leave(names[chosen]);
-    else if (text) leave(names.length === 1 ? names[0] : text);
+    else if (text) leave(names.length === 1 && names[0].startsWith(ascii(text).toLowerCase()) ? names[0] : text);
   });
   document.addEventListener("keydown", (event) => {
     const isTyping = event.target.matches("input, textarea, [contenteditable]");

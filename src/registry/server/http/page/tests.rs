@@ -25,6 +25,24 @@ fn the_page_loads_nothing_external_and_builds_no_markup_from_strings() {
     }
 }
 
+#[test]
+fn scripts_lose_only_comments_and_indentation() {
+    let source = b"// a\n/**\n * b\n */\n  f(`//${c}`, 2 * 3);\n";
+    assert_eq!(as_served(SCRIPT, source), b"\n\n\n\nf(`//${c}`, 2 * 3);\n");
+    assert_eq!(as_served(FONT, source), source);
+    for (name, ..) in FILES.iter().filter(|(_, kind, _)| *kind == SCRIPT) {
+        assert!(text(name).lines().all(|line| line.matches('`').count().is_multiple_of(2)), "{name}");
+    }
+}
+
+/// `tests/web_page.rs` finds commands by the markup that `commands.js` gives them, and runs each.
+#[test]
+fn only_one_script_prints_commands() {
+    for (name, ..) in FILES.iter().filter(|(name, kind, _)| *kind == SCRIPT && *name != "commands.js") {
+        assert!(!["torrens ", "curl ", "delv ", "openssl "].iter().any(|it| text(name).contains(it)), "{name}");
+    }
+}
+
 /// What is linked is served, and what is served is linked.
 #[test]
 fn no_file_is_missing_or_left_over() {

@@ -22,7 +22,9 @@ export function ascii(name) {
 /** May break after each dot, and nowhere else if it fits. */
 export const broken = (name) => plain(name).split(/(?<=\.)/).flatMap((label) => [label, el("wbr")]);
 
-export const nameLink = (name) => el("a.name", { href: `#/${encodeURIComponent(plain(name))}` }, ...broken(name));
+export const nameLink = (name, text = name) => el("a.name", { href: `#/${encodeURIComponent(plain(name))}` }, ...broken(text));
+
+export const place = (position) => el("span.place", { title: "Position in the operation log" }, position ? digits(position) : "Start");
 
 const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
 
@@ -53,6 +55,7 @@ export function shortKey(key) {
 
 /** What happened to a title: its own name is left out, keys are shortened. */
 export function event(text, title) {
-  const own = text.replaceAll(`.${title} `, " ").replaceAll(`${title} `, "").replace(` for ${title}`, "");
+  const shorten = (name) => (name === title ? "@" : name.endsWith(`.${title}`) ? name.slice(0, -title.length - 1) : name);
+  const own = text.replace(/\S+\.(?=,? |$)/g, shorten).replace(/ @(?= [A-Z])| for @$/g, "");
   return own.split(/(ed25519:[A-Za-z0-9+/]{43}=)/).map((part, at) => (at % 2 ? shortKey(part) : part));
 }

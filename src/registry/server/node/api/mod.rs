@@ -1,9 +1,12 @@
 //! The HTTP API's view of the replica: it reads the published snapshot, and submits to the core thread.
 
 pub(crate) mod audit_log;
+mod ca_overview;
 pub(crate) mod explorer;
+mod fault_margin;
 pub(crate) mod governance;
 pub(crate) mod listings;
+mod lookup;
 pub(crate) mod page_stats;
 pub(crate) mod permits;
 pub(crate) mod receipts;
@@ -58,6 +61,7 @@ use torrens_order::evidence::{ACCUSATIONS, Accusation, proofs_of};
 use torrens_registry::directory::decide;
 use torrens_registry::directory::operation::SignedOperation;
 use torrens_registry::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
+use torrens_registry::directory::staged::Staged;
 use torrens_registry::directory::title::HistoryEntry;
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_registry::protocol::refusal::AdmissionError;
@@ -290,6 +294,7 @@ impl Backend for Api {
 
     fn names_owner(&self, operation: &[u8]) -> bool {
         let snapshot = self.snapshot();
+        let operation = Staged::fields(operation).map_or(operation, |(_, inner)| inner);
         let Ok(signed) = decide::read(operation, snapshot.rules.in_force()) else { return false };
         let Some(title) = snapshot.directory.title(&signed.operation.title) else { return false };
         let delegates = title.protected.iter().flat_map(|protected| &protected.protection.delegates);

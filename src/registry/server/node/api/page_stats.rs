@@ -11,12 +11,14 @@ use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
+use super::fault_margin::FaultMargin;
 use super::permits::Permits;
 use super::{Api, entries, is_visible};
 use crate::http::Backend;
 use crate::http::page::{Happening, NetworkReport, Recorder, ReplicaSeen, Sample, Telling, What, ZoneSeen};
 use crate::limits::{
-    MAX_HAPPENINGS, MAX_HOLDER_LOOKUPS, MAX_HTTP_WAIT_MS, MAX_OPERATIONS_FOLLOWED, MAX_READS_WAITING, SILENT_AFTER_MS,
+    MAX_HAPPENINGS, MAX_HEALTHY_LAG, MAX_HOLDER_LOOKUPS, MAX_HTTP_WAIT_MS, MAX_OPERATIONS_FOLLOWED, MAX_READS_WAITING,
+    SILENT_AFTER_MS,
 };
 use crate::node::members::member_status::seats;
 use crate::node::process::clock;
@@ -139,6 +141,7 @@ struct Watcher {
     /// Those that have answered since the start: that they come for the first time is no news.
     known: ReplicaSet,
     counters: Counters,
+    margin: FaultMargin,
 }
 
 /// Numbers that only grow.
@@ -159,6 +162,7 @@ impl Watcher {
             answering: ReplicaSet::EMPTY,
             known: ReplicaSet::EMPTY,
             counters: counters(api, &api.snapshot()),
+            margin: FaultMargin::default(),
         }
     }
 
@@ -194,7 +198,9 @@ impl Watcher {
             events: self.events.iter().cloned().collect(),
             evidence: status.replica.evidence,
         };
-        self.recorder.tell(Answer { height, agreed_time, body })
+        let healthy = body.replicas.iter().filter(|replica| replica.answers && replica.behind <= MAX_HEALTHY_LAG);
+        let margin = self.margin.of(committee, healthy.map(|replica| ReplicaId(replica.id)).collect());
+        self.recorder.tell(Answer { height, agreed_time, body }).with_fault_margin(margin)
     }
 
     fn note(&mut self, at: Timestamp, what: What) {

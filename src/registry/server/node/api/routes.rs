@@ -31,6 +31,7 @@ pub(crate) fn router(
         .merge(health::router(Arc::clone(api)))
         .merge(governance::router(Arc::clone(api), Arc::clone(&reads)))
         .merge(http::listings::router(Arc::clone(api), Arc::clone(&reads)))
+        .merge(super::lookup::router(Arc::clone(api), Arc::clone(&reads)))
         .merge(super::audit_log::router(Arc::clone(api), Arc::clone(&reads), config.log.clone()))
         .merge(http::page::router(Arc::clone(api), reads))
         .merge(http::rdap::router(Arc::clone(api), rates(Limit::RdapRate, NonZeroU32::new(RDAP_RATE))))
