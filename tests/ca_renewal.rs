@@ -1,5 +1,6 @@
 //! Operators renew the CA of a running testbed with their offline root shares, and stock clients verify the results.
 
+mod renewing;
 mod resharing;
 mod serving;
 
@@ -228,9 +229,16 @@ fn an_rsa_root_certifies_a_p256_issuer_and_clients_change_nothing() {
     containing(sign("root-share.key --passphrase-file passphrase").ok(), "complete").unwrap();
     site.submit("signing").ok();
 
+    // A server fetches its CRLs before the takeover, and never again.
+    eventually("the new issuer's first CRL", || site.crl("ca-1.crl"));
+    site.issue(NAME, "meanwhile.pem").ok();
+    assert_eq!(site.field("meanwhile.pem", "issuer"), site.field("old.pem", "issuer"));
+    site.bed.run("cert crl --out all.crl").ok();
+    containing(site.bed.run("status").out, "waiting for its first CRL to reach clients").unwrap();
+    crate::monitoring::expect_metric(&site.bed, "torrens_issuer_pending", |pending| pending == 0);
+    site.bed.pass("activate-issuer 1", &[]);
     site.issue_from_new_issuer("old.pem", "new.pem");
     containing(site.openssl("x509 -noout -text -in new.pem").ok(), "Signature Algorithm: ecdsa-with-SHA256").unwrap();
-    site.bed.run("cert crl --out all.crl").ok();
     for chain in ["old.pem", "new.pem"] {
         site.verify(chain, FOUNDING_ROOT, "-crl_check_all -CRLfile all.crl").ok();
     }
@@ -268,6 +276,7 @@ fn the_issuer_is_rolled_and_revoked_with_a_replica_down_while_caddy_renews() {
     site.bed.pass("roll-issuer", &[]);
     site.bed.run("root request signing").wrong("--signers 0,1,2");
     site.sign("signing", FOUNDING_SHARES, [0, 2, 3]);
+    site.bed.pass("activate-issuer 1", &[]);
     site.issue_from_new_issuer("old.pem", "new.pem");
     await_caddy("new.pem");
 

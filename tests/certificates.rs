@@ -2,6 +2,8 @@
 //! keys of the root and of the authority beneath it are plain RSA keys here, made and used by the `openssl` command:
 //! how the signature came to be cannot be seen in it.
 
+mod refusals;
+
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 

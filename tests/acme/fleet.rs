@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::json;
-use torrens::limits::{MAX_ACME_REQUEST, MAX_CERTIFICATES_OF_NAMES};
+use torrens::limits::{MAX_ACME_REQUEST, MAX_CERTIFICATES_WITH_RENEWED};
 
 use super::NAME;
 use super::client::{Client, JOSE, Key, text};
@@ -17,6 +17,7 @@ use crate::support::{Steps, eventually};
 const ISOLATED: &str = "TORRENS_TEST_ISOLATED";
 /// More than the 64 sets of names that a title could have before protocol version 15.
 const HOSTS: usize = 70;
+const QUOTA: usize = 100;
 const WORKERS: usize = 35;
 const CADDY_SITES: usize = 20;
 
@@ -67,7 +68,9 @@ fn fleet() {
     ] {
         Run::of(Command::new("ip").args(command.split(' '))).ok();
     }
-    let bed = Testbed::start(&[]);
+    let policy = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&policy, format!("[default]\ntitle-certificates = {QUOTA}\n")).unwrap();
+    let bed = Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
     bed.key("alice");
     bed.run(&format!("title register {NAME} --key alice.key")).ok();
     bed.await_execution(0..4);
@@ -96,18 +99,21 @@ fn fleet() {
     steps.next("Caddy with many sites");
     caddy(&bed, &directory);
 
-    steps.next("the limit for one set of names");
+    steps.next("a pool that shares one name, up to its limit");
     let (_, client, ..) = &orders[0];
     bed.run(&format!("title allow-acme {NAME} --key alice.key --account {}", client.account)).ok();
     bed.await_execution(0..4);
     let csr = key.csr(NAME, "-sha256");
-    let mut refused =
-        in_parallel(MAX_CERTIFICATES_OF_NAMES + 1, |_| client.post(text(&client.order(NAME).ok()["finalize"]), &csr));
+    let limit = MAX_CERTIFICATES_WITH_RENEWED / 8 * 7;
+    let mut refused = in_parallel((6 * (limit - HOSTS - CADDY_SITES)).div_ceil(7) + 1, |_| {
+        client.post(text(&client.order(NAME).ok()["finalize"]), &csr)
+    });
     refused.retain(|response| response.status != 200);
     let [refused] = &refused[..] else { panic!("{refused:?}") };
     assert_eq!(refused.summary(), "429 rateLimited");
-    assert!(refused.text.contains("16 unexpired certificates for the same set of names"), "{refused:?}");
+    assert!(refused.text.contains(&format!("can have {limit} unexpired certificates")), "{refused:?}");
     assert!(refused.header("retry-after").parse::<u64>().unwrap() > 6 * 86_400);
+    client.finalize(&client.order(&format!("host0.{NAME}")), &orders[0].4);
 
     steps.next("the address is subject to the rate limit");
     let junk = json!("x".repeat(MAX_ACME_REQUEST - 2));

@@ -33,6 +33,7 @@ fn a_reshared_root_certifies_a_new_issuer() {
     assert!(old["key_sha256"] == new["key_sha256"] && old["sharing"] != new["sharing"]);
     assert_eq!([&new["holder"], &new["signers_needed"], &new["dealers_needed"]], [2, 3, 2]);
     site.bed.pass("roll-issuer", &[]);
+    site.bed.pass("activate-issuer 1", &[]);
     site.sign("signing", "new", [0, 2, 3]);
     site.issue_from_new_issuer("old.pem", "new.pem");
     site.verify("new.pem", FOUNDING_ROOT, "").ok();

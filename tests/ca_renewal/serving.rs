@@ -22,7 +22,7 @@ fn agent_roots(site: &Site) -> String {
 }
 
 /// Starts an agent that serves ACME, and returns it with a registered client.
-fn agent(site: &Site) -> (Process, Client) {
+pub fn agent(site: &Site) -> (Process, Client) {
     let [dns, acme] = [10, 14].map(|offset| format!("127.0.0.1:{}", site.bed.ports.base + offset));
     let words =
         format!("agent --cluster bed/cluster.toml --key alice.key --listen {dns} --acme {acme} --acme-allow-loopback");
@@ -38,7 +38,7 @@ fn agent(site: &Site) -> (Process, Client) {
 }
 
 /// Returns the response with the default chain.
-fn obtain(client: &Client) -> Response {
+pub fn obtain(client: &Client) -> Response {
     let order = client.finalize(&client.order(NAME), &Key::generate().csr(NAME, "-sha256"));
     client.post(text(&order["certificate"]), "")
 }
@@ -52,12 +52,22 @@ fn leaf(chain: &Response) -> Vec<u8> {
     from_pem(&chain.text, &["CERTIFICATE"]).unwrap()
 }
 
-fn renewal_window(client: &Client, chain: &Response) -> Value {
+pub fn certificate_id(chain: &Response) -> String {
     let parsed = x509_cert::Certificate::from_der(&leaf(chain)).unwrap();
     let (_, issuer) = parsed.tbs_certificate().get_extension::<AuthorityKeyIdentifier>().unwrap().unwrap();
     let serial = encode(parsed.tbs_certificate().serial_number().as_bytes());
-    let url = format!("{}/{}.{serial}", client.url("renewalInfo"), encode(issuer.key_identifier.unwrap().as_bytes()));
-    client.http(&[&url]).ok()["suggestedWindow"].clone()
+    format!("{}.{serial}", encode(issuer.key_identifier.unwrap().as_bytes()))
+}
+
+pub fn renewal_window(client: &Client, chain: &Response) -> Value {
+    let url = format!("{}/{}", client.url("renewalInfo"), certificate_id(chain));
+    let window = client.http(&[&url]).ok()["suggestedWindow"].clone();
+    assert!(text(&window["start"]) < text(&window["end"]), "{window}");
+    window
+}
+
+pub fn is_due(window: &Value) -> bool {
+    text(&window["end"]) <= torrens::client::local_time().to_string().as_str()
 }
 
 #[test]
@@ -112,7 +122,10 @@ fn acme_tls_and_verification_follow_a_new_root_and_issuer() {
     fs::copy(bed.file("old.pem"), bed.file("new.pem")).unwrap();
     let if_due = format!("cert issue {NAME} --key alice.key --csr tls.csr --out new.pem --if-due");
     assert_eq!(bed.json(&if_due, &[])["result"], "not-due");
+    assert_eq!(renewal_window(&direct, &kept), window);
     bed.pass("retire-root 0", &[]);
+    bed.await_execution(0..4);
+    assert!(clients.iter().all(|client| is_due(&renewal_window(client, &kept))));
     assert_eq!(bed.json(&if_due, &[])["result"], "accepted");
     site.verify("new.pem", NEW_ROOT, "").ok();
     let host = "replica-0.cluster.names.example";
@@ -128,15 +141,23 @@ fn acme_tls_and_verification_follow_a_new_root_and_issuer() {
     steps.next("a new issuer, while the old one's certificates can be renewed and revoked");
     bed.pass("roll-issuer", &[]);
     site.sign("rollover", "new", [0, 1, 2]);
+    let recent = obtain(&direct);
+    assert!(!is_due(&renewal_window(&direct, &recent)));
+    bed.pass("activate-issuer 1", &[]);
     site.issue_from_new_issuer("old.pem", "new.pem");
     bed.await_execution(0..4);
     for (client, old) in clients.into_iter().zip(&old) {
         assert_eq!(leads_to(&obtain(client)), [false, true]);
         assert_eq!(site.field("acme.pem", "issuer"), site.field("new.pem", "issuer"));
-        assert_eq!(renewal_window(client, &kept), window);
-        let before = renewal_window(client, old);
-        client.post(&client.url("revokeCert"), &json!({ "certificate": encode(leaf(old)) }).to_string()).ok();
-        assert!(text(&renewal_window(client, old)["end"]) < text(&before["start"]));
+        assert!(is_due(&renewal_window(client, &recent)));
+        let new = obtain(client);
+        bed.await_execution(0..4);
+        assert!(!is_due(&renewal_window(client, &new)));
+        for chain in [old, &new] {
+            client.post(&client.url("revokeCert"), &json!({ "certificate": encode(leaf(chain)) }).to_string()).ok();
+        }
+        bed.await_execution(0..4);
+        assert!(is_due(&renewal_window(client, &new)));
     }
     site.download("ca-2.crl", "none.crl").unwrap_err();
     eventually("a healthy cluster", || succeeded(bed.run("check names.example")));
@@ -154,10 +175,9 @@ fn acme_tls_and_verification_follow_a_new_root_and_issuer() {
 
     steps.next("revoking the old issuer");
     bed.pass("revoke-issuer 0 --reason compromised", &[]);
-    eventually("advice to renew at once", || {
-        let now = renewal_window(&direct, &kept);
-        if text(&now["end"]) < text(&window["start"]) { Ok(()) } else { Err(now.to_string()) }
-    });
+    fs::write(bed.file("kept.pem"), &kept.text).unwrap();
+    eventually("its certificates in its CRL", || containing(site.crl("ca.crl")?, &site.field("kept.pem", "serial")));
+    assert!(is_due(&renewal_window(&direct, &kept)));
     expect_metric(bed, "torrens_root_crl_outdated", |outdated| outdated == 1);
     containing(bed.run("status").ok(), "does not list a revoked issuing CA").unwrap();
     for what in ["old.pem", "old.txt.tsr --data old.txt"] {

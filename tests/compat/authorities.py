@@ -8,6 +8,8 @@ import records
 from harness import REPLICAS, WITH_PROPOSALS, Cli, Cluster, eventually, expect, step
 from proposals import apply
 
+# The protocol version from which a new issuer waits two days before it takes over.
+WITH_CRL_PREPUBLICATION = 16
 # The order in which three holders of a P-256 root sign.
 P256_TURNS = (0, 1, 2, 0, 1, 2, 0)
 
@@ -45,6 +47,8 @@ def roll_issuer(cli: Cli, rsa_root: bool) -> None:
     ]
     unfinished = "contributed" if rsa_root else "waiting"
     expect([results[0], results[-1]], [unfinished, "signed"], "the first and last results of `root sign`")
+    if cli.cluster.protocol() >= WITH_CRL_PREPUBLICATION:
+        apply(cli, f"activate-issuer {cli('trust show')['authorities']['issuers'][-1]['number']}")
     cli("root submit signing --dir replica-1")
 
     def issue() -> None:

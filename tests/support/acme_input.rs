@@ -2,9 +2,11 @@
 //! and for its corpus. A signed request that was changed is refused before the last is looked at, so that is read by
 //! itself.
 
+use torrens::ca::acme::certificate_id::CertificateId;
 use torrens::ca::acme::deactivation::Deactivation;
-use torrens::ca::acme::{ChallengeResponse, Finalization, KeyChange, Revocation, SignedRequest};
+use torrens::ca::acme::{Account, ChallengeResponse, Finalization, KeyChange, Revocation, SignedRequest};
 use torrens::ca::csr::{self, CertificateRequest};
+use torrens::ca::diagnosis::check_csr_for;
 use torrens::zone::name::Name;
 
 pub fn acme_request(bytes: &[u8]) {
@@ -18,6 +20,9 @@ pub fn acme_request(bytes: &[u8]) {
     read(bytes);
     let _ = CertificateRequest::parse(bytes);
     let _ = csr::names(bytes);
+    let _ = check_csr_for(bytes, &[]);
+    let _ = Account::check_key_file(bytes);
+    let _ = CertificateId::parse(&String::from_utf8_lossy(bytes));
     if let Some(request) = SignedRequest::from_json(bytes) {
         read(&Finalization::to_bytes(&request));
         read(&Revocation::to_bytes(&request));

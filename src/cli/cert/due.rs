@@ -70,7 +70,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::cli::cert::request::csr_public_key;
+    use torrens_registry::ca::csr::CertificateRequest;
 
     const FIRST: u64 = 1_795_233_949;
     const LAST: u64 = 4_940_193_949;
@@ -83,7 +83,7 @@ mod tests {
         fs::write(&chain, [leaf, trusted].concat()).unwrap();
         let certificate = CertificateDer::from_pem_slice(trusted.as_bytes()).unwrap();
         let authority = TrustAnchor { file: ca, certificate, issuer: None, current: None, uses: None };
-        let key = csr_public_key(include_bytes!("../testdata/alice.csr")).unwrap();
+        let key = CertificateRequest::parse(include_bytes!("../testdata/alice.csr")).unwrap().spki_der;
         let names = ["alice.names.example.", "www.alice.names.example."].map(|name| Name::parse(name, None).unwrap());
         let at = |seconds: u64| still_good(&chain, &authority, &key, &names, Timestamp(seconds * 1000));
         let due = LAST - (LAST - FIRST) / 3;

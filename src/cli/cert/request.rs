@@ -11,7 +11,7 @@ use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::request::{CertReq, ExtensionReq};
 
 use torrens_client::input::{self, InputError};
-use torrens_registry::ca::csr::{CertificateRequest, CsrError};
+use torrens_registry::ca::diagnosis::check_csr;
 use torrens_zone::name::Name;
 
 pub(super) struct Request {
@@ -24,17 +24,12 @@ impl Request {
     /// Reads the CSR for a certificate that will cover `names`, all within `title`.
     pub(super) fn read(path: &Path, title: &Name, names: &[Name]) -> Result<Self, InputError> {
         let der = input::read_der(path, &["CERTIFICATE REQUEST", "NEW CERTIFICATE REQUEST"])?;
-        let public_key = csr_public_key(&der).map_err(|error| InputError::new(path, None, error.to_string()))?;
+        let public_key = check_csr(&der).map_err(|cause| InputError::new(path, None, cause))?;
         let omitted = omitted(&der, title, names)
             .unwrap_or_else(|_| ["any names in this CSR: they cannot be parsed, so use --san".to_owned()].into());
         let warning = |what| format!("{}: the certificate omits {what}", path.display());
         Ok(Self { public_key, warnings: omitted.into_iter().map(warning).collect() })
     }
-}
-
-/// The SubjectPublicKeyInfo of a PEM or DER CSR whose signature is valid.
-pub(super) fn csr_public_key(bytes: &[u8]) -> Result<Vec<u8>, CsrError> {
-    CertificateRequest::parse(bytes).map(|request| request.spki_der)
 }
 
 /// Describes each requested name that is not among `names`, with the remedy or reason.

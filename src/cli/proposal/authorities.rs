@@ -10,7 +10,7 @@ use torrens_core::text::pem;
 use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{
-    AddRoot, IssuerRevocationReason, RetireRoot, RevokeIssuer, RollIssuer, RootSigned,
+    ActivateIssuer, AddRoot, IssuerRevocationReason, RetireRoot, RevokeIssuer, RollIssuer, RootSigned,
 };
 use torrens_registry::governance::root_holders::RootReshared;
 
@@ -19,8 +19,9 @@ const CRL: &str = "X509 CRL";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-The replicas generate P-256 keys for a new issuing CA and its timestamps. It takes over when the holders of every trusted
-root have signed its certificate with `torrens root sign`. `torrens status` shows the progress.
+The replicas generate P-256 keys for a new issuing CA and its timestamps. The holders of every trusted root then sign its
+certificate with `torrens root sign`. From protocol version 16, it publishes its CRL for 48 hours before it takes over.
+`torrens status` shows the progress.
 
 Examples:
   torrens proposal new roll-issuer --dir /var/lib/torrens
@@ -34,6 +35,25 @@ pub struct RollArgs {
 impl RollArgs {
     pub fn change(self) -> Change {
         Change::RollIssuer(RollIssuer { keep_key: self.keep_key })
+    }
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+A new issuer normally publishes its CRL for 48 hours before it issues. This skips the wait. Servers that check CRLs from
+a file reject its certificates until they run `torrens cert crl` again. It requires protocol version 16.
+
+Example:
+  torrens proposal new activate-issuer 1 --dir /var/lib/torrens")]
+pub struct ActivateArgs {
+    /// The new issuer's number in `torrens status`
+    #[arg(value_name = "NUMBER")]
+    issuer: u32,
+}
+
+impl ActivateArgs {
+    pub fn change(self) -> Change {
+        Change::ActivateIssuer(ActivateIssuer { issuer: self.issuer })
     }
 }
 

@@ -7,6 +7,9 @@ use torrens_registry::governance::crl_urls::CrlUrlsChange;
 #[command(after_help = "\
 Certificates that are valid for more than 7 days list these URLs. Name at least f + 1 replicas, or caches of them.
 
+The issuing CA's certificate lists them too, so the root must sign a new one: see `torrens root --help`. Before protocol
+version 16, request that with `torrens proposal new roll-issuer --keep-key`.
+
 Example:
   torrens proposal new crl-urls http://a.example:5304/ca.crl http://b.example:5304/ca.crl --dir /var/lib/torrens")]
 pub struct Args {

@@ -7,6 +7,7 @@ use crate::cli::output::{date, table};
 use torrens_client::Client;
 use torrens_registry::ca::Algorithm;
 use torrens_registry::governance::authorities::{AuthoritySet, CrlName, Issuer, IssuerStatus, Root, fingerprint};
+use torrens_registry::limits::CRL_PREPUBLICATION_S;
 
 pub(super) async fn section(client: &Client) -> Read {
     // The check of the CA chain reports an error.
@@ -81,7 +82,10 @@ fn waits_for(issuer: &Issuer) -> Option<String> {
     let roots: Vec<u32> = issuer.requests.iter().map(|request| request.root).collect();
     match issuer.status {
         IssuerStatus::Generating => Some("the replicas to generate its keys".into()),
-        IssuerStatus::Starting => Some("the replicas to sign its TSA certificate and first CRL".into()),
+        IssuerStatus::Starting if roots.is_empty() => Some(format!(
+            "its first CRL to reach clients: up to {} hours (see `torrens proposal new activate-issuer --help`)",
+            CRL_PREPUBLICATION_S / 3600
+        )),
         _ if roots.is_empty() => None,
         _ => Some(format!("the operators to sign with {} (see `torrens root --help`)", root_list(&roots))),
     }

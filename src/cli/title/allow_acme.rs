@@ -50,10 +50,8 @@ fn thumbprint_in_url(text: &str) -> Result<String, String> {
 }
 
 fn thumbprint_in_file(path: &Path) -> Result<String, InputError> {
-    let account = Account::of_key_file(&input::read_text(path)?);
-    let what = "contains no supported account key (RSA 2048 to 4096, P-256, P-384 or Ed25519): if the key has one of \
-                these types, convert it with `openssl pkey -in KEY -pubout`";
-    account.map(|account| account.thumbprint()).ok_or_else(|| InputError::new(path, None, what))
+    let account = Account::check_key_file(&input::read(path)?);
+    account.map(|account| account.thumbprint()).map_err(|cause| InputError::new(path, None, cause))
 }
 
 /// Whether a line of the zone names this account, by its key or the thumbprint.

@@ -22,7 +22,7 @@
 //! - §6.1: there are no CORS headers, and requests from web pages are refused.
 //! - §7.1.4: an authorization lists no challenges, because none was completed.
 //! - §7.4: `notBefore` and `notAfter` are refused, and all names must belong to one title, as at the replicas.
-//! - RFC 9773 §5: `replaces` is echoed, but not checked.
+//! - RFC 9773 §5: `replaces` is reflected, but only its syntax is checked, as at the replicas.
 
 mod accounts;
 mod certificates;
@@ -136,6 +136,7 @@ impl Server {
         let folder = std::path::absolute(folder).map_err(|error| ConfigError::new(folder, None, error.to_string()))?;
         create_folder(&folder)?;
         let upstream = Upstream::open(agent, config.signers.clone(), &folder.join("account.key"))?;
+        upstream.protect_consents();
         for name in config.restrictions.iter().flat_map(Restriction::names) {
             let outside = |refusal| StartError::Config(format!("--acme-credential: {refusal}"));
             upstream.client().find_zone(name).await;

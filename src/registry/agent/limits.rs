@@ -76,7 +76,7 @@ pub const MAX_GATEWAY_ORDERS: usize = 50_000;
 /// Seconds for which an order and its certificate are kept.
 pub const GATEWAY_ORDER_LIFETIME_S: u64 = 3600;
 /// Maximum size of a certificate identifier (RFC 9773 §4.1), in bytes.
-pub const MAX_GATEWAY_REPLACES: usize = 128;
+pub const MAX_GATEWAY_REPLACES: usize = MAX_CERTIFICATE_ID;
 /// Number of orders in progress at the replicas: twice what they sign at a time. Further orders wait.
 pub const GATEWAY_SLOTS: usize = 32;
 /// Number of those orders that one account may have.
@@ -109,6 +109,8 @@ pub const MAX_GATEWAY_DETAIL: usize = 1024;
 pub const GATEWAY_RETRY_AFTER_S: u64 = 60;
 /// Seconds after which clients should fetch renewal information again, as at the replicas.
 pub const GATEWAY_RENEWAL_CHECK_S: u64 = 2 * 3600;
+/// Milliseconds around the end of a renewal window in which the cached CAs are refreshed: their age, and clock skew.
+pub const GATEWAY_CHAIN_CHANGE_MS: u64 = 60_000;
 /// Seconds between checks of whether the gateway's own certificate is due for renewal.
 pub const GATEWAY_CERTIFICATE_CHECK_S: u64 = 600;
 /// Seconds between checks for new or retired roots.

@@ -46,8 +46,12 @@ pub const MAX_CERTIFICATES_WITH_RENEWED: usize = MAX_CERTIFICATES_OF_NAMES * MAX
 pub const FEW_CERTIFICATES: usize = 8;
 pub const NEXT_OF_FEW_CERTIFICATES_MS: u64 = 3_600_000;
 /// A title's unexpired certificates for one set of names, so that an account for one host cannot use up the title's
-/// limit.
+/// limit. From protocol version 16 this is only the minimum.
 pub const MAX_CERTIFICATES_OF_NAMES: usize = 16;
+/// Certificates that one set of names may have for each free, unreserved one in its title: three quarters of all at most.
+pub const POOL_PER_FREE_CERTIFICATE: usize = 6;
+/// One in this many of a title's certificates is reserved for sets of names below [`MAX_CERTIFICATES_OF_NAMES`].
+pub const STORED_PER_RESERVED_CERTIFICATE: usize = 8;
 /// Unexpired certificates, including renewed and revoked ones, for each certificate in a title's quota. With a default
 /// quota they all fit in the CRL, so a seller cannot push a revoked certificate off it.
 pub const STORED_PER_CERTIFICATE: usize = 4;

@@ -56,6 +56,12 @@ pub const MAX_AUTHORIZATION: usize = 256 + 64;
 pub const MAX_CHALLENGE_RESPONSE: usize = 4096;
 /// Bytes of a request to change an account's key: three RSA keys of 4096 bits, two of them in base64 three times over.
 pub const MAX_KEY_CHANGE: usize = 16 * 1024;
+/// Milliseconds after its nonce was issued for which that request is valid: as long as an order.
+pub const KEY_CHANGE_VALIDITY_MS: u64 = 50 * 60 * 1000;
+/// Before protocol version 16: milliseconds for which replicas advertise the same `keyChange` URL.
+pub const KEY_CHANGE_URL_PERIOD_MS: u64 = 10 * 60 * 1000;
+/// Bytes of a certificate identifier (RFC 9773 §4.1). This CA's have 55.
+pub const MAX_CERTIFICATE_ID: usize = 128;
 /// Bytes of a request that deactivates an account or authorization: two URLs with an RSA key in them, and a signature.
 pub const MAX_DEACTIVATION: usize = 8 * 1024;
 /// Current challenge authorizations per title at the smallest quota, and before protocol version 15.
@@ -66,6 +72,8 @@ pub const MAX_KEY_CHANGES_PER_TITLE: usize = 32;
 /// Seconds that a list may be gone by: whoever keeps the newest one from a client can do it for so long. Two days, so
 /// that operators have a weekend to start enough replicas again.
 pub const CRL_VALIDITY_S: u64 = 48 * 3600;
+/// Seconds for which a new issuer publishes its CRL before it issues. Any file of CRLs without it has expired by then.
+pub const CRL_PREPUBLICATION_S: u64 = CRL_VALIDITY_S;
 /// Certificates in a list.
 pub const MAX_CRL_ENTRIES: usize = 100_000;
 
@@ -76,6 +84,12 @@ pub const OPERATION_VALIDITY_MS: u64 = 600_000;
 
 // --- Titles and operations ---
 
+/// Bytes of the encoded RRsets in one staged update.
+pub const MAX_STAGED_UPDATE: usize = 1024 * 1024;
+/// Parts of a staged update. RRsets are not split, so parts may be only half full.
+pub const MAX_STAGED_PARTS: usize = 32;
+/// Bytes of all staged parts. Beyond this, the oldest are discarded.
+pub const MAX_STAGED_BYTES: usize = 64 * MAX_STAGED_UPDATE;
 /// Existing names below the delegations that one operation adds or removes. Each is republished in the same commit.
 pub const MAX_NAMES_BELOW_CUT: usize = 1024;
 /// RRsets that a title stores in its own row; a larger title has one row per owner name. This is what owners could have

@@ -14,6 +14,7 @@ from lab.clock import DAY
 
 SIGN_AS_ROOT = Steps("ca-renewal.md", "Sign as the root")
 ROLL_ISSUER = Steps("ca-renewal.md", "Roll the issuer")
+ACTIVATE_ISSUER = Steps("ca-renewal.md", "When the new issuer takes over")
 REVOKE_ISSUER = Steps("ca-renewal.md", "Revoke an issuer")
 PASS_ROOT = Steps("ca-renewal.md", "Pass a root to new members")
 EXAMPLE_REQUEST = "8c0d-f0ac-2375-21c9-5ce3-77b1-09de-4a62-c813-5f2e"
@@ -90,6 +91,7 @@ def issuer_expires(site: Site) -> None:
     for alert in EXPIRING:
         contains(site.members[0].follow(entry(alert)).text, "issuing CA certificate expires", "root CRL expired")
     roll_issuer(site)
+    site.approve(site.members[0].follow(ACTIVATE_ISSUER), site.members[1:3])
     site.verify()
     verify_certificates(site)
 

@@ -8,7 +8,10 @@ use serde_json::json;
 use super::Gateway;
 use super::problem::{Problem, Response, document, empty, with_header};
 use super::request::Signed;
-use crate::limits::{GATEWAY_RENEWAL_CHECK_S, MAX_GATEWAY_REPLACES};
+use crate::limits::{GATEWAY_CHAIN_CHANGE_MS, GATEWAY_RENEWAL_CHECK_S};
+use torrens_client::local_time;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::certificate_id::CertificateId;
 use torrens_registry::ca::certificate::subject;
 use torrens_registry::ca::crl::Reason;
 
@@ -38,12 +41,22 @@ impl Gateway {
     }
 
     pub(super) async fn renewal_information(&self, id: &str) -> Result<Response, Problem> {
-        let is_base64 = |part: &str| !part.is_empty() && BASE64URL_NOPAD.decode(part.as_bytes()).is_ok();
-        let is_valid = id.split_once('.').is_some_and(|(issuer, serial)| is_base64(issuer) && is_base64(serial));
-        if !is_valid || id.len() > MAX_GATEWAY_REPLACES {
-            return Err(Problem::malformed("invalid certificate identifier"));
+        CertificateId::parse(id).map_err(|error| Problem::malformed(error.to_string()))?;
+        let window = json!(self.upstream.renewal_window(id).await?);
+        // §4.2 forbids an empty window, which earlier releases suggest after `recover-time`.
+        if window["end"].as_str() <= window["start"].as_str() {
+            return Err(Problem::unavailable(
+                "the replicas suggest an empty renewal window: renew the certificate now",
+            ));
         }
-        let body = json!({ "suggestedWindow": self.upstream.renewal_window(id).await? });
+        // If the chain has just been replaced, the renewal must not get the old one from the cache.
+        let now = local_time().0;
+        let [from, to] = [now.saturating_sub(GATEWAY_CHAIN_CHANGE_MS), now + GATEWAY_CHAIN_CHANGE_MS]
+            .map(|time| Timestamp(time).to_string());
+        if window["end"].as_str().is_some_and(|end| (from.as_str()..=to.as_str()).contains(&end)) {
+            self.upstream.client().authorities().await.map_err(|error| Problem::unavailable(error.to_string()))?;
+        }
+        let body = json!({ "suggestedWindow": window });
         Ok(with_header(document(StatusCode::OK, &body), header::RETRY_AFTER, &GATEWAY_RENEWAL_CHECK_S.to_string()))
     }
 }

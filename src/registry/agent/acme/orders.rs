@@ -21,13 +21,14 @@ use super::upstream::Wanted;
 use super::{Gateway, lock, random_id};
 use crate::limits::{
     GATEWAY_FINALIZE_WAIT_S, GATEWAY_ORDER_LIFETIME_S, GATEWAY_SLOTS, GATEWAY_SLOTS_PER_ACCOUNT, MAX_GATEWAY_ORDERS,
-    MAX_GATEWAY_REPLACES, MAX_SANS,
+    MAX_SANS,
 };
 use torrens_client::authorities::Chains;
 use torrens_client::local_time;
 use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::certificate_id::check_replaces;
 use torrens_registry::ca::authorize::Hostname;
-use torrens_registry::ca::csr::{self, CertificateRequest};
+use torrens_registry::ca::diagnosis::check_csr_for;
 use torrens_zone::name::Name;
 
 #[derive(Deserialize)]
@@ -200,11 +201,8 @@ impl Order {
         }
         let bad = |detail: String| Problem::bad_request("badCSR", detail);
         let der = BASE64URL_NOPAD.decode(signed.payload::<Finalize>()?.csr.as_bytes());
-        let der = der.map_err(|_| bad("the CSR is not base64url".into()))?;
-        let public_key = CertificateRequest::from_der(&der).map_err(|error| bad(error.to_string()))?.spki_der;
-        if csr::names(&der) != Some(self.names.iter().map(Name::to_host).collect()) {
-            return Err(bad("the CSR must contain exactly the names in the order".into()));
-        }
+        let der = der.map_err(|_| bad("the CSR must be in base64url without padding".into()))?;
+        let public_key = check_csr_for(&der, &self.names).map_err(bad)?;
         if signed.key.public_key_info().as_ref() == Some(&public_key) {
             return Err(bad("the certificate's key must differ from the account key".into()));
         }
@@ -215,13 +213,11 @@ impl Order {
 
 impl Gateway {
     pub(super) async fn new_order(&self, origin: &Origin, signed: &Signed) -> Result<Response, Problem> {
-        let (caller, request) = (signed.caller()?, signed.payload::<NewOrder>()?);
+        let (caller, mut request) = (signed.caller()?, signed.payload::<NewOrder>()?);
         if request.not_before.is_some() || request.not_after.is_some() {
             return Err(Problem::malformed("the profile determines the validity: omit notBefore and notAfter"));
         }
-        if request.replaces.as_ref().is_some_and(|id| id.len() > MAX_GATEWAY_REPLACES) {
-            return Err(Problem::malformed("`replaces` is not a certificate identifier"));
-        }
+        request.replaces = check_replaces(request.replaces).map_err(Problem::malformed)?;
         let names = names_of(&request.identifiers)?;
         caller.credential.check(&names).map_err(|detail| Problem::bad_request("rejectedIdentifier", detail))?;
         if let Some(profile) = &request.profile {

@@ -32,8 +32,9 @@ impl Client {
         set: &AuthoritySet,
         now: Timestamp,
     ) -> Result<Vec<(Authority, Vec<u8>)>, NotConfirmed> {
-        let publishes = |issuer: &&Issuer| matches!(issuer.status, IssuerStatus::Active | IssuerStatus::Superseded);
-        let issuers: Vec<_> = set.issuers.iter().rev().filter(publishes).collect();
+        let with_status = |status| set.issuers.iter().rev().filter(move |issuer| issuer.status == status);
+        let publishing = [IssuerStatus::Active, IssuerStatus::Starting, IssuerStatus::Superseded];
+        let issuers: Vec<_> = publishing.into_iter().flat_map(with_status).collect();
         let mut lists = Vec::new();
         for issuer in &issuers {
             lists.extend(self.crl_of(set, issuer, now, issuers.len() > 1).await?);

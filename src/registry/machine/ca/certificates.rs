@@ -18,7 +18,7 @@ use self::orders::Orders;
 use self::queue::Queue;
 #[doc(hidden)]
 pub use self::quota::PendingOrder;
-pub(crate) use self::quota::{Limit, most_stored, names_digest};
+pub(crate) use self::quota::{Limit, most_for_pools, most_stored, names_digest};
 use self::usage::{NameSet, Usage};
 use super::issuers::assemble;
 use super::revocations::Revocations;

@@ -2,12 +2,14 @@
 
 mod rollover;
 pub(crate) mod root_holders;
+mod schedule;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::schedule::Schedule;
 use crate::genesis::Genesis;
 use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
@@ -40,6 +42,7 @@ pub(crate) struct Issuers {
     /// For each issuer that is not retired, in the order of [`Issuer::certificates`].
     parsed: BTreeMap<u32, Vec<Authority>>,
     certifying: BTreeMap<u32, Certifying>,
+    pub schedule: Schedule,
 }
 
 /// A TSA certificate that its issuer is signing.
@@ -80,7 +83,8 @@ pub(crate) fn assemble(to_be_signed: &[u8], signature: &[u8]) -> Vec<u8> {
 impl Issuers {
     pub fn new(genesis: &Genesis) -> Result<Self, AuthorityError> {
         let (set, crl_urls) = (Arc::new(genesis.authority_set()?), genesis.crl_urls.clone());
-        let mut issuers = Self { set, crl_urls, parsed: BTreeMap::new(), certifying: BTreeMap::new() };
+        let mut issuers =
+            Self { set, crl_urls, parsed: BTreeMap::new(), certifying: BTreeMap::new(), schedule: Schedule::default() };
         issuers.parse()?;
         Ok(issuers)
     }
@@ -93,6 +97,7 @@ impl Issuers {
         if let Some(row) = meta.get(CERTIFYING_ROW) {
             self.certifying = codec::decode(row, MAX_META_ROW).ok()?;
         }
+        self.schedule = Schedule::load(meta)?;
         self.parse().ok()
     }
 

@@ -1,14 +1,15 @@
 //! Messages for refusals by the limits on certificates and ACME. A stored [`Refusal`] has no field for a limit's value.
 
 use super::acme::{account_keys, authorizations};
-use super::certificates::{Limit, most_stored};
+use super::certificates::{Limit, most_for_pools, most_stored};
 use crate::limits::{
     AUTHORIZATIONS_PER_CERTIFICATE, CERTIFICATES_PER_KEY_CHANGE, FEW_QUEUED_CERTIFICATES, MAX_CERTIFICATES_OF_NAMES,
-    MAX_QUEUED_CERTIFICATES, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE, STORED_PER_CERTIFICATE,
+    MAX_QUEUED_CERTIFICATES, MAX_WAITING_CERTIFICATES, MAX_WAITING_CERTIFICATES_PER_TITLE, POOL_PER_FREE_CERTIFICATE,
+    STORED_PER_CERTIFICATE,
 };
 use crate::machine::Snapshot;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{WITH_CERTIFICATE_QUEUE, WITH_FREE_RENEWALS};
+use torrens_registry::directory::rules::{WITH_CERTIFICATE_POOLS, WITH_CERTIFICATE_QUEUE, WITH_FREE_RENEWALS};
 use torrens_zone::name::Name;
 
 impl Snapshot {
@@ -28,7 +29,13 @@ impl Snapshot {
         };
         match refusal {
             Refusal::TooManyCertificates { title, until } => {
-                match self.certificates.limit_reached(title, names, quota(title)) {
+                match self.certificates.limit_reached(title, names, quota(title), rules) {
+                    Limit::SameNames if rules >= WITH_CERTIFICATE_POOLS => format!(
+                        "{title} can have {} unexpired certificates outside its reserve, and one set of names at most \
+                         {POOL_PER_FREE_CERTIFICATE} times as many as remain free: reuse one, or retry after {until}. \
+                         The zone's registry can raise the quota with `torrens registry quota {title} --certificates N`",
+                        most_for_pools(quota(title))
+                    ),
                     Limit::SameNames if rules >= WITH_FREE_RENEWALS => format!(
                         "{title} has reached the limit of {MAX_CERTIFICATES_OF_NAMES} unexpired certificates for the same set \
                      of names: reuse one, or retry after {until}. This limit cannot be raised"

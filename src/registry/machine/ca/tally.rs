@@ -2,10 +2,10 @@
 
 use imbl::OrdMap;
 
-#[derive(Clone)]
-pub(crate) struct Tally<K>(OrdMap<K, usize>);
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) struct Tally<K: Ord>(OrdMap<K, usize>);
 
-impl<K> Default for Tally<K> {
+impl<K: Ord> Default for Tally<K> {
     fn default() -> Self {
         Self(OrdMap::new())
     }

@@ -98,6 +98,7 @@ impl Machine {
             Box::new(self.core.keys.clone()),
             Box::new(self.zone_set.clone()),
             Box::new(self.issuers.set().clone()),
+            Box::new(self.issuers.schedule.clone()),
             Box::new(self.resharings.clone()),
             Box::new(crate::governance::time_recovery::Upgraded(self.recovery.upgraded())),
         ]

@@ -10,9 +10,10 @@ use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Rev
 use torrens_registry::ca::time_stamp;
 use torrens_registry::directory::quota::change::SignedChange;
 use torrens_registry::directory::rules::{
-    WITH_ACME, WITH_ACME_ACCOUNTS, WITH_CHALLENGES, WITH_PROPOSALS, WITH_QUOTAS, WITH_REVOCATION, WITH_SIG0,
-    WITH_TIME_STAMPS,
+    WITH_ACME, WITH_ACME_ACCOUNTS, WITH_CHALLENGES, WITH_LARGE_UPDATES, WITH_PROPOSALS, WITH_QUOTAS, WITH_REVOCATION,
+    WITH_SIG0, WITH_STABLE_ACME_URLS, WITH_TIME_STAMPS,
 };
+use torrens_registry::directory::staged::Staged;
 use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::directory::update::SignedUpdate;
 use torrens_registry::governance::{SignedAction, SignedStatement};
@@ -46,6 +47,7 @@ pub(crate) enum Extension {
     Deactivation,
     Proposal,
     Statement,
+    Staged,
 }
 
 /// Whether some bytes start with one kind's prefix.
@@ -60,10 +62,12 @@ const KINDS: &[(HasPrefix, RequestKind, u16)] = &[
     (SignedUpdate::is_meant, RequestKind::Update, WITH_SIG0),
     (ChallengeResponse::is_meant, RequestKind::ChallengeResponse, WITH_CHALLENGES),
     (KeyChange::is_meant, RequestKind::KeyChange, WITH_CHALLENGES),
+    (KeyChange::is_dated_by_nonce, RequestKind::KeyChange, WITH_STABLE_ACME_URLS),
     (SignedChange::is_meant, RequestKind::Extension(Extension::Quota), WITH_QUOTAS),
     (Deactivation::is_meant, RequestKind::Extension(Extension::Deactivation), WITH_ACME_ACCOUNTS),
     (SignedAction::is_meant, RequestKind::Extension(Extension::Proposal), WITH_PROPOSALS),
     (SignedStatement::is_meant, RequestKind::Extension(Extension::Statement), WITH_PROPOSALS),
+    (Staged::is_meant, RequestKind::Extension(Extension::Staged), WITH_LARGE_UPDATES),
 ];
 
 /// A request's kind, and the first protocol version that has its prefix.

@@ -133,6 +133,11 @@ pub fn public_key_of(certificate: &[u8]) -> Option<Vec<u8>> {
     x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate().subject_public_key_info().to_der().ok()
 }
 
+/// The CRL URLs in a DER certificate.
+pub(crate) fn crl_urls_of(certificate: &[u8]) -> Option<Vec<String>> {
+    super::issuing::lint::crl_urls(x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate())
+}
+
 /// Returns a test of whether a CA certificate's subject is the issuer that `leaf` names. No signature is verified.
 pub(crate) fn issuer_matcher(leaf: &[u8]) -> Option<impl Fn(&[u8]) -> bool> {
     let leaf = x509_cert::Certificate::from_der(leaf).ok()?;

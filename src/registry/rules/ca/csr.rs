@@ -41,7 +41,7 @@ pub enum CsrError {
     Malformed,
     #[error(transparent)]
     Key(#[from] BadKey),
-    #[error("the CSR uses an unsupported signature algorithm: sign it with SHA-256")]
+    #[error("the CSR uses an unsupported signature algorithm: use ECDSA or PKCS#1 v1.5 (not PSS), with SHA-256")]
     Algorithm,
     #[error("the CSR's signature does not match its public key")]
     Signature,

@@ -38,6 +38,8 @@ pub mod caa;
 pub mod certificate;
 pub mod crl;
 pub mod csr;
+#[doc(hidden)]
+pub mod diagnosis;
 mod encoding;
 mod frozen_text;
 pub mod issuing;

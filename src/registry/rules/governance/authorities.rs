@@ -14,7 +14,8 @@
 //! no others. Installing a document therefore needs no second approval.
 //!
 //! A new issuer waits for every trusted root, because clients that trust only one of them would otherwise lose their
-//! chain. If the active issuer is revoked or has expired, one root suffices.
+//! chain. If the active issuer is revoked or has expired, one root suffices. From protocol version 16, it then
+//! publishes its CRL for a while before it issues, because servers reject a certificate whose CRL they lack.
 
 mod changes;
 mod documents;
@@ -28,7 +29,7 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-pub use self::changes::{AddRoot, RetireRoot, RevokeIssuer, RollIssuer, RootSigned};
+pub use self::changes::{ActivateIssuer, AddRoot, RetireRoot, RevokeIssuer, RollIssuer, RootSigned};
 pub use self::documents::{Document, DocumentSubject};
 pub use self::urls::{CrlName, issuer_crl_url, root_crl_url};
 pub use crate::ca::certificate::public_key_of;
@@ -117,7 +118,7 @@ pub enum IssuerStatus {
     Generating,
     /// It waits for the roots' signatures.
     Pending,
-    /// It is signing its TSA certificate and its first CRL.
+    /// It is signing its TSA certificate and its first CRL, or waits for that CRL to reach relying parties.
     Starting,
     /// It signs certificates, unless it is revoked or has expired.
     Active,
@@ -405,7 +406,8 @@ impl AuthoritySet {
             (!permits, !overlaps, root.is_none_or(|root| root.retired.is_some()))
         };
         let fewest = issuer.certificates.iter().map(flaws).min();
-        let mut chains: Vec<_> = issuer.certificates.iter().filter(|it| Some(flaws(it)) == fewest).collect();
+        // Certificates that end with their root tie in the stable sort, and the newest has the current CRL URLs.
+        let mut chains: Vec<_> = issuer.certificates.iter().rev().filter(|it| Some(flaws(it)) == fewest).collect();
         chains.sort_by_key(|it| {
             let not_after = it.certificate.lifetime.not_after;
             (Reverse(not_after.min(leaf.not_after)), it.root, Reverse(not_after))

@@ -6,9 +6,9 @@
 //! POST /acme/new-account                  (§7.3)
 //! POST /acme/acct/{key}                   read, update or deactivate the account
 //! POST /acme/acct/{key}/orders[/{before}] the account's orders (§7.1.2.1)
-//! POST /acme/key-change/{until}           account key rollover (§7.3.5)
+//! POST /acme/key-change/{cluster}         account key rollover (§7.3.5)
 //! POST /acme/new-order                    (§7.4)
-//! POST /acme/order/{names}[/finalize]
+//! POST /acme/order/{names}[/finalize]     after /acme/replacing/{certificate} if it has `replaces` (RFC 9773 §5)
 //! POST /acme/authz/{authorization}        (§7.5)
 //! POST /acme/challenge/{authorization}/{type}
 //! POST /acme/cert/{position}[/{root}]     the default or an alternate certificate chain in PEM (§7.4.2)
@@ -42,6 +42,7 @@ mod consensus;
 mod contacts;
 mod identifiers;
 mod nonces;
+mod order_urls;
 mod orders;
 mod problem;
 mod profiles;
@@ -70,7 +71,7 @@ use self::account_store::AccountStore;
 use self::authorizations::Ended;
 pub(crate) use self::nonces::NonceKeys;
 pub use self::nonces::Nonces;
-use self::orders::find_order;
+use self::order_urls::Placed;
 use self::problem::Problem;
 use self::recent::Recent;
 use self::request::{Signed, base};
@@ -78,8 +79,8 @@ use super::api::{Unread, read_body};
 use super::serve::{Encrypted, Source};
 use super::{Backend, Rates};
 use crate::limits::{
-    ACME_REQUEST, COST_OF_UNAUTHORIZED_ACME, MAX_ACME_REQUEST, MAX_FAILED_CHALLENGES, MAX_UNFINISHED_ORDERS,
-    ORDER_VALIDITY_MS,
+    ACME_REQUEST, COST_OF_UNAUTHORIZED_ACME, KEY_CHANGE_URL_PERIOD_MS, KEY_CHANGE_VALIDITY_MS, MAX_ACME_REQUEST,
+    MAX_FAILED_CHALLENGES, MAX_UNFINISHED_ORDERS,
 };
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -87,10 +88,10 @@ use torrens_machine::account_keys::AccountKeys;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::acme::authorization::ChallengeRecord;
 use torrens_registry::ca::acme::key_change::KeyChangePlace;
-use torrens_registry::ca::acme::{Account, Authorization, Challenge, Order};
+use torrens_registry::ca::acme::{Account, Authorization, Challenge};
 use torrens_registry::ca::crl::Serial;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{WITH_ACME, WITH_CHALLENGES};
+use torrens_registry::directory::rules::{WITH_ACME, WITH_CHALLENGES, WITH_STABLE_ACME_URLS};
 use torrens_zone::name::Name;
 
 /// What ACME needs of a replica, beside the API.
@@ -193,7 +194,7 @@ struct Server<B> {
     accounts: AccountStore,
     index: AccountIndex,
     /// Orders created at this replica, by the account's thumbprint, expiry time and number.
-    orders: Recent<(String, Timestamp, [u8; 16]), Order>,
+    orders: Recent<(String, Timestamp, [u8; 16]), Placed>,
     /// The digests of finalizations that were reported as `processing` before they executed, by account and order.
     finalizing: Recent<(String, Digest), Digest>,
     /// Authorizations that failed, or were deactivated while pending.
@@ -261,8 +262,10 @@ impl<B: Issuer> Server<B> {
         let profiles: BTreeMap<_, _> = self.profiles().map(|profile| (profile.name, profile.description)).collect();
         let key_change = if rules < WITH_CHALLENGES {
             format!("{base}/key-change")
+        } else if rules >= WITH_STABLE_ACME_URLS {
+            format!("{base}/key-change/{}", KeyChangePlace::constant_id(&self.backend.network()))
         } else {
-            let until = Timestamp(now.0.saturating_add(ORDER_VALIDITY_MS));
+            let until = Timestamp((now.0 - now.0 % KEY_CHANGE_URL_PERIOD_MS).saturating_add(KEY_CHANGE_VALIDITY_MS));
             format!("{base}/key-change/{}", KeyChangePlace { network: self.backend.network(), until }.id())
         };
         let directory = json!({
@@ -329,8 +332,12 @@ impl<B: Issuer> Server<B> {
             ["acct", _, "orders"] => self.list_orders(signed, None),
             ["acct", _, "orders", before] => self.list_orders(signed, Some(before)),
             ["new-order"] => self.new_order(signed).await,
-            ["order", id] => self.order(signed, &find_order(id)?),
-            ["order", id, "finalize"] => self.finalize(signed, &find_order(id)?).await,
+            ["order", id] => self.order(signed, &self.find_order(signed, id, None)?),
+            ["order", id, "finalize"] => self.finalize(signed, &self.find_order(signed, id, None)?).await,
+            ["replacing", old, "acme", "order", id] => self.order(signed, &self.find_order(signed, id, Some(old))?),
+            ["replacing", old, "acme", "order", id, "finalize"] => {
+                self.finalize(signed, &self.find_order(signed, id, Some(old))?).await
+            }
             ["authz", id] => match self.find_authorization(id) {
                 Some(authorization) => self.authorization(signed, &authorization).await,
                 None => self.authorization_of_name(signed, id, false),

@@ -13,7 +13,7 @@ use torrens_harness::world::{EventLoop, Stop};
 use torrens_machine::admission;
 use torrens_machine::keygen::Secrets;
 use torrens_registry::directory::operation::SignedOperation;
-use torrens_registry::governance::authorities::{IssuerStatus, RootSigned};
+use torrens_registry::governance::authorities::{ActivateIssuer, IssuerStatus, RootSigned};
 use torrens_registry::governance::card::{Card, Facts, MemberKeys};
 use torrens_registry::governance::epochs::{CancelEpoch, EpochChange, Phase, rejoin_entry};
 use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
@@ -203,8 +203,10 @@ impl Cluster {
         })?;
         if pending(self) == Some(IssuerStatus::Pending) {
             let set = self.newest().expect("it is current").authorities();
+            let issuer = set.pending().expect("it is pending").number;
             let documents = set.to_sign(0, self.time()).map_err(|what| Stop::violation("validity", what))?;
             let documents = documents.iter().map(|document| self.founders.sign_as_root(&document.tbs)).collect();
+            self.pass(Change::ActivateIssuer(ActivateIssuer { issuer }))?;
             let member = self.working_seats().iter().next().expect("a working member");
             self.pass(Change::RootSigned(RootSigned { member, documents }))?;
         }

@@ -1,11 +1,12 @@
 //! Operators replace and revoke issuers and roots while the cluster keeps issuing.
 
 mod support;
+mod takeover;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
-use self::support::{Ca, DAY, OfflineRoot, listed, quiet_fixture, roll, root_signed, rootless_fixture};
+use self::support::{Ca, DAY, OfflineRoot, activate, listed, quiet_fixture, roll, root_signed, rootless_fixture};
 use super::fixture::{Owner, certificate_for, dealerless_fixture};
 use super::proposals::assert_restarts_change_nothing;
 use super::world::World;
@@ -134,6 +135,7 @@ fn an_old_issuer_signs_crls_until_its_last_certificate_expires_and_the_cluster_t
 fn certificates_and_timestamps_in_progress_survive_the_switch() {
     let (mut ca, root) = start(3, &ALL);
     ca.pass(roll(false));
+    ca.pass(activate(1));
     let documents = root.documents(&ca.set(), ca.now());
     let (mut queries, hosts) = (Vec::new(), 40u64);
     for host in 0..hosts {

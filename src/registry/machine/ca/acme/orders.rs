@@ -97,7 +97,7 @@ impl Machine {
         let order = self.certificates.pending_order(title, finalization.order());
         let ahead: Vec<_> = pending.filter(|other| other.title == *title).collect();
         if rules >= WITH_CERTIFICATE_QUEUE {
-            let fits = self.certificates.fits_after(&order, &ahead, self.directory.quota(title, now, rules));
+            let fits = self.certificates.fits_after(&order, &ahead, self.directory.quota(title, now, rules), rules);
             return if fits { Ok(order) } else { Err(AdmissionError::Busy) };
         }
         if ahead.len() + self.certificates.waiting_of(title) >= MAX_WAITING_CERTIFICATES_PER_TITLE {

@@ -55,6 +55,10 @@ impl<'a> TransferredZone<'a> {
         Some(Self { directory, authorizations, zone })
     }
 
+    pub fn apex(&self) -> &Name {
+        &self.zone.apex
+    }
+
     /// The registrable name that `name` belongs to.
     pub fn holder(&self, name: &Name) -> Result<Name, Refusal> {
         let policy = self.directory.primary_policy(&self.zone.apex);

@@ -65,6 +65,14 @@ impl<'a> Validator<'a> {
         Ok(Holder::Title(Arc::clone(title)))
     }
 
+    /// The issuer that a consent record for `name` must specify: the zone of its holder.
+    pub fn issuer_name(self, name: &Name) -> Option<Name> {
+        match self.transferred_zone(name) {
+            Some(zone) => Some(zone.apex().clone()),
+            None => title_of(self.directory, name).map(|title| title.zone.clone()),
+        }
+    }
+
     /// The holder of an order for `names`, and the refusal for the first name that the account is not authorized for.
     /// `times` are the current time and the order's expiry. An error means that no challenge can help.
     pub fn check_account(

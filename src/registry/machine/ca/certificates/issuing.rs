@@ -49,7 +49,7 @@ impl Machine {
         let rules = self.rules.in_force();
         let (title, quota) = (request.title, self.directory.quota(request.title, now, rules));
         if rules >= WITH_QUOTAS {
-            self.certificates.check_quota(title, request.names, quota, now)?;
+            self.certificates.check_quota(title, request.names, quota, now, rules)?;
         } else {
             self.certificates.check_fixed_limits((title, request.names), now, &self.revocations, rules)?;
         }

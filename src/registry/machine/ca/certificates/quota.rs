@@ -3,7 +3,7 @@
 //! | Limit | Counts | Value |
 //! |---|---|---|
 //! | [`Limit::NameSets`] | sets of names with an unrevoked certificate | the quota |
-//! | [`Limit::SameNames`] | certificates for one set of names, including revoked ones | [`MAX_CERTIFICATES_OF_NAMES`] |
+//! | [`Limit::SameNames`] | certificates for one set of names, including revoked ones | [`most_of_set`] |
 //! | [`Limit::Stored`] | all certificates, including revoked ones | [`STORED_PER_CERTIFICATE`] times the quota |
 //!
 //! A seller could exhaust the last two for weeks. Where fewer than [`FEW_CERTIFICATES`] are unrevoked, they therefore
@@ -13,7 +13,8 @@ use super::Certificates;
 use super::usage::NameSet;
 use crate::limits::{
     CERTIFICATE_BACKDATE_S, FEW_CERTIFICATES, FEW_QUEUED_CERTIFICATES, MAX_CERTIFICATES_OF_NAMES,
-    MAX_CERTIFICATES_WITH_RENEWED, MAX_QUEUED_CERTIFICATES, NEXT_OF_FEW_CERTIFICATES_MS, STORED_PER_CERTIFICATE,
+    MAX_CERTIFICATES_WITH_RENEWED, MAX_QUEUED_CERTIFICATES, NEXT_OF_FEW_CERTIFICATES_MS, POOL_PER_FREE_CERTIFICATE,
+    STORED_PER_CERTIFICATE, STORED_PER_RESERVED_CERTIFICATE,
 };
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -21,6 +22,7 @@ use torrens_registry::ca::acme::Order;
 use torrens_registry::ca::certificate::{begins, set_of_names};
 use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_CERTIFICATE_POOLS;
 use torrens_zone::name::Name;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,6 +56,21 @@ pub(crate) fn most_stored(quota: Quota) -> usize {
     (quota.certificates as usize * STORED_PER_CERTIFICATE).max(MAX_CERTIFICATES_WITH_RENEWED)
 }
 
+/// The part of [`most_stored`] that pools can fill. The rest is reserved for small sets.
+pub(crate) fn most_for_pools(quota: Quota) -> usize {
+    most_stored(quota) - most_stored(quota) / STORED_PER_RESERVED_CERTIFICATE
+}
+
+/// The limit on one name set's certificates, in a title that has `stored` in all.
+///
+/// From protocol version 16 it is proportional to the title's free capacity, like the dynamic threshold of a shared
+/// packet buffer. A pool can use most of the title. The largest set is refused first, so a host that renews in a loop
+/// leaves room for smaller sets, and yields more as they grow.
+fn most_of_set(stored: usize, quota: Quota, rules: u16) -> usize {
+    let free = if rules >= WITH_CERTIFICATE_POOLS { most_for_pools(quota).saturating_sub(stored) } else { 0 };
+    MAX_CERTIFICATES_OF_NAMES.max(POOL_PER_FREE_CERTIFICATE * free)
+}
+
 impl Certificates {
     /// Checks that `title` may have another certificate for `names`.
     pub(crate) fn check_quota(
@@ -62,6 +79,7 @@ impl Certificates {
         names: &[Name],
         quota: Quota,
         now: Timestamp,
+        rules: u16,
     ) -> Result<(), Refusal> {
         let (counts, set) = (self.usage.counts(title), name_set(title, names));
         // Each limit that is reached gives a time to retry, or none if the hourly allowance applies now.
@@ -75,8 +93,11 @@ impl Certificates {
         };
         let first_expiry = || self.of_title(title).next().map(|(_, expires, _)| expires);
         let mut until = None;
-        if self.same_names(set).count() >= MAX_CERTIFICATES_OF_NAMES {
-            let expiry = self.same_names(set).filter_map(|at| Some(self.by_position.get(&at)?.expires)).min();
+        if self.is_full(title, set, quota, rules) {
+            let expiry = match rules >= WITH_CERTIFICATE_POOLS {
+                true => first_expiry(),
+                false => self.same_names(set).filter_map(|at| Some(self.by_position.get(&at)?.expires)).min(),
+            };
             let newest = [false, true].map(|is_revoked| self.usage.of_set(set, is_revoked).next_back());
             let unrevoked = self.usage.of_set(set, false).take(FEW_CERTIFICATES).count();
             until = retry(expiry, unrevoked, newest[0].max(newest[1]));
@@ -91,9 +112,9 @@ impl Certificates {
     }
 
     /// The limit that [`Self::check_quota`] reports. `names` is empty if the request's names are unknown.
-    pub(crate) fn limit_reached(&self, title: &Name, names: &[Name], quota: Quota) -> Limit {
+    pub(crate) fn limit_reached(&self, title: &Name, names: &[Name], quota: Quota, rules: u16) -> Limit {
         let counts = self.usage.counts(title);
-        if self.same_names(name_set(title, names)).count() >= MAX_CERTIFICATES_OF_NAMES {
+        if self.is_full(title, name_set(title, names), quota, rules) {
             Limit::SameNames
         } else if counts.stored >= most_stored(quota) {
             Limit::Stored
@@ -122,16 +143,25 @@ impl Certificates {
     }
 
     /// Whether `order`, which would be accepted now, would also be accepted after the title's orders in `ahead`.
-    pub(crate) fn fits_after(&self, order: &PendingOrder, ahead: &[&PendingOrder], quota: Quota) -> bool {
+    pub(crate) fn fits_after(&self, order: &PendingOrder, ahead: &[&PendingOrder], quota: Quota, rules: u16) -> bool {
         let counts = self.usage.counts(&order.title);
         let same_names = ahead.iter().filter(|other| other.set == order.set).count();
         let new_sets = ahead.iter().filter(|other| !other.is_renewal).count();
+        // Other sets' orders can take a pool's capacity, so this check does not depend on `same_names` alone.
+        let is_uncontested = same_names == 0 && rules < WITH_CERTIFICATE_POOLS;
+        let fits_set = is_uncontested
+            || self.usage.size(order.set) + same_names < most_of_set(counts.stored + ahead.len(), quota, rules);
         ahead.is_empty()
             || ahead.iter().all(|other| other.order != order.order)
-                && (same_names == 0 || self.same_names(order.set).count() + same_names < MAX_CERTIFICATES_OF_NAMES)
+                && fits_set
                 && (order.is_renewal || counts.name_sets + new_sets < quota.certificates as usize)
                 && counts.stored + ahead.len() < most_stored(quota)
                 && self.check_queue(&order.title, quota, ahead.len()).is_ok()
+    }
+
+    /// Whether a name set has reached [`Limit::SameNames`].
+    fn is_full(&self, title: &Name, set: NameSet, quota: Quota, rules: u16) -> bool {
+        self.usage.size(set) >= most_of_set(self.usage.counts(title).stored, quota, rules)
     }
 
     /// The positions of a name set's certificates, up to the limit on them.

@@ -11,7 +11,9 @@ use torrens_registry::ca::crl::Reason;
 use torrens_registry::ca::testing::{self, issued_for};
 use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{WITH_FREE_RENEWALS, WITH_HOURLY_CERTIFICATES, WITH_SHARED_LINE};
+use torrens_registry::directory::rules::{
+    WITH_CERTIFICATE_POOLS, WITH_FREE_RENEWALS, WITH_HOURLY_CERTIFICATES, WITH_QUOTAS, WITH_SHARED_LINE,
+};
 
 /// Without this limit, requests for many free titles delay the updates of all other titles.
 #[test]
@@ -213,11 +215,15 @@ impl Fleet {
     }
 
     fn check(&self, host: &str, quota: u32, elapsed: u64) -> Result<(), (Limit, u64)> {
+        self.check_under(WITH_QUOTAS, host, quota, elapsed)
+    }
+
+    fn check_under(&self, rules: u16, host: &str, quota: u32, elapsed: u64) -> Result<(), (Limit, u64)> {
         let (title, names) = (name(ALICE), [host_name(host)]);
         let quota = Quota::new(512, quota).unwrap();
-        match self.certificates.check_quota(&title, &names, quota, Timestamp(testing::NOW.0 + elapsed)) {
+        match self.certificates.check_quota(&title, &names, quota, Timestamp(testing::NOW.0 + elapsed), rules) {
             Err(Refusal::TooManyCertificates { until, .. }) => {
-                Err((self.certificates.limit_reached(&title, &names, quota), until.0 - testing::NOW.0))
+                Err((self.certificates.limit_reached(&title, &names, quota, rules), until.0 - testing::NOW.0))
             }
             other => other.map_err(|refusal| panic!("{refusal}")),
         }
@@ -305,6 +311,27 @@ fn revoked_certificates_limit_their_names_to_one_per_hour() {
     );
 }
 
+/// A server that renews at half of the lifetime briefly has three unexpired certificates.
+#[test]
+fn a_pool_of_1000_renews_twice_in_the_default_quota_and_cannot_block_other_hosts() {
+    let mut fleet = Fleet::default();
+    let check = |fleet: &Fleet, host, quota| fleet.check_under(WITH_CERTIFICATE_POOLS, host, quota, 0);
+    for number in 0..3 * 1000 {
+        assert_eq!(check(&fleet, "www", OPEN_ZONE_CERTIFICATES), Ok(()), "{number}");
+        fleet.issue("www");
+    }
+    assert_eq!(check(&fleet, "www", OPEN_ZONE_CERTIFICATES), Err((Limit::SameNames, VALID)));
+    assert_eq!(check(&fleet, "www", OPEN_ZONE_CERTIFICATES + 1), Ok(()));
+    for (host, share) in [("a", 429), ("b", 61), ("c", 16), ("d", 16), ("e", 16)] {
+        for number in 0..share {
+            assert_eq!(check(&fleet, host, OPEN_ZONE_CERTIFICATES), Ok(()), "{number} of {host}");
+            fleet.issue(host);
+        }
+        assert_eq!(check(&fleet, host, OPEN_ZONE_CERTIFICATES), Err((Limit::SameNames, VALID)), "{host}");
+    }
+    assert_eq!(check(&fleet, "mail", OPEN_ZONE_CERTIFICATES), Ok(()));
+}
+
 #[test]
 fn stored_certificates_are_bounded_even_if_all_are_revoked() {
     let mut fleet = Fleet::default();
@@ -360,15 +387,18 @@ fn a_replica_admits_only_the_orders_that_will_all_be_accepted() {
         );
         fleet.certificates.pending_order(&name(ALICE), &order)
     };
-    let admitted = |orders: Vec<PendingOrder>| {
+    let admitted_under = |rules, orders: Vec<PendingOrder>| {
         let mut ahead = Vec::new();
         for order in &orders {
-            if fleet.certificates.fits_after(order, &ahead, Quota::MINIMUM) {
+            if fleet.certificates.fits_after(order, &ahead, Quota::MINIMUM, rules) {
                 ahead.push(order);
             }
         }
         ahead.len()
     };
+    let pool = (0..100).map(|number| pending("www", number)).collect();
+    assert_eq!(admitted_under(WITH_CERTIFICATE_POOLS, pool), 64, "as many as the title may queue");
+    let admitted = |orders| admitted_under(WITH_QUOTAS, orders);
     assert_eq!(admitted((0..100).map(|number| pending(&format!("h{number}"), 0)).collect()), 63);
     assert_eq!(admitted((0..100).map(|number| pending("www", number)).collect()), MAX_CERTIFICATES_OF_NAMES - 1);
     assert_eq!(admitted((0..100).map(|_| pending("www", 0)).collect()), 1);

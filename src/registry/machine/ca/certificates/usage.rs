@@ -3,6 +3,7 @@
 
 use imbl::{OrdMap, OrdSet};
 
+use crate::ca::tally::Tally;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_zone::name::Name;
 
@@ -30,6 +31,7 @@ pub(super) struct Usage {
     counts: OrdMap<Name, Counts>,
     /// Name set, whether the certificate is revoked, and position.
     by_names: OrdSet<(NameSet, bool, u64)>,
+    sizes: Tally<NameSet>,
     positions: OrdSet<(Name, u64)>,
 }
 
@@ -48,6 +50,11 @@ impl Usage {
         self.by_names.range((set, is_revoked, 0)..=(set, is_revoked, u64::MAX)).map(|(.., position)| *position)
     }
 
+    /// The number of a name set's certificates, including revoked ones.
+    pub fn size(&self, set: NameSet) -> usize {
+        self.sizes.count(&set)
+    }
+
     /// Whether the name set counts against the quota.
     pub fn is_counted(&self, set: NameSet) -> bool {
         self.of_set(set, false).next().is_some()
@@ -61,6 +68,7 @@ impl Usage {
     pub fn insert(&mut self, title: &Name, set: NameSet, position: u64, is_revoked: bool) {
         let is_new = !is_revoked && !self.is_counted(set);
         self.by_names.insert((set, is_revoked, position));
+        self.sizes.add(&set);
         self.positions.insert((title.clone(), position));
         let counts = self.counts.entry(title.clone()).or_default();
         counts.stored += 1;
@@ -70,7 +78,9 @@ impl Usage {
 
     pub fn remove(&mut self, title: &Name, set: NameSet, position: u64) {
         let was_unrevoked = self.by_names.remove(&(set, false, position)).is_some();
-        self.by_names.remove(&(set, true, position));
+        if self.by_names.remove(&(set, true, position)).is_some() || was_unrevoked {
+            self.sizes.remove(&set);
+        }
         self.positions.remove(&(title.clone(), position));
         let was_last = was_unrevoked && !self.is_counted(set);
         match self.counts.get_mut(title) {

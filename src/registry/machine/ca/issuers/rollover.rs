@@ -67,6 +67,7 @@ impl Machine {
 
     fn step_pending(&mut self, executed: &mut Executed) {
         let (set, now) = (Arc::clone(self.issuers.set()), self.core.progress.agreed_time);
+        self.change_schedule(executed, |schedule| schedule.reconcile(&set, now));
         let Some(pending @ &Issuer { number, .. }) = set.pending() else { return };
         if pending.status == IssuerStatus::Generating {
             if let [Some(key), Some(tsa_key)] = [pending.key, pending.tsa_key].map(|key| self.generated(key)) {
@@ -86,16 +87,27 @@ impl Machine {
         }
         executed.rows.extend(self.issuers.certify_tsa(pending, now, &mut self.core.scheduler));
         let has_tsa = !pending.tsa_certificates.is_empty() && !self.issuers.is_certifying(number);
-        if has_tsa && self.revocations.is_current(number, now) {
-            let (previous, first) = (set.active().number, self.core.progress.position + 1);
-            self.change_authorities(executed, |set| {
-                let previous = &mut set.issuers[previous as usize];
-                previous.status = IssuerStatus::Superseded;
-                previous.withdraw_requests();
-                let next = &mut set.issuers[number as usize];
-                (next.status, next.first_position) = (IssuerStatus::Active, Some(first));
-            });
+        if !has_tsa || !self.revocations.is_current(number, now) {
+            return;
         }
+        self.change_schedule(executed, |schedule| schedule.publish(number, now));
+        // Waiting helps only while the active issuer works, and relying parties can have its CRL.
+        let is_in_use = set.is_usable(set.active(), now) && self.revocations.list_of(set.active().number).is_some();
+        if !is_in_use || self.issuers.schedule.takeover(self.authorities()).is_none_or(|at| at <= now) {
+            self.take_over(number, executed);
+        }
+    }
+
+    fn take_over(&mut self, number: u32, executed: &mut Executed) {
+        let (previous, progress) = (self.authorities().active().number, self.core.progress);
+        self.change_authorities(executed, |set| {
+            let previous = &mut set.issuers[previous as usize];
+            previous.status = IssuerStatus::Superseded;
+            previous.withdraw_requests();
+            let next = &mut set.issuers[number as usize];
+            (next.status, next.first_position) = (IssuerStatus::Active, Some(progress.position + 1));
+        });
+        self.change_schedule(executed, |schedule| _ = schedule.replaced.insert(previous, progress.agreed_time));
     }
 
     /// The SubjectPublicKeyInfo of a generated key, once it can sign.
@@ -119,9 +131,13 @@ impl Machine {
         }
     }
 
-    /// When a partly certified issuer stops waiting for other roots, because one of them or the active issuer expires.
+    /// When a starting issuer takes over, or a partly certified one stops waiting for other roots, because one of them
+    /// or the active issuer expires.
     pub(crate) fn next_issuer_due(&self) -> Option<Timestamp> {
         let (set, now) = (self.authorities(), self.core.progress.agreed_time);
+        if let Some(takeover) = self.issuers.schedule.takeover(set) {
+            return (takeover > now).then_some(takeover);
+        }
         let pending = set.pending().filter(|it| it.status == IssuerStatus::Pending && !it.certificates.is_empty())?;
         let roots = pending.requests.iter().filter_map(|request| set.root(request.root));
         let ends = roots.map(|root| root.certificate.lifetime.not_after).chain(set.expires(set.active()));

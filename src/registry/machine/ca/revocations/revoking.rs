@@ -17,7 +17,7 @@ use torrens_registry::ca::crl::{Reason, Serial, serial_of};
 use torrens_registry::directory::apply;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rewind::Rewind;
-use torrens_registry::directory::rules::{WITH_PROPOSALS, WITH_REVOCATION};
+use torrens_registry::directory::rules::{WITH_CRL_PREPUBLICATION, WITH_PROPOSALS, WITH_REVOCATION};
 use torrens_registry::governance::authorities::{Issuer, IssuerStatus};
 use torrens_registry::protocol::outcome::Outcome;
 use torrens_state::Moment;
@@ -29,7 +29,12 @@ impl Machine {
         // Certificates that were dropped as expired while consensus time was ahead may still be in use.
         let longest = u64::from(MAX_CERTIFICATE_DAYS) * 86_400;
         let may_be_in_use = |rewind: Rewind| self.core.progress.agreed_time < rewind.to.later_by(longest);
+        // A new issuer's CRL must not lapse before it renews the first of its predecessor's certificates.
+        let awaits_renewals = self.rules.in_force() >= WITH_CRL_PREPUBLICATION
+            && issuer.status == IssuerStatus::Active
+            && self.certificates.has_any(0..u64::MAX);
         issuer.status == IssuerStatus::Starting
+            || awaits_renewals
             || self.certificates.has_any(self.authorities().positions(issuer))
             || self.revocations.list_of(issuer.number).is_some() && self.recovery.latest().is_some_and(may_be_in_use)
     }

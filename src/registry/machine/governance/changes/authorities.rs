@@ -3,15 +3,15 @@
 //! None has a notice period: they take no right from an owner, and a compromised issuer must be revocable at once.
 
 use super::{Kind, invalid};
-use crate::limits::MAX_CERTIFICATE_DAYS;
+use crate::limits::{CRL_PREPUBLICATION_S, MAX_CERTIFICATE_DAYS};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::lifetime::Lifetime;
-use torrens_registry::directory::rules::WITH_CRL_AFTER_RENEWAL;
+use torrens_registry::directory::rules::{WITH_CRL_AFTER_RENEWAL, WITH_CRL_PREPUBLICATION};
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::authorities::{
-    AddRoot, AuthoritySet, IssuerKey, IssuerStatus, RetireRoot, RevokeIssuer, RollIssuer, RootSigned,
+    ActivateIssuer, AddRoot, AuthoritySet, IssuerKey, IssuerStatus, RetireRoot, RevokeIssuer, RollIssuer, RootSigned,
 };
 use torrens_registry::signing::keys::{KeyAlgorithm, KeyNumber};
 
@@ -25,7 +25,7 @@ impl Machine {
     }
 
     /// Stores the result of a change that has just passed its check.
-    fn apply_to_authorities<T>(
+    pub(super) fn apply_to_authorities<T>(
         &mut self,
         executed: &mut Executed,
         change: impl FnOnce(&mut AuthoritySet, &mut Self) -> Result<T, String>,
@@ -81,8 +81,12 @@ impl Kind for RollIssuer {
             preview.add(format!("a new certificate for issuer {active}"));
         } else {
             preview.add(format!("issuer {}, with new P-256 keys for certificates and timestamps", set.issuers.len()));
+            let wait = match snapshot.rules.in_force() >= WITH_CRL_PREPUBLICATION {
+                true => format!(" and has published its CRL for up to {} hours", CRL_PREPUBLICATION_S / 3600),
+                false => String::new(),
+            };
             preview.note(format!(
-                "Issuer {active} continues until the new one is certified. It then signs its CRL for up to \
+                "Issuer {active} continues until the new one is certified{wait}. It then signs its CRL for up to \
                  {MAX_CERTIFICATE_DAYS} days."
             ));
             preview.note("P-256 signing needs 2f + 1 correct replicas.");
@@ -94,6 +98,29 @@ impl Kind for RollIssuer {
             });
         }
         preview.note("The certificate is valid for ten years, or until its root expires.");
+        preview
+    }
+}
+
+impl Kind for ActivateIssuer {
+    fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
+        ActivateIssuer::check(self, machine.authorities())
+    }
+
+    fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
+        machine.change_schedule(executed, |schedule| schedule.exempt = Some(self.issuer));
+    }
+
+    fn preview(&self, snapshot: &Snapshot) -> Preview {
+        if let Err(reason) = ActivateIssuer::check(self, snapshot.authorities()) {
+            return invalid(&reason);
+        }
+        let (mut preview, number) = (Preview::default(), self.issuer);
+        match snapshot.issuer_takeover() {
+            Some(at) => preview.replace(&format!("issuer {number} takes over at"), at, "once"),
+            None => preview.add(format!("issuer {number} takes over as soon as it is certified")),
+        }
+        preview.note("Servers that check CRLs from a file reject its certificates until they refresh that file.");
         preview
     }
 }
@@ -117,7 +144,12 @@ impl Kind for RevokeIssuer {
         let (mut preview, issuer) = (Preview::default(), &set.issuers[self.issuer as usize]);
         preview.remove(format!("issuer {} ({})", issuer.number, issuer.status.as_str()));
         preview.note("All its certificates are revoked, and those that are not signed yet are discarded.");
-        if issuer.status == IssuerStatus::Active {
+        if issuer.status == IssuerStatus::Active && snapshot.issuer_takeover().is_some() {
+            preview.note(
+                "Its successor takes over at once. To let hosts renew before their certificates are revoked, pass \
+                 `activate-issuer` first.",
+            );
+        } else if issuer.status == IssuerStatus::Active {
             preview.note(
                 "The cluster issues no certificates or timestamps until `roll-issuer` has replaced it. To avoid that, \
                  replace it first.",
@@ -207,6 +239,10 @@ impl Kind for RootSigned {
         let active = machine.issuers.set().active();
         if machine.rules.in_force() >= WITH_CRL_AFTER_RENEWAL && active.certificates.len() > before {
             machine.revocations.outdate(active.number, &mut executed.rows);
+        }
+        let (number, (earlier, added)) = (active.number, active.certificates.split_at(before));
+        if added.iter().any(|new| earlier.iter().any(|old| old.root == new.root)) {
+            machine.change_schedule(executed, |schedule| _ = schedule.replaced.insert(number, now));
         }
     }
 

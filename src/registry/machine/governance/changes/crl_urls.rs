@@ -2,16 +2,25 @@ use super::Kind;
 use crate::limits::{MAX_CERTIFICATE_DAYS, MAX_CRL_URLS};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::WITH_ISSUER_CRL_URLS;
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::crl_urls::CrlUrlsChange;
 
 impl Kind for CrlUrlsChange {
-    fn check(&self, _: &Machine, _: Timestamp) -> Result<(), String> {
-        CrlUrlsChange::check(self, MAX_CRL_URLS)
+    fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
+        CrlUrlsChange::check(self, MAX_CRL_URLS)?;
+        if machine.rules.in_force() >= WITH_ISSUER_CRL_URLS {
+            machine.authorities().clone().request_crl_urls(&self.urls, now)?;
+        }
+        Ok(())
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         machine.configure(executed, |configuration| configuration.crl_urls.clone_from(&self.urls));
+        if machine.rules.in_force() >= WITH_ISSUER_CRL_URLS {
+            let now = machine.core.progress.agreed_time;
+            machine.apply_to_authorities(executed, |set, _| set.request_crl_urls(&self.urls, now));
+        }
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
@@ -25,6 +34,16 @@ impl Kind for CrlUrlsChange {
             preview.note(format!(
                 "Existing certificates keep the old URLs: keep those working for {MAX_CERTIFICATE_DAYS} days."
             ));
+        }
+        if snapshot.rules.in_force() >= WITH_ISSUER_CRL_URLS {
+            let requested = snapshot.authorities().clone().request_crl_urls(&self.urls, snapshot.progress.agreed_time);
+            for (issuer, root) in requested.unwrap_or_default() {
+                preview.note(format!(
+                    "Issuer {issuer} needs a certificate with these URLs. As after `roll-issuer --keep-key`, the holders \
+                     of root {root} must sign it, starting with a new `torrens root request`. Keep the old URLs working \
+                     until {MAX_CERTIFICATE_DAYS} days after that."
+                ));
+            }
         }
         preview
     }

@@ -1,5 +1,6 @@
 //! Accounts: keys (RFC 8555 §7.1.2; RFC 7517, RFC 7518 §6, RFC 8037 §2).
 
+mod diagnosis;
 mod key_file;
 
 use data_encoding::BASE64URL_NOPAD;

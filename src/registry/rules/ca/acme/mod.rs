@@ -46,6 +46,8 @@
 
 pub mod account;
 pub mod authorization;
+#[doc(hidden)]
+pub mod certificate_id;
 pub mod consent;
 #[doc(hidden)]
 pub mod deactivation;

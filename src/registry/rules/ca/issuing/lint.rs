@@ -67,7 +67,7 @@ pub fn lint(tbs: &[u8], root: &Authority) -> Result<(TbsCertificate, bool), &'st
 }
 
 /// The URLs of the first CRL distribution point, if there are any.
-fn crl_urls(parsed: &TbsCertificate) -> Option<Vec<String>> {
+pub(in crate::ca) fn crl_urls(parsed: &TbsCertificate) -> Option<Vec<String>> {
     let (_, CrlDistributionPoints(points)) = parsed.get_extension().ok()??;
     let Some(DistributionPointName::FullName(names)) = &points.first()?.distribution_point else { return None };
     let url = |name: &GeneralName| match name {

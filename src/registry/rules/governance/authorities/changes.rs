@@ -8,6 +8,7 @@ use super::{
     fingerprint, root_crl_url,
 };
 use crate::ca::Authority;
+use crate::ca::certificate::crl_urls_of;
 use crate::ca::lifetime::Lifetime;
 use crate::governance::{Describe, Subject};
 use crate::limits::MAX_AUTHORITY_SET;
@@ -19,6 +20,12 @@ use torrens_core::time::Timestamp;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RollIssuer {
     pub keep_key: bool,
+}
+
+/// Lets a new issuer take over as soon as it is certified, without waiting for its CRL to reach relying parties.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct ActivateIssuer {
+    pub issuer: u32,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -59,6 +66,16 @@ impl Describe for RollIssuer {
             true => "renew the issuing CA's certificate, keeping its key".into(),
             false => "replace the issuing CA with one that has a new P-256 key".into(),
         }
+    }
+}
+
+impl Describe for ActivateIssuer {
+    fn subject(&self) -> Subject {
+        Subject::of_cluster("issuer-activation")
+    }
+
+    fn summary(&self) -> String {
+        format!("let issuer {} take over before its CRL has reached clients", self.issuer)
     }
 }
 
@@ -166,6 +183,17 @@ impl RollIssuer {
     }
 }
 
+impl ActivateIssuer {
+    pub fn check(&self, set: &AuthoritySet) -> Result<(), String> {
+        let number = self.issuer;
+        match set.issuer(number).map(|issuer| issuer.status) {
+            Some(status) if status.is_pending() => Ok(()),
+            Some(status) => Err(format!("issuer {number} is already {}", status.as_str())),
+            None => Err(format!("there is no issuer {number}: `torrens status` lists them")),
+        }
+    }
+}
+
 impl RevokeIssuer {
     pub fn apply(&self, set: &mut AuthoritySet, now: Timestamp) -> Result<(), String> {
         let number = self.issuer;
@@ -201,8 +229,7 @@ impl AddRoot {
             return Err(format!("this root is valid only from {not_before} to {not_after}"));
         }
         set.check_capacity()?;
-        let is_current = |issuer: &&mut Issuer| issuer.status == IssuerStatus::Active || issuer.status.is_pending();
-        for issuer in set.issuers.iter_mut().filter(is_current).filter(|issuer| issuer.revoked.is_none()) {
+        for issuer in set.issuers.iter_mut().filter(|issuer| issuer.is_certifiable()) {
             issuer.requests.push(root.request(crl_urls, now));
         }
         set.roots.push(root);
@@ -242,6 +269,19 @@ impl Root {
 }
 
 impl Issuer {
+    /// Whether it issues certificates or is going to.
+    fn is_certifiable(&self) -> bool {
+        self.revoked.is_none() && (self.status == IssuerStatus::Active || self.status.is_pending())
+    }
+
+    /// The CRL URLs in the certificate that `root` is asked for, or else in the last one that it signed.
+    fn crl_urls_under(&self, root: u32) -> Option<Vec<String>> {
+        match self.requests.iter().find(|request| request.root == root) {
+            Some(request) => Some(request.crl_urls.clone()),
+            None => crl_urls_of(&self.certificates.iter().rfind(|it| it.root == root)?.certificate.der),
+        }
+    }
+
     pub fn retire(&mut self) {
         self.status = IssuerStatus::Retired;
         self.withdraw_requests();
@@ -255,8 +295,30 @@ impl Issuer {
 impl AuthoritySet {
     /// Whether the pending issuer has the certificates that it needs to take over.
     pub fn is_certified(&self, pending: &Issuer, now: Timestamp) -> bool {
-        let is_awaited = |it: &CertificateRequest| self.root(it.root).is_some_and(|root| root.can_certify(now));
+        let is_awaited = |it: &CertificateRequest| {
+            self.root(it.root).is_some_and(|root| root.can_certify(now))
+                && pending.certificates.iter().all(|certified| certified.root != it.root)
+        };
         self.is_usable(pending, now) && !(pending.requests.iter().any(is_awaited) && self.is_usable(self.active(), now))
+    }
+
+    /// Requests new certificates for the current issuers wherever theirs do not match these configured URLs. Returns the
+    /// issuer and the root of each request.
+    #[doc(hidden)]
+    pub fn request_crl_urls(&mut self, crl_urls: &[String], now: Timestamp) -> Result<Vec<(u32, u32)>, String> {
+        self.check_capacity()?;
+        let mut requested = Vec::new();
+        for issuer in self.issuers.iter_mut().filter(|issuer| issuer.is_certifiable()) {
+            for root in self.roots.iter().filter(|root| root.can_certify(now)) {
+                let request = root.request(crl_urls, now);
+                if issuer.crl_urls_under(root.number).as_ref() != Some(&request.crl_urls) {
+                    issuer.withdrawn.extend(issuer.requests.extract_if(.., |request| request.root == root.number));
+                    issuer.requests.push(request);
+                    requested.push((issuer.number, root.number));
+                }
+            }
+        }
+        Ok(requested)
     }
 
     /// Corrects the times that are after `now`, to which consensus time was set back.

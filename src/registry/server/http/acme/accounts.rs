@@ -7,9 +7,11 @@ use serde_json::{Value, json};
 
 use super::account_store::Record;
 use super::problem::Problem;
-use super::request::{Signed, bad_nonce};
+use super::request::{Signed, bad_nonce, bad_public_key};
 use super::{Issuer, Server, contacts};
+use crate::limits::ACME_WAIT_MS;
 use torrens_machine::account_keys::Holder;
+use torrens_registry::ca::acme::account::Jwk;
 use torrens_registry::ca::acme::deactivation::{Deactivation, Target, cluster_tag};
 use torrens_registry::ca::acme::{Account, KeyChange, SignedRequest};
 use torrens_registry::directory::rules::WITH_ACME_ACCOUNTS;
@@ -138,12 +140,23 @@ impl<B: Issuer> Server<B> {
 
     /// Gives the account another key, at all replicas (§7.3.5).
     pub async fn change_key(&self, signed: &Signed) -> Result<Response, Problem> {
-        let request = KeyChange::to_bytes(&signed.request);
-        let new = KeyChange::read(&request).map_err(|error| Problem::malformed(error.to_string()))?.new;
         let inner = SignedRequest::from_json(&signed.request.payload);
-        let header = inner.and_then(|inner| serde_json::from_slice::<Value>(&inner.protected).ok());
-        if header.is_some_and(|header| header.get("nonce").is_some()) {
+        let header = inner.and_then(|inner| serde_json::from_slice::<Value>(&inner.protected).ok()).unwrap_or_default();
+        if header.get("nonce").is_some() {
             return Err(Problem::malformed("the inner JWS of a key change must not have a nonce"));
+        }
+        let outer = serde_json::from_slice::<Value>(&signed.request.protected).unwrap_or_default();
+        if header.is_object() && header["url"] != outer["url"] {
+            return Err(Problem::malformed("the inner and outer JWS of a key change must have the same `url`"));
+        }
+        if let Ok(jwk) = Jwk::deserialize(&header["jwk"]) {
+            Account::check_jwk(&jwk).map_err(bad_public_key)?;
+        }
+        let request = KeyChange::to_bytes(&signed.request);
+        let KeyChange { new, place, .. } =
+            KeyChange::read(&request).map_err(|error| Problem::malformed(error.to_string()))?;
+        if KeyChange::is_dated_by_nonce(&request) && place.until.0 < self.backend.state().1.0 + ACME_WAIT_MS {
+            return Err(bad_nonce());
         }
         if let Some(holder) = self.known_account(&new).await {
             let conflict = Problem::new(StatusCode::CONFLICT, "malformed", "an account already uses the new key");

@@ -152,6 +152,12 @@ impl<B: Issuer> Server<B> {
         self.backend.challenge_met(account, authorization).map_or(PERSISTENT, Challenge::kind)
     }
 
+    /// The issuer names that a dns-persist-01 record for `name` may have.
+    fn issuer_names(&self, name: &Name) -> Vec<String> {
+        let issuer = self.backend.replicated_state().and_then(|state| state.validator().issuer_name(name));
+        issuer.map_or_else(|| self.backend.issues_for(), |issuer| vec![issuer.to_host()])
+    }
+
     fn challenge(&self, signed: &Signed, authorization: &Authorization, kind: &str, status: &Status) -> Value {
         let url = format!("{}/challenge/{}/{kind}", signed.base, authorization.id());
         let mut document = json!({ "type": kind, "url": url, "status": "invalid", "token": authorization.token() });
@@ -173,8 +179,8 @@ impl<B: Issuer> Server<B> {
             // It has no use for the token, but there are clients that read no challenge without one.
             document["accounturi"] = format!("{}/acct/{}", signed.base, signed.account.thumbprint()).into();
             // The draft has had both names for them.
-            document["issuer-domain-names"] = self.backend.issues_for().into();
-            document["issuerDomainNames"] = self.backend.issues_for().into();
+            document["issuer-domain-names"] = self.issuer_names(&authorization.name).into();
+            document["issuerDomainNames"] = self.issuer_names(&authorization.name).into();
         }
         document
     }
@@ -250,7 +256,7 @@ impl<B: Issuer> Server<B> {
                 "url": url,
                 "status": "valid",
                 "validated": self.backend.state().1.to_string(),
-                "issuer-domain-names": self.backend.issues_for(),
+                "issuer-domain-names": self.issuer_names(&name),
             }],
         });
         describe(&mut document, &name, until);

@@ -45,11 +45,12 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::deactivation::{CLUSTER_TAG_OFFSET, cluster_tag};
+use torrens_registry::ca::acme::key_change::NONCE_TIME_OFFSET;
 
 /// Bytes before the MACs, and of each.
 const TOLD: usize = 1 + 8 + 16;
 const MAC: usize = 8;
-const _: () = assert!(CLUSTER_TAG_OFFSET == 1 + 8);
+const _: () = assert!(NONCE_TIME_OFFSET == 1 && CLUSTER_TAG_OFFSET == 1 + 8);
 
 pub struct Nonces {
     keys: NonceKeys,

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::consensus::Submitted;
 use super::identifiers::{Identifier, check_labels};
+use super::order_urls::Placed;
 use super::problem::Problem;
 use super::profiles::PROFILES;
 use super::request::Signed;
@@ -20,9 +21,11 @@ use crate::limits::{
     QUEUED_PER_RETRY_SECOND,
 };
 use torrens_core::time::Timestamp;
+use torrens_registry::ca::acme::certificate_id::check_replaces;
 use torrens_registry::ca::acme::{Account, Finalization, Order};
 use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::ca::csr;
+use torrens_registry::ca::diagnosis::check_csr_for;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::WITH_CHALLENGES;
 use torrens_zone::name::Name;
@@ -34,6 +37,7 @@ struct NewOrder {
     not_before: Option<Value>,
     not_after: Option<Value>,
     profile: Option<String>,
+    replaces: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -62,6 +66,10 @@ impl Status {
     }
 }
 
+fn bad_csr(detail: String) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "badCSR", detail)
+}
+
 fn not_ready(detail: impl Into<String>) -> Problem {
     Problem::new(StatusCode::FORBIDDEN, "orderNotReady", detail)
 }
@@ -83,6 +91,7 @@ impl<B: Issuer> Server<B> {
         if !(1..=MAX_SANS).contains(&wanted.identifiers.len()) {
             return Err(Problem::malformed(format!("an order must have 1 to {MAX_SANS} names")));
         }
+        let replaces = check_replaces(wanted.replaces).map_err(Problem::malformed)?;
         let mut names = Vec::new();
         for identifier in &wanted.identifiers {
             let name = identifier.name()?;
@@ -99,16 +108,17 @@ impl<B: Issuer> Server<B> {
         if missing.is_none() {
             self.accounts.note_authorized(&signed.account).await;
         }
-        self.orders.insert((signed.account.thumbprint(), until, number), order.clone());
+        let placed = Placed { order, replaces };
+        self.orders.insert((signed.account.thumbprint(), until, number), placed.clone());
         let mut response =
-            self.describe(signed, &order, if missing.is_none() { Status::Ready } else { Status::Pending });
+            self.describe(signed, &placed, if missing.is_none() { Status::Ready } else { Status::Pending });
         *response.status_mut() = StatusCode::CREATED;
         Ok(response)
     }
 
-    pub fn order(&self, signed: &Signed, order: &Order) -> Result<Response, Problem> {
-        self.check_owner(&signed.account, order)?;
-        Ok(self.describe(signed, order, self.status(&signed.account, order)))
+    pub fn order(&self, signed: &Signed, placed: &Placed) -> Result<Response, Problem> {
+        self.check_owner(&signed.account, &placed.order)?;
+        Ok(self.describe(signed, placed, self.status(&signed.account, &placed.order)))
     }
 
     /// An order belongs to the account that finalized it. Until then, each account sees its own status for the URL.
@@ -149,9 +159,9 @@ impl<B: Issuer> Server<B> {
         }
     }
 
-    fn describe(&self, signed: &Signed, order: &Order, status: Status) -> Response {
-        let rules = self.backend.state().0;
-        let (base, url) = (&signed.base, format!("{}/order/{}", signed.base, order.id()));
+    fn describe(&self, signed: &Signed, placed: &Placed, status: Status) -> Response {
+        let (rules, order) = (self.backend.state().0, &placed.order);
+        let (base, url) = (&signed.base, self.order_url(signed, placed));
         let identifier = |name: &Name| json!({ "type": "dns", "value": name.to_host() });
         let authorization = |name: &Name| match name.to_host().strip_prefix("*.") {
             _ if rules >= WITH_CHALLENGES => {
@@ -169,6 +179,9 @@ impl<B: Issuer> Server<B> {
         });
         if let Some(profile) = PROFILES.iter().find(|it| (it.days, it.uses) == (order.days, order.uses)) {
             document["profile"] = profile.name.into();
+        }
+        if let Some(replaces) = &placed.replaces {
+            document["replaces"] = replaces.as_str().into();
         }
         let mut retry_after = None;
         match status {
@@ -189,7 +202,8 @@ impl<B: Issuer> Server<B> {
     }
 
     /// Queues the certificate. The response waits briefly for the signature, which saves most clients a poll.
-    pub async fn finalize(&self, signed: &Signed, order: &Order) -> Result<Response, Problem> {
+    pub async fn finalize(&self, signed: &Signed, placed: &Placed) -> Result<Response, Problem> {
+        let order = &placed.order;
         // A client can construct an order's URL without newOrder.
         order.names.iter().try_for_each(check_labels)?;
         self.check_owner(&signed.account, order)?;
@@ -199,7 +213,9 @@ impl<B: Issuer> Server<B> {
             Status::Invalid(problem) => return Err(not_ready(format!("the order is invalid: {}", problem.detail()))),
             status => return Err(not_ready(format!("the order is already {}: fetch it from its URL", status.name()))),
         }
-        self.check_certificate_key(signed).await?;
+        let der = BASE64URL_NOPAD.decode(signed.payload::<Finalize>()?.csr.as_bytes());
+        let der = der.map_err(|_| Problem::malformed("the CSR must be in base64url without padding"))?;
+        self.check_certificate_key(signed, &der).await?;
         match self.submit(Finalization::to_bytes(&signed.request), &order.names).await {
             Ok(Submitted::Accepted) => {}
             Ok(Submitted::Pending(request)) => {
@@ -207,23 +223,24 @@ impl<B: Issuer> Server<B> {
             }
             // A concurrent request, possibly at another replica, finalized the order first.
             Err(_) if self.backend.finalized(&order.digest()).is_some() => {}
+            Err(problem) if problem.is("badCSR") => {
+                return Err(check_csr_for(&der, &order.names).err().map_or(problem, bad_csr));
+            }
             Err(problem) => return Err(problem),
         }
         if let Some(position) = self.backend.finalized(&order.digest()) {
             self.backend.when_issued(position, ACME_SIGNATURE_WAIT).await;
         }
-        self.order(signed, order)
+        self.order(signed, placed)
     }
 
     /// Rejects a CSR for an account's key (§11.1).
-    async fn check_certificate_key(&self, signed: &Signed) -> Result<(), Problem> {
-        let der = BASE64URL_NOPAD.decode(signed.payload::<Finalize>()?.csr.as_bytes());
-        let der = der.map_err(|_| Problem::malformed("the CSR must be in base64url without padding"))?;
-        if let Some(key) = csr::unverified_key(&der).and_then(Account::of_public_key_info)
+    async fn check_certificate_key(&self, signed: &Signed, der: &[u8]) -> Result<(), Problem> {
+        if let Some(key) = csr::unverified_key(der).and_then(Account::of_public_key_info)
             && (key == *signed.key() || self.known_account(&key).await.is_some())
         {
             let detail = "the CSR contains the key of an ACME account: generate a separate key for the certificate";
-            return Err(Problem::new(StatusCode::BAD_REQUEST, "badCSR", detail));
+            return Err(bad_csr(detail.into()));
         }
         Ok(())
     }
@@ -249,7 +266,7 @@ impl<B: Issuer> Server<B> {
                 (account.clone(), self.backend.state().1, [0; 16])..(account.clone(), Timestamp(u64::MAX), [0; 16]);
             orders = self.orders.last(unexpired, ORDERS_PER_PAGE);
             orders
-                .retain(|order| !matches!(self.status(&signed.account, order), Status::Valid(_) | Status::Invalid(_)));
+                .retain(|it| !matches!(self.status(&signed.account, &it.order), Status::Valid(_) | Status::Invalid(_)));
         }
         let state = self.backend.replicated_state();
         let finalized =
@@ -258,8 +275,8 @@ impl<B: Issuer> Server<B> {
         let next = finalized.get(ORDERS_PER_PAGE - 1).and_then(|(position, _)| {
             HeaderValue::from_str(&format!("<{}/orders/{position}>;rel=\"next\"", signed.url_of(&signed.account))).ok()
         });
-        orders.extend(finalized.into_iter().filter_map(|(_, order)| order));
-        let urls: Vec<String> = orders.iter().map(|order| format!("{}/order/{}", signed.base, order.id())).collect();
+        orders.extend(finalized.into_iter().filter_map(|(_, order)| Some(self.recall_order(signed, order?))));
+        let urls: Vec<String> = orders.iter().map(|placed| self.order_url(signed, placed)).collect();
         let mut response = axum::Json(json!({ "orders": urls })).into_response();
         response.headers_mut().extend(next.map(|next| (header::LINK, next)));
         Ok(response)
@@ -293,8 +310,4 @@ impl<B: Issuer> Server<B> {
         }
         Ok(response)
     }
-}
-
-pub fn find_order(id: &str) -> Result<Order, Problem> {
-    Order::of_id(id).ok_or_else(|| Problem::not_found("no such order"))
 }

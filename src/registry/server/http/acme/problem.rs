@@ -66,6 +66,10 @@ impl Problem {
         Self::new(StatusCode::NOT_FOUND, "malformed", detail)
     }
 
+    pub fn is(&self, kind: &str) -> bool {
+        self.kind == kind
+    }
+
     pub fn detail(&self) -> &str {
         &self.detail
     }

@@ -37,25 +37,19 @@ struct Header {
 impl Header {
     /// Whoever is to have signed a request for this path.
     fn account(&self, path: &str) -> Result<Account, Problem> {
-        let account = match (&self.kid, &self.jwk) {
-            (Some(url), None) if path != "/acme/new-account" => Account::of_url(url).ok_or("accountDoesNotExist"),
-            // The key of an account to be, or a certificate's.
+        match (&self.kid, &self.jwk) {
+            (Some(url), None) if path != "/acme/new-account" => Account::of_url(url).ok_or_else(|| {
+                let detail = "`kid` is not an account URL of this CA: register with `newAccount`";
+                Problem::new(StatusCode::BAD_REQUEST, "accountDoesNotExist", detail)
+            }),
+            // The key of a new account, or a certificate's.
             (None, Some(jwk)) if ["/acme/new-account", revocation::PATH].contains(&path) => {
-                Account::of_jwk(jwk).ok_or("badPublicKey")
+                Account::check_jwk(jwk).map_err(bad_public_key)
             }
-            _ => {
-                return Err(Problem::malformed(
-                    "newAccount requests must use `jwk`, and all other requests the account URL as `kid`",
-                ));
-            }
-        };
-        account.map_err(|kind| {
-            Problem::new(
-                StatusCode::BAD_REQUEST,
-                kind,
-                "an account key must be P-256, P-384, Ed25519, or RSA with 2048 to 4096 bits",
-            )
-        })
+            _ => Err(Problem::malformed(
+                "newAccount requests must use `jwk`, and all other requests the account URL as `kid`",
+            )),
+        }
     }
 }
 
@@ -85,6 +79,10 @@ impl Signed {
     pub fn key(&self) -> &Account {
         self.request.key.as_ref().unwrap_or(&self.account)
     }
+}
+
+pub fn bad_public_key(detail: String) -> Problem {
+    Problem::new(StatusCode::BAD_REQUEST, "badPublicKey", detail)
 }
 
 pub fn bad_nonce() -> Problem {

@@ -86,10 +86,11 @@ pub(crate) fn register_metrics(registry: &mut Registry, snapshot: &Snapshot, hea
         "1 if the cluster has an active issuing CA that is not revoked",
         Gauges::plain(u64::from(set.active().revoked.is_none())),
     );
+    let is_unready = set.pending().is_some() && snapshot.issuer_takeover().is_none();
     registry.register(
         "issuer_pending",
         "1 if an issuing CA waits for its keys or for a root's signature",
-        Gauges::plain(u64::from(set.pending().is_some() || !set.active().requests.is_empty())),
+        Gauges::plain(u64::from(is_unready || set.issuers.iter().any(|issuer| !issuer.requests.is_empty()))),
     );
     registry.register(
         "root_crl_outdated",

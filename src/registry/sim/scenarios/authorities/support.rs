@@ -21,7 +21,9 @@ use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::ca::time_stamp::{Request, reply, response};
 use torrens_registry::ca::{Authority, renewal};
 use torrens_registry::directory::operation::{Action, SignedOperation};
-use torrens_registry::governance::authorities::{AddRoot, AuthoritySet, IssuerStatus, RollIssuer, RootSigned};
+use torrens_registry::governance::authorities::{
+    ActivateIssuer, AddRoot, AuthoritySet, IssuerStatus, RollIssuer, RootSigned,
+};
 use torrens_registry::governance::{Change, Status};
 use torrens_registry::signing::policy::Policy;
 use torrens_zone::name::Name;
@@ -108,6 +110,10 @@ pub fn roll(keep_key: bool) -> Change {
     Change::RollIssuer(RollIssuer { keep_key })
 }
 
+pub fn activate(issuer: u32) -> Change {
+    Change::ActivateIssuer(ActivateIssuer { issuer })
+}
+
 pub fn root_signed(documents: Vec<Vec<u8>>) -> Change {
     Change::RootSigned(RootSigned { member: ReplicaId(0), documents })
 }
@@ -179,8 +185,18 @@ impl Ca {
         assert_eq!(self.world.record(id).status, Status::Applied);
     }
 
+    /// Like [`Self::certify`], but a new issuer takes over without waiting.
     #[track_caller]
     pub fn sign_with(&mut self, root: &OfflineRoot) {
+        self.certify(root);
+        if self.snapshot().issuer_takeover().is_some() {
+            self.pass(activate(self.set().pending().unwrap().number));
+        }
+    }
+
+    /// Installs everything that the cluster asks of `root`.
+    #[track_caller]
+    pub fn certify(&mut self, root: &OfflineRoot) {
         self.install(root.documents(&self.set(), self.now()));
         self.world.run_until_quiet();
     }

@@ -1,9 +1,12 @@
 //! Certificates: asked for by owners, ordered by ACME, revoked by both and by transfers.
 
+use std::ops::Range;
+
 use data_encoding::BASE64URL_NOPAD;
 
-use super::{MINUTE, TITLES, Writer, alice, apex, bob, records};
+use super::{MINUTE, OTHER, TITLES, Writer, alice, apex, bob, records};
 use crate::limits;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Uses;
@@ -12,6 +15,8 @@ use torrens_registry::ca::acme::{Finalization, Order, Revocation};
 use torrens_registry::ca::crl::Serial;
 use torrens_registry::directory::operation::{Action, Operation, Side, SignedOperation};
 use torrens_registry::directory::protection::{KeySet, Protection};
+use torrens_registry::directory::quota::Quota;
+use torrens_registry::directory::quota::change::{SignedChange, ZoneChange};
 use torrens_zone::name::Name;
 
 /// The base point of P-256.
@@ -186,7 +191,7 @@ pub(super) fn rekeying(log: &mut Writer) {
     log.settle();
 }
 
-/// Its seller had as many certificates as it may have: they all went with it.
+/// A pool exceeds the fixed limit of earlier protocol versions, and a transfer revokes it.
 pub(super) fn sold(log: &mut Writer) {
     let ask = |log: &mut Writer, many: usize, key: &SecretKey| {
         for _ in 0..many {
@@ -209,6 +214,37 @@ pub(super) fn sold(log: &mut Writer) {
     log.time += 60 * MINUTE;
     ask(log, 2, &bob());
     queue(log);
+    full_quota(log);
+}
+
+/// Consecutive requests for one certificate per host.
+fn burst(log: &Writer, title: &str, hosts: Range<usize>) -> Vec<SignedOperation> {
+    let (mut next, mut operations) = (log.next(title, Action::Register), Vec::new());
+    for host in hosts {
+        let action = certify(&spki(), &[&format!("h{host}.{title}")]);
+        let signed = Operation { action, ..next.clone() }.sign(&alice());
+        (next.sequence, next.previous) = (next.sequence + 1, SignedOperation::digest_of_bytes(&signed.to_bytes()));
+        operations.push(signed);
+    }
+    operations
+}
+
+/// A title with the smallest quota is refused another set of names, but can renew.
+fn full_quota(log: &mut Writer) {
+    let (title, network) = ("full.zone.other", log.fixture.genesis.network());
+    let change = ZoneChange { zone: apex(OTHER), number: 0, from: Timestamp(log.time + 1000), quota: Quota::MINIMUM };
+    let approvals = [0, 1, 2].map(ReplicaId).map(|id| change.clone().approve(&network, id, &log.fixture.identity(id)));
+    log.order_bytes(vec![SignedChange::approved(&approvals).unwrap().to_bytes()]);
+    let registration = log.next(title, Action::Register).sign(&alice());
+    log.order(vec![registration]);
+    let most = Quota::MINIMUM.certificates as usize;
+    for hosts in [0..most / 2, most / 2..most + 1, 0..1] {
+        log.time += MINUTE;
+        log.settle();
+        let operations = burst(log, title, hosts);
+        log.order(operations);
+        log.settle();
+    }
 }
 
 /// One title requests more certificates than are signed at a time, and then another title requests one.
@@ -216,13 +252,7 @@ fn queue(log: &mut Writer) {
     const BURST: usize = 2 * limits::MAX_UNPROVEN_CERTIFICATES_AT_ONCE + 1;
     let registrations = ["large", "small"].map(|title| log.next(title, Action::Register).sign(&alice()));
     log.order(registrations.into());
-    let (mut next, mut operations) = (log.next("large", Action::Register), Vec::new());
-    for host in 0..BURST {
-        let action = certify(&spki(), &[&format!("h{host}.large")]);
-        let signed = Operation { action, ..next.clone() }.sign(&alice());
-        (next.sequence, next.previous) = (next.sequence + 1, SignedOperation::digest_of_bytes(&signed.to_bytes()));
-        operations.push(signed);
-    }
+    let mut operations = burst(log, "large", 0..BURST);
     operations.push(log.next("small", certify(&spki(), &["small"])).sign(&alice()));
     log.order(operations);
     let issued = |log: &Writer| {

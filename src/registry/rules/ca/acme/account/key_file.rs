@@ -46,7 +46,7 @@ impl Account {
 }
 
 /// What is in a SEQUENCE.
-fn elements(der: &[u8]) -> Option<Vec<AnyRef<'_>>> {
+pub(super) fn elements(der: &[u8]) -> Option<Vec<AnyRef<'_>>> {
     Vec::from_der(der).ok()
 }
 
@@ -76,9 +76,13 @@ fn pkcs8(der: &[u8]) -> Option<(Kind, Vec<u8>)> {
 }
 
 fn sec1(der: &[u8]) -> Option<(Kind, Vec<u8>)> {
-    let place = Tag::ContextSpecific { constructed: true, number: TagNumber(1) };
-    let key = elements(der)?.into_iter().find(|element| element.tag() == place)?;
-    on_curve(BitStringRef::from_der(key.value()).ok()?.as_bytes()?)
+    on_curve(BitStringRef::from_der(sec1_field(der, 1)?).ok()?.as_bytes()?)
+}
+
+/// An optional field of an ECPrivateKey: 0 for the parameters, and 1 for the public key.
+pub(super) fn sec1_field(der: &[u8], number: u8) -> Option<&[u8]> {
+    let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(number.into()) };
+    Some(elements(der)?.into_iter().find(|element| element.tag() == tag)?.value())
 }
 
 /// Modulus and exponent.
