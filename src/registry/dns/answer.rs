@@ -342,11 +342,11 @@ impl<'v> Walk<'v, '_> {
             return self.found(found);
         }
         let Some(alias) = node.get(Rtype::CNAME) else { return self.no_data(node) };
-        let target = alias.rdatas().next().and_then(NameRef::from_canonical);
+        let rdata = alias.rdatas().next().unwrap_or_default();
         // RDATA that is no name leads nowhere.
-        let Some(target) = target else { return self.found(alias) };
-        self.response.signed_cname(alias.ttl, target, alias.rrsigs().filter(|_| self.signed))?;
-        self.aliases.push(target.into());
+        let Ok(target) = NameBuffer::from_wire(rdata) else { return self.found(alias) };
+        self.response.signed_cname(alias.ttl, rdata, alias.rrsigs().filter(|_| self.signed))?;
+        self.aliases.push(target);
         Ok(Step::Alias)
     }
 
@@ -378,9 +378,8 @@ impl<'v> Walk<'v, '_> {
             self.response.rrset(Section::Answer, Owner::Name(owner.as_wire()), dname, dname.ttl, self.signed)?;
             self.redirects.push(dname);
         }
-        let target = dname.rdatas().next().and_then(NameRef::from_canonical);
-        let Some(target) = target else { return Ok(Step::End(End::Answered)) };
-        let Ok(substituted) = NameBuffer::substituted(name, owner, target) else {
+        let Some(target) = targets(dname).next() else { return Ok(Step::End(End::Answered)) };
+        let Ok(substituted) = NameBuffer::substituted(name, owner, target.as_ref()) else {
             return Ok(Step::End(End::TooLong));
         };
         self.response.cname(dname.ttl, substituted.as_ref(), None)?;
@@ -420,12 +419,11 @@ impl<'v> Walk<'v, '_> {
     /// Addresses of the servers beneath the cut, without which nobody gets there: all of them, or the message is
     /// truncated (RFC 9471 §3.1). Then, if there is room, those of other servers in the zone (§3.2).
     fn glue(&mut self, cut: NameRef<'_>, servers: RrsetRef<'_>) -> Result<(), Full> {
-        let targets = || servers.rdatas().filter_map(NameRef::from_canonical);
-        for target in targets().filter(|target| target.is_within(cut)) {
-            self.addresses(target)?;
+        for target in targets(servers).filter(|target| target.as_ref().is_within(cut)) {
+            self.addresses(target.as_ref())?;
         }
-        for target in targets().filter(|target| !target.is_within(cut)) {
-            if target.is_within(self.zone.apex().as_ref()) && self.addresses(target).is_err() {
+        for target in targets(servers).filter(|target| !target.as_ref().is_within(cut)) {
+            if target.as_ref().is_within(self.zone.apex().as_ref()) && self.addresses(target.as_ref()).is_err() {
                 break;
             }
         }
@@ -435,8 +433,8 @@ impl<'v> Walk<'v, '_> {
     /// Of the zone's own servers, if they are the answer.
     fn addresses_of_servers(&mut self) {
         let Some(servers) = self.apex_servers.take() else { return };
-        for target in servers.rdatas().filter_map(NameRef::from_canonical) {
-            if self.addresses(target).is_err() {
+        for target in targets(servers) {
+            if self.addresses(target.as_ref()).is_err() {
                 break;
             }
         }
@@ -450,4 +448,9 @@ impl<'v> Walk<'v, '_> {
         }
         Ok(())
     }
+}
+
+/// The names in an NS or DNAME RRset, in lower case.
+fn targets(rrset: RrsetRef<'_>) -> impl Iterator<Item = NameBuffer> {
+    rrset.rdatas().filter_map(|rdata| NameBuffer::from_wire(rdata).ok())
 }

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use super::tsig::{Replies, TSIG};
-use crate::limits::{MAX_TRANSFER_BYTES, MAX_ZONE_RECORDS};
+use crate::limits::{MAX_TRANSFER_BYTES, MAX_ZONE_FILE, MAX_ZONE_RECORDS};
 use torrens_zone::access::TsigKey;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
@@ -34,7 +34,10 @@ pub enum PrimaryError {
     Unsigned,
     #[error("the transfer does not begin and end with the same SOA record for the zone")]
     NotWhole,
-    #[error("the transfer has more than {MAX_ZONE_RECORDS} records or {MAX_TRANSFER_BYTES} bytes")]
+    #[error(
+        "the transfer has more than {MAX_ZONE_RECORDS} records, {MAX_TRANSFER_BYTES} bytes, or {MAX_ZONE_FILE} bytes \
+         without compression"
+    )]
     TooLarge,
 }
 
@@ -46,6 +49,8 @@ pub struct Exchange {
     replies: Replies,
     records: Vec<Record>,
     bytes: usize,
+    /// Bytes of owner names and RDATA, which compression can make far more than those received.
+    expanded: usize,
     /// The records are all there.
     whole: bool,
 }
@@ -59,7 +64,7 @@ impl Exchange {
         message.extend_from_slice(&[0, 1]);
         let replies = Replies::request(key, &mut message, now);
         let (records, bytes, whole) = (Vec::new(), 0, false);
-        (Self { apex: apex.clone(), rtype, id, replies, records, bytes, whole }, message)
+        (Self { apex: apex.clone(), rtype, id, replies, records, bytes, expanded: 0, whole }, message)
     }
 
     /// How many records have come so far.
@@ -129,7 +134,8 @@ impl Exchange {
             Some(_) if !is_soa && !self.whole => {}
             _ => return Err(PrimaryError::NotWhole),
         }
-        if self.records.len() >= MAX_ZONE_RECORDS {
+        self.expanded += record.0.as_wire().len() + record.3.len();
+        if self.records.len() >= MAX_ZONE_RECORDS || self.expanded > MAX_ZONE_FILE {
             return Err(PrimaryError::TooLarge);
         }
         self.records.push(record);

@@ -9,7 +9,7 @@
 use super::options::Options;
 use super::query::Query;
 use crate::limits::{MAX_STREAM_MESSAGE, MAX_UDP_RESPONSE, MIN_UDP_RESPONSE};
-use torrens_zone::name_ref::NameRef;
+use torrens_zone::name_ref::{NameBuffer, NameRef};
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::{RrsetRef, readdress};
 use torrens_zone::wire::{CLASS_CHAOS, CLASS_IN, ExtendedError, HEADER, Rcode};
@@ -178,17 +178,16 @@ impl<'o> Response<'o> {
 
     /// A CNAME of the current name; its target is the current name from here on.
     pub fn cname(&mut self, ttl: u32, target: NameRef<'_>, rrsig: Option<&[u8]>) -> Result<(), Full> {
-        self.signed_cname(ttl, target, rrsig)
+        self.signed_cname(ttl, target.as_wire(), rrsig)
     }
 
-    /// Like [`Self::cname`], with any number of RRSIGs.
+    /// Like [`Self::cname`], with any number of RRSIGs. `target` is a valid name in any case.
     pub(crate) fn signed_cname<'s>(
         &mut self,
         ttl: u32,
-        target: NameRef<'_>,
+        target: &[u8],
         rrsigs: impl IntoIterator<Item = &'s [u8]>,
     ) -> Result<(), Full> {
-        let target = target.as_wire();
         self.whole(|response| {
             let owner = response.record(Section::Answer, Owner::Current, Rtype::CNAME, ttl, target)?;
             let target = Anchor { at: response.out.len() - target.len(), length: target.len() };
@@ -204,16 +203,24 @@ impl<'o> Response<'o> {
     pub fn referral(&mut self, cut: &[u8], servers: RrsetRef<'_>) -> Result<(), Full> {
         self.whole(|response| {
             let mut owner = Owner::Name(cut);
-            for target in servers.rdatas().filter_map(NameRef::from_canonical) {
-                let target = target.as_wire();
+            for target in servers.rdatas() {
+                let is_lowercase = NameRef::from_canonical(target).is_some();
+                if !is_lowercase && NameBuffer::from_wire(target).is_err() {
+                    continue;
+                }
                 let written = response.start_record(Section::Authority, owner, Rtype::NS, servers.ttl);
                 owner = written.unwrap_or(owner);
                 let length_at = response.out.len();
                 response.out.extend_from_slice(&[0, 0]);
-                response.name(Owner::Name(target));
+                // Compression ignores case, so it would change the others.
+                if is_lowercase {
+                    response.name(Owner::Name(target));
+                } else {
+                    response.out.extend_from_slice(target);
+                }
                 let length = response.out.len() - length_at - 2;
                 response.out[length_at..length_at + 2].copy_from_slice(&(length as u16).to_be_bytes());
-                if response.server.is_none() && length == target.len() {
+                if is_lowercase && response.server.is_none() && length == target.len() {
                     response.server = Some(Anchor { at: length_at + 2, length });
                 }
                 response.within_limit()?;

@@ -6,6 +6,9 @@
 //! | [`name`], [`name_ref`] | owned and borrowed domain names |
 //! | [`rrset`] | RRsets |
 //! | [`rdata`] | the presentation and wire format of each record type |
+//! | [`case`] | which names in RDATA keep their case |
+//! | [`delegation`] | which records a delegation hides |
+//! | [`confusable`] | look-alike characters in names |
 //! | [`records`] | which records may coexist |
 //! | [`master`] | the parser for zone files and owners' records |
 //! | [`signed`] | one version of a signed zone, as it is served |
@@ -14,6 +17,12 @@
 //! | [`update`], [`sig0`] | DNS UPDATE messages and their SIG(0) signatures |
 
 pub mod access;
+#[doc(hidden)]
+pub mod case;
+#[doc(hidden)]
+pub mod confusable;
+#[doc(hidden)]
+pub mod delegation;
 pub mod differences;
 mod frozen_text;
 #[doc(hidden)]

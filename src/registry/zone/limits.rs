@@ -65,5 +65,9 @@ pub const MAX_INCLUDE_DEPTH: usize = 8;
 pub const MAX_INCLUDED_FILES: usize = 1024;
 /// Records in one zone's file, signatures among them: a million names with theirs, and some more.
 pub const MAX_ZONE_RECORDS: usize = 8_000_000;
+/// Bytes of a zone file and the files that it includes: 128 for each record.
+pub const MAX_ZONE_FILE: usize = 1024 * 1024 * 1024;
+/// Records in the file of one title: twice the RRsets of the largest quota.
+pub const MAX_TITLE_FILE_RECORDS: usize = 2_000_000;
 /// Tokens in one entry of a master file: a parenthesis left open ends here.
 pub const MAX_ENTRY_TOKENS: usize = 4096;

@@ -65,12 +65,17 @@ impl Name {
     /// A name in presentation form (RFC 1035 §5.1, escapes `\.` and `\DDD`). Without a trailing dot it is relative to
     /// `origin`; `@` is the origin.
     pub fn parse(text: &str, origin: Option<&Self>) -> Result<Self, NameError> {
+        Self::from_wire(&Self::encode(text, origin)?)
+    }
+
+    /// Converts a name to wire format without changing its case. The total length is not checked.
+    pub(crate) fn encode(text: &str, origin: Option<&Self>) -> Result<Vec<u8>, NameError> {
         let relative_to = origin.unwrap_or(&ROOT);
         if text == "@" {
-            return Ok(relative_to.clone());
+            return Ok(relative_to.0.to_vec());
         }
         if text == "." {
-            return Ok(Self::root());
+            return Ok(vec![0]);
         }
         let mut wire = Vec::with_capacity(text.len() + 2 + relative_to.0.len());
         let mut label = Vec::with_capacity(MAX_LABEL);
@@ -92,7 +97,7 @@ impl Name {
         } else {
             wire.push(0);
         }
-        Self::from_wire(&wire)
+        Ok(wire)
     }
 
     /// An absolute name as people write it: of internationalised labels it has the `xn--` form (RFC 5890 §2.3.2.1).

@@ -1,4 +1,4 @@
-//! Resource records as the directory keeps them: RRsets of canonical RDATA (RFC 4034 §6.2, §6.3).
+//! RRsets as the directory stores them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -67,8 +67,7 @@ pub struct Rrset {
     pub rtype: Rtype,
     /// Seconds.
     pub ttl: u32,
-    /// Uncompressed RDATA in canonical form (embedded names lower-case), in canonical order, without duplicates. Clones
-    /// share it: a title may have hundreds of these, and each change of one has them all in its hands.
+    /// Uncompressed RDATA, sorted bytewise and without duplicates. Clones share it.
     #[serde(with = "torrens_core::codec::bytes")]
     rdatas: Arc<[Vec<u8>]>,
 }
@@ -77,10 +76,11 @@ impl Rrset {
     pub fn new(rtype: Rtype, ttl: u32, mut rdatas: Vec<Vec<u8>>) -> Self {
         rdatas.sort();
         rdatas.dedup();
+        crate::case::remove_duplicates(rtype, &mut rdatas);
         Self { rtype, ttl, rdatas: rdatas.into() }
     }
 
-    /// RDATA in canonical order (RFC 4034 §6.3).
+    /// RDATA, sorted bytewise. Names in it may have upper-case letters: see [`Self::to_lowercase`].
     pub fn rdatas(&self) -> &[Vec<u8>] {
         &self.rdatas
     }

@@ -19,9 +19,10 @@
 //! - The name of the zone is never compressed: nothing stands before it.
 
 use super::name::Name;
-use super::rdata::check_rdata;
 use super::rrset::Rtype;
-use super::wire::{CLASS_IN, HEADER, Rcode, Reader, name_at, uncompressed};
+use super::wire::{CLASS_IN, HEADER, Rcode, Reader, expand_rdata, name_at};
+use crate::case::{Case, canonical};
+use crate::limits::MAX_TTL;
 
 /// Opcode of UPDATE (§1.3).
 pub const UPDATE: u8 = 5;
@@ -52,6 +53,39 @@ pub struct Update {
     pub changes: Vec<Change>,
     /// Where the signature begins in the message.
     pub signature: Option<Signature>,
+}
+
+impl Update {
+    /// Converts the names in all RDATA to lower case.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn into_lowercase(mut self) -> Self {
+        for prerequisite in &mut self.prerequisites {
+            if let Prerequisite::Has { rtype, rdata, .. } = prerequisite {
+                *rdata = canonical(*rtype, rdata).into_owned();
+            }
+        }
+        for change in &mut self.changes {
+            if let Change::Add { rtype, rdata, .. } | Change::DeleteRecord { rtype, rdata, .. } = change {
+                *rdata = canonical(*rtype, rdata).into_owned();
+            }
+        }
+        self
+    }
+
+    /// Lowers each TTL to at most [`MAX_TTL`]. Returns the owner of a record that this changed.
+    #[doc(hidden)]
+    pub fn cap_ttls(&mut self) -> Option<Name> {
+        let mut capped = None;
+        for change in &mut self.changes {
+            if let Change::Add { name, ttl, .. } = change
+                && *ttl > MAX_TTL
+            {
+                (*ttl, capped) = (MAX_TTL, Some(name.clone()));
+            }
+        }
+        capped
+    }
 }
 
 /// The last record of a message that is signed, and where it begins.
@@ -118,6 +152,12 @@ impl Change {
 
 /// Reads an UPDATE message; any bytes give a result.
 pub fn read(message: &[u8]) -> Result<Update, Refusal> {
+    read_preserving_case(message).map(Update::into_lowercase)
+}
+
+/// Like [`read`], but names in RDATA keep their case.
+#[doc(hidden)]
+pub fn read_preserving_case(message: &[u8]) -> Result<Update, Refusal> {
     let header: &[u8; HEADER] = message.first_chunk().ok_or_else(|| malformed("the message header is truncated"))?;
     let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
     if count(4) != 1 {
@@ -246,9 +286,9 @@ impl Record<'_> {
     }
 
     fn rdata(&self) -> Result<Vec<u8>, Refusal> {
-        let (from, to) = self.rdata;
-        let rdata = uncompressed(self.message, from, to, self.rtype).ok_or_else(|| self.odd())?;
-        check_rdata(self.rtype, &rdata).map_err(|error| malformed(format!("{} {}: {error}", self.name, self.rtype)))
+        let rdata = expand_rdata(Case::Preserved, self.message, self.rdata, self.rtype).ok_or_else(|| self.odd())?;
+        let checked = Case::Preserved.check_rdata(self.rtype, &rdata);
+        checked.map_err(|error| malformed(format!("{} {}: {error}", self.name, self.rtype)))
     }
 
     fn odd(&self) -> Refusal {

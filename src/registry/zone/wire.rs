@@ -7,6 +7,7 @@ use arrayvec::ArrayVec;
 
 use super::name_ref::NameBuffer;
 use super::rrset::Rtype;
+use crate::case::Case;
 use crate::limits::MAX_NAME;
 
 /// Bytes of a message header (RFC 1035 §4.1.1).
@@ -134,13 +135,18 @@ impl<'m> Record<'m> {
 /// The name at `at`, its pointers followed, each to a place before all that was read of the name; and the bytes it
 /// takes at `at` itself.
 pub fn name_at(message: &[u8], at: usize) -> Option<(NameBuffer, usize)> {
+    let (wire, length) = expand_name(message, at)?;
+    Some((NameBuffer::from_wire(&wire).ok()?, length))
+}
+
+fn expand_name(message: &[u8], at: usize) -> Option<(ArrayVec<u8, MAX_NAME>, usize)> {
     let mut wire = ArrayVec::<u8, MAX_NAME>::new();
     let (mut position, mut first, mut length) = (at, at, None);
     loop {
         match *message.get(position)? {
             0 => {
                 wire.try_push(0).ok()?;
-                return Some((NameBuffer::from_wire(&wire).ok()?, length.unwrap_or_else(|| position + 1 - at)));
+                return Some((wire, length.unwrap_or_else(|| position + 1 - at)));
             }
             label @ 1..=63 => {
                 let end = position + 1 + usize::from(label);
@@ -160,6 +166,10 @@ pub fn name_at(message: &[u8], at: usize) -> Option<(NameBuffer, usize)> {
 
 /// RDATA without compression: bytes before the names in it, and how many of them (RFC 3597 §4).
 pub fn uncompressed(message: &[u8], at: usize, end: usize, rtype: Rtype) -> Option<Vec<u8>> {
+    expand_rdata(Case::Lower, message, (at, end), rtype)
+}
+
+pub(crate) fn expand_rdata(case: Case, message: &[u8], (at, end): (usize, usize), rtype: Rtype) -> Option<Vec<u8>> {
     let (before, names) = match rtype.0 {
         // NS, MD, MF, CNAME, MB, MG, MR, PTR, DNAME
         2..=5 | 7..=9 | 12 | 39 => (0, 1),
@@ -176,8 +186,11 @@ pub fn uncompressed(message: &[u8], at: usize, end: usize, rtype: Rtype) -> Opti
     let mut position = at + before;
     let mut rdata = message.get(at..position.min(end))?.to_vec();
     for _ in 0..names {
-        let (name, length) = name_at(message.get(..end)?, position)?;
-        rdata.extend_from_slice(name.as_ref().as_wire());
+        let (mut name, length) = expand_name(message.get(..end)?, position)?;
+        if case == Case::Lower {
+            name.make_ascii_lowercase();
+        }
+        rdata.extend_from_slice(&name);
         position += length;
     }
     rdata.extend_from_slice(message.get(position..end)?);

@@ -126,7 +126,8 @@ impl Edit {
             checked.map_err(|error| error.to_string())?;
         }
         let (name, rtype) = self.key();
-        let rrset = match (self, records.remove(&self.key())) {
+        // An imported RRset may have upper-case names, which proposals cannot express.
+        let rrset = match (self, records.remove(&self.key()).map(|old| old.to_lowercase().into_owned())) {
             (Self::Replace(_, rrset), _) | (Self::Add(_, rrset), None) => rrset.clone(),
             (Self::Add(_, rrset), Some(old)) => Rrset::new(rtype, old.ttl, [old.rdatas(), rrset.rdatas()].concat()),
             (Self::Remove(..) | Self::Delete(..), None) => return Err(format!("{name} has no {rtype} records")),

@@ -111,8 +111,9 @@ pub fn to_be_signed_by(
     ToBeSigned { message, prefix }
 }
 
-fn append_records(message: &mut Vec<u8>, owner: &Name, rrset: &Rrset, ttl: u32) {
-    for rdata in rrset.rdatas() {
+/// Appends the records in canonical form and order (RFC 4034 §6.2, §6.3).
+pub(super) fn append_records(message: &mut Vec<u8>, owner: &Name, rrset: &Rrset, ttl: u32) {
+    for rdata in rrset.to_lowercase().rdatas() {
         message.extend_from_slice(owner.as_wire());
         message.extend_from_slice(&rrset.rtype.0.to_be_bytes());
         message.extend_from_slice(&CLASS.to_be_bytes());

@@ -14,8 +14,10 @@
 
 use sha2::{Digest, Sha384};
 
+use super::rrsig::append_records;
+use torrens_zone::case;
 use torrens_zone::rrset::{Rrset, Rtype};
-use torrens_zone::signed::{NodeRef, SignedZone};
+use torrens_zone::signed::{NodeRef, RrsetRef, SignedZone};
 
 /// SIMPLE (RFC 8976 §2.2.2).
 const SCHEME: u8 = 1;
@@ -42,20 +44,23 @@ pub fn digest(zone: &SignedZone) -> [u8; 48] {
 /// own type's place. They begin with the type that they cover, so they are in order of RDATA as they come.
 fn add(hash: &mut Sha384, node: NodeRef<'_>, is_apex: bool) {
     let owner = node.owner();
-    let mut add_record = |record: &[u8]| {
+    let add_record = |hash: &mut Sha384, record: &[u8]| {
         hash.update(owner.as_wire());
         hash.update(record);
     };
+    let add_rrset = |hash: &mut Sha384, rrset: RrsetRef<'_>| {
+        if rrset.rdatas().any(|rdata| case::may_differ(rrset.rtype, rdata)) {
+            let mut canonical = Vec::new();
+            append_records(&mut canonical, &owner.to_name(), &rrset.rrset(), rrset.ttl);
+            hash.update(canonical);
+        } else {
+            rrset.records(false).for_each(|record| add_record(hash, record));
+        }
+    };
     let covered = || node.rrsets().filter(|rrset| !(is_apex && rrset.rtype == Rtype::ZONEMD));
-    for rrset in covered().filter(|rrset| rrset.rtype < Rtype::RRSIG) {
-        rrset.records(false).for_each(&mut add_record);
-    }
-    for rrset in covered() {
-        rrset.rrsig_records().for_each(&mut add_record);
-    }
-    for rrset in covered().filter(|rrset| rrset.rtype > Rtype::RRSIG) {
-        rrset.records(false).for_each(&mut add_record);
-    }
+    covered().filter(|rrset| rrset.rtype < Rtype::RRSIG).for_each(|rrset| add_rrset(hash, rrset));
+    covered().flat_map(RrsetRef::rrsig_records).for_each(|record| add_record(hash, record));
+    covered().filter(|rrset| rrset.rtype > Rtype::RRSIG).for_each(|rrset| add_rrset(hash, rrset));
 }
 
 #[cfg(test)]

@@ -260,7 +260,10 @@ impl Auditor {
             return true;
         }
         let name = answer.rrsigs.first().and_then(|rrsig| records::owner(name, rrsig)).unwrap_or_else(|| name.clone());
-        let is_served = |rrset: Option<&Rrset>| rrset.map(Rrset::rdatas) == answer.rrset.as_ref().map(Rrset::rdatas);
+        let is_served = |rrset: Option<&Rrset>| match (rrset, &answer.rrset) {
+            (Some(rrset), Some(served)) => rrset.has_same_records(served),
+            (rrset, served) => rrset.is_none() && served.is_none(),
+        };
         let is_in = |view: &View| {
             view.zones.get(zone).is_none_or(|zone| is_served(zone.rrset(&name, *rtype).map(|it| it.rrset()).as_ref()))
         };

@@ -38,8 +38,8 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::text::{self, layout};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
-use torrens_registry::directory::rules::{WITH_PROPOSALS, WITH_QUOTAS};
-use torrens_zone::master::{ZoneFile, parse_zone};
+use torrens_registry::directory::rules::{WITH_PROPOSALS, WITH_QUOTAS, WITH_RDATA_CASE};
+use torrens_zone::master::{Checked, ZoneFile, check_zone, import_zone};
 use torrens_zone::name::Name;
 use torrens_zone::records::PROTECTION_KEY;
 use torrens_zone::rrset::Rtype;
@@ -111,7 +111,7 @@ impl Written {
         let mut zones = Vec::new();
         for (at, zone) in self.zone.iter().enumerate() {
             zones.push(
-                zone.parse()
+                zone.parse(self.rules)
                     .map_err(|(line, cause)| Part::Zone(at).invalid(line, format!("zone {}: {cause}", zone.name)))?,
             );
         }
@@ -167,11 +167,13 @@ pub fn parse_structure(text: &str) -> Result<Committee, Invalid> {
 }
 
 impl Zone {
-    fn parse(&self) -> Result<ZoneFile, file::LineError> {
+    fn parse(&self, version: u16) -> Result<ZoneFile, file::LineError> {
         let apex = Name::parse(&self.name, None).map_err(|error| (None, error.to_string()))?;
         let mut no_includes = |_: &str| Err("$INCLUDE is not allowed in a plan".to_owned());
-        let file = parse_zone(&self.records, &self.name, Some(apex.clone()), &mut no_includes)
-            .map_err(|errors| (errors.iter().next().map(|first| first.line), errors.to_string()))?;
+        // Every release must derive the same genesis from a plan of a released version.
+        let read = if version >= WITH_RDATA_CASE { import_zone } else { check_zone };
+        let Checked { zone, errors, .. } = read(&self.records, &self.name, Some(apex.clone()), &mut no_includes);
+        let file = zone.ok_or_else(|| (errors.iter().next().map(|first| first.line), errors.to_string()))?;
         if file.apex == apex { Ok(file) } else { Err((None, format!("its records belong to zone {}", file.apex))) }
     }
 }

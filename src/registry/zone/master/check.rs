@@ -6,6 +6,7 @@ use std::mem;
 use super::parse::{Collected, Reader};
 use super::token::Token;
 use super::{ZoneFile, dnssec};
+use crate::case::Case;
 use crate::name::Name;
 use crate::rdata::parse_name;
 use crate::records::{self, OWNER_KEY, PROTECTION_KEY, Placed, RecordsError};
@@ -38,7 +39,10 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
     let mut places = Vec::with_capacity(reader.rrsets.len());
     let records = mem::take(&mut reader.rrsets).into_iter().map(|((name, rtype), it)| {
         places.push((it.file, it.line));
-        ((name, rtype), Rrset::new(rtype, it.ttl, it.rdatas))
+        let rrset = Rrset::new(rtype, it.ttl, it.rdatas);
+        // Only titles keep the case of names.
+        let rrset = if name == apex { rrset.to_lowercase().into_owned() } else { rrset };
+        ((name, rtype), rrset)
     });
     let mut records: BTreeMap<(Name, Rtype), Rrset> = records.collect();
     let entries: Vec<Placed<'_>> = records.iter().collect();
@@ -173,8 +177,9 @@ pub fn check_contents(records: &BTreeMap<(Name, Rtype), Rrset>, apex: &Name) -> 
 fn faults<'a>(entries: &'a [Placed<'a>], apex: &Name) -> impl Iterator<Item = RecordsError> + use<'a> {
     let labels = apex.label_count() + 1;
     let by_title = entries.chunk_by(move |((a, _), _), ((b, _), _)| title_of(a, labels) == title_of(b, labels));
-    by_title.flat_map(|title| {
-        let alone = title.iter().filter_map(|((name, _), rrset)| records::check_rrset(name, rrset).err());
+    let case = move |name: &Name| if name.label_count() < labels { Case::Lower } else { Case::Preserved };
+    by_title.flat_map(move |title| {
+        let alone = title.iter().filter_map(move |((name, _), rrset)| case(name).check_rrset(name, rrset).err());
         alone.chain(records::conflicts(title))
     })
 }
@@ -214,7 +219,7 @@ fn host_at(rtype: Rtype) -> Option<usize> {
 /// A host of several labels without a last dot: as it is written, and what it means.
 pub(super) fn undotted_host(rtype: Rtype, tokens: &[Token<'_>], origin: Option<&Name>) -> Option<(String, Name)> {
     let token = tokens.get(host_at(rtype)?)?;
-    if token.text.ends_with('.') || !token.text.contains('.') {
+    if token.text.ends_with('.') || !token.text.contains('.') || address_as_host(rtype, tokens).is_some() {
         return None;
     }
     parse_name(token, origin).ok().map(|means| (token.text.to_string(), means))
@@ -279,8 +284,23 @@ fn leads_somewhere(rrsets: &BTreeMap<(Name, Rtype), Collected>, name: &Name) -> 
     })
 }
 
+/// Warns of an IP address where the record needs a host name.
+pub(super) fn address_as_host(rtype: Rtype, tokens: &[Token<'_>]) -> Option<String> {
+    let address: std::net::IpAddr = tokens.get(host_at(rtype)?)?.text.trim_end_matches('.').parse().ok()?;
+    Some(format!("{rtype} takes a host name, not an address: give {address} a name with an A or AAAA record"))
+}
+
+/// Warns of a TTL such as `12M`, which could be meant as months.
+pub(super) fn months(ttl: &str) -> Option<String> {
+    let number: u32 = ttl.strip_suffix('M')?.parse().ok()?;
+    Some(format!("{ttl} means minutes, not months: write {number}m if that is intended"))
+}
+
 /// What is odd about the strings of a TXT record: blanks between them that are lost, or quotes written twice.
 pub(super) fn strings(rtype: Rtype, tokens: &[Token<'_>]) -> Option<String> {
+    if tokens.iter().any(|token| !token.quoted && token.text.starts_with(['\u{201c}', '\u{201e}', '\u{2018}'])) {
+        return Some("typographic quotes become part of the text: use straight double quotes".into());
+    }
     if ![Rtype::TXT, Rtype::SPF].contains(&rtype) || tokens.len() < 2 || tokens[0].text == "\\#" {
         return None;
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::parse::Reader;
 use crate::name::Name;
 use crate::rrset::Rtype;
 
@@ -9,6 +10,16 @@ use crate::rrset::Rtype;
 pub(super) const REPLACED: [Rtype; 5] = [Rtype::RRSIG, Rtype::NSEC, Rtype::NSEC3, Rtype::NSEC3PARAM, Rtype::ZONEMD];
 /// Discarded at the apex, where the cluster publishes its own.
 pub(super) const REPLACED_AT_APEX: [Rtype; 3] = [Rtype::DNSKEY, Rtype::CDS, Rtype::CDNSKEY];
+
+/// The private type in which BIND tracks its signing progress at the apex.
+const SIGNER_STATE: Rtype = Rtype(65534);
+
+/// Drops the private records of a previous signer, with a warning.
+pub(super) fn drop_signer_state(reader: &mut Reader<'_, '_>) {
+    if let Some((apex, _)) = reader.rrsets.keys().find(|(_, rtype)| *rtype == Rtype::SOA).cloned() {
+        reader.skip(&apex, SIGNER_STATE, "it holds the state of the zone's previous signer");
+    }
+}
 
 /// Returns the warning for a zone transfer with these owners and types, if it is signed.
 #[doc(hidden)]

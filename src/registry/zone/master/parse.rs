@@ -5,9 +5,11 @@ use std::path::Path;
 
 use super::findings::{Findings, Notes};
 use super::signed::Builder;
+use super::size::Budget;
 use super::token::{Entries, Entry, Token, parse_seconds};
 use super::{Loader, check, dnssec, generate};
-use crate::limits::{MAX_INCLUDE_DEPTH, MAX_INCLUDED_FILES, MAX_TTL, MAX_UNDOTTED_HOSTS, MAX_ZONE_RECORDS};
+use crate::case::{self, Case};
+use crate::limits::{MAX_INCLUDE_DEPTH, MAX_INCLUDED_FILES, MAX_RECORDS_PER_RRSET, MAX_TTL, MAX_UNDOTTED_HOSTS};
 use crate::name::Name;
 use crate::rdata::{parse_name, rdata_from_tokens, rtype_from_text};
 use crate::rrset::Rtype;
@@ -36,7 +38,8 @@ pub(super) struct Reader<'a, 'b> {
     pub dropped: BTreeMap<Rtype, (usize, usize)>,
     pub errors: Notes,
     pub warnings: Notes,
-    records: usize,
+    pub case: Case,
+    pub budget: Budget,
 }
 
 /// A relative name of several labels that a record points to: `MX 10 mail.example.org`.
@@ -87,19 +90,27 @@ impl<'a, 'b> Reader<'a, 'b> {
             dropped: BTreeMap::new(),
             errors: Notes::default(),
             warnings: Notes::default(),
-            records: 0,
+            case: Case::Lower,
+            budget: Budget::ZONE,
         }
     }
 
     /// Of a zone that somebody else signed.
     pub(super) fn keeping_signatures(loader: &'a mut Loader<'b>) -> Self {
-        Self { signed: Some(Builder::default()), ..Self::new(loader) }
+        Self { signed: Some(Builder::default()), budget: Budget::SIGNED_ZONE, ..Self::new(loader) }
     }
 
     /// The zone that somebody else signed.
     pub(super) fn signed(&mut self) -> Option<SignedZone> {
         let zone = self.signed.take().unwrap_or_default().finish();
         zone.map_err(|message| self.errors.push(0, 1, message)).ok()
+    }
+
+    /// Removes an RRset, if it exists, with a warning.
+    pub(super) fn skip(&mut self, name: &Name, rtype: Rtype, why: &str) {
+        if let Some(it) = self.rrsets.remove(&(name.clone(), rtype)) {
+            self.warnings.push_always(it.file, it.line, format!("skipped {name} {rtype}: {why}"));
+        }
     }
 
     /// Errors and warnings.
@@ -110,8 +121,12 @@ impl<'a, 'b> Reader<'a, 'b> {
     pub(super) fn read(&mut self, text: &str, file: &str, state: &mut State, depth: usize) {
         let at = self.files.len();
         self.files.push(file.to_string());
-        let mut entries = Entries::new(text.trim_start_matches(BOM));
-        loop {
+        let text = text.trim_start_matches(BOM);
+        if let Err((line, message)) = self.budget.forecast(text) {
+            return self.errors.push_always(at, line, message);
+        }
+        let mut entries = Entries::new(text);
+        while !self.budget.is_exceeded() {
             match entries.next_entry() {
                 Ok(None) => return,
                 Ok(Some(entry)) => {
@@ -134,6 +149,9 @@ impl<'a, 'b> Reader<'a, 'b> {
             Some("$GENERATE") => self.generate(entry, file, state),
             Some(directive) => {
                 state.directive(directive, &entry.tokens[1..])?;
+                if let Some(warning) = entry.tokens.get(1).and_then(|ttl| check::months(ttl.text)) {
+                    self.warnings.push(file, entry.line, warning);
+                }
                 if let Some(ttl) = state.default_ttl.filter(|ttl| *ttl > MAX_TTL && self.signed.is_none()) {
                     self.warnings.push(file, entry.line, ttl_lowered(ttl));
                     state.default_ttl = Some(MAX_TTL);
@@ -162,11 +180,26 @@ impl<'a, 'b> Reader<'a, 'b> {
         let numbers = entry.tokens.get(1).and_then(|range| generate::range(range.text));
         let numbers =
             numbers.ok_or("expected $GENERATE FIRST-LAST OWNER TYPE DATA, with $ as the placeholder for the number")?;
-        for number in numbers {
+        let (count, varies) = (numbers.size_hint().0, |token: &Token<'_>| token.text.contains('$'));
+        if let [_, _, owner, rest @ ..] = &entry.tokens[..]
+            && count > MAX_RECORDS_PER_RRSET
+            && !varies(owner)
+            && rest.iter().any(varies)
+        {
+            return Err(format!(
+                "{count} records at one name exceed the limit of {MAX_RECORDS_PER_RRSET} per RRset: check the range, \
+                 or put $ in the owner name"
+            ));
+        }
+        for (index, number) in numbers.enumerate() {
             let texts = generate::texts(&entry.tokens[2..], number)?;
             let tokens = texts.iter().zip(&entry.tokens[2..]).map(|(text, token)| Token { text, ..*token });
             let entry = Entry { line: entry.line, starts_blank: false, tokens: tokens.collect() };
             let record = state.record(&entry, self.signed.is_some())?;
+            if let (0, Data::Wire(shortest)) = (index, &record.data) {
+                let mut forecast = self.budget;
+                forecast.spend(count, shortest.len())?;
+            }
             self.collect(record, file, entry.line)?;
         }
         Ok(())
@@ -226,13 +259,13 @@ impl<'a, 'b> Reader<'a, 'b> {
 
     fn collect(&mut self, record: Record, file: usize, line: usize) -> Result<(), String> {
         let Record { name, mut ttl, rtype, data, warning, suspect } = record;
-        let Data::Wire(rdata) = data else {
+        let Data::Wire(mut rdata) = data else {
             self.dropped.entry(rtype).or_insert((file, line));
-            return Ok(());
+            return self.budget.spend(1, 0);
         };
-        self.records += 1;
-        if self.records > MAX_ZONE_RECORDS {
-            return Err(format!("more than {MAX_ZONE_RECORDS} records: delegate part of the zone"));
+        self.budget.spend(1, rdata.len())?;
+        if self.case == Case::Lower && case::may_differ(rtype, &rdata) {
+            rdata = case::canonical(rtype, &rdata).into_owned();
         }
         if let Some(signed) = &mut self.signed {
             return signed.add(name, rtype, ttl, rdata);
@@ -285,7 +318,7 @@ impl State {
     pub(super) fn record(&mut self, entry: &Entry<'_>, keeps_signatures: bool) -> Result<Record, String> {
         let mut rest = entry.tokens.as_slice();
         let name = self.owner(entry.starts_blank, &mut rest)?;
-        let (mut ttl, mut class_seen) = (None, false);
+        let (mut ttl, mut class_seen, mut months) = (None, false, None);
         let rtype = loop {
             let (token, more) =
                 rest.split_first().ok_or("missing record type: expected a record such as www 300 IN A 192.0.2.1")?;
@@ -298,7 +331,7 @@ impl State {
             } else if ttl.is_none()
                 && let Some(seconds) = parse_ttl(token.text)
             {
-                ttl = Some(seconds);
+                (ttl, months) = (Some(seconds), check::months(token.text));
             } else {
                 let unknown = || format!("{:?} is not a record type: expected A, AAAA, TXT, … or TYPEnnn", token.text);
                 break rtype_from_text(token.text).filter(|_| !token.quoted).ok_or_else(unknown)?;
@@ -311,7 +344,7 @@ impl State {
         }
         let rdata =
             rdata_from_tokens(rtype, rest, self.origin.as_ref()).map_err(|error| format!("{rtype}: {error}"))?;
-        let mut warning = check::strings(rtype, rest);
+        let mut warning = check::strings(rtype, rest).or_else(|| check::address_as_host(rtype, rest)).or(months);
         // Without a TTL: $TTL (RFC 2308 §4), else the last one stated (RFC 1035 §5.1). Where none was before the SOA
         // record, its minimum is for all, as BIND has it.
         let mut ttl = ttl.or(self.default_ttl).or(self.last_ttl);

@@ -146,7 +146,13 @@ impl Field {
         match self {
             Self::Ipv4 => out.extend(text.parse::<Ipv4Addr>().map_err(|_| wrong())?.octets()),
             Self::Ipv6 => out.extend(text.parse::<Ipv6Addr>().map_err(|_| wrong())?.octets()),
-            Self::Domain => out.extend(parse_name(token, origin)?.as_wire()),
+            Self::Domain => {
+                let name = parse_name(token, origin)?;
+                match text.bytes().any(|byte| byte.is_ascii_uppercase() || byte == b'\\') {
+                    true => out.extend(Name::encode(text, origin).map_err(|_| wrong())?),
+                    false => out.extend(name.as_wire()),
+                }
+            }
             Self::U8 => out.push(text.parse().map_err(|_| wrong())?),
             Self::U16 => out.extend(text.parse::<u16>().map_err(|_| wrong())?.to_be_bytes()),
             Self::U32 => out.extend(text.parse::<u32>().map_err(|_| wrong())?.to_be_bytes()),
@@ -247,7 +253,7 @@ impl Field {
         match self {
             Self::Ipv4 => <[u8; 4]>::try_from(part).map_or_else(|_| String::new(), |b| Ipv4Addr::from(b).to_string()),
             Self::Ipv6 => <[u8; 16]>::try_from(part).map_or_else(|_| String::new(), |b| Ipv6Addr::from(b).to_string()),
-            Self::Domain => Name::from_wire(part).map_or_else(|_| String::new(), |name| name.to_string()),
+            Self::Domain => name_to_text(part),
             Self::Domains => {
                 let (mut rest, mut names) = (part, Vec::new());
                 while let Some(name) = cut_name(&mut rest) {
@@ -302,6 +308,16 @@ impl Field {
     }
 }
 
+/// Prints a name in its own case. Neither lengths nor escapes are letters, so both forms have the same letters.
+fn name_to_text(wire: &[u8]) -> String {
+    let Ok(name) = Name::from_wire(wire) else { return String::new() };
+    let mut letters = wire.iter().copied().filter(u8::is_ascii_alphabetic).map(char::from);
+    name.to_string()
+        .chars()
+        .map(|it| if it.is_ascii_alphabetic() { letters.next().unwrap_or(it) } else { it })
+        .collect()
+}
+
 /// A domain name in text, absolute or relative to `origin`.
 pub(crate) fn parse_name(token: &Token<'_>, origin: Option<&Name>) -> Result<Name> {
     let text = token.text;
@@ -309,6 +325,9 @@ pub(crate) fn parse_name(token: &Token<'_>, origin: Option<&Name>) -> Result<Nam
         return Err(RdataError(format!("{text:?} is not a domain name: write it without quotes")));
     }
     if !text.is_ascii() {
+        if let Some(warning) = crate::confusable::warning(text) {
+            return Err(RdataError(warning));
+        }
         // In the DNS such names stand as A-labels (RFC 5890 §2.3.2.1).
         let instead = idna::domain_to_ascii(text).unwrap_or_else(|_| "ASCII, and other bytes as \\DDD".into());
         return Err(RdataError(format!("{text:?} is not ASCII: write {instead}")));

@@ -7,9 +7,7 @@
 //! Canonical form is RFC 4034 §6.2: uncompressed, names in lower case.
 //!
 //! Deviations:
-//! - Names are lower-case in every type, also in those that RFC 4034 §6.2 (as RFC 6840 §5.1 reads it) leaves as they
-//!   are, SVCB for one. What is served and signed is these bytes, so validators agree; and equal records are equal
-//!   bytes.
+//! - [`check_rdata`] also lower-cases the names in types that RFC 4034 §6.2 leaves alone ([`crate::case`]).
 //! - The text parser of hickory-proto is not used: it knows no DNAME, LOC, URI, RP, DS or DNSKEY without its DNSSEC
 //!   stack, and a second rule beside [`check_rdata`] would be a second opinion on what is valid. The tests compare with
 //!   it.
@@ -32,6 +30,7 @@ pub(super) use field::parse_name;
 use super::master::token::Token;
 use super::name::Name;
 use super::rrset::Rtype;
+use crate::case::{self, Case};
 use crate::limits::MAX_RDATA;
 
 /// A description of invalid RDATA, for people.
@@ -196,7 +195,10 @@ fn canonical(rtype: Rtype, wire: &[u8]) -> Checked<Vec<u8>> {
 pub fn rdata_to_text(rtype: Rtype, wire: &[u8]) -> String {
     match fields_of(rtype).map(|fields| (fields, split(fields, wire))) {
         Some((fields, Ok(parts))) => {
-            let texts = fields.iter().zip(&parts).map(|(field, part)| field.to_text(part));
+            let (mut rest, has_case) = (wire, case::may_differ(rtype, wire));
+            let texts = fields.iter().zip(&parts).map(|(field, part)| {
+                field.to_text(field::cut(&mut rest, part.len()).filter(|_| has_case).unwrap_or(part))
+            });
             texts.filter(|text| !text.is_empty()).collect::<Vec<_>>().join(" ")
         }
         _ => rdata_to_generic_text(wire),
@@ -218,7 +220,7 @@ pub fn names_in(rtype: Rtype, wire: &[u8]) -> Vec<Name> {
 /// Room made for what tokens say: a signature with a long name has less.
 const USUAL_RDATA: usize = 160;
 
-/// The RDATA that `tokens` say; relative names in it take `origin`.
+/// Parses RDATA, preserving the case of its names. Relative names take `origin`.
 pub(super) fn rdata_from_tokens(rtype: Rtype, tokens: &[Token<'_>], origin: Option<&Name>) -> Result<Vec<u8>> {
     let mut wire = Vec::with_capacity(USUAL_RDATA);
     if let Some((first, rest)) = tokens.split_first()
@@ -237,7 +239,7 @@ pub(super) fn rdata_from_tokens(rtype: Rtype, tokens: &[Token<'_>], origin: Opti
             return Err(RdataError(format!("unexpected {:?} after the last field of the {rtype} record", extra.text)));
         }
     }
-    check_rdata(rtype, &wire)
+    Case::Preserved.check_rdata(rtype, &wire)
 }
 
 fn fields_of(rtype: Rtype) -> Option<&'static [Field]> {

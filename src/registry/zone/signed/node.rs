@@ -206,7 +206,7 @@ impl<'z> RrsetRef<'z> {
         if signed { self.rrsig_records().fold(self.count, |count, _| count.saturating_add(1)) } else { self.count }
     }
 
-    /// RDATA in canonical order (RFC 4034 §6.3).
+    /// RDATA, as [`Rrset::rdatas`] returns it.
     pub fn rdatas(self) -> impl Iterator<Item = &'z [u8]> {
         self.records(false).map(|record| &record[FIXED..])
     }

@@ -15,7 +15,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::governance::SeatMap;
-use torrens_registry::governance::zones::content::{Summary, digest_of, inspect};
+use torrens_registry::governance::zones::content::{Summary, digest_of, has_uppercase, inspect};
 use torrens_registry::governance::zones::{UploadId, ZonePart};
 
 /// Key prefixes in [`Table::Meta`], followed by an encoded id, and by an encoded id and index.
@@ -33,6 +33,7 @@ struct Upload {
     parts: OrdMap<u32, Arc<[u8]>>,
     /// Present once it is complete. Not stored, because releases may word an error differently.
     summary: Option<Arc<Result<Summary, String>>>,
+    has_uppercase: bool,
 }
 
 impl Upload {
@@ -43,6 +44,7 @@ impl Upload {
     fn inspect_if_complete(&mut self, id: UploadId) {
         if self.summary.is_none() && self.parts.len() == self.count as usize {
             let bytes = self.bytes();
+            self.has_uppercase = has_uppercase(&bytes);
             let mismatch = || Err("the uploaded records do not match their digest".into());
             self.summary = Some(Arc::new(if digest_of(&bytes) == id.digest { inspect(&bytes) } else { mismatch() }));
         }
@@ -53,6 +55,10 @@ impl Uploads {
     pub fn summary(&self, id: UploadId) -> Result<Summary, String> {
         let summary = self.0.get(&id).and_then(|upload| upload.summary.as_deref().cloned());
         summary.unwrap_or_else(|| Err("the zone's records are not completely uploaded: propose it again".into()))
+    }
+
+    pub fn has_uppercase(&self, id: UploadId) -> bool {
+        self.0.get(&id).is_some_and(|upload| upload.has_uppercase)
     }
 
     pub fn bytes(&self, id: UploadId) -> Option<Vec<u8>> {
@@ -87,7 +93,8 @@ impl Uploads {
         if !self.0.contains_key(&id) && self.parts_of(member, |_| true) + part.count > MAX_PARTS {
             self.delete(|id, _| id.member == member && !in_use.contains(id), rows);
         }
-        let empty = || Upload { count: part.count, expires: now, parts: OrdMap::new(), summary: None };
+        let empty =
+            || Upload { count: part.count, expires: now, parts: OrdMap::new(), summary: None, has_uppercase: false };
         let upload = self.0.entry(id).or_insert_with(empty);
         upload.expires = now.later_by(UPLOAD_KEPT_S);
         rows.push(Row::put(Table::Meta, upload_key(id), codec::encode(&(upload.count, upload.expires))));
@@ -129,7 +136,7 @@ impl Uploads {
         let mut uploads = OrdMap::<UploadId, Upload>::new();
         for (key, value) in with_prefix(meta, UPLOAD_ROW) {
             let (count, expires) = codec::decode(value, MAX_META_ROW).ok()?;
-            let upload = Upload { count, expires, parts: OrdMap::new(), summary: None };
+            let upload = Upload { count, expires, parts: OrdMap::new(), summary: None, has_uppercase: false };
             uploads.insert(codec::decode(key, MAX_META_ROW).ok()?, upload);
         }
         for (key, value) in with_prefix(meta, PART_ROW) {

@@ -36,6 +36,11 @@ pub fn decode(bytes: &[u8]) -> Option<ZoneFile> {
     Some(ZoneFile { apex, records: records.into_iter().map(|(name, rrset)| ((name, rrset.rtype), rrset)).collect() })
 }
 
+/// Whether the records need protocol version 16, because a name in RDATA has an upper-case letter.
+pub fn has_uppercase(bytes: &[u8]) -> bool {
+    decode(bytes).is_some_and(|file| file.records.values().any(Rrset::has_uppercase))
+}
+
 pub fn digest_of(bytes: &[u8]) -> Digest {
     hash("torrens v1 proposed zone", &[bytes])
 }

@@ -1,0 +1,74 @@
+//! Reads an ordinary zone file as the records of a title.
+
+use super::parse::Reader;
+use super::{Findings, dnssec, finish_records, read_record_file, refuse_includes};
+use crate::case::Case;
+use crate::delegation::hidden;
+use crate::name::Name;
+use crate::rrset::{Rrset, Rtype};
+
+/// Returns the RRsets and the warnings, or the errors.
+///
+/// A title is part of its parent zone, where NS records at its name delegate it. They are skipped if that would hide
+/// other records of the file. So is the SOA record.
+pub fn check_title_file(
+    text: &str,
+    file_name: &str,
+    title: &Name,
+    default_ttl: u32,
+) -> Result<(Vec<(Name, Rrset)>, Findings), Findings> {
+    let mut loader = refuse_includes;
+    let mut reader = Reader::new(&mut loader);
+    reader.case = Case::Preserved;
+    read_record_file(&mut reader, text, file_name, title, default_ttl);
+    dnssec::drop_signer_state(&mut reader);
+    reader.skip(title, Rtype::SOA, "the cluster maintains the zone's SOA record");
+    if reader.rrsets.contains_key(&(title.clone(), Rtype::NS)) {
+        let records = reader.rrsets.iter().map(|((name, rtype), it)| {
+            (name.clone(), Rrset::new(*rtype, it.ttl, if *rtype == Rtype::NS { it.rdatas.clone() } else { Vec::new() }))
+        });
+        if !hidden(&Vec::from_iter(records)).is_empty() {
+            let why =
+                "a delegation would hide the file's other records. To delegate the title, set only NS, DS and glue";
+            reader.skip(title, Rtype::NS, why);
+            reader.skip(title, Rtype::DS, "it belongs to the skipped NS records");
+        }
+    }
+    finish_records(reader)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str) -> (Vec<Rtype>, String) {
+        let (records, warnings) = check_title_file(text, "f", &Name::parse("a.example.", None).unwrap(), 60).unwrap();
+        (records.iter().map(|(_, rrset)| rrset.rtype).collect(), warnings.to_string())
+    }
+
+    #[test]
+    fn only_a_file_without_other_records_delegates_the_title() {
+        let delegation = "@ NS NS1\n@ DS 1 13 99 00\nns1 A 192.0.2.1\n";
+        assert_eq!(read(delegation), (vec![Rtype::NS, Rtype::DS, Rtype::A], String::new()));
+        for other in ["www A 192.0.2.2", "@ MX 10 ns1", "ns1 TXT x", "sub NS ns1"] {
+            let (types, warnings) = read(&format!("@ SOA ns1 h 1 1 1 1 1\n{delegation}{other}\n@ TYPE65534 \\# 1 00"));
+            assert_eq!(types.len(), 2, "{other}: {types:?}");
+            assert!(warnings.contains("f:1: skipped a.example. SOA"), "{warnings}");
+            assert!(warnings.contains("f:2: skipped a.example. NS"), "{warnings}");
+        }
+    }
+
+    #[test]
+    fn text_that_people_read_differently_gets_a_warning() {
+        for (line, warning) in [
+            ("$TTL 12M", "minutes"),
+            ("www 1M A 192.0.2.1", "minutes"),
+            ("@ TXT \u{201c}token\u{201d}", "typographic"),
+            ("@ MX 10 192.0.2.1.", "not an address"),
+            ("www CNAME 2001:db8::1", "not an address"),
+        ] {
+            assert!(read(line).1.contains(warning), "{line}: {}", read(line).1);
+        }
+        assert_eq!(read("$TTL 12m\n@ 1H30M MX 10 mail").1, "");
+    }
+}
