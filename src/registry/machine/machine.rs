@@ -46,6 +46,7 @@ use crate::requests::admitted::Admitted;
 use crate::requests::pruning::Pruning;
 use crate::requests::sealed::Sealed;
 use crate::titles::inceptions::Inceptions;
+use crate::titles::staging::Staging;
 use crate::zones::ZoneMachine;
 use crate::zones::batch_delay::BatchDelay;
 use crate::zones::zone_set::ZoneSet;
@@ -86,6 +87,7 @@ pub struct Machine {
     pub(crate) revocations: Revocations,
     pub(crate) time_stamps: TimeStamps,
     pub(crate) inceptions: Inceptions,
+    pub(crate) staging: Staging,
     pub(crate) zones: BTreeMap<Name, ZoneMachine>,
     pub(crate) zone_set: ZoneSet,
     pub(crate) zone_rows: ZoneRows,

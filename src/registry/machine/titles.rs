@@ -5,4 +5,5 @@
 mod expiry;
 pub(crate) mod inceptions;
 mod operations;
+pub(crate) mod staging;
 mod updates;

@@ -66,6 +66,7 @@
 //! | Roots and issuers | revocations and requests are dated T at the latest; a retired issuer stays retired |
 //! | ACME authorizations | removed; deactivations stay |
 //! | Time-stamps | unfetched tokens are discarded, and the next one is dated from T |
+//! | parts of staged updates | dropped |
 //! | SIG(0) inceptions | future ones are dropped; updates signed well before T count as superseded |
 //! | Beacons | removed, so work must be for a new one |
 //! | Budgets, refusal quotas, growth rates, prices | shifted by H − T, which keeps each debt |

@@ -48,6 +48,7 @@ impl RegistryHost {
         submission: &Submission,
     ) -> Result<(), AdmissionError> {
         let now = local.machine.progress().agreed_time;
+        let is_pressed = || local.seat.is_some_and(|me| local.machine.is_pressed(me, local.clock));
         match submission.content() {
             Subject::Order(finalization) => {
                 // A proposer is charged for refusals, so the order must be acceptable after those that are already in
@@ -66,11 +67,10 @@ impl RegistryHost {
             Subject::TimeStamp(_) => Ok(()),
             // Admission has verified its signature against the state.
             Subject::Update(_) => Ok(()),
+            Subject::Request(request) if request.is_unpredictable() && is_pressed() => Err(AdmissionError::Busy),
             Subject::Request(request) => Ok(local.machine.check_request(request, now)?),
             Subject::Terms(change) => Ok(local.machine.directory().check_terms(change, now)?),
-            Subject::Operation(verified) if local.seat.is_some_and(|me| local.machine.is_pressed(me, local.clock)) => {
-                check_acceptable(local, verified, now)
-            }
+            Subject::Operation(verified) if is_pressed() => check_acceptable(local, verified, now),
             Subject::Operation(_) | Subject::Envelope(_) | Subject::Upgrade => Ok(()),
         }
     }

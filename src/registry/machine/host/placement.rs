@@ -9,13 +9,15 @@ use crate::limits::{MAX_JUDGED_PER_BLOCK, MAX_OPERATIONS_PER_BLOCK, PAYLOAD_FOR_
 use crate::machine::Machine;
 use crate::metering::cost;
 use crate::requests::admission::Subject;
+use crate::requests::extensions::Request;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_driver::host::Proposal;
 use torrens_driver::pool::{Link, Placement, Standing, Taken};
 use torrens_registry::directory::decide::check_free;
-use torrens_registry::directory::operation::{Operation, SignedOperation};
+use torrens_registry::directory::operation::{Operation, SignedOperation, VerifiedOperation};
+use torrens_registry::directory::staged::Staged;
 use torrens_registry::protocol::rank::turn_of;
 use torrens_zone::name::Name;
 
@@ -84,16 +86,22 @@ pub(super) fn valid_until(subject: &Subject) -> Option<Timestamp> {
 pub(super) fn kind(subject: &Subject) -> Kind {
     let Some(valid_until) = valid_until(subject) else { return Kind::Envelope { seen_at: None } };
     let place = match subject {
-        Subject::Operation(verified) => {
-            let &Operation { sequence, previous, .. } = verified.operation();
-            let Operation { zone, title, action, .. } = verified.operation();
-            let (zone, title, is_registration) = (zone.clone(), title.clone(), action.is_registration());
-            Place { zone, title, sequence, previous, signer: *verified.signer(), is_registration }
-        }
+        Subject::Operation(verified) => place_of(verified),
         Subject::Update(update) => Place { zone: update.zone().clone(), ..nowhere() },
+        Subject::Request(request) => match &**request {
+            Request::Staged(staged) => place_of(staged.verified()),
+            _ => nowhere(),
+        },
         _ => nowhere(),
     };
     Kind::Operation { valid_until, place }
+}
+
+fn place_of(verified: &VerifiedOperation) -> Place {
+    let &Operation { sequence, previous, .. } = verified.operation();
+    let Operation { zone, title, action, .. } = verified.operation();
+    let (zone, title, is_registration) = (zone.clone(), title.clone(), action.is_registration());
+    Place { zone, title, sequence, previous, signer: *verified.signer(), is_registration }
 }
 
 /// The place of a request that has no title and no predecessor.
@@ -142,7 +150,10 @@ fn without_refused(machine: &Machine, pool: &mut Pool, block: Proposal, operatio
         let follows = pool.place(&digest).is_some_and(|place| {
             let before = pool.place(&place.previous);
             let is_next = before.is_some_and(|it| it.title == place.title && it.sequence + 1 == place.sequence);
-            is_next && (digests.contains(&place.previous) || pool.is_in_dag(&place.previous))
+            // Staged requests are accepted out of sequence, so a predecessor says nothing about them.
+            is_next
+                && !Staged::is_meant(&bytes)
+                && (digests.contains(&place.previous) || pool.is_in_dag(&place.previous))
         });
         if follows || machine.would_accept(&bytes, block.seat, now) {
             digests.insert(digest);

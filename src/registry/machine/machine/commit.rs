@@ -154,6 +154,7 @@ impl torrens_state::Machine for Machine {
         executed.rows.extend(self.time_stamps.expire(now));
         self.retire_issuers(executed);
         executed.rows.extend(self.inceptions.expire(now));
+        self.staging.expire(now, &mut executed.rows);
         executed.rows.extend(self.directory.forget_invitations(self.irrevocable_time()));
         if self.rules.in_force() >= WITH_BEACONS {
             executed.rows.extend(self.directory.draw_beacon(&moment.coin.0, now));

@@ -23,6 +23,7 @@ use crate::primary::Ballot;
 use crate::requests::admitted::Admitted;
 use crate::requests::pruning::Pruning;
 use crate::titles::inceptions::Inceptions;
+use crate::titles::staging::Staging;
 use crate::zones::ZoneMachine;
 use crate::zones::batch_delay::BatchDelay;
 use crate::zones::zone_set::ZoneSet;
@@ -121,6 +122,7 @@ impl Machine {
             revocations: Revocations::default(),
             time_stamps: TimeStamps::default(),
             inceptions: Inceptions::default(),
+            staging: Staging::default(),
             zones,
             zone_set: ZoneSet::default(),
             zone_rows: ZoneRows::default(),
@@ -180,6 +182,7 @@ impl Machine {
         machine.refusal_quota = RefusalQuota::load(meta.get(REFUSAL_QUOTA_ROW)).ok_or_else(|| missing("carriers"))?;
         machine.budget = Budget::load(meta.get(BUDGET_ROW)).ok_or_else(|| missing("execution budgets"))?;
         machine.pruning = Pruning::load(&meta).ok_or_else(|| missing("pruned outcomes"))?;
+        machine.staging = Staging::load(&meta).ok_or_else(|| missing("staged updates"))?;
         machine.recovery.load(&meta).ok_or_else(|| missing("record of executed requests"))?;
         machine.load_succeeded(&meta).ok_or_else(|| missing("predecessor"))?;
         machine.batch_delay = BatchDelay::load(&meta).ok_or_else(|| missing("proposers of zone versions"))?;

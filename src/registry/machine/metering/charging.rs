@@ -93,7 +93,8 @@ impl Machine {
         if self.is_metered() {
             let effects = cost::of_effects(&executed.rows[meter.rows..], self.changed_names.wrapping_sub(meter.names))
                 + cost::of_ecdsa_rrsigs(self.ecdsa_rrsigs.wrapping_sub(meter.ecdsa_rrsigs));
-            let demand = Demand::of(bytes).with_issuer(self.authorities().active().key.algorithm());
+            let demand = Demand::under(self.rules.in_force(), bytes);
+            let demand = demand.with_issuer(self.authorities().active().key.algorithm());
             self.budget.charge_operation(proposer, demand.price(is_accepted) + effects);
         }
     }

@@ -7,11 +7,13 @@
 #[cfg(test)]
 mod chain;
 
-use crate::limits::{MAX_REPLICAS, MAX_SIG0_KEYS};
+use crate::limits::{MAX_OPERATION, MAX_REPLICAS, MAX_SIG0_KEYS, MAX_STAGED_UPDATE};
 use crate::requests::kind::{RequestKind, classify};
 use torrens_core::rows::Row;
 use torrens_registry::ca::Algorithm;
 use torrens_registry::directory::operation::{Action, SignedOperation};
+use torrens_registry::directory::rules::{NEWEST, WITH_LARGE_UPDATES};
+use torrens_registry::directory::staged::Staged;
 
 /// Receiving, hashing and storing 1 KiB of a block.
 const BLOCK_KIB: u64 = 8;
@@ -97,6 +99,17 @@ impl Demand {
         Self { checks: REQUEST + per_kib(bytes.len(), REQUEST_KIB) + signatures, changes, ca_signature }
     }
 
+    /// Like [`Self::of`], with the prices that this protocol version adds. A staged part pays for signing its RRsets,
+    /// and a commit for validating its parts.
+    pub fn under(version: u16, bytes: &[u8]) -> Self {
+        let mut demand = Self::of(bytes);
+        if let Some((parts, operation)) = Staged::fields(bytes).filter(|_| version >= WITH_LARGE_UPDATES) {
+            demand.checks += per_kib(MAX_STAGED_UPDATE.min(parts.len() * MAX_OPERATION), REQUEST_KIB);
+            demand.changes = of_operation(operation).map_or(0, |(_, changes, _)| changes);
+        }
+        demand
+    }
+
     /// Adjusts the price to the active issuer's algorithm. [`Self::of`] assumes RSA.
     pub fn with_issuer(self, algorithm: Algorithm) -> Self {
         match algorithm {
@@ -146,7 +159,7 @@ pub(crate) fn of_block(bytes: usize) -> u64 {
 
 /// What a proposer expects to pay for this request. It assumes that each change affects one name.
 pub fn estimate(bytes: &[u8]) -> u64 {
-    let demand = Demand::of(bytes);
+    let demand = Demand::under(NEWEST, bytes);
     let rows = TYPICAL_ROWS * ROW + per_kib(1024 + bytes.len(), ROW_KIB);
     of_block(bytes.len()) + demand.price(true) + rows + of_rrsigs(demand.changes)
 }

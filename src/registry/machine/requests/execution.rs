@@ -183,12 +183,20 @@ impl Machine {
                 }
                 Err(_) => None,
             },
-            RequestKind::Extension(_) => {
-                let read = Request::read(bytes, &self.rules, &self.directory).ok();
-                // A key may have changed since admission. Pools must not propose the request again.
-                executed.operations.extend(read.is_none().then_some(digest));
-                read.map(|request| self.execute_request(&request, digest, author, moment, executed))
-            }
+            RequestKind::Extension(_) => match Request::read(bytes, &self.rules, &self.directory) {
+                Ok(request) if self.has_room_for_request(author, &request, now) => {
+                    Some(self.execute_request(&request, digest, author, moment, executed))
+                }
+                Ok(_) => {
+                    executed.without_room.push((author, digest));
+                    None
+                }
+                Err(_) => {
+                    // A key may have changed since admission. Pools must not propose the request again.
+                    executed.operations.push(digest);
+                    None
+                }
+            },
         };
         let Some(outcome) = outcome else {
             // Several signatures may have been verified.

@@ -15,6 +15,7 @@ use torrens_registry::directory::Directory;
 use torrens_registry::directory::quota::change::VerifiedChange;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::{NEWEST, Rules};
+use torrens_registry::directory::staged::Staged;
 use torrens_registry::governance::{SignedAction, SignedStatement, VerifiedAction, VerifiedStatement};
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_registry::protocol::refusal::AdmissionError;
@@ -28,6 +29,7 @@ pub enum Request {
     Deactivation(Deactivation),
     Proposal(VerifiedAction),
     Statement(Box<VerifiedStatement>),
+    Staged(Box<Staged>),
 }
 
 impl Request {
@@ -52,6 +54,7 @@ impl Request {
             Extension::Deactivation => Self::Deactivation(Deactivation::read(bytes)?),
             Extension::Proposal => Self::Proposal(VerifiedAction::read(bytes, rules)?),
             Extension::Statement => Self::Statement(Box::new(VerifiedStatement::read(bytes, rules)?)),
+            Extension::Staged => Self::Staged(Box::new(Staged::read(bytes, rules.network())?)),
             Extension::Quota => {
                 Self::Quota(VerifiedChange::read(bytes, rules, directory).map_err(|error| match error {
                     // The registry key can change, so a replica that forwards this is not necessarily faulty.
@@ -62,6 +65,12 @@ impl Request {
                 })?)
             }
         })
+    }
+
+    /// Whether checking the request costs too much to do before it is ordered. A replica that is short of its quota of
+    /// refusals leaves such requests to others.
+    pub(crate) fn is_unpredictable(&self) -> bool {
+        matches!(self, Self::Staged(staged) if !staged.parts().is_empty())
     }
 
     /// The consensus time at which the request expires, if it does.
@@ -75,6 +84,7 @@ impl Request {
             // It may be signed offline, days ahead. The state of its proposal prevents a replay.
             Self::Proposal(_) => None,
             Self::Statement(statement) => Some(statement.valid_until()),
+            Self::Staged(staged) => Some(staged.operation().valid_until),
         }
     }
 }
@@ -88,7 +98,14 @@ impl Machine {
             Request::Deactivation(request) => self.check_deactivation(request, now).map(drop),
             Request::Proposal(action) => self.check_action(action, now).map(drop),
             Request::Statement(statement) => self.check_statement(statement, now),
+            // A replica that is behind may lack the parts of a commit that the others accept.
+            Request::Staged(staged) => staged.authorize(&self.directory, now),
         }
+    }
+
+    /// Like [`Self::has_room`]. Only execution checks this, because nobody would pay for it on admission.
+    pub(super) fn has_room_for_request(&self, proposer: ReplicaId, request: &Request, now: Timestamp) -> bool {
+        if let Request::Staged(staged) = request { self.has_room_for_staged(proposer, staged, now) } else { true }
     }
 
     /// Applies a request, unless the current state refuses it.
@@ -112,6 +129,7 @@ impl Machine {
             }
             Request::Proposal(action) => self.execute_action(action, executed),
             Request::Statement(statement) => self.execute_statement(statement, proposer, executed),
+            Request::Staged(staged) => self.execute_staged(staged, proposer, executed),
         }
     }
 

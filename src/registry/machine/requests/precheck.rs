@@ -47,7 +47,7 @@ impl Machine {
             RequestKind::Update => SignedUpdate::read(bytes).is_ok_and(|it| self.decide_update(&it, now).is_ok()),
             RequestKind::Extension(_) => {
                 let read = Request::read(bytes, &self.rules, &self.directory);
-                read.is_ok_and(|request| self.check_request(&request, now).is_ok())
+                read.is_ok_and(|request| !request.is_unpredictable() && self.check_request(&request, now).is_ok())
             }
         }
     }

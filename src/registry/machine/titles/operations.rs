@@ -34,7 +34,11 @@ impl Machine {
         }
         let others = if self.outcomes.knows(&digest) { 0 } else { verified.signers().len() as u64 - 1 };
         let outcome = self.execute_once((digest, valid_until), proposer, moment, executed, |machine, executed| {
-            machine.judge(verified, proposer, &moment.coin, executed)
+            let accepted = machine.judge(verified, proposer, &moment.coin, executed)?;
+            if machine.is_metered() {
+                machine.pruning.note(digest, verified.operation(), &machine.directory);
+            }
+            Ok(accepted)
         });
         if others > 0 && outcome.as_ref().is_none_or(|outcome| outcome.result.is_err()) {
             self.refusal_quota.charge_refusal(proposer, others, self.core.progress.agreed_time);
@@ -58,7 +62,7 @@ impl Machine {
         }
     }
 
-    fn judge(
+    pub(super) fn judge(
         &mut self,
         verified: &VerifiedOperation,
         proposer: ReplicaId,
@@ -82,9 +86,6 @@ impl Machine {
         let has_certificate = certificate.is_some();
         if let Some((issuable, title)) = certificate {
             self.queue_certificate(issuable, title, executed);
-        }
-        if self.is_metered() {
-            self.pruning.note(verified.digest(), verified.operation(), &self.directory);
         }
         let title = applied.title.clone();
         Ok(Accepted { title, serial: self.queue_changes(applied), certificate: has_certificate })

@@ -19,6 +19,7 @@
 //! | [`policies`] | the policy that applies to each zone |
 //! | [`primary`] | zones transferred from a registry's primary server instead of edited by owners |
 //! | [`update`] | how DNS UPDATE messages are evaluated |
+//! | [`staged`] | atomic record changes that exceed one operation |
 //! | [`rules`] | the active protocol version |
 //! | [`state::Directory::rrsets_at`] | the records that a zone publishes |
 //! | [`torrens_zone::differences`] | what changed between zone versions |
@@ -26,6 +27,8 @@
 
 pub mod apply;
 pub mod beacon;
+#[doc(hidden)]
+pub mod changed_rrsets;
 pub mod decide;
 pub mod delays;
 pub mod expiry;
@@ -53,6 +56,8 @@ pub mod rewind;
 pub mod rrsets;
 pub mod rules;
 mod search;
+#[doc(hidden)]
+pub mod staged;
 pub mod state;
 mod sweep;
 pub mod terms;

@@ -351,7 +351,7 @@ impl SignedOperation {
     }
 }
 
-/// An operation that its signers did sign. Made by [`SignedOperation::verify`] only.
+/// An operation that its signers did sign. It comes from [`SignedOperation::verify`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct VerifiedOperation {
     operation: Operation,
@@ -363,6 +363,11 @@ pub struct VerifiedOperation {
 }
 
 impl VerifiedOperation {
+    /// Substitutes what a [staged request](super::staged) stands for. Its signatures must cover `operation`.
+    pub(super) fn standing_for(&self, operation: Operation, digest: Digest) -> Self {
+        Self { operation, signers: self.signers.clone(), hardware: self.hardware.clone(), digest }
+    }
+
     pub fn operation(&self) -> &Operation {
         &self.operation
     }

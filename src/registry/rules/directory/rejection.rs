@@ -24,10 +24,12 @@ pub enum Rejection {
     ProposalStale,
     TooManyProposals,
     VoidExpiry,
+    MissingPart,
+    UpdateTooLarge,
 }
 
 impl Rejection {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 14] = [
         Self::AlreadySigned,
         Self::BadApproval,
         Self::BadProposal,
@@ -40,6 +42,8 @@ impl Rejection {
         Self::ProposalStale,
         Self::TooManyProposals,
         Self::VoidExpiry,
+        Self::MissingPart,
+        Self::UpdateTooLarge,
     ];
 
     /// The stable error code. It is part of the replicated state.
@@ -57,6 +61,8 @@ impl Rejection {
             Self::ProposalStale => "proposal-stale",
             Self::TooManyProposals => "too-many-proposals",
             Self::VoidExpiry => "void-expiry",
+            Self::MissingPart => "missing-part",
+            Self::UpdateTooLarge => "update-too-large",
         }
     }
 
@@ -74,6 +80,8 @@ impl Rejection {
             Self::ProposalExpired => "the proposal has expired: propose the change again",
             Self::ProposalStale => "the setting has changed since the proposal was made: propose the change again",
             Self::TooManyProposals => "this member has too many proposals: withdraw some, or ask another member",
+            Self::MissingPart => "a part of the update is not staged, or has expired: send the update again",
+            Self::UpdateTooLarge => "the changed RRsets exceed the limit of 1 MiB per update: split the update",
             Self::VoidExpiry => {
                 "consensus time was set back, and this request or its invitation may have been used before: make a new \
                  one, and if that fails too, ask the operators"

@@ -156,6 +156,7 @@ pub enum Event {
     /// history is kept for ever.
     RecordsChanged {
         /// Of those that changed, the first [`MAX_CHANGES_TOLD`](crate::limits::MAX_CHANGES_TOLD).
+        /// From protocol version 16, deleted RRsets come last, after a separator: the root name with type 0.
         first: Vec<(Name, Rtype)>,
         count: u32,
     },

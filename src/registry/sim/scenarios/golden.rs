@@ -20,6 +20,7 @@ mod protections;
 mod registration;
 mod rejoining;
 mod retries;
+mod staging;
 mod terms;
 mod time_stamps;
 mod updates;
@@ -331,6 +332,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     protections::protections(&mut log);
     time_stamps::time_stamps(&mut log);
     updates::updates(&mut log);
+    staging::staging(&mut log);
     delays::delays(&mut log);
     terms::terms(&mut log);
     registration::registration(&mut log);

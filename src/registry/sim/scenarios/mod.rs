@@ -32,6 +32,7 @@ mod sealed;
 #[cfg(test)]
 mod shares;
 mod speculation;
+mod staging;
 mod state_sync;
 mod time_stamps;
 mod updates;

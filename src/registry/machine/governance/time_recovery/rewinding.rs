@@ -77,6 +77,7 @@ impl Machine {
         rows.extend(self.growth.values_mut().map(|growth| growth.rewind(rewind)));
         self.pruning.rewind(now, rows);
         self.inceptions.rewind(now, rows);
+        self.staging.expire(Timestamp(u64::MAX), rows);
         self.time_stamps.rewind(now, rows);
         self.authorizations.remove_validations(rows);
         for zone in self.zones.values_mut() {

@@ -24,11 +24,12 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
 use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::quota::change::ZoneChange;
-use torrens_registry::directory::rules::{Approval, OLDEST, Upgrade};
+use torrens_registry::directory::rules::{Approval, NEWEST, OLDEST, Upgrade};
+use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_state::Moment;
 
 /// Every prefix of protocol version 16, and one that no version has.
-const PREFIXES: [&[u8; 32]; 17] = [
+const PREFIXES: [&[u8; 32]; 18] = [
     b"torrens: go over to other rules ",
     b"torrens: change terms of a zone ",
     b"torrens: change a zone's policy ",
@@ -43,13 +44,14 @@ const PREFIXES: [&[u8; 32]; 17] = [
     b"torrens: deactivate ACME object ",
     b"torrens: act on a proposal      ",
     b"torrens: statement of a replica ",
+    b"torrens: staged record changes  ",
     b"torrens: signed by several keys ",
     b"torrens: signed by hardware keys",
     b"torrens: not a kind of request  ",
 ];
 
 /// The last version whose kinds of request the oracle has.
-const LAST_RELEASED: u16 = 16;
+const LAST_RELEASED: u16 = 15;
 
 /// The genesis of a version's golden log, and each of its plain requests with its consensus time.
 fn golden_log(version: u16) -> (Genesis, Vec<(Timestamp, Vec<u8>)>) {
@@ -125,14 +127,19 @@ impl Pair {
 
         let summary = |it: Submission| (it.digest, it.bytes, std::mem::discriminant(&it.content));
         let admitted = admission::check(bytes, &machine.rules, &machine.directory, now).map(summary);
-        assert_eq!(admitted, chains::check(bytes, &oracle.rules, &oracle.directory, now).map(summary), "{case}");
-        assert_eq!(Request::since_rules(bytes), chains::request_since(bytes), "{case}");
-        assert_eq!(Demand::of(bytes), Demand::by_chain(bytes), "{case}");
-        assert_eq!(
-            machine.would_accept(bytes, proposer, now),
-            oracle.would_accept_by_chain(bytes, proposer, now),
-            "{case}"
-        );
+        let (since, version) = (classify(bytes).since, machine.rules.in_force());
+        if since <= LAST_RELEASED {
+            assert_eq!(admitted, chains::check(bytes, &oracle.rules, &oracle.directory, now).map(summary), "{case}");
+            assert_eq!(Request::since_rules(bytes), chains::request_since(bytes), "{case}");
+            let expected = oracle.would_accept_by_chain(bytes, proposer, now);
+            assert_eq!(machine.would_accept(bytes, proposer, now), expected, "{case}");
+        } else if version < since {
+            // A later kind must still be priced and executed as a release that lacks it does.
+            assert_eq!(admitted, Err(AdmissionError::LaterRules(since)), "{case}");
+        } else {
+            return false;
+        }
+        assert_eq!(Demand::under(version, bytes), Demand::by_chain(bytes), "{case}");
 
         let (digest, moment) =
             (SignedOperation::digest_of_bytes(bytes), Moment { coin: CoinValue([7; 32]), reached: now });
@@ -152,9 +159,9 @@ impl Pair {
 
 #[test]
 fn every_version_treats_valid_damaged_and_colliding_requests_as_its_release_did() {
-    let (_, latest) = golden_log(LAST_RELEASED);
+    let (_, latest) = golden_log(NEWEST);
     let (mut seen, mut accepted) = (BTreeSet::new(), BTreeSet::new());
-    for version in OLDEST..=LAST_RELEASED {
+    for version in OLDEST..=NEWEST {
         let mut rng = ChaCha20Rng::seed_from_u64(version.into());
         let (genesis, mut requests) = golden_log(version);
         let [machine, oracle] = [(); 2].map(|()| Machine::genesis(&genesis).unwrap().0);
@@ -174,7 +181,7 @@ fn every_version_treats_valid_damaged_and_colliding_requests_as_its_release_did(
             seen.insert(kind);
         }
     }
-    assert_eq!(seen.len(), 13, "the requests must include every kind: {seen:?}");
+    assert_eq!(seen.len(), 14, "the requests must include every kind: {seen:?}");
     // Requests execute here outside commits, and nothing is signed. The other kinds are therefore only refused.
     let expected = [
         "Extension(Proposal)",

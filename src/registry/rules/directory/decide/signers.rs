@@ -66,7 +66,12 @@ pub(super) fn counts_as<'a>(title: &Title, action: &'a Action, is_one_key: bool)
 }
 
 /// Refuses an operation whose signers have no say in what it asks for.
-pub(super) fn check(title: &Title, action: &Action, signers: &[PublicKey], now: Timestamp) -> Result<(), Refusal> {
+pub(in crate::directory) fn check(
+    title: &Title,
+    action: &Action,
+    signers: &[PublicKey],
+    now: Timestamp,
+) -> Result<(), Refusal> {
     let name = || title.name.clone();
     match action {
         Action::Accept | Action::AcceptWithCertificates => match title.offered_to {

@@ -70,4 +70,14 @@ switches! {
     16 WITH_ROOT_HOLDERS                 "operators can record that the current members hold a root's shares";
     16 WITH_BOUNDED_STRUCTURES           "the work to validate a proposed failure structure is limited";
     16 WITH_ROUND_ROBIN_RETRIES          "signing deadlines grow linearly, and demoted signers are tried round-robin";
+    16 WITH_RDATA_CASE                   "names in RDATA keep their case";
+    16 WITH_CAPPED_TTLS                  "a SIG(0) update with an excessive TTL gets the maximum instead of a refusal";
+    16 WITH_LARGE_UPDATES                "an owner can stage an update in several parts and apply it atomically";
+    16 WITH_CERTIFICATE_POOLS            "only the quota of a title limits its certificates for one set of names";
+    16 WITH_CRL_PREPUBLICATION           "a new issuer publishes its CRL before it issues certificates";
+    16 WITH_CLASSLESS_TITLES             "names such as 64/26.2.0.192.in-addr.arpa can be registered";
+    16 WITH_ISSUER_CRL_URLS              "changing the CRL URLs requests new certificates for the issuers";
+    16 WITH_STABLE_ACME_URLS             "the `keyChange` URL never expires, and order URLs keep `replaces`";
+    16 WITH_DELETIONS_IN_HISTORY         "history entries distinguish deleted RRsets from those that were set";
+    16 WITH_CDS_POLICY                   "a key policy can always publish CDS records, or the delete signal";
 }

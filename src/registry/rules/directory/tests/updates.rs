@@ -329,12 +329,29 @@ mod signed {
             (add("carol 60 A 192.0.2.8"), Rcode::REFUSED),
             (add("@ 60 A 192.0.2.8"), Rcode::REFUSED),
             (bare("alice", Rtype::KEY, ANY), Rcode::REFUSED),
-            (record(&name("alice"), Rtype::A, 1, u32::MAX, &[192, 0, 2, 9]), Rcode::REFUSED),
         ] {
             assert_eq!(answer(&directory, &[], &[update]), expected);
         }
         let both = [add("alice 60 A 192.0.2.8"), add("bob 60 A 192.0.2.8")];
         assert_eq!(answer(&directory, &[], &both), Rcode::REFUSED, "two titles");
+    }
+
+    #[test]
+    fn version_16_caps_the_ttl_and_keeps_the_case_of_names() {
+        let stored = |rules: u16, ttl: u32| {
+            let (mut directory, owner) = (directory(), name("p.alice"));
+            let update = message(&[], &[record(&owner, Rtype::PTR, 1, ttl, b"\x01A\0")]);
+            let bytes = SignedUpdate::to_bytes(&signed(update, ALICE, &alice(), NOW_S - 300));
+            let mut context = context(2);
+            context.rules = rules;
+            let decided = SignedUpdate::read(&bytes).unwrap().decide(&directory, |_, _| None, context);
+            decided.map_err(|refusal| rcode(&refusal)).map(|decided| {
+                let rrset = &directory.apply(decided.change.unwrap()).dirty[&owner][0];
+                rrset.rdatas()[0][1]
+            })
+        };
+        assert_eq!([stored(15, u32::MAX), stored(15, 60)], [Err(Rcode::REFUSED), Ok(b'a')]);
+        assert_eq!(stored(16, u32::MAX), Ok(b'A'));
     }
 
     #[test]

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 
 use super::fault::UpdateFault;
 use crate::directory::operation::RecordChange;
+use torrens_zone::case::canonical;
 use torrens_zone::name::Name;
 use torrens_zone::records::why_not_allowed;
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -58,8 +59,7 @@ pub fn check(prerequisites: &[Prerequisite], records: &Records) -> Result<(), Up
     }
     for ((name, rtype), rdatas) in sets {
         let wanted = Rrset::new(rtype, 0, rdatas);
-        let there = records.get(&(name.clone(), rtype)).map(Rrset::rdatas);
-        if there != Some(wanted.rdatas()) {
+        if !records.get(&(name.clone(), rtype)).is_some_and(|rrset| rrset.has_same_records(&wanted)) {
             return Err(UpdateFault::OtherRecords(name, rtype));
         }
     }
@@ -76,7 +76,7 @@ pub fn apply(changes: &[Change], apex: &Name, records: &Records) -> Result<Effec
         }
     }
     let servers = (apex.clone(), Rtype::NS);
-    let rdatas = |records: &Records| records.get(&servers).map(|rrset| rrset.rdatas().to_vec());
+    let rdatas = |records: &Records| records.get(&servers).map(|rrset| rrset.to_lowercase().rdatas().to_vec());
     if rdatas(records) != rdatas(&after) {
         return Err(UpdateFault::ServersOfZone(apex.clone()));
     }
@@ -99,8 +99,11 @@ fn apply_one(change: &Change, apex: &Name, records: &mut Records) -> Result<Opti
                 return Ok(Some("a CNAME record cannot coexist with other records"));
             }
             let there = records.get(&(name.clone(), *rtype)).map_or(&[][..], Rrset::rdatas);
-            let kept = there.iter().filter(|old| !replaces(*rtype, rdata, old)).cloned();
-            let rdatas = kept.chain([rdata.clone()]).collect();
+            let mut rdatas: Vec<_> = there.iter().filter(|old| !replaces(*rtype, rdata, old)).cloned().collect();
+            // A duplicate keeps its first spelling, as in BIND.
+            if !rdatas.iter().any(|old| is_same(*rtype, rdata, old)) {
+                rdatas.push(rdata.clone());
+            }
             records.insert((name.clone(), *rtype), Rrset::new(*rtype, *ttl, rdatas));
         }
         Change::DeleteName { name } => records.retain(|(owner, rtype), _| {
@@ -118,7 +121,7 @@ fn apply_one(change: &Change, apex: &Name, records: &mut Records) -> Result<Opti
             check_allowed(name, *rtype)?;
             let place = (name.clone(), *rtype);
             let Some(rrset) = records.get(&place) else { return Ok(None) };
-            let rest: Vec<_> = rrset.rdatas().iter().filter(|old| *old != rdata).cloned().collect();
+            let rest: Vec<_> = rrset.rdatas().iter().filter(|old| !is_same(*rtype, rdata, old)).cloned().collect();
             let rest = Rrset::new(*rtype, rrset.ttl, rest);
             match rest.rdatas().is_empty() {
                 true if is_server(name, *rtype) => return Ok(Some(LAST_SERVER)),
@@ -174,6 +177,10 @@ fn replaces(rtype: Rtype, new: &[u8], old: &[u8]) -> bool {
         Rtype::CNAME | Rtype::DNAME => true,
         // Address and protocol.
         WKS => new.get(..5) == old.get(..5),
-        _ => new == old,
+        _ => false,
     }
+}
+
+fn is_same(rtype: Rtype, one: &[u8], other: &[u8]) -> bool {
+    one.eq_ignore_ascii_case(other) && canonical(rtype, one) == canonical(rtype, other)
 }

@@ -60,7 +60,7 @@ use crate::directory::operation::SignedOperation;
 use crate::directory::primary::ZoneSource;
 use crate::directory::publish::owner_key;
 use crate::directory::refusal::Refusal;
-use crate::directory::rules::WITH_CLOCKS_APART;
+use crate::directory::rules::{WITH_CAPPED_TTLS, WITH_CLOCKS_APART, WITH_RDATA_CASE};
 use crate::directory::state::ZoneRegistry;
 use crate::directory::title::Title;
 use crate::limits::{MAX_SIG0_KEYS, MAX_SIG0_VALIDITY_S, MAX_SIGNED_UPDATE, SIG0_BEHIND_S, SIG0_FUDGE_S};
@@ -120,7 +120,7 @@ impl SignedUpdate {
         if message.get(2).is_none_or(|flags| flags >> 3 != update::UPDATE) {
             return refuse(Rcode::FORMERR, "not a DNS UPDATE request");
         }
-        let update = update::read(message)?;
+        let update = update::read_preserving_case(message)?;
         let at = match update.signature {
             Some(update::Signature::Sig0(at)) => at,
             Some(update::Signature::Tsig(_)) => {
@@ -229,8 +229,15 @@ impl SignedUpdate {
             return Err(Refusal::WrongOwner { name: other.clone(), signer });
         }
         let records = self.records(directory, &scope, |title| !sees_published || title.is_published());
-        check(&self.update.prerequisites, &records)?;
-        let changes = apply(&self.update.changes, apex, &records)?.changes;
+        let mut update = self.update.clone();
+        if context.rules < WITH_RDATA_CASE {
+            update = update.into_lowercase();
+        }
+        if context.rules >= WITH_CAPPED_TTLS {
+            update.cap_ttls();
+        }
+        check(&update.prerequisites, &records)?;
+        let changes = apply(&update.changes, apex, &records)?.changes;
         let change = match changes.is_empty() {
             true => None,
             false => Some(decide_records(directory, title, changes, (signer, self.digest), context)?),

@@ -6,8 +6,8 @@ use crate::limits;
 use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
     WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET, WITH_FREE_RENEWALS,
-    WITH_KEY_CONFIRMATION, WITH_LONG_LIVES, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS,
-    WITH_TIME_STAMPS,
+    WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION,
+    WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -128,6 +128,11 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_proposals = of_proposals.iter().filter(|_| rules >= WITH_PROPOSALS);
     let of_rotation = values![DISPUTE_GRACE_MS TRANSITION_GRACE_MS];
     let of_rotation = of_rotation.iter().filter(|_| rules >= WITH_KEY_CONFIRMATION);
+    let of_tools = values![
+        CRL_PREPUBLICATION_S KEY_CHANGE_VALIDITY_MS MAX_STAGED_BYTES MAX_STAGED_PARTS MAX_STAGED_UPDATE
+        POOL_PER_FREE_CERTIFICATE STORED_PER_RESERVED_CERTIFICATE
+    ];
+    let of_tools = of_tools.iter().filter(|_| rules >= WITH_LARGE_UPDATES);
     values
         .iter()
         .chain(of_revocation)
@@ -144,6 +149,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_budget)
         .chain(of_proposals)
         .chain(of_rotation)
+        .chain(of_tools)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()
 }

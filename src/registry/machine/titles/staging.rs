@@ -1,0 +1,143 @@
+//! Stores the parts of [staged updates](torrens_registry::directory::staged), and executes their commits.
+//!
+//! A part is deleted when its commit is accepted, after it expires, or when newer parts need the space. Evicting the
+//! oldest, instead of refusing new ones, keeps one owner from occupying the space: to displace a part, it must have
+//! [`MAX_STAGED_BYTES`] ordered before that part's commit.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{MAX_META_ROW, MAX_OPERATION, MAX_STAGED_BYTES};
+use crate::machine::{Executed, Machine};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::coin::CoinValue;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::{RecordChange, VerifiedOperation};
+use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::staged::Staged;
+use torrens_registry::protocol::outcome::Accepted;
+
+/// The key prefix of the rows in [`Table::Meta`]. The part's digest follows.
+const ROW: &[u8] = b"staged-part/";
+/// The fewest bytes that a part counts as, which bounds their number.
+const MIN_PART: usize = 4096;
+
+#[derive(Serialize, Deserialize)]
+struct Part {
+    position: u64,
+    valid_until: Timestamp,
+    /// Encoded, because decoded changes can take ten times the memory.
+    #[serde(with = "codec::bytes")]
+    changes: Vec<u8>,
+}
+
+#[derive(Default)]
+pub(crate) struct Staging {
+    parts: BTreeMap<Digest, Part>,
+    by_position: BTreeMap<u64, Digest>,
+    bytes: usize,
+}
+
+impl Staging {
+    /// Returns `None` if a row is damaged.
+    pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
+        let mut staging = Self::default();
+        for (key, value) in meta.range(ROW.to_vec()..) {
+            let Some(digest) = key.strip_prefix(ROW) else { break };
+            staging.index(Digest(digest.try_into().ok()?), codec::decode(value, MAX_META_ROW).ok()?);
+        }
+        Some(staging)
+    }
+
+    fn index(&mut self, digest: Digest, part: Part) {
+        self.bytes += part.changes.len().max(MIN_PART);
+        self.by_position.insert(part.position, digest);
+        self.parts.insert(digest, part);
+    }
+
+    fn insert(&mut self, digest: Digest, part: Part, rows: &mut Vec<Row>) {
+        self.remove(&digest, rows);
+        rows.push(Row::put(Table::Meta, [ROW, &digest.0].concat(), codec::encode(&part)));
+        self.index(digest, part);
+        self.expire(Timestamp(0), rows);
+    }
+
+    fn remove(&mut self, digest: &Digest, rows: &mut Vec<Row>) {
+        if let Some(part) = self.parts.remove(digest) {
+            self.bytes -= part.changes.len().max(MIN_PART);
+            self.by_position.remove(&part.position);
+            rows.push(Row::delete(Table::Meta, [ROW, &digest.0].concat()));
+        }
+    }
+
+    /// Deletes the oldest part while it has expired or the parts exceed their limit.
+    pub fn expire(&mut self, now: Timestamp, rows: &mut Vec<Row>) {
+        while let Some(&oldest) = self.by_position.values().next()
+            && (self.bytes > MAX_STAGED_BYTES || self.parts[&oldest].valid_until < now)
+        {
+            self.remove(&oldest, rows);
+        }
+    }
+
+    fn changes(&self, digest: &Digest) -> Option<Vec<RecordChange>> {
+        codec::decode(&self.parts.get(digest)?.changes, MAX_OPERATION).ok()
+    }
+}
+
+impl Machine {
+    /// The operation that a commit stands for, or `None` for an acceptable part.
+    fn assemble(&self, staged: &Staged, now: Timestamp) -> Result<Option<VerifiedOperation>, Refusal> {
+        staged.authorize(&self.directory, now)?;
+        (!staged.parts().is_empty()).then(|| staged.assemble(|digest| self.staging.changes(digest))).transpose()
+    }
+
+    /// Like [`Self::has_room`]. Only a commit can grow its zone.
+    pub(crate) fn has_room_for_staged(&self, proposer: ReplicaId, staged: &Staged, now: Timestamp) -> bool {
+        self.room_from(Some(&staged.operation().zone), 0, proposer, now) <= now
+            || self.assemble(staged, now).ok().flatten().is_none_or(|whole| self.has_room(proposer, &whole, now))
+    }
+
+    pub(crate) fn execute_staged(
+        &mut self,
+        staged: &Staged,
+        proposer: ReplicaId,
+        executed: &mut Executed,
+    ) -> Result<Accepted, Refusal> {
+        let context = self.context(self.core.progress.agreed_time);
+        let Some(whole) = self.assemble(staged, context.now)? else {
+            let (valid_until, changes) = (staged.operation().valid_until, codec::encode(&staged.changes()));
+            let part = Part { position: context.position, valid_until, changes };
+            self.staging.insert(staged.digest(), part, &mut executed.rows);
+            return Ok(self.accept(&staged.operation().title));
+        };
+        // Only certificates use the coin.
+        let accepted = self.judge(&whole, proposer, &CoinValue::UNKNOWN, executed)?;
+        staged.parts().iter().for_each(|digest| self.staging.remove(digest, &mut executed.rows));
+        Ok(accepted)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use torrens_core::crypto::digest::hash;
+
+    #[test]
+    fn the_oldest_parts_are_evicted_or_expire_also_after_a_reload() {
+        let (mut staging, mut rows, capacity) = (Staging::default(), Vec::new(), (MAX_STAGED_BYTES / MIN_PART) as u64);
+        for position in 0..capacity + 2 {
+            let part = Part { position, valid_until: Timestamp(position), changes: vec![0] };
+            staging.insert(hash("test", &[&position.to_be_bytes()]), part, &mut rows);
+        }
+        let latest: BTreeMap<_, _> = rows.drain(..).map(|row| (row.key, row.value)).collect();
+        let meta = latest.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        let mut loaded = Staging::load(&meta).unwrap();
+        assert!(loaded.by_position.keys().copied().eq(2..capacity + 2));
+        loaded.expire(Timestamp(5), &mut rows);
+        assert_eq!((rows.len(), loaded.bytes), (3, MAX_STAGED_BYTES - 3 * MIN_PART));
+    }
+}
