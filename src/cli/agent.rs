@@ -37,6 +37,7 @@ Examples:
   torrens agent --key alice.key --acme 192.0.2.10:5314 --acme-host acme.alice.names.example --allow-remote
   torrens agent --key alice.key --acme --acme-credential web=www.alice.names.example
   torrens agent --key alice.key --key bob.key --name alice.names.example --name bob.names.example
+  torrens agent --key registry.key --register
   torrens agent --key keys/ --listen 127.0.0.1:53 --listen [::1]:53")]
 pub struct Args {
     /// Owner key file, or a directory of *.key files (repeatable)
@@ -48,9 +49,15 @@ pub struct Args {
     /// Allow listening on non-loopback addresses. Any client with the TSIG secret can change your records
     #[arg(long, alias = "let-others-in")]
     allow_remote: bool,
+    /// File with the TSIG key as algorithm:name:secret, such as a mounted Secret [default: a generated key]
+    #[arg(long, value_name = "FILE")]
+    tsig_key: Option<PathBuf>,
     /// Title to include in transfers of its parent zone (repeatable). Not needed to transfer the title itself
     #[arg(long = "name", value_name = "NAME", value_parser = absolute_name)]
     names: Vec<Name>,
+    /// With the registry key, register free names that updates add records to. Addresses in reverse zones need no option
+    #[arg(long)]
+    register: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
     #[command(flatten)]
@@ -130,11 +137,14 @@ impl Args {
             return Err(Failure::Usage("--listen needs an address".into()));
         };
         let folder = tools::folder(&folder, address);
-        let secrets = tools::prepare(&folder, address).map_err(|error| Failure::Usage(error.to_string()))?;
+        let tsig_key = self.tsig_key.as_deref();
+        let secrets =
+            tools::prepare_with_key(&folder, address, tsig_key).map_err(|error| Failure::Usage(error.to_string()))?;
         let signers = keys.iter().map(SecretKey::public).collect();
-        let agent = Arc::new(Agent::new(client, keys, self.names, secrets));
+        let agent = Arc::new(Agent::new(client, keys, self.names, secrets).registering_hosts(self.register));
         let acme = self.acme.start(&agent, signers, &folder).await?;
-        let text = introduction(address, others, &folder) + acme.as_ref().map_or("", acme::Server::introduction);
+        let text = tools::introduction(address, others, &folder, tsig_key)
+            + acme.as_ref().map_or("", acme::Server::introduction);
         // Standard output may be closed.
         let _ = std::io::stdout().write_all(text.as_bytes());
         let servers = sockets.into_iter().map(|(udp, tcp)| serve::serve(Arc::clone(&agent), udp, tcp));
@@ -144,19 +154,6 @@ impl Args {
         }
         Ok(Report::accepted("", Value::Null))
     }
-}
-
-/// The startup message, with an example command for each client.
-fn introduction(address: SocketAddr, others: &[SocketAddr], folder: &Path) -> String {
-    let (folder, ip, port) = (folder.display(), address.ip(), address.port());
-    let others: String = others.iter().map(|other| format!("Also listening on {other}.\n")).collect();
-    format!(
-        "Listening on {address}. Example client commands:\n  \
-         certbot certonly --dns-rfc2136 --dns-rfc2136-credentials {folder}/certbot.ini -d NAME\n  \
-         (set -a; . {folder}/lego.env; lego --dns rfc2136 --dns.disable-cp --dns.resolvers {address} --email YOU --domains NAME run)\n  \
-         nsupdate -k {folder}/nsupdate.key    # first input line: server {ip} {port}\n\
-         For other clients, the TSIG key is in {folder}/tsig.key as algorithm:name:secret.\n{others}"
-    )
 }
 
 fn keys(paths: &[PathBuf]) -> Result<Vec<SecretKey>, Failure> {

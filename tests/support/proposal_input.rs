@@ -3,8 +3,10 @@
 use std::sync::LazyLock;
 
 use torrens::codec;
+use torrens::crypto::digest::Digest;
 use torrens::crypto::ed25519::SecretKey;
 use torrens::directory::Directory;
+use torrens::directory::staged::Staged;
 use torrens::governance::apex::ApexChange;
 use torrens::governance::rejoin::RejoinRequest;
 use torrens::governance::{Change, Draft, SignedAction, SignedStatement};
@@ -27,6 +29,7 @@ pub fn proposal(bytes: &[u8]) -> bool {
     if let Some(statement) = SignedStatement::from_bytes(bytes) {
         assert_eq!(statement.to_bytes(), bytes);
     }
+    let _ = Staged::read(&[b"torrens: staged record changes  ", bytes].concat(), Digest::ZERO);
     let text = String::from_utf8_lossy(bytes);
     let _ = (Draft::parse(&text), SignedAction::parse(&text));
     if let Some(request) = RejoinRequest::parse(&text) {

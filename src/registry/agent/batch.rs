@@ -15,8 +15,10 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::limits::{MAX_MERGED_BYTES, MAX_OPERATION, MAX_SIGNATURES, RRSET_OVERHEAD};
+use crate::managed::Managed;
 use crate::signers::Authority;
 use torrens_client::{Refused, came_too_late};
 use torrens_core::codec;
@@ -24,8 +26,9 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::{Records, apply, check, names};
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
+use torrens_zone::case::Case;
 use torrens_zone::name::Name;
-use torrens_zone::records::{RecordsError, bytes_of, check_relations, check_rrset, check_spelling};
+use torrens_zone::records::{RecordsError, bytes_of, check_relations, check_spelling};
 use torrens_zone::rrset::{Rrset, Rtype};
 use torrens_zone::update::{Refusal, Update};
 use torrens_zone::wire::Rcode;
@@ -43,6 +46,7 @@ pub(crate) struct Snapshot {
     pub apex: Result<Vec<Rrset>, Refusal>,
     /// What the agent may change in the title, or why it may change nothing.
     pub authority: Result<Authority, Refusal>,
+    pub managed: Arc<Managed>,
 }
 
 /// One operation, and the results that the first few updates have if it commits.
@@ -219,7 +223,8 @@ impl Snapshot {
             return Ok(Step::default());
         }
         let authority = self.authority.as_ref().map_err(Refusal::clone)?;
-        let effect = apply(&update.changes, &update.zone, &visible)?;
+        let mut effect = apply(&update.changes, &update.zone, &visible)?;
+        self.managed.protect(&mut effect.changes, &visible);
         let signers = authority.signers(&effect.changes)?;
         let growth = self.validate(&effect.changes).map_err(|error| Refusal::new(Rcode::REFUSED, error.to_string()))?;
         Ok(Step { changes: effect.changes, signers, growth, ignored: effect.ignored })
@@ -229,7 +234,7 @@ impl Snapshot {
     fn validate(&self, changes: &[RecordChange]) -> Result<Growth, RecordsError> {
         for change in changes {
             if let RecordChange::Put { name, rrset } = change {
-                check_rrset(name, rrset)?;
+                Case::Preserved.check_rrset(name, rrset)?;
                 check_spelling(name, rrset)?;
             }
         }

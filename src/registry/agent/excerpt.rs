@@ -12,7 +12,7 @@ use torrens_client::Client;
 use torrens_dns::lookup::{Place, Wildcard, place};
 use torrens_registry::directory::update::Records;
 use torrens_zone::name::Name;
-use torrens_zone::name_ref::{NameBuffer, NameRef};
+use torrens_zone::name_ref::NameBuffer;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::{RrsetRef, SignedRrset, SignedZone};
 use torrens_zone::update::Refusal;
@@ -115,7 +115,7 @@ fn wildcard_for(name: &Name) -> Option<Name> {
 
 /// The names in an NS, CNAME or DNAME RRset.
 fn targets(rrset: RrsetRef<'_>) -> Vec<Name> {
-    rrset.rdatas().filter_map(NameRef::from_canonical).map(|target| target.to_name()).collect()
+    rrset.rdatas().filter_map(|rdata| Name::from_wire(rdata).ok()).collect()
 }
 
 pub(crate) fn insert(zone: &mut SignedZone, records: Records) {

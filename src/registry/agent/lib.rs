@@ -17,6 +17,7 @@
 //! - [`owner`] passes an update to its title's [`queue`] and decides when to respond.
 //! - [`writer`] reads the affected names and submits operations, which [`batch`] computes and [`signers`] signs.
 //! - [`view`] and [`excerpt`] fetch the records for queries and zone transfers. [`reader`] caches the zones' SOA and NS.
+//! - [`registrar`] decides which free names an update registers, and [`managed`] protects the agent's own records.
 //! - [`tools`] writes configuration files for common clients.
 //!
 //! An update's zone is either a zone of the cluster or a title, for clients that expect to manage a whole zone.
@@ -34,9 +35,11 @@ mod excerpt;
 mod handler;
 #[doc(hidden)]
 pub mod limits;
+mod managed;
 mod owner;
 mod queue;
 mod reader;
+mod registrar;
 mod replay_cache;
 mod response;
 pub mod serve;
@@ -56,6 +59,7 @@ use std::sync::Arc;
 use hickory_proto::ProtoError;
 
 use crate::limits::MAX_REMEMBERED_UPDATES;
+use crate::managed::Managed;
 use crate::queue::Queues;
 use crate::reader::Apexes;
 use crate::replay_cache::{Lookup, ReplayCache};
@@ -73,9 +77,10 @@ use torrens_dns::{Rcode, Replied, Requestor, Settings, Transport, answer, respon
 use torrens_zone::access::{Access, Subnet, TsigKey};
 use torrens_zone::name::Name;
 use torrens_zone::name_ref::NameBuffer;
-use torrens_zone::update::{self, Refusal, Signature, UPDATE};
+use torrens_zone::rrset::Rtype;
+use torrens_zone::update::{self, Refusal, UPDATE};
 use torrens_zone::view::View;
-use torrens_zone::wire::HEADER;
+use torrens_zone::wire::{HEADER, Reader};
 
 /// Answers DNS requests on behalf of an owner.
 pub struct Agent {
@@ -89,6 +94,7 @@ pub struct Agent {
     queues: Arc<Queues>,
     apexes: Arc<Apexes>,
     reads: ReadPermits,
+    managed: Arc<Managed>,
 }
 
 impl Agent {
@@ -101,7 +107,15 @@ impl Agent {
         settings.keys = secrets;
         let (client, keys) = (Arc::new(client.long_running()), Arc::new(Keys::new(keys)));
         let apexes = Arc::new(Apexes::new(Arc::clone(&client)));
-        let writer = Writer { client: Arc::clone(&client), keys: Arc::clone(&keys), apexes: Arc::clone(&apexes) };
+        let managed = Arc::<Managed>::default();
+        let writer = Writer {
+            client: Arc::clone(&client),
+            keys: Arc::clone(&keys),
+            apexes: Arc::clone(&apexes),
+            managed: Arc::clone(&managed),
+            registers_hosts: false.into(),
+            version: 0.into(),
+        };
         let queues = Arc::new(Queues::new(writer));
         Self {
             client,
@@ -112,7 +126,16 @@ impl Agent {
             queues,
             apexes,
             reads: ReadPermits::default(),
+            managed,
         }
+    }
+
+    /// Whether the agent, if it has the registry key, registers any free name that an update adds records to. By
+    /// default it registers only addresses in reverse zones. It never registers a reserved name.
+    #[must_use]
+    pub fn registering_hosts(self, enabled: bool) -> Self {
+        self.queues.writer.registers_hosts.store(enabled, std::sync::atomic::Ordering::Relaxed);
+        self
     }
 
     /// Returns the response to arbitrary bytes: no message, one message, or the messages of a zone transfer.
@@ -196,13 +219,11 @@ impl Agent {
     }
 
     async fn answer_update(&self, message: &[u8]) -> Option<Vec<u8>> {
-        let update = match update::read(message) {
-            Ok(update) => update,
-            Err(refusal) => return Some(refused(message, &refusal)),
-        };
-        let Some(Signature::Tsig(at)) = update.signature else {
+        // The response to a signed update is signed, even if the update is invalid (RFC 8945 §5.3).
+        let update = update::read_preserving_case(message);
+        let Some(at) = tsig_offset(message) else {
             let why = "the update is not signed: configure the client with the agent's TSIG key";
-            return Some(refused(message, &Refusal::new(Rcode::REFUSED, why)));
+            return Some(refused(message, &update.err().unwrap_or_else(|| Refusal::new(Rcode::REFUSED, why))));
         };
         let mut session = match self.verify(message, at) {
             Ok(session) => session,
@@ -225,7 +246,7 @@ impl Agent {
         // The MAC identifies the update. It does not cover the message ID, which a forwarder or an attacker may change.
         let response = match self.recent.admit(session.mac(), valid_until, seconds_now()) {
             Lookup::New(entry) => {
-                let response = finished(self.carry_out(&update).await);
+                let response = finished(async { self.apply_from_client(update?).await }.await);
                 entry.answer(response);
                 response
             }
@@ -246,6 +267,20 @@ impl Agent {
         reply[..2].copy_from_slice(&message[..2]);
         Some(reply)
     }
+}
+
+/// Where the TSIG record starts, if it is the last of a well-framed message with one question.
+fn tsig_offset(message: &[u8]) -> Option<usize> {
+    let mut rest = Reader(message.get(4..)?);
+    let [Ok(1), Ok(prerequisites), Ok(changes), Ok(additional @ 1..)] = [(); 4].map(|()| rest.number()) else {
+        return None;
+    };
+    rest.question().ok()?;
+    for _ in 1..[prerequisites, changes, additional].map(u32::from).iter().sum::<u32>() {
+        rest.record().ok().filter(|record| record.rtype != Rtype::TSIG)?;
+    }
+    let offset = message.len() - rest.0.len();
+    (rest.record().ok()?.rtype == Rtype::TSIG && rest.0.is_empty()).then_some(offset)
 }
 
 fn error_response(message: &[u8], rcode: Rcode) -> Vec<u8> {

@@ -8,13 +8,15 @@
 //! - The title has no concurrent updates, so the wait is short and slows no bulk load. It is limited to
 //!   [`LONE_UPDATE_WAIT_MS`].
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::timeout;
 
 use super::Agent;
-use crate::limits::LONE_UPDATE_WAIT_MS;
+use crate::limits::{LONE_UPDATE_WAIT_MS, MAX_TTL};
 use torrens_client::cluster::Zone;
+use torrens_registry::directory::rules::WITH_RDATA_CASE;
 use torrens_registry::directory::update::Scope;
 use torrens_zone::name::Name;
 use torrens_zone::records::{CHALLENGE_LABEL, CONSENT_LABEL};
@@ -23,6 +25,27 @@ use torrens_zone::update::{Change, Refusal, Update};
 use torrens_zone::wire::Rcode;
 
 impl Agent {
+    /// Adapts a client's update to what the cluster stores, and applies it.
+    pub(super) async fn apply_from_client(&self, mut update: Update) -> Result<(), Refusal> {
+        if let Some(name) = update.cap_ttls() {
+            tracing::warn!("{name}: TTL lowered to the maximum, {MAX_TTL} s");
+        }
+        let lowercase = update.clone().into_lowercase();
+        if lowercase != update && !self.queues.writer.has_version(WITH_RDATA_CASE).await? {
+            update = lowercase;
+        }
+        self.carry_out(&update).await?;
+        self.managed.observe(&update.changes);
+        let delegations = update.changes.iter().filter(|it| matches!(it, Change::Add { rtype: Rtype::NS, .. }));
+        let delegations: BTreeSet<_> = delegations.map(|change| (change.name().clone(), Rtype::NS)).collect();
+        if let Some(title) = delegations.first().and_then(|(name, _)| self.client.cluster().title_of(name).ok()) {
+            for warning in self.client.occlusion_warnings(&title, &delegations).await {
+                tracing::warn!("{warning}");
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn carry_out(&self, update: &Update) -> Result<(), Refusal> {
         let zone = self.zone(&update.zone).await?;
         let scope = Scope::of(update, &zone.name, |name| self.is_in(zone, name))?;

@@ -23,7 +23,7 @@ use torrens_zone::update::{Refusal, Update};
 use torrens_zone::wire::Rcode;
 
 pub(crate) struct Queues {
-    writer: Writer,
+    pub writer: Writer,
     titles: Mutex<BTreeMap<Name, UnboundedSender<Pending>>>,
     /// One permit for each unanswered update. It bounds the channels.
     capacity: Arc<Semaphore>,

@@ -17,7 +17,8 @@ use torrens_client::report::TitleReport;
 use torrens_client::{Client, NotConfirmed};
 use torrens_registry::directory::publish::owner_keys;
 use torrens_registry::directory::update::Records;
-use torrens_zone::master::parse_records;
+use torrens_zone::case::Case;
+use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 use torrens_zone::update::Refusal;
@@ -84,8 +85,8 @@ pub(crate) fn records_of(title: &TitleReport) -> Result<Records, Refusal> {
 
 /// Parses records of `title` in presentation format.
 pub(crate) fn parse(title: &Name, lines: &[String]) -> Result<Records, Refusal> {
-    let rrsets = parse_records(lines, title, 0);
-    let rrsets = rrsets.map_err(|error| Refusal::new(Rcode::SERVFAIL, format!("{title}: {error}")))?;
+    let rrsets = check_records_with(Case::Preserved, lines, title, 0);
+    let (rrsets, _) = rrsets.map_err(|error| Refusal::new(Rcode::SERVFAIL, format!("{title}: {error}")))?;
     Ok(rrsets.into_iter().map(|(name, rrset)| ((name, rrset.rtype), rrset)).collect())
 }
 

@@ -29,6 +29,10 @@ impl Keys {
         Self(keys.into_iter().map(|key| (key.public(), key)).collect())
     }
 
+    pub fn contains(&self, key: &PublicKey) -> bool {
+        self.0.contains_key(key)
+    }
+
     /// Whether the agent has an owner key or a delegated key of the title.
     pub fn has_key_of(&self, title: &TitleReport) -> bool {
         let protection = protection_of(title);

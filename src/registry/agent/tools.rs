@@ -9,7 +9,7 @@
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -74,7 +74,8 @@ pub fn prepare_with_key(
         let line = Zeroizing::new(format!("hmac-sha256:{NAME}:{}\n", *secret));
         file::write_new(&path, line.as_bytes(), SECRET)?;
     }
-    let keys = tsig_keys::parse(&path, &file::read_credential(&path)?)?;
+    let text = if key_file.is_some() { file::read_credential(&path)? } else { read_secret(&path)? };
+    let keys = tsig_keys::parse(&path, &text)?;
     let Some(key) = keys.first() else {
         let remedy = key_file.map_or("delete the file to generate a new one", |_| "expected algorithm:name:secret");
         return Err(ConfigError::new(&path, None, format!("contains no key: {remedy}")));
@@ -83,6 +84,13 @@ pub fn prepare_with_key(
         file::replace(&folder.join(name), text.as_bytes(), SECRET)?;
     }
     Ok(keys)
+}
+
+/// Reads a secret in the agent's directory. Its group may read it only if it is a mounted Secret, which root owns and
+/// nobody can write. Otherwise a member of the group could have put it there.
+pub(crate) fn read_secret(path: &Path) -> Result<Zeroizing<String>, ConfigError> {
+    let is_mounted = fs::metadata(path).is_ok_and(|metadata| metadata.uid() == 0 && metadata.permissions().readonly());
+    if is_mounted { file::read_credential(path) } else { file::read_secret(path) }
 }
 
 /// Undoes `fsGroup`, with which Kubernetes makes every file of a volume group-writable at each mount. Returns the number
@@ -200,8 +208,10 @@ mod tests {
         chmod(&key, 0o660);
         assert_eq!(prepare(&folder, server).unwrap()[0].secret(), first[0].secret());
         assert_eq!((mode(&key), mode(&outside)), (SECRET, 0o660));
-        chmod(&key, 0o664);
-        assert!(prepare(&folder, server).is_err_and(|error| error.to_string().contains("chmod 600")));
+        for exposed in [0o664, 0o640] {
+            chmod(&key, exposed);
+            assert!(prepare(&folder, server).is_err_and(|error| error.to_string().contains("chmod 600")));
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //!
 //! - A query is answered from the cluster's zone, with only the names that determine the answer ([`crate::excerpt`]).
 //! - A transfer (AXFR, RFC 5936) contains one title as its own zone, or the cluster's zone with the configured titles.
-//!   It omits the owner's KEY record, which clients cannot change and some cannot parse.
+//!   It omits the owner's KEY record, which clients cannot change and some cannot parse, and [`crate::managed`] ones.
 //! - IXFR returns the whole zone, or reports no change, according to the serial of the cluster's zone.
 
 use std::sync::Arc;
@@ -88,7 +88,9 @@ impl Agent {
             let Some(title) = title.filter(|title| self.keys.has_key_of(title)) else {
                 return Err(Refusal::new(Rcode::REFUSED, format!("the agent has no key for {name}")));
             };
-            insert(&mut records, records_of(&title)?);
+            let mut visible = records_of(&title)?;
+            self.managed.hide(&mut visible);
+            insert(&mut records, visible);
         }
         Ok(records)
     }

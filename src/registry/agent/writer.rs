@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -13,15 +14,20 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
 use crate::batch::{Batch, Merger, Snapshot};
-use crate::limits::{MAX_OPERATION, MAX_QUEUE_WAIT_MS, SEEN_EVERYWHERE_MS};
+use crate::limits::{MAX_OPERATION, MAX_QUEUE_WAIT_MS, MAX_STAGED_UPDATE, SEEN_EVERYWHERE_MS};
+use crate::managed::Managed;
 use crate::reader::{Apexes, key_record, records_of, title_of, unavailable};
-use crate::signers::{Keys, protection_of};
+use crate::registrar;
+use crate::signers::{Authority, Keys, protection_of};
 use torrens_client::cluster::Zone;
 use torrens_client::report::{OperationResult, TitleReport};
 use torrens_client::{Client, Refused, Submission};
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
-use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::operation::{Action, Operation};
+use torrens_registry::directory::rules::WITH_LARGE_UPDATES;
+use torrens_registry::directory::staged;
 use torrens_registry::directory::update::{Records, names};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
@@ -32,6 +38,10 @@ pub(crate) struct Writer {
     pub client: Arc<Client>,
     pub keys: Arc<Keys>,
     pub apexes: Arc<Apexes>,
+    pub managed: Arc<Managed>,
+    pub registers_hosts: AtomicBool,
+    /// The cluster's protocol version is at least this.
+    pub version: AtomicU16,
 }
 
 /// An update that has no result yet.
@@ -63,10 +73,22 @@ impl Accepted {
     }
 }
 
-/// The title without its records, and the consensus time at which it was read.
-type Header = (TitleReport, Timestamp);
+/// The title, if it is registered, and the consensus time at which it was read.
+type Header = (Option<TitleReport>, Timestamp);
+
+/// The replicas' decision, with the digest of the operation if one was needed.
+type Verdict = Result<Option<Digest>, Refused>;
 
 impl Writer {
+    /// Whether the cluster has activated this protocol version.
+    pub async fn has_version(&self, version: u16) -> Result<bool, Refusal> {
+        if self.version.load(Ordering::Relaxed) < version {
+            let status = self.client.status().await.map_err(unavailable)?;
+            self.version.fetch_max(status.cluster.body.rules, Ordering::Relaxed);
+        }
+        Ok(self.version.load(Ordering::Relaxed) >= version)
+    }
+
     /// Answers every update in `group`. `latest` tracks [`Committed::operation`] from one group to the next.
     pub async fn apply(
         &self,
@@ -96,7 +118,7 @@ impl Writer {
                 let (snapshot, header) = self.read(zone, title, &updates).await?;
                 let read = started.elapsed();
                 let batch = merger.next_batch(updates.iter().copied(), snapshot);
-                let verdict = self.submit(header, &batch).await?;
+                let verdict = self.submit(zone, title, header, &batch).await?;
                 tracing::debug!(%title, waiting = updates.len(), ?read, commit = ?started.elapsed() - read, "batch");
                 Ok::<_, Refusal>((batch, verdict))
             };
@@ -117,12 +139,7 @@ impl Writer {
         }
     }
 
-    async fn read(
-        &self,
-        zone: &Zone,
-        title: &Name,
-        updates: &[&Update],
-    ) -> Result<(Snapshot, Option<Header>), Refusal> {
+    async fn read(&self, zone: &Zone, title: &Name, updates: &[&Update]) -> Result<(Snapshot, Header), Refusal> {
         let mut owners = BTreeMap::<Name, BTreeSet<Name>>::new();
         let mut needs_apex = false;
         for update in updates {
@@ -141,51 +158,118 @@ impl Writer {
         let apex = async { if needs_apex { self.apexes.get(zone, needs_serial).await } else { Ok(Vec::new()) } };
         let (reads, apex) = tokio::join!(reads, apex);
 
-        let (mut records, mut owner_keys, mut header) = (Records::new(), Records::new(), None);
+        let (mut records, mut owner_keys) = (Records::new(), Records::new());
+        let (mut header, mut time) = (None, Timestamp(0));
         for agreed in reads.map_err(unavailable)? {
+            time = time.max(agreed.agreed_time);
             let Some(report) = agreed.body else { continue };
             if report.is_published() {
                 records.append(&mut records_of(&report)?);
                 owner_keys.extend([key_record(&report)]);
             }
             if report.name == *title {
-                header = Some((report, agreed.agreed_time));
+                header = Some(report);
             }
         }
-        let refuse = |why: String| Err(Refusal::new(Rcode::REFUSED, why));
+        // The KEY record remains after a host's records are deleted. DHCP servers must find the name unused again
+        // (RFC 4703 §5.3.1), unless it is reserved.
+        let is_empty = !records.keys().any(|(name, _)| name == title);
+        if is_empty
+            && self.may_register(title)
+            && let Some(report) = &header
+        {
+            match self.registry_key_for(title).await {
+                Ok(key) if key == report.owner => _ = owner_keys.remove(&(title.clone(), Rtype::KEY)),
+                Err(unavailable @ Refusal { rcode: Rcode::SERVFAIL, .. }) => return Err(unavailable),
+                _ => {}
+            }
+        }
         let authority = match &header {
-            Some((report, _)) if report.is_published() => self.keys.authority(title, protection_of(report)),
-            Some(_) => refuse(format!("{title} has expired: run `torrens title renew {title}`")),
-            None => refuse(format!("{title} is not registered: run `torrens title register {title}`")),
+            Some(report) if report.is_published() => self.keys.authority(title, protection_of(report)),
+            Some(_) => Err(refusal(format!("{title} has expired: run `torrens title renew {title}`"))),
+            None => self.registry_key_for(title).await.map(|key| Authority::Full([key].into())),
         };
-        Ok((Snapshot { records, owner_keys, apex, authority }, header))
+        Ok((Snapshot { records, owner_keys, apex, authority, managed: Arc::clone(&self.managed) }, (header, time)))
     }
 
-    /// Returns the replicas' verdict, with the operation's digest if the batch needed one. An error means that the
-    /// outcome is unknown.
-    async fn submit(&self, header: Option<Header>, batch: &Batch) -> Result<Result<Option<Digest>, Refused>, Refusal> {
-        let changes = batch.changes();
-        let Some((title, agreed_time)) = header.filter(|_| !changes.is_empty()) else { return Ok(Ok(None)) };
-        let next = (title.sequence.saturating_add(1), title.head);
-        let operation = self.client.operation(&title.zone, &title.name, next, agreed_time, Action::Set { changes });
-        let signed = self.keys.sign(operation, &batch.signers());
-        let signed = signed.ok_or_else(|| Refusal::new(Rcode::SERVFAIL, "the agent has no key to sign with"))?;
-        let bytes = signed.to_bytes().len();
-        if bytes > MAX_OPERATION {
-            let message = format!(
-                "the changed RRsets take {bytes} bytes, and the fixed limit per operation is {MAX_OPERATION}: split \
-                 the update"
-            );
-            return Ok(Err(Refused { code: "too-large".into(), message }));
-        }
-        Ok(match self.client.commit(&signed).await.map_err(unavailable)? {
-            Submission::Refused(refused) => Err(refused),
-            Submission::Confirmed(confirmed) => match confirmed.outcome.result {
-                OperationResult::Refused { code, message } => Err(Refused { code, message }),
-                OperationResult::Accepted { .. } => Ok(Some(confirmed.digest)),
-            },
-        })
+    fn may_register(&self, title: &Name) -> bool {
+        self.registers_hosts.load(Ordering::Relaxed) || registrar::is_address(title)
     }
+
+    /// The key with which the agent registers a free name, or why it does not.
+    async fn registry_key_for(&self, title: &Name) -> Result<PublicKey, Refusal> {
+        let remedy = format!("run `torrens title register {title}`");
+        let settings = self.client.settings().await.map_err(unavailable)?;
+        Err(refusal(match settings.filter(|settings| self.keys.contains(&settings.registry)) {
+            None => format!("{title} is not registered: {remedy}"),
+            Some(settings) if registrar::is_reserved(title, &settings) => {
+                format!("{title} is reserved, so the agent never registers it")
+            }
+            Some(settings) if self.may_register(title) => return Ok(settings.registry),
+            Some(_) => format!("{title} is not registered: {remedy}, or start the agent with --register"),
+        }))
+    }
+
+    /// Registers the title if necessary, and applies the batch. An error means that the outcome is unknown.
+    async fn submit(&self, zone: &Zone, name: &Name, header: Header, batch: &Batch) -> Result<Verdict, Refusal> {
+        let ((mut title, time), changes, signers) = (header, batch.changes(), batch.signers());
+        let refused = |code: &str, message: String| Ok(Err(Refused { code: code.into(), message }));
+        let bytes = staged::size(&changes);
+        if changes.is_empty() {
+            return Ok(Ok(None));
+        } else if bytes > MAX_STAGED_UPDATE {
+            return Ok(too_large(bytes, format!("{MAX_STAGED_UPDATE} (1 MiB): split the update")));
+        }
+        if title.is_none() {
+            let registration = self.client.operation(&zone.name, name, (0, Digest::ZERO), time, Action::Register);
+            let head = match self.commit(registration, &signers).await? {
+                Err(Refused { code, .. }) if code == "name-taken" => None,
+                Err(other) => return Ok(Err(other)),
+                Ok(digest) => digest.inspect(|_| tracing::info!("registered {name}")),
+            };
+            // A name that was released continues its sequence numbers.
+            title = self.client.title_at(name, &[]).await.map_err(unavailable)?.body.filter(|it| Some(it.head) == head);
+        }
+        let Some(title) = title else { return refused("wrong-sequence", format!("another client changed {name}")) };
+        let next = (title.sequence.saturating_add(1), title.head);
+        self.commit(self.client.operation(&zone.name, name, next, time, Action::Set { changes }), &signers).await
+    }
+
+    /// Signs and submits an operation, in parts if it is large.
+    async fn commit(&self, operation: Operation, signers: &[PublicKey]) -> Result<Verdict, Refusal> {
+        let sign = |operation| self.keys.sign(operation, signers);
+        let unsigned = || Refusal::new(Rcode::SERVFAIL, "the agent cannot sign the update");
+        let signed = sign(operation).ok_or_else(unsigned)?;
+        let (title, bytes) = (signed.operation.title.clone(), signed.to_bytes());
+        let requests = if bytes.len() <= MAX_OPERATION {
+            vec![bytes]
+        } else if self.has_version(WITH_LARGE_UPDATES).await? {
+            staged::split(signed.operation, sign).ok_or_else(unsigned)?
+        } else {
+            let limit = format!("{MAX_OPERATION} before protocol version {WITH_LARGE_UPDATES}: split the update");
+            return Ok(too_large(bytes.len(), limit));
+        };
+        let mut digest = None;
+        for request in requests {
+            match self.client.commit_request(request, &title).await.map_err(unavailable)? {
+                Submission::Refused(refused) => return Ok(Err(refused)),
+                Submission::Confirmed(confirmed) => match confirmed.outcome.result {
+                    OperationResult::Refused { code, message } => return Ok(Err(Refused { code, message })),
+                    OperationResult::Accepted { .. } => digest = Some(confirmed.digest),
+                },
+            }
+        }
+        Ok(Ok(digest))
+    }
+}
+
+fn refusal(why: String) -> Refusal {
+    Refusal::new(Rcode::REFUSED, why)
+}
+
+fn too_large(bytes: usize, limit: String) -> Verdict {
+    let message = format!("the changed RRsets take {bytes} bytes, and the limit is {limit}");
+    Err(Refused { code: "too-large".into(), message })
 }
 
 fn fail(updates: impl IntoIterator<Item = Pending>, refusal: &Refusal) {

@@ -89,7 +89,7 @@ impl Client {
                     match (ask(server, &zone.name, &keys, &name, rtype).await, &change) {
                         // Its TTL may be less than the owner's.
                         (Reply::Proven(shown), RecordChange::Put { rrset, .. })
-                            if shown.rrset.rdatas() == rrset.rdatas() =>
+                            if shown.rrset.has_same_records(rrset) =>
                         {
                             return;
                         }

@@ -64,7 +64,7 @@ pub struct Refused {
 /// Whether an operation that was refused with this code only came too late: others were faster, or it waited too long.
 /// Signed anew, at its title's present place, it may pass.
 pub fn came_too_late(code: &str) -> bool {
-    ["wrong-sequence", "wrong-previous", "expired"].contains(&code)
+    ["wrong-sequence", "wrong-previous", "expired", "missing-part"].contains(&code)
 }
 
 /// An outcome that f + 1 replicas report.
@@ -91,9 +91,14 @@ impl Client {
     /// Like [`Self::submit`], but returns once the operation is committed, without waiting for [`Self::served`].
     #[doc(hidden)]
     pub async fn commit(&self, signed: &SignedOperation) -> Result<Submission, NotConfirmed> {
-        let bytes = Bytes::from(signed.to_bytes());
+        self.commit_request(signed.to_bytes(), &signed.operation.title).await
+    }
+
+    /// Like [`Self::commit`], for any encoded request on a title.
+    #[doc(hidden)]
+    pub async fn commit_request(&self, bytes: Vec<u8>, title: &Name) -> Result<Submission, NotConfirmed> {
         let digest = SignedOperation::digest_of_bytes(&bytes);
-        self.carry_until(false, bytes, digest, Some(&signed.operation.title), "/v1/operations").await
+        self.carry_until(false, bytes.into(), digest, Some(title), "/v1/operations").await
     }
 
     /// Like [`Self::submit`], but keeps the operation encrypted until it is ordered. An operation that was refused on

@@ -84,7 +84,7 @@ impl MacKey {
                 SECRET,
             )?;
         }
-        let key = serde_json::from_str::<Self>(&file::read_credential(&path)?).ok();
+        let key = serde_json::from_str::<Self>(&crate::tools::read_secret(&path)?).ok();
         let key = key.filter(|key| is_token(&key.kid) && key.secret().len() >= 32);
         key.ok_or_else(|| ConfigError::new(&path, None, "is not a valid credential: delete it to generate a new one"))
     }

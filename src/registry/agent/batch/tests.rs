@@ -10,6 +10,7 @@ use crate::signers::Keys;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_registry::directory::protection::{Delegate, Protection};
 use torrens_registry::directory::update::testing::{ANY, NONE, add, bare, given, message, name, record, records};
+use torrens_zone::records::check_rrset;
 use torrens_zone::update::read;
 
 /// Executes operations on one title as replicas do, with all of its records at hand.
@@ -85,6 +86,7 @@ impl Cluster {
                 records: select(&self.records, waiting.iter().flat_map(|update| names(update))),
                 owner_keys: Records::new(),
                 apex: Ok(Vec::new()),
+                managed: Arc::default(),
                 authority: keys.authority(&name("alice"), self.protection.clone()),
             };
             let batch = merger.next_batch(waiting.iter().copied(), snapshot);

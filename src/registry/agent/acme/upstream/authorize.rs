@@ -79,6 +79,17 @@ pub fn challenge_name(name: &Name) -> Option<Name> {
 }
 
 impl Upstream {
+    /// Keeps the agent's DNS clients from deleting the consent records of its account.
+    pub fn protect_consents(&self) {
+        let account = self.key.account().clone();
+        self.agent.managed.insert_matching(move |owner, rtype, rdata| {
+            let is_consent = |zone: Name| rdata == txt(&consent::text(&zone, &account.uri(&zone)));
+            rtype == Rtype::TXT
+                && consent::is_place(owner)
+                && std::iter::successors(owner.parent(), Name::parent).any(is_consent)
+        });
+    }
+
     /// Makes sure that the agent's account can order `names`, and returns how.
     pub async fn authorize(&self, names: &[Name]) -> Result<Method, Problem> {
         let title = self.title_of(names).await?;
@@ -179,6 +190,7 @@ impl Upstream {
         if records.is_empty() {
             return Ok(guard);
         }
+        let managed: Vec<_> = records.iter().map(|(name, text)| (name.clone(), Rtype::TXT, txt(text))).collect();
         let (mut owners, mut additions, mut deletions) = (Vec::new(), Vec::new(), Vec::new());
         for (name, text) in records {
             additions.push(Change::Add { name: name.clone(), rtype: Rtype::TXT, ttl: TTL, rdata: txt(&text) });
@@ -187,8 +199,10 @@ impl Upstream {
         }
         let (agent, title) = (Arc::clone(&self.agent), self.title_of(&owners).await?);
         tokio::spawn(async move {
+            agent.managed.insert(&managed);
             let _ = report.send(update(&agent, &title, Vec::new(), additions).await);
             let _ = dropped.await;
+            agent.managed.remove(&managed);
             if let Err(problem) = update(&agent, &title, Vec::new(), deletions).await {
                 tracing::warn!("cannot delete a challenge record under {title}: {problem}");
             }
@@ -199,6 +213,12 @@ impl Upstream {
 
     /// Gives `host` these address records, unless it already has records.
     pub async fn publish_addresses(&self, host: &Name, addresses: &[IpAddr]) -> Result<(), Problem> {
+        let record = |address: &IpAddr| match address {
+            IpAddr::V4(address) => (host.clone(), Rtype::A, address.octets().to_vec()),
+            IpAddr::V6(address) => (host.clone(), Rtype::AAAA, address.octets().to_vec()),
+        };
+        let records: Vec<_> = addresses.iter().map(record).collect();
+        self.agent.managed.insert(&records);
         let title = self.title_of(std::slice::from_ref(host)).await?;
         if !self.read(&title, host).await?.records.is_empty() {
             return Ok(());
@@ -206,13 +226,7 @@ impl Upstream {
         if addresses.is_empty() {
             return Err(rejected(format!("it has no address record: add one with `torrens title set {title}`")));
         }
-        let additions = addresses.iter().map(|address| {
-            let (rtype, rdata) = match address {
-                IpAddr::V4(address) => (Rtype::A, address.octets().to_vec()),
-                IpAddr::V6(address) => (Rtype::AAAA, address.octets().to_vec()),
-            };
-            Change::Add { name: host.clone(), rtype, ttl: TTL, rdata }
-        });
+        let additions = records.into_iter().map(|(name, rtype, rdata)| Change::Add { name, rtype, ttl: TTL, rdata });
         update(&self.agent, &title, vec![Prerequisite::NotInUse { name: host.clone() }], additions.collect()).await
     }
 }
