@@ -64,7 +64,7 @@ fn altered(text: &str) -> String {
     altered
 }
 
-fn transfers_to_this_machine(bed: &mut Testbed) {
+pub fn transfers_to_this_machine(bed: &mut Testbed) {
     bed.stop();
     for replica in 0..bed.count() {
         let path = bed.path(&format!("replica-{replica}/replica.toml"));

@@ -117,6 +117,9 @@ fn seconds(text: &str) -> Result<Duration, String> {
 
 /// A name as people write it: always absolute, with or without its last dot, in any script.
 pub fn absolute_name(text: &str) -> Result<Name, String> {
+    if let Some(warning) = torrens_zone::confusable::warning(text) {
+        eprintln!("torrens: warning: {warning}");
+    }
     Name::parse_international(text).map_err(|error| error.to_string())
 }
 

@@ -162,6 +162,7 @@ fn parse_delegate(text: &str, title: &Name) -> Result<Delegate, String> {
     let mut types = types.map(rtype_from_text).collect::<Option<Vec<_>>>().ok_or_else(wrong)?;
     types.sort_unstable();
     types.dedup();
+    super::set::doubled_title(std::slice::from_ref(&name), title).iter().for_each(|it| tracing::warn!("{it}"));
     Ok(Delegate { key, name, types })
 }
 

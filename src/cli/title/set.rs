@@ -7,14 +7,14 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use crate::cli::operation::{Done, Owner, OwnerArgs};
-use crate::cli::output::{Failure, Report};
+use crate::cli::output::{Exit, Failure, Report};
 use crate::limits::MAX_RECORD_FILE;
 use torrens_client::input::{self, InputError};
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::owner_of;
 use torrens_registry::directory::operation::{Action, RecordChange};
-use torrens_zone::master::{Findings, check_records};
-use torrens_zone::master::{check_record_file, redaction, text_from_bytes};
+use torrens_zone::case::Case;
+use torrens_zone::master::{Findings, check_records_with, check_title_file, redaction, text_from_bytes};
 use torrens_zone::name::Name;
 use torrens_zone::rdata::{rdata_to_text, rtype_from_text};
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -30,8 +30,10 @@ Records use zone file syntax, except that `;` does not start a comment. Names wi
 are relative to NAME, and @ is NAME itself. The default TTL is 3600. The given records replace the
 RRset of the same name and type; other RRsets are unchanged.
 
-The file given to --file is a zone file: it may have comments, $ORIGIN, $TTL and $GENERATE. A change
-that exceeds one operation (72 KiB) is split into several and is then not atomic, although
+The file given to --file is a zone file: it may have comments, $ORIGIN, $TTL and $GENERATE. Its SOA
+record is skipped, and so are NS records at NAME that would hide its other records.
+
+A change that exceeds one operation (72 KiB) is split into several and is then not atomic, although
 each owner name changes at once. If it is interrupted, run the same command again to apply the rest.
 
 Examples:
@@ -61,7 +63,7 @@ impl Args {
             Some(path) => changes_in_file(path, &read(path)?, &self.delete, &owner.name),
             None => changes(&self.records, &self.delete, &owner.name),
         };
-        let (changes, findings) = match parsed {
+        let (mut changes, findings) = match parsed {
             Ok(parsed) => parsed,
             Err(what) => return Ok(Report::refused("bad-record", &what)),
         };
@@ -73,12 +75,28 @@ impl Args {
             let message = format!("{}: {why}. Also check that $ORIGIN ends with a dot", path.display());
             return Ok(Report::refused("bad-record", &message));
         }
-        let warnings: Vec<String> = findings.iter().map(ToString::to_string).chain(doubled).collect();
+        let look_alikes = self.delete.iter().filter_map(|name| torrens_zone::confusable::warning(name));
+        let mut warnings: Vec<String> =
+            findings.iter().map(ToString::to_string).chain(doubled).chain(look_alikes).collect();
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        let rrsets = changes.iter_mut().filter_map(|change| match change {
+            RecordChange::Put { rrset, .. } => Some(rrset),
+            RecordChange::Delete { .. } => None,
+        });
+        owner.client.adapt_case(rrsets).await?;
+        let puts = changes.iter().filter(|change| matches!(change, RecordChange::Put { .. }));
+        let puts: BTreeSet<(Name, Rtype)> = puts.map(RecordChange::place).collect();
         let mut report = match batches::fits_one_operation(&changes) {
             true => set_at_once(&owner, changes, &names).await?,
             false => batches::set(&owner, changes, &names).await?,
         };
+        // A draft has not been submitted, and reading its names would reveal them.
+        if report.exit == Exit::Accepted && owner.cosigners.is_empty() && !puts.is_empty() {
+            for warning in owner.client.occlusion_warnings(&owner.name, &puts).await {
+                tracing::warn!("{warning}");
+                warnings.push(warning);
+            }
+        }
         report.json["warnings"] = warnings.into();
         Ok(report)
     }
@@ -146,7 +164,8 @@ pub(in crate::cli) fn changes(
     delete: &[String],
     title: &Name,
 ) -> Result<(Vec<RecordChange>, Findings), String> {
-    let (puts, warnings) = check_records(records, title, DEFAULT_TTL).map_err(|errors| errors.to_string())?;
+    let (puts, warnings) =
+        check_records_with(Case::Preserved, records, title, DEFAULT_TTL).map_err(|errors| errors.to_string())?;
     Ok((with_deletions(puts, delete, title)?, warnings))
 }
 
@@ -157,7 +176,7 @@ fn changes_in_file(
     title: &Name,
 ) -> Result<(Vec<RecordChange>, Findings), String> {
     let file = path.display().to_string();
-    let (puts, warnings) = check_record_file(text, &file, title, DEFAULT_TTL).map_err(|mut errors| {
+    let (puts, warnings) = check_title_file(text, &file, title, DEFAULT_TTL).map_err(|mut errors| {
         // The file could be a key that was passed by mistake.
         if let Some(message) = redaction(text) {
             errors.redact(&file, message);
@@ -209,6 +228,12 @@ fn lines(changes: &[RecordChange]) -> Vec<String> {
     lines.collect()
 }
 
+/// A name as an argument of dig or delv, so that neither the shell nor the option parser interprets it.
+pub(super) fn query_argument(name: &str) -> String {
+    let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte));
+    if is_plain && !name.starts_with('-') { name.to_owned() } else { format!("-q '{}'", name.replace('\'', r"'\''")) }
+}
+
 /// How to see a change in the DNS.
 fn look_up(change: &RecordChange, server: SocketAddr) -> String {
     let (name, rtype): (&Name, Rtype) = match change {
@@ -216,6 +241,7 @@ fn look_up(change: &RecordChange, server: SocketAddr) -> String {
         RecordChange::Delete { name, rtype } => (name, *rtype),
     };
     let (address, port) = (server.ip(), server.port());
+    let name = query_argument(&name.to_string());
     format!("To query the signed records:\n  dig @{address} -p {port} +dnssec {name} {rtype}\n")
 }
 
@@ -290,6 +316,12 @@ mod tests {
             assert!(error.starts_with("f:2: "), "{error}");
         }
         assert!(!parse("hunter2 hunter2\n").unwrap_err().contains("hunter2"));
+    }
+
+    #[test]
+    fn names_in_suggested_commands_stay_text() {
+        let arguments = ["a.b.", "-f.b.", "`id`'.b."].map(query_argument);
+        assert_eq!(arguments, ["a.b.", "-q '-f.b.'", r"-q '`id`'\''.b.'"]);
     }
 
     #[test]

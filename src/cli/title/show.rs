@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::renew::reminder;
-use super::set::{doubled_title, published_at};
+use super::set::{doubled_title, published_at, query_argument};
 use crate::cli::cluster::{ClusterArgs, absolute_name, anchors_file};
 use crate::cli::operation::no_such_title;
 use crate::cli::output::{Failure, Report, date};
@@ -187,6 +187,7 @@ fn without_this_tool(title: &TitleReport, server: SocketAddr, trust: &Path) -> S
     let rtype = title.records.first().and_then(|line| line.split(' ').nth(3)).unwrap_or("KEY");
     let owner = title.records.first().and_then(|line| line.split(' ').next()).map_or(name.to_string(), str::to_owned);
     let (address, port) = (server.ip(), server.port());
+    let (name, owner) = (query_argument(&name.to_string()), query_argument(&owner));
     // With a DS record in the parent zone, the root's key does.
     let anchor = if trust.exists() { format!("-a {} +root={zone} ", trust.display()) } else { String::new() };
     format!(

@@ -13,21 +13,18 @@ use crate::cli::output::{Failure, Report};
 use crate::limits::MAX_OPERATION;
 use torrens_client::report::lines;
 use torrens_client::report::pages::owner_of;
-use torrens_core::codec;
 use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::staged::size;
+use torrens_zone::case::Case;
 use torrens_zone::name::Name;
-use torrens_zone::records::{RecordsError, check_relations, check_rrset, check_spelling, why_not_allowed};
+use torrens_zone::records::{RecordsError, check_relations, check_spelling, why_not_allowed};
 use torrens_zone::rrset::Rtype;
 
 /// Bytes of encoded changes that fit in one operation, next to its header and signatures.
 const ONE_OPERATION: usize = MAX_OPERATION - 2048;
 /// Bytes of encoded changes in a batch. Half of the maximum leaves the replicas time for other titles in between.
 const BATCH: usize = ONE_OPERATION / 2;
-
-fn size(changes: &[RecordChange]) -> usize {
-    changes.iter().map(|change| codec::encode(change).len()).sum()
-}
 
 pub(super) fn fits_one_operation(changes: &[RecordChange]) -> bool {
     size(changes) <= ONE_OPERATION
@@ -44,7 +41,10 @@ pub(super) async fn set(owner: &Owner, changes: Vec<RecordChange>, names: &[Name
     if let Err(refusal) = check(&changes, &owner.name) {
         return Ok(Report::refused(refusal.code(), &refusal.to_string()));
     }
-    let Some(title) = owner.client.title_at(&owner.name, names).await?.body else {
+    // Asking for many names takes longer than reading a title that has fewer.
+    let used = owner.client.title_quota(&owner.name).await?.map(|agreed| agreed.body.used.rrsets);
+    let owners = used.is_some_and(|used| used > names.len() as u64).then_some(names);
+    let Some(title) = owner.client.list_title(&owner.name, owners).await?.title.body else {
         return Ok(no_such_title(owner.client.cluster(), &owner.name));
     };
     let total = changes.len();
@@ -71,7 +71,7 @@ fn check(changes: &[RecordChange], title: &Name) -> Result<(), Refusal> {
             return Err(Refusal::ChangedTwice { name, rtype });
         }
         if let RecordChange::Put { rrset, .. } = change {
-            check_rrset(&name, rrset)?;
+            Case::Preserved.check_rrset(&name, rrset)?;
             check_spelling(&name, rrset)?;
             puts.insert((name, rtype), rrset.clone());
         }
