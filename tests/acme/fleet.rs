@@ -113,7 +113,8 @@ fn fleet() {
     assert_eq!(refused.summary(), "429 rateLimited");
     assert!(refused.text.contains(&format!("can have {limit} unexpired certificates")), "{refused:?}");
     assert!(refused.header("retry-after").parse::<u64>().unwrap() > 6 * 86_400);
-    client.finalize(&client.order(&format!("host0.{NAME}")), &orders[0].4);
+    let host = format!("host0.{NAME}");
+    client.finalize(&client.order(&host), &key.csr(&host, "-sha256"));
 
     steps.next("the address is subject to the rate limit");
     let junk = json!("x".repeat(MAX_ACME_REQUEST - 2));
