@@ -61,8 +61,8 @@
 //! signer, and while those have nonces, each Byzantine signer therefore fails a task once per epoch, and once more for
 //! each probe that it answers. Until then it can answer just before each deadline, which delays every task. Correct
 //! signers that are slower than the first deadline are demoted again and again, so the coin still chooses among the
-//! demoted ones at every third attempt from the eighteenth. Those attempts are outside the bound, and eventually have
-//! only correct signers.
+//! demoted ones at every third attempt from the eighteenth. Those attempts are outside the bound, and a Byzantine signer
+//! that has just answered a probe still ranks ahead of the draw.
 //!
 //! # Deviations
 //!

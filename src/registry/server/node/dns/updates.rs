@@ -10,7 +10,7 @@
 //!   an attacker could use up another's.
 //!
 //! With 10,000 invalid signatures a second over UDP, a replica uses 6 to 9% of a core more: 4% in this thread, and the rest
-//! to receive the datagrams. `docs/benchmarks.md` has the effect on queries.
+//! to receive the datagrams. The `flood` benchmark measures the effect on queries.
 //!
 //! A valid update is submitted under the same rate limits as the HTTP API. Over UDP the address proves nothing, so the title
 //! is charged once the signature is verified. With one shared budget, any owner could use it up.
