@@ -149,7 +149,8 @@ fn without_refused(machine: &Machine, pool: &mut Pool, block: Proposal, operatio
         let digest = SignedOperation::digest_of_bytes(&bytes);
         let follows = pool.place(&digest).is_some_and(|place| {
             let before = pool.place(&place.previous);
-            let is_next = before.is_some_and(|it| it.title == place.title && it.sequence + 1 == place.sequence);
+            let is_next =
+                before.is_some_and(|it| it.title == place.title && it.sequence.checked_add(1) == Some(place.sequence));
             // Staged requests are accepted out of sequence, so a predecessor says nothing about them.
             is_next
                 && !Staged::is_meant(&bytes)
