@@ -6,6 +6,7 @@ use super::signals::stop;
 
 use super::log;
 use torrens_server::config::ReplicaFile;
+use torrens_server::internal::serve_only;
 use torrens_server::node::clock::{self, ConfirmedDate};
 use torrens_server::node::migration;
 use torrens_server::node::remedy::with_remedy;
@@ -33,6 +34,7 @@ The option has no effect while the database is from an earlier epoch than the re
 Examples:
   torrens replica --dir demo/replica-1
   torrens replica --dir /var/lib/torrens.new --standby 5300
+  torrens replica --dir demo/replica-1 --serve-only
   torrens replica --dir demo/replica-1 --lost-disk
   torrens replica --dir demo/replica-1 --skip-startup-check")]
 pub struct ReplicaArgs {
@@ -42,6 +44,10 @@ pub struct ReplicaArgs {
     /// Replace a lost or damaged database with an empty one and sync the state from peers
     #[arg(long)]
     lost_disk: bool,
+    /// Serve the stored zones, transfers and CRLs, without loading the rest of the state or joining consensus. For a replica
+    /// that keeps aborting or hanging
+    #[arg(long, conflicts_with_all = ["lost_disk", "speak_at_once"])]
+    serve_only: bool,
     /// Read the passphrase for encrypted keys (see `torrens operator lock`) from this file instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
@@ -102,7 +108,11 @@ impl ReplicaArgs {
                 None => tracing::warn!("ignoring --confirm-date {date}: the system clock reads {}", clock::system()),
             }
         }
-        run::run_file(&self.dir, &file, conduct, self.passphrase_file.as_deref(), stop(self.until_stdin_ends))?;
-        Ok(())
+        let (passphrase_file, stop) = (self.passphrase_file.as_deref(), stop(self.until_stdin_ends));
+        if self.serve_only {
+            serve_only(&self.dir, &file, passphrase_file, stop)
+        } else {
+            run::run_file(&self.dir, &file, conduct, passphrase_file, stop)
+        }
     }
 }

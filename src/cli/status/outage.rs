@@ -48,6 +48,14 @@ fn report(client: &Client, why: &str, survey: &Survey) -> Report {
                      earlier state, see docs/backup.md"
                     .into(),
         },
+        false if survey.has_serve_only() => Trouble {
+            replica: None,
+            what: format!(
+                "too many replicas have halted or are unreachable (tolerated: {committee}): there is no quorum"
+            ),
+            remedy: "keep the halted replicas running and their data in place, and see TorrensHalted in the runbook"
+                .into(),
+        },
         false => Trouble {
             replica: None,
             what: format!("too many replicas are unreachable (tolerated: {committee}): there is no quorum"),

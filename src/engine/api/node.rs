@@ -161,6 +161,9 @@ pub struct Status {
     pub link_epoch: u64,
     /// The node is paused for lack of disk space. It serves reads from its last state, and resumes by itself.
     pub is_disk_full: bool,
+    /// A panic or a state that does not load has halted the node. It serves reads from its last state, and reloads with
+    /// back-off. The log has the cause.
+    pub is_halted: bool,
     /// The system clock is more than 30 days past the last time that the node knows, so it proposes no blocks. This ends
     /// when the clock is corrected, when the other replicas commit, or with [`Config::confirmed_time`].
     pub is_clock_unconfirmed: bool,

@@ -34,6 +34,9 @@ mod fetching;
 mod handover;
 pub mod heads;
 pub mod host;
+mod integrity;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(any(test, debug_assertions, feature = "mutants"))]
 mod internals;
 #[doc(hidden)]

@@ -125,3 +125,5 @@ pub const KEY_STEPS_PER_TURN: usize = 8;
 pub const REPEATED_PIECES_MS: u64 = 1000;
 /// The number of such statements that a member gets in a burst, without waiting.
 pub const REPEATED_PIECES_BURST: u64 = 16;
+/// Rounds of blocks that the check of a store holds in memory at a time.
+pub(crate) const INTEGRITY_CHECK_ROUNDS: u64 = 64;

@@ -44,7 +44,7 @@ pub enum RecoverError {
 }
 
 impl RecoverError {
-    /// Whether the store is damaged, so that the state must be synced from peers.
+    /// Whether damage to the store can explain this error. So can a fault of the software.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Store(error) => matches!(error, StoreError::Corrupt { .. }),
@@ -165,6 +165,14 @@ fn read_history<S: Store>(store: &S) -> Result<History, RecoverError> {
         return Err(DamagedState("progress: missing".into()).into());
     }
     Ok(History { own_last, forgot, heads })
+}
+
+/// Unstable: whether anything in `store` may be served without loading the state.
+#[doc(hidden)]
+pub fn may_serve(store: &impl torrens_store::Read) -> Result<bool, StoreError> {
+    let has = |local| store.local(local).map(|value| value.is_some());
+    let is_unproven = (has(Local::Lost)? || has(Local::GivenUp)?) && !has(Local::Head)?;
+    Ok(!is_unproven && !has(Local::Diverged)?)
 }
 
 /// Returns how far the state in `store` was executed, without loading it.

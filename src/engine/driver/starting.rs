@@ -211,6 +211,20 @@ impl<H: Host> Replica<H> {
         self.startup.iter_mut().for_each(Startup::speak_at_once);
     }
 
+    /// Unstable: erases the nonces, presignatures and signing shares of a replica that will never be advanced again.
+    #[doc(hidden)]
+    pub fn erase_signing_state(&mut self) {
+        self.signer = Signer::new(ReplicaId(0), 0, BTreeMap::new(), None);
+        self.outbox.clear();
+    }
+
+    /// Unstable: drops the pending requests, so that the next replica does not [inherit](Self::inherit) one that causes a
+    /// panic.
+    #[doc(hidden)]
+    pub fn clear_pool(&mut self) {
+        self.pool = Pool::with_seat(self.public.committee.clone(), self.seat);
+    }
+
     /// Takes over the pending requests of clients, and the host's state, from the replica that this one replaces after
     /// state sync.
     pub fn inherit(&mut self, before: Self) -> Effects<H> {

@@ -7,14 +7,17 @@
 //! |---|---|
 //! | State sync completes | Another thread loads the new state. The old replica answers peers until it is replaced. |
 //! | A reader finds damaged rows | The replica syncs the state from its peers, and keeps serving the one in memory. |
-//! | A write finds damage | The replica restarts without a state, and syncs. |
+//! | A write finds damage | The replica quarantines its database, restarts without a state, and syncs. |
 //! | The disk is full | The thread pauses until there is space, and then recovers from the disk as after a crash. |
+//! | A panic, or an intact state does not load | The thread pauses likewise, and reloads with back-off. |
 //! | Any other store error | The thread ends, because the contents of the disk are unknown. |
 
 mod error;
+mod halting;
 mod handle;
 mod paused;
 mod process;
+mod quarantine;
 mod recovery;
 mod shell;
 
@@ -29,13 +32,16 @@ use arc_swap::ArcSwap;
 use rand_core::{OsRng, RngCore};
 
 pub use self::error::{CoreError, LaunchError};
+use self::halting::{Halting, Interruption};
 pub use self::handle::{CoreHandle, Input, Stop};
+use self::paused::Pause;
 pub use self::process::{CoreResult, Interceptor, Launcher, Process, Started};
-pub use self::recovery::launch_or_discard;
+pub use self::quarantine::launch_or_discard;
+use self::recovery::AdoptionError;
 use crate::block_service::BlockService;
 use crate::impersonation::Alarm;
 use crate::limits::{
-    BLOCK_BYTES_TICKS, CORE_BATCH, FLUSH_INTERVAL, MIN_BLOCKS_KEPT_ROUNDS, RETRY_INTERVAL, STORE_BLOCKS,
+    BLOCK_BYTES_TICKS, CORE_BATCH, DISK_RETRY, FLUSH_INTERVAL, MIN_BLOCKS_KEPT_ROUNDS, RETRY_INTERVAL, STORE_BLOCKS,
 };
 use crate::pace::Pace;
 use crate::scrub::Scrubber;
@@ -49,6 +55,7 @@ use torrens_driver::{Effect, Effects, Host, Replica};
 use torrens_link::peer::{MeshHandle, PeerEvent, Slot};
 use torrens_state::Machine;
 use torrens_store::StoreError;
+use torrens_store::internal::Quarantined;
 use torrens_store::rocks::{RocksReader, RocksStore};
 use torrens_threshold::ShareEntry;
 
@@ -91,10 +98,12 @@ pub struct CoreThread<P: Process> {
     /// The RSA signature share that another thread is computing.
     computing: Option<Receiver<Option<ShareEntry>>>,
     /// The synced state that another thread is loading.
-    adopting: Option<Preparing<Started<P::Host>, P::Error>>,
+    adopting: Option<Preparing<Started<P::Host>, AdoptionError<P::Error>>>,
     /// The threads that still have another generation of the database open.
     background: Vec<JoinHandle<()>>,
-    is_paused: bool,
+    pause: Option<Pause>,
+    halting: Halting,
+    quarantined: Vec<Quarantined>,
     scrub_pause: Option<Duration>,
     // These are dropped in order: the database's readers, the database, and what may hold the lock on its directory.
     states: StateService,
@@ -129,7 +138,9 @@ where
             computing: None,
             adopting: None,
             background: Vec::new(),
-            is_paused: false,
+            pause: None,
+            halting: Halting::default(),
+            quarantined: quarantine::list(&parts.store),
             scrub_pause: parts.scrub_pause,
             states: parts.states,
             reader: parts.reader,
@@ -146,19 +157,24 @@ where
         // Dropped in this order, because the scrubber may be waiting for room in the queue.
         let (inputs, _scrubber) = &(inputs, scrubber);
 
-        let has_space = self.store.check_space().map_err(CoreError::from);
-        let mut turn = has_space.and_then(|()| self.perform(effects)).map(|()| true);
+        let mut turn = self.guarded(|core| {
+            core.store.check_space()?;
+            core.perform(effects).map(|()| true)
+        });
         loop {
             turn = match turn {
-                Ok(true) => self.turn(inputs),
-                Ok(false) if self.is_paused || self.handle.stop_request() == Some(Stop::Kill) => return Ok(()),
+                Ok(true) => self.guarded(|core| core.turn(inputs)),
+                Ok(false) if self.is_paused() || self.handle.stop_request() == Some(Stop::Kill) => return Ok(()),
                 // The store then marks all writes as durable, so anything that is missing at the next start was damaged.
                 Ok(false) => return self.sync(),
-                Err(error) if error.is_disk_full() => self.wait_for_space(inputs),
-                Err(CoreError::Store(error @ StoreError::Corrupt { .. })) if !self.is_paused => {
-                    self.restart_without_state(&error).map(|()| true)
+                Err(Interruption::Fault(cause)) => self.guarded(|core| core.halt(&cause, inputs)),
+                Err(Interruption::Error(error)) if error.is_disk_full() => {
+                    self.guarded(|core| core.pause_and_reload(Pause::DiskFull, DISK_RETRY, inputs))
                 }
-                Err(error) => return Err(error),
+                Err(Interruption::Error(CoreError::Store(error @ StoreError::Corrupt { .. }))) if !self.is_paused() => {
+                    self.guarded(|core| core.restart_without_state(&error).map(|()| true))
+                }
+                Err(Interruption::Error(error)) => return Err(error),
             };
         }
     }
@@ -173,9 +189,15 @@ where
         }
     }
 
-    /// Whether the thread is waiting for disk space.
+    /// Whether the thread is waiting for disk space, or to reload after a fault.
     pub fn is_paused(&self) -> bool {
-        self.is_paused
+        self.pause.is_some()
+    }
+
+    /// Unstable: whether the thread is waiting for disk space.
+    #[doc(hidden)]
+    pub fn is_disk_full(&self) -> bool {
+        self.pause == Some(Pause::DiskFull)
     }
 
     /// Waits for inputs, and does what is due. Returns whether to continue.
@@ -260,6 +282,8 @@ where
             let effects = self.replica.prune(MIN_BLOCKS_KEPT_ROUNDS);
             self.perform(effects)?;
         }
+        self.watch_recovery();
+        self.release_quarantined();
         P::tick(self)
     }
 

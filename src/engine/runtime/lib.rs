@@ -8,6 +8,7 @@
 //! | `metrics` | The metrics that every replica has |
 //! | `backup` | Consistent copies of a running replica's directory |
 //! | `containment` | Survives a panic in the check of a request |
+//! | `halt` | The cause of a halt, and the back-off between reloads |
 //! | `impersonation` | The alarm for enrolments and announcements that others make in a replica's name |
 //! | [`shares`] | The encrypted store of a replica's key shares |
 //! | [`block_service`], [`state_service`] | Threads that serve old blocks and state sync to peers |
@@ -25,7 +26,10 @@ pub mod clock;
 pub mod containment;
 #[doc(hidden)]
 pub mod core_thread;
+mod halt;
 mod impersonation;
+#[doc(hidden)]
+pub mod internal;
 #[doc(hidden)]
 pub mod limits;
 #[doc(hidden)]

@@ -55,3 +55,12 @@ pub const MIN_BLOCKS_KEPT_ROUNDS: u64 = SYNC_BEHIND_ROUNDS + 2 * ORDER_DEPTH;
 pub const SCRUB_PAUSE: Duration = Duration::from_secs(15);
 /// How often a paused replica checks whether its disk has space again.
 pub const DISK_RETRY: Duration = Duration::from_secs(1);
+/// The first and the longest wait before a halted replica reloads. A reload can take a core for a minute.
+pub(crate) const FIRST_RELOAD_DELAY: Duration = Duration::from_secs(1);
+pub(crate) const MAX_RELOAD_DELAY: Duration = Duration::from_secs(60);
+/// The time without a fault after which the wait starts from [`FIRST_RELOAD_DELAY`] again.
+pub(crate) const RELOAD_DELAY_RESET: Duration = Duration::from_secs(600);
+/// Ticks for which a reloaded replica must take part in consensus before its halt is no longer reported.
+pub(crate) const RECOVERED_AFTER_TICKS: u32 = 12;
+/// Characters of the cause of a halt that are reported. The log has all of it.
+pub(crate) const MAX_HALT_CAUSE: usize = 160;

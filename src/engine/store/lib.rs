@@ -24,6 +24,8 @@
 //! the replica must restart from what it reads back. On a full disk it can keep reading until then
 //! ([`rocks::RocksStore::pause`]).
 
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "rocksdb")]
 mod journal;
 #[doc(hidden)]

@@ -13,10 +13,11 @@
 //! current                       number of the active generation; 0 if the file is absent
 //! staged/rocks, …/durable       a state sync in progress
 //! copies/HEIGHT/                hard-linked snapshot at a signed state root, served to other replicas
+//! damaged-N/                    generation N and its copies, kept until its replacement has caught up
 //! ```
 //!
 //! The file `current` is replaced by a rename, which switches atomically from the old generation to the new one.
-//! Inactive generations are removed when the store is opened.
+//! Inactive generations are removed when the store is opened, unless they are quarantined.
 //!
 //! A database records the name of its service. The functions whose names end in `_for` write or check that record. Their
 //! counterparts without the suffix are for the Torrens registry, whose databases have none.
@@ -33,6 +34,7 @@ mod growth_tests;
 mod live;
 mod log;
 mod paths;
+pub(crate) mod quarantine;
 mod reader;
 mod service;
 mod space;

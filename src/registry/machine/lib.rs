@@ -34,10 +34,14 @@ mod governance;
 pub mod host;
 #[doc(hidden)]
 pub mod inheritance;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 pub mod machine;
 mod metering;
 pub mod payload;
+#[cfg(debug_assertions)]
+mod planted_panic;
 pub mod primary;
 mod requests;
 #[doc(hidden)]

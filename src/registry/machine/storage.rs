@@ -3,4 +3,5 @@
 pub mod export;
 pub mod published;
 pub mod recovery;
+pub(crate) mod signed_data;
 pub mod signed_state;

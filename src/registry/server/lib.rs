@@ -14,6 +14,8 @@
 pub mod audit;
 pub mod config;
 pub mod http;
+#[doc(hidden)]
+pub mod internal;
 pub mod limits;
 pub mod node;
 pub use torrens_link::peer;

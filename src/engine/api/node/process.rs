@@ -153,10 +153,10 @@ impl<S: Service> Process for NodeProcess<S> {
     }
 
     fn pause_changed(core: &mut Core<S>) {
-        if core.is_paused() {
+        if core.is_disk_full() {
             tracing::error!("the disk is full, so the node is pausing. It resumes by itself when there is space");
-        } else {
-            tracing::info!("the disk has space again: the node has resumed");
+        } else if !core.is_paused() {
+            tracing::info!("the node has reloaded its state");
             apply_membership(core);
         }
         report_metrics(core);
@@ -251,9 +251,10 @@ fn report_status<S: Service>(core: &Core<S>) {
     let (replica, process) = (&core.replica, &core.process);
     let (machine, absence) = (replica.machine(), replica.absence());
     let takes_requests = process.published.borrow().snapshot.as_ref().is_some_and(|snapshot| snapshot.is_ready());
-    let (is_disk_full, is_clock_unconfirmed) = (core.is_paused(), process.clock.guarded.confirmed().is_err());
+    let (is_disk_full, is_clock_unconfirmed) = (core.is_disk_full(), process.clock.guarded.confirmed().is_err());
     let lacks_next_keys = process.next_keys.are_lost;
-    let has_fault = is_disk_full || is_clock_unconfirmed || lacks_next_keys;
+    let is_halted = core.handle.halt().is_some();
+    let has_fault = is_halted || is_disk_full || is_clock_unconfirmed || lacks_next_keys;
     let status = Status {
         height: machine.core().progress.height,
         epoch: machine.membership().epoch,
@@ -263,6 +264,7 @@ fn report_status<S: Service>(core: &Core<S>) {
         signed_epoch: process.head.map(|head| head.epoch),
         link_epoch: process.links.membership.epoch,
         is_disk_full,
+        is_halted,
         is_clock_unconfirmed,
         lacks_next_keys,
     };
@@ -283,7 +285,7 @@ fn report_metrics<S: Service>(core: &Core<S>) {
         peers_up: peers.filter(|peer| connected.contains(*peer)).count(),
         rejected_clock_jump: process.clock.guarded.rejected_jump(),
         disk_free: free_space(&process.home.directory.data()),
-        is_disk_full: core.is_paused(),
+        is_disk_full: core.is_disk_full(),
         is_share_store_failing: core.shares.is_failing(),
     });
 }

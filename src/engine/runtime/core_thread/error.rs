@@ -8,7 +8,7 @@ use torrens_store::StoreError;
 
 /// An error of a [`Launcher`](super::Launcher).
 pub trait LaunchError: From<StoreError> + Display + Send + 'static {
-    /// Whether the stored state failed verification, so that it must be synced from peers.
+    /// Whether the stored state failed to decode or verify. The core thread then checks whether it is really damaged.
     fn is_damage(&self) -> bool;
 
     fn is_disk_full(&self) -> bool;

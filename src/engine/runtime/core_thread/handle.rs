@@ -4,6 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, OnceLock};
 
+use arc_swap::ArcSwapOption;
+
+use crate::halt::Halt;
 use crate::limits::CORE_INPUTS;
 use torrens_link::peer::{PeerEvent, Sink};
 use torrens_store::StoreError;
@@ -46,6 +49,7 @@ struct Flags {
     stop: OnceLock<Stop>,
     is_share_store_failing: AtomicBool,
     is_impersonated: AtomicBool,
+    halt: ArcSwapOption<Halt>,
 }
 
 impl<R> Clone for CoreHandle<R> {
@@ -89,6 +93,16 @@ impl<R: Send + 'static> CoreHandle<R> {
 
     pub(super) fn set_impersonated(&self, is_impersonated: bool) {
         self.flags.is_impersonated.store(is_impersonated, Ordering::Relaxed);
+    }
+
+    /// Unstable: the fault that has halted the replica, until a reloaded one has proved to work.
+    #[doc(hidden)]
+    pub fn halt(&self) -> Option<Arc<Halt>> {
+        self.flags.halt.load_full()
+    }
+
+    pub(super) fn set_halt(&self, halt: Option<Halt>) {
+        self.flags.halt.store(halt.map(Arc::new));
     }
 
     pub(super) fn stop_request(&self) -> Option<Stop> {

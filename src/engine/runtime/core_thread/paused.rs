@@ -1,27 +1,47 @@
-//! The core thread while the disk is full.
+//! The core thread while the disk is full, or after a software fault.
 //!
-//! The replica in memory may be ahead of the disk, so it is never advanced again and its effects are dropped. Readers keep
-//! what was last published, all of which was stored. Once there is space, start-up recovery builds a new replica from the
-//! disk, as after a crash.
+//! The replica in memory may be inconsistent or ahead of the disk. It is never advanced again, its effects are dropped,
+//! and its nonces and presignatures are erased. Readers keep what was last published. Start-up recovery then builds a new
+//! replica from the disk, as after a crash.
 
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{CoreError, CoreResult, CoreThread, Input, Process, Started, launch_or_discard};
+use crate::halt::catch_panic;
 use crate::limits::{DISK_RETRY, RETRY_INTERVAL};
 use crate::takeover::Preparing;
 use torrens_driver::shell::Todo;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pause {
+    DiskFull,
+    Fault,
+}
 
 impl<P: Process> CoreThread<P>
 where
     Started<P::Host>: Send,
 {
-    /// Pauses until the replica has been recovered, and returns whether to continue.
-    pub(super) fn wait_for_space(&mut self, inputs: &Receiver<Input<P::Request>>) -> CoreResult<P, bool> {
-        self.set_paused(true);
+    /// Pauses for `delay` and until the disk has space, and then reloads the replica. Returns whether to continue.
+    pub(super) fn pause_and_reload(
+        &mut self,
+        pause: Pause,
+        mut delay: Duration,
+        inputs: &Receiver<Input<P::Request>>,
+    ) -> CoreResult<P, bool> {
+        // The replica may panic whenever it is touched, which must not end the pause. The panic hook logs it.
+        let _ = catch_panic(|| {
+            self.replica.erase_signing_state();
+            if pause == Pause::Fault {
+                self.replica.clear_pool();
+            }
+        });
+        let _ = catch_panic(|| self.set_pause(Some(pause)));
         (self.todo, self.unpublished, self.computing) = (Todo::default(), None, None);
         self.withheld_slots.clear();
         let Self { replica, store, handle, launcher, reader, adopting, .. } = self;
@@ -31,7 +51,7 @@ where
             match inputs.recv_timeout(RETRY_INTERVAL) {
                 _ if handle.stop_request().is_some() => return false,
                 Err(RecvTimeoutError::Disconnected) => return false,
-                Ok(Input::Request(request)) => P::handle_while_paused(replica, request),
+                Ok(Input::Request(request)) => drop(catch_panic(|| P::handle_while_paused(replica, request))),
                 // Missed blocks are fetched later, and reports of damage are repeated.
                 Ok(_) | Err(RecvTimeoutError::Timeout) => {}
             }
@@ -52,12 +72,13 @@ where
         reader.store(Arc::new(store.reader()));
         loop {
             let since = Instant::now();
-            if !idle_until(&|| since.elapsed() >= DISK_RETRY) {
+            if !idle_until(&|| since.elapsed() >= delay) {
                 return Ok(false);
             }
             if store.can_resume() {
                 break;
             }
+            delay = DISK_RETRY;
         }
 
         let (continues, recovered) = thread::scope(|scope| {
@@ -70,13 +91,13 @@ where
         if !continues {
             return Ok(false);
         }
-        self.replace_replica(recovered.map_err(|_| CoreError::Panicked)?.map_err(CoreError::Process)?)?;
-        self.set_paused(false);
+        self.replace_replica(recovered.unwrap_or_else(|panic| resume_unwind(panic)).map_err(CoreError::Process)?)?;
+        self.set_pause(None);
         Ok(true)
     }
 
-    fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
+    fn set_pause(&mut self, pause: Option<Pause>) {
+        self.pause = pause;
         P::pause_changed(self);
     }
 }

@@ -41,7 +41,7 @@ pub trait Process: Sized + 'static {
 
     fn handle(core: &mut CoreThread<Self>, request: Self::Request) -> CoreResult<Self>;
 
-    /// Answers or drops a request while the disk is full. It must not write, sign or send anything.
+    /// Answers or drops a request while the thread is paused. It must not write, sign or send anything.
     fn handle_while_paused(replica: &mut Replica<Self::Host>, request: Self::Request);
 
     /// Shows readers the replica's state, unless they have seen a later one. `signatures` is set if signed data has changed.
@@ -50,7 +50,7 @@ pub trait Process: Sized + 'static {
     /// Stops serving the published state, which has diverged from the cluster's.
     fn withhold(&mut self);
 
-    /// The thread has paused for a full disk, or has resumed with a new replica: see [`CoreThread::is_paused`].
+    /// The thread has paused for a full disk or a fault, or has resumed with a new replica: see [`CoreThread::is_paused`].
     fn pause_changed(core: &mut CoreThread<Self>);
 
     fn begin_turn(core: &mut CoreThread<Self>) {}

@@ -2,29 +2,25 @@
 
 use std::sync::Arc;
 
+use super::quarantine::{self, DAMAGED};
 use super::{CoreError, CoreResult, CoreThread, LaunchError, Process, Started};
 use crate::takeover::{Prepared, Preparing};
 use torrens_driver::Effects;
+use torrens_driver::internal::is_intact;
 use torrens_driver::shell::Shell;
 use torrens_state::Machine;
 use torrens_state::head::Head;
-use torrens_store::rocks::RocksStore;
 use torrens_store::{Store, StoreError};
 
-const DAMAGED: &str = "the stored state is damaged; restoring it by state sync. Check the disk";
+/// Why a synced state was not adopted.
+pub(super) enum AdoptionError<E> {
+    Damaged(E),
+    Other(E),
+}
 
-/// Calls `launch`. If the stored state is damaged, discards it and launches again: the replica then syncs from its peers.
-pub fn launch_or_discard<T, E: LaunchError>(
-    store: &mut RocksStore,
-    mut launch: impl FnMut(&mut RocksStore) -> Result<T, E>,
-) -> Result<T, E> {
-    match launch(store) {
-        Err(error) if error.is_damage() => {
-            tracing::error!(%error, "{DAMAGED}");
-            store.give_up_state()?;
-            launch(store)
-        }
-        started => started,
+impl<E: LaunchError> From<StoreError> for AdoptionError<E> {
+    fn from(error: StoreError) -> Self {
+        Self::Other(error.into())
     }
 }
 
@@ -35,7 +31,11 @@ where
     /// Starts to load a synced state on another thread. Readers keep the old state meanwhile.
     pub(super) fn begin_adoption(&mut self) -> CoreResult<P> {
         let (successor, launcher) = (self.store.detach_staged()?, Arc::clone(&self.launcher));
-        self.adopting = Some(Preparing::begin(successor, move |store| launcher(store)).map_err(CoreError::Thread)?);
+        let preparing = Preparing::begin(successor, move |store| match launcher(store) {
+            Err(error) if error.is_damage() && !is_intact(store)? => Err(AdoptionError::Damaged(error)),
+            started => started.map_err(AdoptionError::Other),
+        });
+        self.adopting = Some(preparing.map_err(CoreError::Thread)?);
         Ok(())
     }
 
@@ -45,7 +45,7 @@ where
         self.adopting = None;
         match prepared {
             Ok(prepared) => self.finish_adoption(prepared),
-            Err(CoreError::Process(error)) if error.is_damage() => {
+            Err(CoreError::Process(AdoptionError::Damaged(error))) => {
                 tracing::error!(
                     %error,
                     "the synced state differs from what was written; the disk may be failing. Restarting state sync"
@@ -53,7 +53,17 @@ where
                 let effects = self.replica.copy_again();
                 self.perform(effects)
             }
-            Err(error) => Err(error),
+            Err(CoreError::Process(AdoptionError::Other(error))) if !error.is_damage() => {
+                Err(CoreError::Process(error))
+            }
+            Err(fault) => {
+                // The reloaded replica syncs again, because a later state may not trigger the fault.
+                self.store.begin_staging()?;
+                Err(match fault {
+                    CoreError::Process(AdoptionError::Other(error)) => CoreError::Process(error),
+                    _ => CoreError::Panicked,
+                })
+            }
         }
     }
 
@@ -101,14 +111,15 @@ where
         Ok(Vec::new())
     }
 
-    /// Discards the stored state, either because the store accepts no more writes, as after a compaction has found damage,
+    /// Quarantines the database, either because the store accepts no more writes, as after a compaction has found damage,
     /// or because there is no checkpoint to sync to. Readers keep what was last published.
     pub(super) fn restart_without_state(&mut self, error: &StoreError) -> CoreResult<P> {
         tracing::error!(%error, "{DAMAGED}");
         if let Some(prepared) = self.adopting.take().and_then(Preparing::wait) {
             return self.finish_adoption(prepared);
         }
-        self.store.give_up_state()?;
+        quarantine::set_aside(&mut self.store)?;
+        self.reader.store(Arc::new(self.store.reader()));
         let started = (self.launcher)(&mut self.store).map_err(CoreError::Process)?;
         self.replace_replica(started)
     }
@@ -116,6 +127,7 @@ where
     /// Continues with a replica that was launched from the current store.
     pub(super) fn replace_replica(&mut self, started: Started<P::Host>) -> CoreResult<P> {
         self.reader.store(Arc::new(self.store.reader()));
+        self.quarantined = quarantine::list(&self.store);
         self.process.replacing_replica();
         self.take_over(started, self.mesh.connected())?;
         self.publish(true)

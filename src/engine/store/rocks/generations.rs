@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use super::RocksStore;
 use super::paths::{current_path, database_path, generation_path, mark_path, staged_path};
 use super::reader::io_error;
+use super::{RocksStore, quarantine};
 use crate::limits;
 use crate::{Batch, Counters, Durability, Local, Read, Store, StoreError};
 use torrens_core::rows::{Row, Table};
@@ -100,18 +100,24 @@ fn write_generation(path: &Path, generation: u64) -> io::Result<()> {
 }
 
 pub(super) fn remove_other_generations(path: &Path, current: u64) -> io::Result<()> {
+    quarantine::complete(path, current)?;
     if current > 0 && database_path(path).exists() {
         fs::remove_dir_all(database_path(path))?;
         fs::remove_file(mark_path(path))?;
     }
+    let mut others = numbered(path, "generation-")?.into_iter().filter(|(number, _)| *number != current);
+    others.try_for_each(|(_, path)| fs::remove_dir_all(path))
+}
+
+/// The entries of the directory `path` whose names are `prefix` and a number.
+pub(super) fn numbered(path: &Path, prefix: &str) -> io::Result<Vec<(u64, PathBuf)>> {
+    let mut found = Vec::new();
     for entry in fs::read_dir(path)? {
         let name = entry?.file_name();
-        let number = name.to_str().and_then(|name| name.strip_prefix("generation-")?.parse::<u64>().ok());
-        if number.is_some_and(|number| number != current) {
-            fs::remove_dir_all(path.join(name))?;
-        }
+        let number = name.to_str().and_then(|name| name.strip_prefix(prefix)?.parse().ok());
+        found.extend(number.map(|number| (number, path.join(name))));
     }
-    Ok(())
+    Ok(found)
 }
 
 /// Syncs a new data directory and its parent.

@@ -143,11 +143,17 @@ impl Survey {
     /// Whether f + 1 replicas answer, or will when they have started.
     pub fn expects_agreement(&self) -> bool {
         let is_running = |reply: &Reply| match reply {
-            Reply::Diagnosis(_) => true,
+            Reply::Diagnosis(diagnosis) => !diagnosis.serve_only,
             Reply::Refused(status, _) => *status != StatusCode::FORBIDDEN,
             Reply::Unreachable(_) => false,
         };
         self.committee.is_kernel(self.replies.iter().filter(|(_, it)| is_running(it)).map(|(&id, _)| id).collect())
+    }
+
+    /// Unstable: whether a replica has halted without loading its state.
+    #[doc(hidden)]
+    pub fn has_serve_only(&self) -> bool {
+        self.diagnoses().any(|(_, diagnosis)| diagnosis.serve_only)
     }
 
     /// Why the replica is unreachable or not ready, if it is.

@@ -53,6 +53,9 @@ pub struct Diagnosis {
     /// Why the replica has no working link to a member, by seat.
     pub link_errors: BTreeMap<u8, String>,
     pub findings: Vec<Finding>,
+    /// The replica has not loaded its state. It serves zones and CRLs, but no other part of the API.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub serve_only: bool,
 }
 
 /// A problem that a replica has found in its state. Correct replicas of one release word it identically.

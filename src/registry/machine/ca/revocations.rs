@@ -44,6 +44,19 @@ pub struct Revocations {
 /// The keys of a later issuer's rows start with this byte and its number. No key of the founding issuer does.
 const LATER_ISSUER: u8 = 0;
 
+/// The issuer of a row, and the row's key in that issuer's list.
+fn split_key(key: &[u8]) -> Option<(u32, &[u8])> {
+    match key {
+        [LATER_ISSUER, rest @ ..] => rest.split_first_chunk().map(|(issuer, key)| (u32::from_be_bytes(*issuer), key)),
+        key => Some((0, key)),
+    }
+}
+
+/// The issuer whose signed CRL is the row with this key, if it is one.
+pub(crate) fn issuer_of_crl_row(key: &[u8]) -> Option<u32> {
+    split_key(key).filter(|(_, key)| *key == list::SIGNED_ROW).map(|(issuer, _)| issuer)
+}
+
 impl Revocations {
     /// When and why this certificate was revoked, if it was.
     pub fn get(&self, serial: &Serial) -> Option<&Revoked> {
@@ -151,12 +164,7 @@ impl Revocations {
     pub(crate) fn load(rows: &TableRows) -> Option<Self> {
         let mut by_issuer = BTreeMap::<u32, List>::new();
         for (key, value) in rows {
-            let (issuer, key) = match key.as_slice() {
-                [LATER_ISSUER, rest @ ..] => {
-                    rest.split_first_chunk().map(|(it, key)| (u32::from_be_bytes(*it), key))?
-                }
-                key => (0, key),
-            };
+            let (issuer, key) = split_key(key)?;
             by_issuer.entry(issuer).or_default().load(key, value)?;
         }
         Some(Self { by_issuer: by_issuer.into_iter().collect() })

@@ -98,6 +98,8 @@ impl Machine {
             }
             let meter = self.start_meter(executed);
             let is_accepted = self.execute_bytes(&bytes, digest, author, moment, executed);
+            #[cfg(debug_assertions)]
+            crate::planted_panic::check("execution", &bytes);
             self.charge(author, &bytes, is_accepted, meter, executed);
             if is_accepted {
                 self.credit(author, digest, bytes.len(), executed);

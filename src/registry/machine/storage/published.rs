@@ -82,7 +82,7 @@ pub fn read<R: Read>(genesis: &Genesis, store: &R, seen: &mut dyn FnMut()) -> Re
     Ok(Published { view, is_whole })
 }
 
-fn read_zone<R: Read>(
+pub(super) fn read_zone<R: Read>(
     apex: &Name,
     store: &R,
     sum: &mut RowSum,
@@ -176,7 +176,7 @@ pub struct Outdated {
 }
 
 impl RecoverError {
-    /// Whether the store is damaged, so that state sync can repair it.
+    /// Whether damage to the store can explain this error. So can a fault of the software.
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Store(error) => matches!(error, StoreError::Corrupt { .. }),

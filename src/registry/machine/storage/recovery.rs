@@ -115,6 +115,14 @@ impl Loader<Machine> for RegistryLoader<'_> {
     }
 
     fn load(&self, rows: &dyn Fn(Table) -> TableRows) -> Result<Option<Machine>, RecoverError> {
+        #[cfg(debug_assertions)]
+        let rows = |table| {
+            let rows = rows(table);
+            for (_, row) in rows.iter().filter(|_| table == Table::Title) {
+                crate::planted_panic::check("the loader", row);
+            }
+            rows
+        };
         Ok(Machine::load(self.genesis, self.zones.take(), rows)?)
     }
 

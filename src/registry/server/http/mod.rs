@@ -42,6 +42,7 @@
 
 pub mod acme;
 mod api;
+pub(crate) mod halted;
 pub(crate) mod listings;
 pub mod page;
 mod problem;

@@ -43,6 +43,7 @@ pub(super) enum Budget {
     Reads,
     Rdap,
     Timestamps,
+    Crls,
 }
 
 /// The content of a 429 response.
@@ -135,6 +136,7 @@ impl Rates {
                 format!("an entity lookup counts as {COST_OF_HOLDER_LOOKUP} more, a search as one per result"),
                 EXEMPT,
             ),
+            Budget::Crls => ("CRL downloads", "one per request".into(), EXEMPT),
             Budget::Timestamps => ("timestamp units", format!("a timestamp costs {COST_OF_TIME_STAMP}"), RAISE),
         };
         let rate = self.interval.map_or(0, |interval| 1_000_000_000 / nanos(interval).max(1));

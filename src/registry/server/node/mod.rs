@@ -38,6 +38,6 @@ pub(crate) mod founding;
 mod maintenance;
 pub(crate) mod members;
 mod monitor;
-mod process;
+pub(crate) mod process;
 
 pub use self::compat::paths::*;

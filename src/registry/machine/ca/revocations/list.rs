@@ -48,7 +48,7 @@ struct State {
 
 // The keys of the rows that are not serial numbers. CRLs are large, so each has a row of its own.
 const STATE_ROW: &[u8] = b"";
-const SIGNED_ROW: &[u8] = b"s";
+pub(super) const SIGNED_ROW: &[u8] = b"s";
 const TO_BE_SIGNED_ROW: &[u8] = b"t";
 /// Followed by the serial number.
 const RETIRED_ROW: u8 = b'r';

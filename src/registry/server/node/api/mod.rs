@@ -36,8 +36,8 @@ use crate::node::members::membership::Membership;
 use crate::node::members::superseded::FoundingShares;
 use crate::node::monitor::jobs::{Executed, Jobs};
 use crate::node::monitor::metrics::{self, Latencies};
-use crate::node::process::clock;
 use crate::node::process::core::{CoreHandle, Input, Request};
+use crate::node::process::{clock, halted};
 use crate::peer::MeshHandle;
 use torrens_client::report::jobs::Job;
 use torrens_client::report::pages::TitleSlice;
@@ -444,6 +444,7 @@ impl Backend for Api {
 
     fn ready(&self) -> Result<(), String> {
         self.jobs.disk.why_not_ready().map_or(Ok(()), Err)?;
+        self.core.halt().map_or(Ok(()), |halt| Err(halted::explain(&halt)))?;
         self.lockout().map_or(Ok(()), |lockout| Err(lockout.to_string()))?;
         if let Some(why) = self.standing().why_not_ready().or_else(|| self.withheld()) {
             return Err(why);

@@ -80,8 +80,12 @@ impl Catalog {
 
     /// The replica's view, with the current catalog where [`catalog::current`] looks for it.
     pub fn view(&mut self, replica: &Replica) -> View {
-        let (mut view, machine) = (replica.view(), replica.machine());
-        let (zones, changes) = (machine.directory().zones(), machine.zone_set().changes());
+        let machine = replica.machine();
+        self.add_to(replica.view(), machine.directory().zones(), machine.zone_set().changes())
+    }
+
+    /// Adds the catalog of `zones` to `view`. `changes` counts the zones that were added or removed.
+    pub fn add_to<T>(&mut self, mut view: View, zones: &BTreeMap<Name, T>, changes: u32) -> View {
         let Some(apex) = self.apex.as_ref().filter(|_| changes > 0) else { return view };
         let serial = self.first_serial.wrapping_add(changes);
         if self.current.as_ref().and_then(|current| current.serial()) != Some(serial) {

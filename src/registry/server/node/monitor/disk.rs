@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use arc_swap::ArcSwap;
 use tokio::time::{Instant, sleep};
 
 use super::jobs::Jobs;
@@ -23,6 +24,7 @@ const REMEDY: &str = "free some space or enlarge the file system";
 pub struct Disk {
     is_full: AtomicBool,
     trend: Mutex<Trend>,
+    quarantined: ArcSwap<Vec<PathBuf>>,
 }
 
 impl Disk {
@@ -34,14 +36,31 @@ impl Disk {
     /// Records and logs that the replica pauses or resumes.
     pub fn set_full(&self, is_full: bool) {
         match (self.is_full.swap(is_full, Ordering::Relaxed), is_full) {
-            (false, true) => tracing::error!("{}", full_message()),
+            (false, true) => tracing::error!("{}", self.full_message()),
             (true, false) => tracing::info!("the disk has space again: the replica has resumed"),
             _ => {}
         }
     }
 
     pub fn why_not_ready(&self) -> Option<String> {
-        self.is_full().then(full_message)
+        self.is_full().then(|| self.full_message())
+    }
+
+    /// Records the damaged databases that the operator can give up to free space.
+    pub fn set_quarantined(&self, paths: Vec<PathBuf>) {
+        self.quarantined.store(Arc::new(paths));
+    }
+
+    fn full_message(&self) -> String {
+        let advice = |path: &PathBuf| {
+            format!(". If other replicas are ready, you can delete the damaged database in {}", path.display())
+        };
+        format!(
+            "the disk is full, so this replica signs nothing and serves its last signed zones until they expire. Free at \
+             least {} MiB, and it resumes by itself{}",
+            STORE_RESUME_ROOM >> 20,
+            self.quarantined.load().iter().find(|path| path.exists()).map(advice).unwrap_or_default()
+        )
     }
 
     /// `None` unless the free space is shrinking steadily.
@@ -60,14 +79,6 @@ impl Disk {
     fn trend(&self) -> MutexGuard<'_, Trend> {
         self.trend.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn full_message() -> String {
-    format!(
-        "the disk is full, so this replica signs nothing and serves its last signed zones until they expire. Free at \
-         least {} MiB, and it resumes by itself",
-        STORE_RESUME_ROOM >> 20
-    )
 }
 
 /// Whether `error` was caused by a full disk.

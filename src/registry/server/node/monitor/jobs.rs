@@ -1,7 +1,7 @@
 //! The progress of long-running work, for `/metrics`, the status and occasional log lines.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use super::disk::Disk;
@@ -98,11 +98,11 @@ impl Jobs {
     }
 
     pub fn monitor(&self) -> MutexGuard<'_, Monitor> {
-        self.monitor.lock().expect("never poisoned: nothing panics while it is held")
+        self.monitor.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("never poisoned: nothing panics while it is held")
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

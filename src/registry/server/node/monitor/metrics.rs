@@ -30,6 +30,7 @@ use torrens_registry::signing::heartbeat::{self, Heartbeat};
 use torrens_registry::signing::keys::KeyStatus;
 use torrens_registry::signing::policy::unfold;
 use torrens_registry::signing::rrsig::validity_of;
+use torrens_runtime::internal::Halt;
 use torrens_runtime::metrics::CoreMetrics;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::SignedZone;
@@ -121,6 +122,7 @@ fn consensus(registry: &mut Registry, api: &Api, snapshot: &Snapshot, health: &H
         is_share_store_failing: api.core.is_share_store_failing(),
     };
     core.register(registry);
+    Halt::register_metrics(api.core.halt().as_deref(), registry);
     registry.register("rules", "Active protocol version", Gauges::plain(u64::from(snapshot.rules.in_force())));
     registry.register(
         "ordering_stalled_seconds",

@@ -143,7 +143,8 @@ impl Process for RegistryProcess {
             core.process.published.absence.send_replace(core.replica.absence().map(Absence::from));
             core.process.published.jobs.observe(&core.replica);
         }
-        core.process.published.jobs.disk.set_full(core.is_paused());
+        core.process.published.jobs.disk.set_quarantined(core.quarantined());
+        core.process.published.jobs.disk.set_full(core.is_disk_full());
     }
 
     fn begin_turn(core: &mut CoreThread<Self>) {

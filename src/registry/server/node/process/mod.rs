@@ -6,6 +6,7 @@ pub mod clock;
 pub(crate) mod core;
 pub(crate) mod descriptors;
 pub(crate) mod forced_recovery;
+pub(crate) mod halted;
 pub(crate) mod listeners;
 pub(crate) mod options;
 pub mod passphrase;

@@ -11,12 +11,13 @@ use std::task::Poll;
 use std::thread;
 
 use anyhow::{Context, anyhow, bail};
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use rand_core::{OsRng, RngCore};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::core::{CoreHandle, Published, RegistryProcess, explain};
+use super::halted::Unloaded;
 use super::listeners::Listeners;
 use super::options::Conduct;
 use super::service_manager::ServiceManager;
@@ -25,8 +26,8 @@ use crate::config::shares::ShareDirectory;
 use crate::config::{ReplicaConfig, ReplicaFile, SecretBundle, custody};
 use crate::http;
 use crate::limits::{
-    ACME_BURST_S, ACME_RATE, DISK_RETRY, HANDSHAKE_RATE, MAX_ENVELOPE_CHECKS, MAX_HISTORY_READS, MAX_READS_WAITING,
-    MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING, SCRUB_PAUSE, STOP_WITHIN,
+    ACME_BURST_S, ACME_RATE, ACME_READ_RATE, DISK_RETRY, HANDSHAKE_RATE, MAX_ENVELOPE_CHECKS, MAX_HISTORY_READS,
+    MAX_READS_WAITING, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING, SCRUB_PAUSE, STOP_WITHIN,
 };
 use crate::node::api::page_stats::{self, PageStats};
 use crate::node::api::permits::Permits;
@@ -64,8 +65,16 @@ use torrens_zone::view::View;
 struct Mode {
     /// `secrets.key` came from the service manager.
     has_credential: bool,
+    purpose: Purpose,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Run,
     /// Fail if the epoch change that would admit this replica is abandoned.
-    is_joining: bool,
+    Join,
+    /// Never load the state.
+    ServeOnly,
 }
 
 /// Runs the replica whose files are in `home` until `stop` completes. Call this before the process starts other threads.
@@ -90,7 +99,7 @@ pub fn run_file(
     passphrase_file: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    run_as(home, file, conduct, passphrase_file, false, stop)
+    run_as(home, file, conduct, passphrase_file, Purpose::Run, stop)
 }
 
 /// Like [`run_file`], but fails if the epoch change that would admit this replica is abandoned.
@@ -101,7 +110,17 @@ pub fn run_newcomer(
     passphrase_file: Option<&Path>,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    run_as(home, file, Conduct::default(), passphrase_file, true, stop)
+    run_as(home, file, Conduct::default(), passphrase_file, Purpose::Join, stop)
+}
+
+/// Like [`run_file`], but only serves the stored zones and CRLs.
+pub fn serve_only(
+    home: &Path,
+    file: &ReplicaFile,
+    passphrase_file: Option<&Path>,
+    stop: impl Future<Output = ()>,
+) -> anyhow::Result<()> {
+    run_as(home, file, Conduct::default(), passphrase_file, Purpose::ServeOnly, stop)
 }
 
 fn run_as(
@@ -109,7 +128,7 @@ fn run_as(
     file: &ReplicaFile,
     conduct: Conduct,
     passphrase_file: Option<&Path>,
-    is_joining: bool,
+    purpose: Purpose,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
     let config = &file.config;
@@ -143,7 +162,7 @@ fn run_as(
         );
     }
     let has_credential = credentials.is_some_and(|directory| Path::new(&directory).join("secrets.key").exists());
-    let mode = Mode { has_credential, is_joining };
+    let mode = Mode { has_credential, purpose };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     let result = runtime.block_on(serve(home, file, listeners, secrets, conduct, mode, stop));
     runtime.shutdown_timeout(STOP_WITHIN);
@@ -167,7 +186,7 @@ async fn serve(
     }
     let store = tokio::select! {
         biased;
-        store = startup::open(home, config, &secrets, conduct.lost_disk) => store?,
+        store = startup::open(home, config, &secrets, conduct.lost_disk, mode.purpose == Purpose::ServeOnly) => store?,
         () = &mut stop => return Ok(()),
     };
     write_pid(home)?;
@@ -186,6 +205,10 @@ async fn serve(
     let interceptor = Some(super::byzantine::interceptor(home, &secrets, &genesis));
     #[cfg(not(debug_assertions))]
     let interceptor = None;
+    #[cfg(debug_assertions)]
+    torrens_machine::internal::plant_panic(
+        std::fs::read_to_string(home.join("planted-panic")).unwrap_or_default().trim(),
+    );
     let restart = startup::restart(home, config, &secrets, conduct, &genesis, &jobs);
 
     // Recovery reports a damaged list of zones.
@@ -217,11 +240,14 @@ async fn serve(
     let acme_requests = Arc::new(rates(Limit::AcmeRequestRate, NonZeroU32::new(ACME_RATE)).with_burst(ACME_BURST_S));
     // Until the router is set, the API reports the progress of start-up.
     let opened = Arc::new(OnceLock::new());
+    let halted = Arc::new(ArcSwapOption::empty());
     let mut served = JoinSet::new();
     {
         let jobs = Arc::clone(&jobs);
         let readers = http::Readers { metrics: config.http.metrics.clone(), status: config.http.status.clone() };
-        let router = readers.restrict(http::while_starting(Arc::clone(&opened), move || jobs.list()));
+        let router = http::while_starting(Arc::clone(&opened), move || jobs.list());
+        let downloads = rates(Limit::AcmeReadRate, NonZeroU32::new(ACME_READ_RATE));
+        let router = readers.restrict(http::halted::router(router, Arc::clone(&halted), downloads));
         let entry = http::Entry {
             handshakes: rates(Limit::TlsHandshakeRate, NonZeroU32::new(HANDSHAKE_RATE)),
             acme: Arc::clone(&acme_requests),
@@ -232,7 +258,21 @@ async fn serve(
     tracing::info!(peer_id = config.id.0, cluster = fingerprint.as_deref(), dns = %listen.dns, "starting");
     let manager = ServiceManager::of_environment();
     let notifier = manager.clone().map(|manager| manager.while_starting(Arc::clone(&jobs)));
-    let starting = startup::start(Arc::clone(&restart), store, Arc::clone(&loading), &jobs);
+    let mut unloaded = Unloaded {
+        home,
+        config,
+        genesis: &genesis,
+        view: &loading,
+        responses: &halted,
+        manager: manager.clone(),
+        notifier,
+    };
+    let starting = async {
+        match mode.purpose {
+            Purpose::ServeOnly => unloaded.serve_only(store).await,
+            Purpose::Run | Purpose::Join => unloaded.load(&restart, store, &jobs).await,
+        }
+    };
     let (store, (replica, effects)) = tokio::select! {
         started = starting => started?,
         () = &mut stop => return Ok(()),
@@ -257,7 +297,6 @@ async fn serve(
     let (absence, is_absent) = watch::channel(replica.absence().map(Absence::from));
     let (agreed, agreed_height) = watch::channel(replica.agreed_height());
     let (signed_epoch, latest_signed_epoch) = watch::channel(0);
-    jobs.observe(&replica);
     let process = RegistryProcess {
         catalog,
         prepublication,
@@ -333,18 +372,19 @@ async fn serve(
     let submissions = Arc::new(rates(Limit::SubmissionRate, config.http.submission_rate()));
     let updating = updates.serve(&api, Arc::clone(&submissions), config.http.submission_rate())?;
     opened.set(routes::router(&api, &config.http, submissions, acme_requests, nonces)).expect("set once");
+    halted.store(None);
     tracing::info!(peer_id = config.id.0, cluster = fingerprint.as_deref(), dns = %listen.dns, "running");
     let mut followers = JoinSet::new();
     followers.spawn(membership::follow(Arc::clone(&api)));
     followers.spawn(member_status::follow(Arc::clone(&api)));
     followers.spawn(disk::watch(config.data.clone(), Arc::clone(&api.jobs)));
     followers.spawn(tls.renew(Arc::clone(&api), at_start));
-    drop(notifier);
+    drop(unloaded);
     let notifier = manager.clone().map(|manager| manager.while_running(Arc::clone(&api), Arc::clone(&handle.steps)));
     let result = tokio::select! {
         _ = served.join_next() => Ok(()),
         () = &mut stop => Ok(()),
-        error = member_status::abandonment(&api), if mode.is_joining => Err(error),
+        error = member_status::abandonment(&api), if mode.purpose == Purpose::Join => Err(error),
         result = core_ended => match result {
             Ok(Err(error)) => Err(explain(error)),
             Ok(Ok(())) | Err(_) => Err(anyhow!("the consensus thread exited unexpectedly: see the log")),

@@ -77,6 +77,19 @@ impl ServiceManager {
         tasks
     }
 
+    /// Keeps the service manager from restarting a replica that serves without a core thread.
+    pub fn while_halted(self: Arc<Self>, status: &str) -> JoinSet<()> {
+        self.notify(&format!("READY=1\nSTATUS={status}"));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            while let Some(watchdog) = self.watchdog {
+                self.notify("WATCHDOG=1");
+                sleep(watchdog / 2).await;
+            }
+        });
+        tasks
+    }
+
     pub fn stopping(&self) {
         self.notify("STOPPING=1\nSTATUS=stops");
     }

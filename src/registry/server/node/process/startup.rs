@@ -27,22 +27,24 @@ use torrens_dns::ViewHandle;
 use torrens_driver::heads::ThresholdKey;
 use torrens_driver::{FarBehind, FoundingShares, Launch, untuned};
 use torrens_machine::genesis::Genesis;
-use torrens_machine::host::{RegistryHost, Replica};
+use torrens_machine::host::{RegistryHost, RegistryReplica, Replica};
 use torrens_machine::rsa::AuthorityShare;
 use torrens_machine::storage::published::RecoverError;
 use torrens_machine::storage::recovery::{self, Reading, Recovery};
 use torrens_order::VerifyEach;
 use torrens_registry::signing::{RsaSigner, Signer};
 use torrens_runtime::core_thread::{self, LaunchError, launch_or_discard};
+use torrens_runtime::internal::{catch_panic, unloadable};
 use torrens_store::StoreError;
 use torrens_store::rocks::RocksStore;
 use torrens_zone::name::Name;
 use torrens_zone::view::View;
 
-type Started = core_thread::Started<RegistryHost>;
+pub(super) type Started = core_thread::Started<RegistryHost>;
 
 /// Builds the replica from a store, and passes the zones that may be served to the callback as soon as they are read.
-type Restart = Arc<dyn Fn(&mut RocksStore, &mut dyn FnMut(View)) -> Result<Started, LoadError> + Send + Sync>;
+pub(super) type Restart =
+    Arc<dyn Fn(&mut RocksStore, &mut dyn FnMut(View)) -> Result<Started, LoadError> + Send + Sync>;
 
 /// Why the replica cannot be built from its store and keys.
 #[derive(Debug)]
@@ -77,7 +79,11 @@ pub(crate) async fn open(
     config: &ReplicaConfig,
     secrets: &SecretBundle,
     lost_disk: bool,
+    prefers_read_only: bool,
 ) -> anyhow::Result<RocksStore> {
+    if prefers_read_only && let Ok(store) = RocksStore::open_paused(&config.data) {
+        return Ok(store);
+    }
     while lost_disk && let Err(error) = begin_after_loss(home, config, secrets) {
         if !disk::is_full(&error) {
             return Err(error);
@@ -144,13 +150,13 @@ pub(super) fn restart(
 }
 
 /// Builds the replica on a thread that may block, and shows what it reads in `view`. On a full disk, it returns a paused
-/// store if the state can be loaded without writing, and otherwise waits for space.
+/// store if the state can be loaded without writing, and otherwise waits for space. The inner error is the cause of a halt.
 pub(super) async fn start(
     restart: Restart,
     mut store: RocksStore,
     view: ViewHandle,
     jobs: &Jobs,
-) -> anyhow::Result<(RocksStore, Started)> {
+) -> anyhow::Result<(RocksStore, Result<Started, String>)> {
     let mut has_waited = false;
     loop {
         jobs.disk.set_full(store.is_paused() && !has_waited);
@@ -158,11 +164,16 @@ pub(super) async fn start(
         let attempt = move || {
             let resumed = if has_waited { store.resume() } else { Ok(()) };
             let show = &mut |shown| view.store(Arc::new(shown));
-            (resumed.map_err(Into::into).and_then(|()| load(&restart, &mut store, show)), store)
+            (catch_panic(|| resumed.map_err(Into::into).and_then(|()| load(&restart, &mut store, show))), store)
         };
         let loaded;
         (loaded, store) =
             tokio::task::spawn_blocking(attempt).await.context("the database recovery thread panicked: see the log")?;
+        let loaded = match loaded {
+            Ok(Err(error)) if error.is_damage() => return Ok((store, Err(unloadable(&error)))),
+            Ok(loaded) => loaded,
+            Err(cause) => return Ok((store, Err(cause))),
+        };
         match loaded.map_err(|LoadError(error)| error) {
             // The disk filled up after the database was opened.
             Err(error) if disk::is_full(&error) && !store.is_paused() => {
@@ -173,19 +184,27 @@ pub(super) async fn start(
                 disk::wait_for_space(store.path(), &error).await;
                 has_waited = store.can_resume();
             }
-            loaded => return Ok((store, loaded?)),
+            loaded => {
+                let started = loaded?;
+                // The process reads these before the core thread runs, where nothing else would contain a panic.
+                let checked = catch_panic(|| {
+                    jobs.observe(&started.0);
+                    drop((started.0.view(), started.0.snapshot()));
+                });
+                return Ok((store, checked.map(|()| started)));
+            }
         }
     }
 }
 
 /// Builds the replica from `store`. If the state is damaged, the replica starts without it and syncs.
 fn load(restart: &Restart, store: &mut RocksStore, show: &mut dyn FnMut(View)) -> Result<Started, LoadError> {
+    let mut is_first = true;
     launch_or_discard(store, |store| {
-        restart(store, show).inspect_err(|error| {
-            if error.is_damage() {
-                show(View::withheld());
-            }
-        })
+        if !std::mem::take(&mut is_first) {
+            show(View::withheld());
+        }
+        restart(store, show)
     })
 }
 

@@ -1,0 +1,4 @@
+//! Items that only other crates of this workspace use. They are unstable: any release may change them.
+
+#[cfg(feature = "rocksdb")]
+pub use crate::rocks::quarantine::{Quarantined, quarantine, quarantined};

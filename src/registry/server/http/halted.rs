@@ -1,0 +1,65 @@
+//! The API of a replica that has halted before loading its state: CRLs, and the reason for the halt.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use arc_swap::ArcSwapOption;
+use axum::body::Bytes;
+use axum::extract::{Extension, Request};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::{Json, Router};
+use tower_service::Service;
+
+use super::api::openmetrics;
+use super::rates::Budget;
+use super::{Problem, Rates, Source, page};
+use torrens_client::report::health::Diagnosis;
+use torrens_registry::governance::authorities::CrlName;
+
+/// Everything that a halted replica serves over HTTP.
+pub(crate) struct Responses {
+    pub reason: String,
+    pub metrics: String,
+    pub crls: Vec<(CrlName, Bytes)>,
+}
+
+/// Answers from `halted` while it is set, and otherwise as `running` does.
+pub(crate) fn router(running: Router, halted: Arc<ArcSwapOption<Responses>>, downloads: Rates) -> Router {
+    let downloads = Arc::new(downloads);
+    Router::new().fallback(move |Extension(Source(client)): Extension<Source>, request: Request| {
+        let response = halted.load().as_ref().map(|halted| halted.answer(&request, client, &downloads));
+        let mut running = running.clone();
+        async move {
+            match response {
+                Some(response) => response,
+                None => running.call(request).await.into_response(),
+            }
+        }
+    })
+}
+
+impl Responses {
+    fn answer(&self, request: &Request, client: IpAddr, downloads: &Rates) -> Response {
+        let path = request.uri().path();
+        let wanted = CrlName::parse(path.trim_start_matches('/'));
+        if let Some((_, der)) = self.crls.iter().find(|(name, _)| Some(*name) == wanted) {
+            return match downloads.admit(client, 1, Budget::Crls) {
+                Ok(()) => ([(header::CONTENT_TYPE, "application/pkix-crl")], der.clone()).into_response(),
+                Err(throttled) => Problem::from(throttled).into_response(),
+            };
+        }
+        match path {
+            "/livez" => "ok\n".into_response(),
+            "/metrics" => openmetrics(self.metrics.clone()),
+            "/v1/health" => {
+                let mut diagnosis = Diagnosis::default();
+                (diagnosis.health.not_ready, diagnosis.serve_only) = (Some(self.reason.clone()), true);
+                Json(diagnosis).into_response()
+            }
+            _ => page::file(path, request.headers()).unwrap_or_else(|| {
+                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", &self.reason).into_response()
+            }),
+        }
+    }
+}

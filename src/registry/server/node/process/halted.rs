@@ -1,0 +1,133 @@
+//! Serves the stored zones and CRLs while a replica cannot load its state, or must not because of `--serve-only`.
+//!
+//! A replica that halts later keeps what it has published instead: see [`torrens_runtime::core_thread`].
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::{anyhow, bail};
+use arc_swap::{ArcSwap, ArcSwapOption};
+use axum::body::Bytes;
+use prometheus_client::registry::Registry;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::sleep;
+
+use super::service_manager::ServiceManager;
+use super::startup::{self, Restart, Started};
+use crate::config::ReplicaConfig;
+use crate::http::halted::Responses;
+use crate::node::dns::prepublication::Prepublication;
+use crate::node::dns::secondaries::Catalog;
+use crate::node::monitor::jobs::Jobs;
+use torrens_core::metrics::{Gauges, encode};
+use torrens_core::rows::Table;
+use torrens_dns::ViewHandle;
+use torrens_machine::genesis::Genesis;
+use torrens_machine::internal::{SignedZones, read_crls, read_zones};
+use torrens_machine::storage::recovery::stored_progress;
+use torrens_registry::governance::authorities::CrlName;
+use torrens_registry::protocol::progress::PROGRESS_ROW;
+use torrens_runtime::internal::{Backoff, Halt};
+use torrens_store::Read;
+use torrens_store::rocks::{RocksReader, RocksStore};
+use torrens_zone::view::View;
+
+/// The reason for `/readyz` and `torrens status`.
+pub(crate) fn explain(halt: &Halt) -> String {
+    format!("this replica has {halt}. It signs nothing and keeps its data: see TorrensHalted in the runbook")
+}
+
+/// The parts of a replica process that run before its state is loaded.
+pub(super) struct Unloaded<'a> {
+    pub home: &'a Path,
+    pub config: &'a ReplicaConfig,
+    pub genesis: &'a Arc<Genesis>,
+    pub view: &'a ViewHandle,
+    pub responses: &'a ArcSwapOption<Responses>,
+    pub manager: Option<Arc<ServiceManager>>,
+    /// The tasks that report to `manager`.
+    pub notifier: Option<JoinSet<()>>,
+}
+
+impl Unloaded<'_> {
+    /// Builds the replica. After a software fault, serves the stored data and tries again with back-off.
+    pub async fn load(
+        &mut self,
+        restart: &Restart,
+        mut store: RocksStore,
+        jobs: &Jobs,
+    ) -> anyhow::Result<(RocksStore, Started)> {
+        let (mut backoff, mut view, mut crls) = (Backoff::default(), Arc::clone(self.view), None);
+        loop {
+            let loaded;
+            (store, loaded) = startup::start(Arc::clone(restart), store, view, jobs).await?;
+            let cause = match loaded {
+                Ok(started) => return Ok((store, started)),
+                Err(cause) if store.get(Table::Meta, PROGRESS_ROW)?.is_none() => {
+                    bail!("the replica has no state to serve, and cannot create the first one: {cause}")
+                }
+                Err(cause) => cause,
+            };
+            let crls = match &crls {
+                Some(crls) => crls,
+                None => &*crls.insert(self.serve(&store).await),
+            };
+            let (height, delay) = (self.report(&store, &cause, crls), backoff.after_fault(Instant::now()));
+            tracing::error!(height, cause, "the replica has halted, and reloads in {} s", delay.as_secs());
+            sleep(delay).await;
+            // Later attempts leave the served zones alone.
+            view = Arc::new(ArcSwap::from_pointee(View::withheld()));
+        }
+    }
+
+    /// Serves the stored data until the future is dropped.
+    pub async fn serve_only<T>(&mut self, store: RocksStore) -> T {
+        let crls = self.serve(&store).await;
+        let height = self.report(&store, "it was started with --serve-only", &crls);
+        tracing::warn!(
+            height,
+            "serving only the stored zones and CRLs. Restart without --serve-only before they expire"
+        );
+        std::future::pending().await
+    }
+
+    /// Publishes the zones, and returns the CRLs. A failure of one does not affect the other.
+    async fn serve(&self, store: &RocksStore) -> Vec<(CrlName, Bytes)> {
+        let zones = self.read("zones", store, |genesis, store| Ok(read_zones(genesis, store)?)).await;
+        self.view.store(Arc::new(zones.map_or_else(View::withheld, |SignedZones { view, changes }| {
+            let apexes = view.zones.clone();
+            let view = Catalog::new(&self.config.dns_secondaries, self.genesis).add_to(view, &apexes, changes);
+            Prepublication::load(self.home, &view).apply(view)
+        })));
+        let crls = self.read("CRLs", store, |genesis, store| Ok(read_crls(genesis, store)?)).await;
+        crls.into_iter().flatten().map(|(name, der)| (name, der.into())).collect()
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        what: &str,
+        store: &RocksStore,
+        read: fn(&Genesis, &RocksReader) -> anyhow::Result<T>,
+    ) -> Option<T> {
+        let (genesis, reader) = (Arc::clone(self.genesis), store.reader());
+        let result = spawn_blocking(move || read(&genesis, &reader)).await.unwrap_or_else(|panic| Err(anyhow!(panic)));
+        result.inspect_err(|error| tracing::error!("cannot serve the stored {what}: {error:#}")).ok()
+    }
+
+    /// Shows the halt in the API and to the service manager, and returns its height.
+    fn report(&mut self, store: &RocksStore, cause: &str, crls: &[(CrlName, Bytes)]) -> u64 {
+        let height = stored_progress(store).map_or(0, |progress| progress.height);
+        let (halt, mut registry) = (Halt::new(height, cause), Registry::with_prefix("torrens"));
+        Halt::register_metrics(Some(&halt), &mut registry);
+        registry.register(
+            "ready",
+            "1 if the replica participates in consensus and serves signed zones",
+            Gauges::plain(0u64),
+        );
+        let responses = Responses { reason: explain(&halt), metrics: encode(&registry), crls: crls.to_vec() };
+        self.responses.store(Some(Arc::new(responses)));
+        self.notifier = self.manager.clone().map(|manager| manager.while_halted(&halt.to_string()));
+        height
+    }
+}
