@@ -307,6 +307,10 @@ impl Heads {
         self.schedule.changed && now.0 >= self.schedule.next(self.interval_ms)
     }
 
+    pub(crate) fn tree(&self) -> &StateTree {
+        &self.tree
+    }
+
     /// Applies a commit's rows to the tree, and adds the records that must be written with them to `batch`.
     pub fn executed<N>(&mut self, progress: &Progress, changed: bool, batch: &mut Batch) -> Vec<Effect<N>> {
         let before = self.schedule;

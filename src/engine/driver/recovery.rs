@@ -269,7 +269,12 @@ fn load<M: Machine, L: Loader<M>, S: Store>(
     }
     let Some(machine) = loaded? else { return Ok(None) };
     let mut digests = digests.into_inner();
-    for table in Table::STATE.into_iter().filter(|table| !seen.borrow().contains(table)) {
+    let mut unseen: Vec<Table> = Table::STATE.into_iter().filter(|table| !seen.borrow().contains(table)).collect();
+    unseen.sort_by_key(|table| *table == Table::History);
+    for table in unseen {
+        if table == Table::History && store.add_indexed_history(&mut digests).map_err(RecoverError::from)? {
+            continue;
+        }
         for_each_row_of(store, table, |key, value| {
             tally.borrow_mut().count();
             digests.add(table, key, value);

@@ -41,7 +41,8 @@ use self::recovery::AdoptionError;
 use crate::block_service::BlockService;
 use crate::impersonation::Alarm;
 use crate::limits::{
-    BLOCK_BYTES_TICKS, CORE_BATCH, DISK_RETRY, FLUSH_INTERVAL, MIN_BLOCKS_KEPT_ROUNDS, RETRY_INTERVAL, STORE_BLOCKS,
+    BLOCK_BYTES_TICKS, CORE_BATCH, DISK_RETRY, FLUSH_INTERVAL, HISTORY_INDEX_TICKS, MIN_BLOCKS_KEPT_ROUNDS,
+    RETRY_INTERVAL, STORE_BLOCKS,
 };
 use crate::pace::Pace;
 use crate::scrub::Scrubber;
@@ -50,12 +51,13 @@ use crate::state_service::StateService;
 use crate::takeover::Preparing;
 use torrens_core::committee::ReplicaId;
 use torrens_core::throttle::Limit;
+use torrens_driver::internal::state_tree;
 use torrens_driver::shell::{Shell, Todo};
 use torrens_driver::{Effect, Effects, Host, Replica};
 use torrens_link::peer::{MeshHandle, PeerEvent, Slot};
 use torrens_state::Machine;
 use torrens_store::StoreError;
-use torrens_store::internal::Quarantined;
+use torrens_store::internal::{HistoryIndexer, Quarantined};
 use torrens_store::rocks::{RocksReader, RocksStore};
 use torrens_threshold::ShareEntry;
 
@@ -99,12 +101,13 @@ pub struct CoreThread<P: Process> {
     computing: Option<Receiver<Option<ShareEntry>>>,
     /// The synced state that another thread is loading.
     adopting: Option<Preparing<Started<P::Host>, AdoptionError<P::Error>>>,
-    /// The threads that still have another generation of the database open.
+    /// The threads that still use the data directory.
     background: Vec<JoinHandle<()>>,
     pause: Option<Pause>,
     halting: Halting,
     quarantined: Vec<Quarantined>,
     scrub_pause: Option<Duration>,
+    indexer: HistoryIndexer,
     // These are dropped in order: the database's readers, the database, and what may hold the lock on its directory.
     states: StateService,
     blocks: BlockService,
@@ -142,6 +145,7 @@ where
             halting: Halting::default(),
             quarantined: quarantine::list(&parts.store),
             scrub_pause: parts.scrub_pause,
+            indexer: HistoryIndexer::default(),
             states: parts.states,
             reader: parts.reader,
             store: parts.store,
@@ -276,6 +280,9 @@ where
         }
         let effects = self.replica.retry();
         self.perform(effects)?;
+        if self.ticks.is_multiple_of(HISTORY_INDEX_TICKS) {
+            self.index_history();
+        }
         self.ticks += 1;
         // Large blocks are kept for fewer rounds.
         if self.ticks.is_multiple_of(BLOCK_BYTES_TICKS) && self.store.block_bytes()? > STORE_BLOCKS {
@@ -285,6 +292,15 @@ where
         self.watch_recovery();
         self.release_quarantined();
         P::tick(self)
+    }
+
+    fn index_history(&mut self) {
+        let Some(index) = self.indexer.due(&self.store, state_tree(&self.replica)) else { return };
+        let warn =
+            |error: std::io::Error| tracing::warn!(%error, "cannot write the history index; the next start is slower");
+        let writer = std::thread::Builder::new().name("index".into()).spawn(move || index.write().unwrap_or_else(warn));
+        self.background.retain(|thread| !thread.is_finished());
+        self.background.extend(writer.map_err(warn));
     }
 
     /// Passes a finished RSA signature share to the replica.

@@ -43,6 +43,8 @@ pub const STATE_IDLE: Duration = Duration::from_secs(30);
 pub const STATE_HELD: Duration = Duration::from_secs(1800);
 /// Ticks between two checks of the disk space that blocks take.
 pub const BLOCK_BYTES_TICKS: u64 = 240;
+/// Ticks between two checks whether the history index is due.
+pub(crate) const HISTORY_INDEX_TICKS: u64 = 40;
 /// How often a replica looks for a link key file that it could not read.
 pub const LINK_KEY_RETRY: Duration = Duration::from_secs(1);
 /// Bytes of stored blocks above which only [`MIN_BLOCKS_KEPT_ROUNDS`] rounds are kept.

@@ -264,6 +264,13 @@ pub trait Store: Read {
         Ok(boot)
     }
 
+    /// Unstable: adds [`Table::History`] to the digests of all other tables, if that is possible without reading all of it.
+    /// Returns whether it was.
+    #[doc(hidden)]
+    fn add_indexed_history(&self, _digests: &mut tree::RowDigests) -> Result<bool, StoreError> {
+        Ok(false)
+    }
+
     /// Retains a snapshot of the current rows under `height`. Makes all committed batches durable.
     fn keep_copy(&mut self, height: u64) -> Result<(), StoreError>;
 

@@ -62,3 +62,9 @@ pub const STORE_COMPACTION_ROOM: u64 = 512 * 1024 * 1024;
 /// Bytes at which RocksDB starts a new MANIFEST. Every checkpoint copies that file. A new one lists the live table files
 /// in about 150 bytes each, so it reaches this size at some 50 GiB of data.
 pub const STORE_MANIFEST: usize = 1024 * 1024;
+/// Rows from which a history page is in the history index. Hashing fewer costs less than a seek.
+#[cfg(feature = "rocksdb")]
+pub(crate) const MIN_INDEXED_PAGE_ROWS: u32 = 4;
+/// New history rows after which the index is written again, unless an eighth of the tree's size is more.
+#[cfg(feature = "rocksdb")]
+pub(crate) const UNINDEXED_HISTORY_ROWS: u64 = 4096;

@@ -13,6 +13,7 @@
 //! current                       number of the active generation; 0 if the file is absent
 //! staged/rocks, …/durable       a state sync in progress
 //! copies/HEIGHT/                hard-linked snapshot at a signed state root, served to other replicas
+//! history-index                 a cache that shortens start-up
 //! damaged-N/                    generation N and its copies, kept until its replacement has caught up
 //! ```
 //!
@@ -31,6 +32,7 @@ pub mod first_release;
 mod generations;
 #[cfg(test)]
 mod growth_tests;
+pub(crate) mod history_index;
 mod live;
 mod log;
 mod paths;
@@ -61,6 +63,7 @@ use super::rocks::paths::generation_path;
 use super::rocks::paths::mark_path;
 use super::rocks::paths::staged_path;
 use super::schema::{BLOCKS, BOOT_KEY, GENESIS_KEY, META, NETWORK_KEY, OWN_KEY, SCHEMA, SCHEMA_KEY, SERVICE_KEY};
+use super::tree::RowDigests;
 use super::{Batch, Counters, Durability, Local, OwnRecord, Read, See, Store, StoreError, StoredBlock};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -336,6 +339,10 @@ impl Store for RocksStore {
             self.commit(Batch { boot: Some(self.counters.boot + 1), ..Batch::default() }, Durability::Sync)?;
         }
         Ok(self.counters.boot)
+    }
+
+    fn add_indexed_history(&self, digests: &mut RowDigests) -> Result<bool, StoreError> {
+        history_index::add_history(self, digests)
     }
 
     fn keep_copy(&mut self, height: u64) -> Result<(), StoreError> {

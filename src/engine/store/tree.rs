@@ -1,13 +1,16 @@
 //! The Merkle tree of all rows, updated incrementally. [`torrens_core::crypto::merkle`] defines its structure.
 //!
-//! Each row's place (key digest) and content digest are held in memory, in 72 bytes. The tree is not stored, because
-//! all rows are read at each start anyway. Comparing the recomputed root with a stored one then detects changed and
+//! Each row's place (key digest) and content digest are held in memory, in 72 bytes. The tree is rebuilt at each start,
+//! from the rows and a cache of history pages. Comparing the recomputed root with a stored one then detects changed and
 //! missing rows. A change costs two hashes immediately. The changed buckets and the nodes above them are hashed when a
 //! root is requested.
 //!
 //! Proofs are against the last root, even if rows have changed since, because execution continues while a head is being
 //! signed. Each bucket therefore keeps an undo log until the next root. If more than [`CHANGES_REMEMBERED`] rows change
 //! between two roots, there are no proofs until the next one.
+
+#[cfg(feature = "rocksdb")]
+pub(crate) mod pages;
 
 use std::collections::BTreeSet;
 
