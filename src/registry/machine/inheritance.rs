@@ -23,7 +23,7 @@ pub use self::keys::{ZoneKey, zone_keys};
 pub use self::zones::founding_zones;
 use crate::ca::certificates::Certificate;
 use crate::genesis::Genesis;
-use crate::limits::{MAX_CERTIFICATE_ROW, MAX_META_ROW};
+use crate::limits::MAX_META_ROW;
 use crate::zones::key_rings::CDS_POLICY_ROW;
 use crate::zones::zone_set::REMOVED_ROW;
 use torrens_core::codec;
@@ -121,12 +121,12 @@ impl Inheritance {
         let is_inherited = match table {
             Table::Meta => {
                 if let Some(apex) = key.strip_prefix(KEY_RING_ROW) {
-                    let (ring, _): (KeyRing, KeySet) = codec::decode(value, MAX_META_ROW).ok()?;
+                    let (ring, _): (KeyRing, KeySet) = codec::decode(value, usize::MAX).ok()?;
                     self.summary.key_policies.insert(Name::from_wire(apex).ok()?, ring.policy());
                 }
                 META_ROWS.contains(&&key[..]) || META_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
             }
-            Table::Certificate => codec::decode::<Certificate>(value, MAX_CERTIFICATE_ROW).ok()?.is_issued(),
+            Table::Certificate => codec::decode::<Certificate>(value, usize::MAX).ok()?.is_issued(),
             // The successor has one issuer, so the entries of later issuers lose their prefix.
             Table::Revoked => {
                 let serial = if let [0, _, _, _, _, rest @ ..] = &key[..] { rest } else { &key };
@@ -135,13 +135,13 @@ impl Inheritance {
             Table::Signed => {
                 let (apex, rest) = split_key(&key);
                 if rest.strip_prefix(apex) == Some(&Rtype::DNSKEY.0.to_be_bytes()) {
-                    let SignedRrset { rrset, .. } = codec::decode(value, MAX_META_ROW).ok()?;
+                    let SignedRrset { rrset, .. } = codec::decode(value, usize::MAX).ok()?;
                     self.summary.dnskeys.insert(Name::from_wire(apex).ok()?, rrset.rdatas().to_vec());
                 }
                 false
             }
             Table::Inception => {
-                let inception = codec::decode(value, MAX_META_ROW).ok()?;
+                let inception = codec::decode(value, usize::MAX).ok()?;
                 self.summary.last_inception = self.summary.last_inception.max(inception);
                 false
             }

@@ -101,6 +101,8 @@ pub const MAX_INLINE_BYTES: usize = MAX_TITLE_BYTES;
 pub const SWEEP_NAMES: usize = 512;
 /// RRsets that one version from a primary migrates to one row per owner name. Further labels wait for their next change.
 pub const MAX_MIGRATED_RRSETS: usize = MAX_RRSETS_PER_LABEL;
+/// Zones that a refusal names, so that its message fits in a reply.
+pub(crate) const MAX_ZONES_LISTED: usize = 10;
 /// Bytes of a title's own row. The largest is a label behind a primary that was stored before protocol version 15.
 pub const MAX_TITLE_ROW: usize = 8 * 1024 * 1024;
 const _: () = assert!(2 * MAX_LABEL_BYTES + 16 * MAX_RRSETS_PER_LABEL < MAX_TITLE_ROW);
@@ -141,7 +143,7 @@ pub const MAX_DELEGATES: usize = 16;
 /// Types of records that one of them may be for.
 pub const MAX_DELEGATED_TYPES: usize = 16;
 /// Bytes of a stored protection, with one more that each of three parties asked for: 24 keys each, and names of 255
-/// bytes for every delegate. No replica starts with a row that is longer.
+/// bytes for every delegate.
 pub const MAX_PROTECTION_ROW: usize = 4 * (MAX_DELEGATES * (32 + 255 + 3 * MAX_DELEGATED_TYPES + 8) + 1024);
 /// Titles that one update may look at: each is read from the replicas, or copied in each of them.
 pub const MAX_TITLES_PER_UPDATE: usize = 8;

@@ -24,8 +24,8 @@ use super::issuers::assemble;
 use super::revocations::Revocations;
 use super::tally::Tally;
 use crate::limits::{
-    MAX_CERTIFICATE_ROW, MAX_CERTIFICATES_FORGOTTEN, MAX_ECDSA_CERTIFICATES_AT_ONCE, MAX_ECDSA_SIGNING_PER_TITLE,
-    MAX_SIGNING_PER_TITLE, MAX_UNPROVEN_CERTIFICATES_AT_ONCE,
+    MAX_CERTIFICATES_FORGOTTEN, MAX_ECDSA_CERTIFICATES_AT_ONCE, MAX_ECDSA_SIGNING_PER_TITLE, MAX_SIGNING_PER_TITLE,
+    MAX_UNPROVEN_CERTIFICATES_AT_ONCE,
 };
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
@@ -394,7 +394,7 @@ impl Certificates {
                 continue;
             }
             let position = u64::from_be_bytes(key.as_slice().try_into().ok()?);
-            certificates.insert(position, codec::decode(value, MAX_CERTIFICATE_ROW).ok()?);
+            certificates.insert(position, codec::decode(value, usize::MAX).ok()?);
         }
         Some(certificates)
     }

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use self::schedule::Schedule;
 use crate::genesis::Genesis;
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -107,7 +106,7 @@ impl Issuers {
             self.set = Arc::new(AuthoritySet::from_row(row)?);
         }
         if let Some(row) = meta.get(CERTIFYING_ROW) {
-            self.certifying = codec::decode(row, MAX_META_ROW).ok()?;
+            self.certifying = codec::decode(row, usize::MAX).ok()?;
         }
         self.schedule = Schedule::load(meta)?;
         self.signing_request = signing_request::Signing::load(meta)?;

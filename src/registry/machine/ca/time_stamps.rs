@@ -46,8 +46,7 @@ use serde::{Deserialize, Serialize};
 
 use super::issuers::open;
 use crate::limits::{
-    MAX_ECDSA_TIME_STAMPS_AT_ONCE, MAX_META_ROW, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_PER_CARRIER,
-    TIME_STAMP_KEPT_MS,
+    MAX_ECDSA_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_PER_CARRIER, TIME_STAMP_KEPT_MS,
 };
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
@@ -379,11 +378,11 @@ impl TimeStamps {
         let mut time_stamps = Self::default();
         for (key, value) in rows {
             match key.as_slice() {
-                STATE_ROW => time_stamps.state = codec::decode(value, MAX_META_ROW).ok()?,
-                EARLIER_ROW => time_stamps.earlier = codec::decode(value, MAX_META_ROW).ok()?,
+                STATE_ROW => time_stamps.state = codec::decode(value, usize::MAX).ok()?,
+                EARLIER_ROW => time_stamps.earlier = codec::decode(value, usize::MAX).ok()?,
                 key => {
                     let position = u64::from_be_bytes(key.try_into().ok()?);
-                    time_stamps.insert(position, codec::decode(value, MAX_META_ROW).ok()?);
+                    time_stamps.insert(position, codec::decode(value, usize::MAX).ok()?);
                 }
             }
         }

@@ -97,9 +97,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use self::requests::Requests;
-use crate::limits::{
-    LATE_OPERATION_MS, MAX_META_ROW, MAX_OPERATION_VALIDITY_MS, MAX_RECORDED_REQUESTS, MAX_UNRECORDED_DAYS,
-};
+use crate::limits::{LATE_OPERATION_MS, MAX_OPERATION_VALIDITY_MS, MAX_RECORDED_REQUESTS, MAX_UNRECORDED_DAYS};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table};
@@ -157,7 +155,7 @@ impl Recovery {
     /// Reads its rows from all of [`Table::Meta`]. Returns `None` if one is damaged.
     pub fn load(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         if let Some(row) = meta.get(STATE_ROW) {
-            self.state = codec::decode(row, MAX_META_ROW).ok()?;
+            self.state = codec::decode(row, usize::MAX).ok()?;
         }
         for (_, row) in meta.range(INHERITED_ROW.to_vec()..).take_while(|(key, _)| key.starts_with(INHERITED_ROW)) {
             let (prefixes, []) = row.as_chunks() else { return None };

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::KEY_RING_ROW;
 use crate::genesis::Genesis;
 use crate::governance::keygen::{self, Key, Public, Purpose, Stage};
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_registry::protocol::progress::DamagedState;
 use torrens_registry::signing::keyring::{Algorithm, KeyRing, KeySet};
@@ -39,7 +38,7 @@ pub fn zone_keys(
 ) -> Result<Vec<ZoneKey>, DamagedState> {
     let unreadable = || DamagedState(format!("the keys of {apex} are unreadable"));
     let labels = match meta.get(&[KEY_RING_ROW, apex.as_wire()].concat()) {
-        Some(row) => codec::decode::<(KeyRing, KeySet)>(row, MAX_META_ROW).map_err(|_| unreadable())?.0.labels(),
+        Some(row) => codec::decode::<(KeyRing, KeySet)>(row, usize::MAX).map_err(|_| unreadable())?.0.labels(),
         None => vec![apex.clone()],
     };
     let mut keys = keygen::founding(genesis);

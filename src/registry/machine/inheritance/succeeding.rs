@@ -9,7 +9,7 @@ use crate::ca::acme::account_keys::AccountKeys;
 use crate::ca::certificates::Certificates;
 use crate::ca::revocations::Revocations;
 use crate::genesis::Genesis;
-use crate::limits::{MAX_META_ROW, ORDER_VALIDITY_MS, SIG0_BEHIND_S};
+use crate::limits::{ORDER_VALIDITY_MS, SIG0_BEHIND_S};
 use crate::machine::{Machine, load_directory};
 use crate::zones::key_rings::{CDS_POLICY_ROW, cds_policy_row, load_cds_policy};
 use crate::zones::zone_set::REMOVED_ROW;
@@ -93,7 +93,7 @@ impl Machine {
 
     /// Returns `None` if the row is damaged.
     pub(crate) fn load_succeeded(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
-        self.succeeded = meta.get(ROW).map(|row| codec::decode(row, MAX_META_ROW)).transpose().ok()?;
+        self.succeeded = meta.get(ROW).map(|row| codec::decode(row, usize::MAX)).transpose().ok()?;
         Some(())
     }
 

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::KEY_RING_ROW;
 use crate::genesis::Genesis;
-use crate::limits::MAX_META_ROW;
 use crate::machine::load_directory;
 use crate::zones::signed_key;
 use torrens_core::codec;
@@ -34,18 +33,18 @@ pub fn founding_zones(
     let published_serial = |apex: &Name| {
         let (signed, key) = (tables.get(&Table::Signed)?, signed_key(apex, apex, Rtype::SOA));
         let (_, row) = &signed[signed.binary_search_by(|(other, _)| other.cmp(&key)).ok()?];
-        codec::decode::<SignedRrset>(row, MAX_META_ROW).ok()?.rrset.serial()
+        codec::decode::<SignedRrset>(row, usize::MAX).ok()?.rrset.serial()
     };
     let algorithm = |apex: &Name| match meta.get(&[KEY_RING_ROW, apex.as_wire()].concat()) {
         Some(row) => {
-            let (_, keys): (KeyRing, KeySet) = codec::decode(row, MAX_META_ROW).ok()?;
+            let (_, keys): (KeyRing, KeySet) = codec::decode(row, usize::MAX).ok()?;
             Algorithm::from_number(keys.zone_signers.first()?.algorithm)
         }
         None if genesis.founding_keys().keys.contains_key(apex) => Some(Algorithm::EcdsaP256Sha256),
         None => Some(Algorithm::Ed25519),
     };
     let denial = |apex: &Name| match meta.get(&[b"denial/", apex.as_wire()].concat()) {
-        Some(row) => codec::decode::<Chains>(row, MAX_META_ROW).ok().map(|chains| chains.wanted()),
+        Some(row) => codec::decode::<Chains>(row, usize::MAX).ok().map(|chains| chains.wanted()),
         None => Some(Denial::Nsec),
     };
     let zones = directory.zones().iter().map(|(apex, zone)| {

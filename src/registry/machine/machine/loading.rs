@@ -15,7 +15,6 @@ use crate::genesis::{Genesis, GenesisZone};
 use crate::governance::configuration::founding_governance;
 use crate::governance::epochs::Founding;
 use crate::governance::time_recovery::Recovery;
-use crate::limits::MAX_META_ROW;
 use crate::metering::budget::{BUDGET_ROW, Budget};
 use crate::metering::growth::Growth;
 use crate::metering::refusal_quota::{REFUSAL_QUOTA_ROW, RefusalQuota};
@@ -155,7 +154,7 @@ impl Machine {
         let directory = load_directory(genesis, &meta, &table)?;
         let mut machine = Self::with(genesis, directory)?;
         if let Some(row) = meta.get(RULES_ROW) {
-            machine.rules.go_over_to(codec::decode(row, MAX_META_ROW).map_err(|_| missing("rules"))?);
+            machine.rules.go_over_to(codec::decode(row, usize::MAX).map_err(|_| missing("rules"))?);
         }
         machine.governance.load(&meta).ok_or_else(|| missing("proposals"))?;
         machine.core.load_epochs(&meta, machine.governance.configuration())?;

@@ -62,7 +62,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{
     BUDGET_ACTIVE_MS, BUDGET_ACTIVE_ROUNDS, BUDGET_ALONE_PER_ROUND_US, BUDGET_DEFERRAL_ROUNDS, BUDGET_LIMIT_US,
-    BUDGET_PER_MS_US, BUDGET_PER_ROUND_US, BUDGET_SLACK_US, BUDGET_TARGET_US, MAX_META_ROW,
+    BUDGET_PER_MS_US, BUDGET_PER_ROUND_US, BUDGET_SLACK_US, BUDGET_TARGET_US,
 };
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -107,7 +107,7 @@ pub struct Account {
 impl Budget {
     /// Decodes the row, if there is one. Returns `None` if it is damaged.
     pub fn load(row: Option<&Vec<u8>>) -> Option<Self> {
-        row.map_or(Some(Self::default()), |row| codec::decode(row, MAX_META_ROW).ok())
+        row.map_or(Some(Self::default()), |row| codec::decode(row, usize::MAX).ok())
     }
 
     pub(crate) fn row(&self) -> Row {

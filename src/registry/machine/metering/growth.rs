@@ -30,7 +30,6 @@ mod checks;
 
 use std::collections::BTreeMap;
 
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::rows::{Row, Table};
@@ -96,7 +95,7 @@ impl Growth {
 
     pub fn load(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         if let Some(row) = meta.get(&self.key) {
-            self.used_until = codec::decode(row, MAX_META_ROW).ok()?;
+            self.used_until = codec::decode(row, usize::MAX).ok()?;
         }
         Some(())
     }

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits::{MAX_META_ROW, MAX_VAIN_MS, VAIN_OPERATION_MS};
+use crate::limits::{MAX_VAIN_MS, VAIN_OPERATION_MS};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::mutants::{Mutant, planted};
@@ -31,7 +31,7 @@ pub(crate) struct RefusalQuota {
 
 impl RefusalQuota {
     pub fn load(row: Option<&Vec<u8>>) -> Option<Self> {
-        let until = row.map_or(Some(BTreeMap::new()), |row| codec::decode(row, MAX_META_ROW).ok())?;
+        let until = row.map_or(Some(BTreeMap::new()), |row| codec::decode(row, usize::MAX).ok())?;
         Some(Self { until, changed: false })
     }
 

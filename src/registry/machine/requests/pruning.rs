@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{
-    CHANGE_OUTCOMES_KEPT, LATE_OPERATION_MS, MAX_META_ROW, MAX_OUTCOMES_PRUNED, MIN_CHANGE_OUTCOME_MS, OUTCOME_KEPT_MS,
+    CHANGE_OUTCOMES_KEPT, LATE_OPERATION_MS, MAX_OUTCOMES_PRUNED, MIN_CHANGE_OUTCOME_MS, OUTCOME_KEPT_MS,
     PRUNING_INTERVAL_MS,
 };
 use torrens_core::codec;
@@ -75,9 +75,9 @@ impl Pruning {
         let mut pruning = Self::default();
         for (key, value) in meta {
             if key.starts_with(BATCH_PREFIX) {
-                pruning.push(codec::decode(value, MAX_META_ROW).ok()?);
+                pruning.push(codec::decode(value, usize::MAX).ok()?);
             } else if key.starts_with(MARK_PREFIX) {
-                let (title, mark) = codec::decode(value, MAX_META_ROW).ok()?;
+                let (title, mark) = codec::decode(value, usize::MAX).ok()?;
                 pruning.raise_mark(title, mark);
             }
         }

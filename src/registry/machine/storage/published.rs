@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::genesis::Genesis;
-use crate::limits::{MAX_GENESIS, MAX_META_ROW};
+use crate::limits::MAX_GENESIS;
 use crate::zones::zone_set::REMOVED_ROW;
 use torrens_core::codec;
 use torrens_core::rows::Table;
@@ -65,7 +65,7 @@ pub fn read<R: Read>(genesis: &Genesis, store: &R, seen: &mut dyn FnMut()) -> Re
     let mut view = View::starting(apexes(genesis, store)?);
     if let Some(progress) = store.get(Table::Meta, PROGRESS_ROW)? {
         let progress: Progress =
-            codec::decode(&progress, MAX_META_ROW).map_err(|_| DamagedState("progress: unreadable".into()))?;
+            codec::decode(&progress, usize::MAX).map_err(|_| DamagedState("progress: unreadable".into()))?;
         (view.height, view.agreed_time) = (progress.height, progress.agreed_time);
     }
     let mut found = RowSum::default();

@@ -5,7 +5,7 @@
 
 use imbl::{OrdMap, OrdSet};
 
-use crate::limits::{LATE_OPERATION_MS, MAX_META_ROW, MAX_SIG0_VALIDITY_S, SIG0_FUDGE_S};
+use crate::limits::{LATE_OPERATION_MS, MAX_SIG0_VALIDITY_S, SIG0_FUDGE_S};
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::PublicKey;
@@ -29,7 +29,7 @@ impl Inceptions {
         let mut inceptions = Self::default();
         for (place, inception) in rows {
             let place = Digest(place.as_slice().try_into().ok()?);
-            inceptions.put(place, codec::decode(inception, MAX_META_ROW).ok()?);
+            inceptions.put(place, codec::decode(inception, usize::MAX).ok()?);
         }
         Some(inceptions)
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{MAX_META_ROW, MAX_OPERATION, MAX_STAGED_BYTES};
+use crate::limits::{MAX_OPERATION, MAX_STAGED_BYTES};
 use crate::machine::{Executed, Machine};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
@@ -48,7 +48,7 @@ impl Staging {
         let mut staging = Self::default();
         for (key, value) in meta.range(ROW.to_vec()..) {
             let Some(digest) = key.strip_prefix(ROW) else { break };
-            staging.index(Digest(digest.try_into().ok()?), codec::decode(value, MAX_META_ROW).ok()?);
+            staging.index(Digest(digest.try_into().ok()?), codec::decode(value, usize::MAX).ok()?);
         }
         Some(staging)
     }

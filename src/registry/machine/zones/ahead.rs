@@ -19,7 +19,7 @@ use super::stored::{version_key, within};
 use super::{AHEAD, ZoneMachine};
 use crate::limits::{
     BACKLOG_PER_SIGNATURE_AHEAD, BULK_AHEAD_FROM, BULK_SIGNATURES, MAX_BULKS_AHEAD, MAX_FORCED_SIGNATURES,
-    MAX_META_ROW, MAX_PASSES_AHEAD, MAX_SIGNATURES_AHEAD, SIGNATURES_AHEAD,
+    MAX_PASSES_AHEAD, MAX_SIGNATURES_AHEAD, SIGNATURES_AHEAD,
 };
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
@@ -265,7 +265,7 @@ impl ZoneMachine {
             }
         }
         if let Some(tasks) = meta.get(&tasks_key(&self.apex)) {
-            ahead.waiting = codec::decode(tasks, MAX_META_ROW).ok()?;
+            ahead.waiting = codec::decode(tasks, usize::MAX).ok()?;
             ahead.waiting.retain(|_, entry| !ahead.signed.contains_key(&(*entry & !BULK)));
         }
         self.ahead = Some(ahead);

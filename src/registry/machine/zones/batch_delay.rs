@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{ANTICIPATION_ROUNDS, MAX_META_ROW};
+use crate::limits::ANTICIPATION_ROUNDS;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::rows::{Row, Table};
@@ -40,7 +40,7 @@ struct Proposers {
 impl BatchDelay {
     /// Returns `None` if the row is damaged.
     pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
-        let zones = meta.get(ROW).map_or(Some(BTreeMap::new()), |row| codec::decode(row, MAX_META_ROW).ok())?;
+        let zones = meta.get(ROW).map_or(Some(BTreeMap::new()), |row| codec::decode(row, usize::MAX).ok())?;
         Some(Self { zones, is_changed: false })
     }
 

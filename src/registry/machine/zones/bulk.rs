@@ -13,7 +13,7 @@ use std::sync::Arc;
 use super::ZoneMachine;
 use super::signing::{Due, Plan, Put, Version, unsigned};
 use super::stored::{plan_key, signed_key, version_key};
-use crate::limits::{BULK_FROM, BULK_SIGNATURES, MAX_BULKS_AT_ONCE, MAX_ECDSA_TASKS, MAX_META_ROW};
+use crate::limits::{BULK_FROM, BULK_SIGNATURES, MAX_BULKS_AT_ONCE, MAX_ECDSA_TASKS};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table};
@@ -71,7 +71,7 @@ impl Growing {
             }
             self.asked += 1;
         }
-        asked.into_iter().map(|(index, task)| Some((codec::decode(&task, MAX_META_ROW).ok()?, index))).collect()
+        asked.into_iter().map(|(index, task)| Some((codec::decode(&task, usize::MAX).ok()?, index))).collect()
     }
 
     /// Splits the rows of bulks off a version's rows.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::ZoneMachine;
-use crate::limits::{MAX_META_ROW, MAX_RENEWALS_PER_VERSION, SWITCH_SIGNATURES, SWITCH_SIGNATURES_WHILE_BUSY};
+use crate::limits::{MAX_RENEWALS_PER_VERSION, SWITCH_SIGNATURES, SWITCH_SIGNATURES_WHILE_BUSY};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_registry::signing::version::{Chains, Step};
@@ -82,7 +82,7 @@ impl ZoneMachine {
     /// Returns `None` if the row is damaged.
     pub(super) fn load_chains(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         if let Some(row) = meta.get(&denial_key(&self.apex)) {
-            self.chains = codec::decode(row, MAX_META_ROW).ok()?;
+            self.chains = codec::decode(row, usize::MAX).ok()?;
         }
         Some(())
     }

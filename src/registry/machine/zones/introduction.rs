@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use super::ZoneMachine;
 use crate::governance::keygen::Keys;
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -85,7 +84,7 @@ impl ZoneMachine {
     /// Returns `None` if the row is damaged.
     pub(super) fn load_introduction(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         if let Some(row) = meta.get(&introduction_key(&self.apex)) {
-            self.introduction = Some(codec::decode(row, MAX_META_ROW).ok()?);
+            self.introduction = Some(codec::decode(row, usize::MAX).ok()?);
         }
         Some(())
     }

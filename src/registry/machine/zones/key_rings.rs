@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::governance::statements::Handler;
-use crate::limits::MAX_META_ROW;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -28,7 +27,7 @@ pub(crate) fn cds_policy_row(apex: &Name, cds: CdsPolicy) -> Row {
 /// Returns `None` if the row is damaged.
 pub(crate) fn load_cds_policy(apex: &Name, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<CdsPolicy> {
     let row = meta.get(&[CDS_POLICY_ROW, apex.as_wire()].concat());
-    row.map_or(Some(CdsPolicy::Auto), |row| codec::decode(row, MAX_META_ROW).ok())
+    row.map_or(Some(CdsPolicy::Auto), |row| codec::decode(row, usize::MAX).ok())
 }
 
 /// The snapshot's attachment: each zone's ring, its progress, and the end of its introduction.

@@ -12,7 +12,7 @@ use super::resigning::Resigning;
 use super::stored::{key_ring_key, resigning_key};
 use crate::genesis::{Genesis, GenesisZone};
 use crate::governance::keygen::Keys;
-use crate::limits::{DNSKEY_TTL, MAX_META_ROW, MAX_TTL};
+use crate::limits::{DNSKEY_TTL, MAX_TTL};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -64,7 +64,7 @@ impl ZoneKeys {
     /// Returns `None` if a row is damaged.
     pub fn load(&mut self, apex: &Name, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         let Some(row) = meta.get(&key_ring_key(apex)) else { return Some(()) };
-        let (ring, adopted): (KeyRing, KeySet) = codec::decode(row, MAX_META_ROW).ok()?;
+        let (ring, adopted): (KeyRing, KeySet) = codec::decode(row, usize::MAX).ok()?;
         let ring = ring.with_stored_cds_policy(load_cds_policy(apex, meta)?);
         if !ring.is_valid() || adopted.zone_signers.is_empty() || adopted.key_signers.is_empty() {
             return None;
@@ -72,7 +72,7 @@ impl ZoneKeys {
         self.is_outdated = ring.key_set() != adopted;
         (self.ring, self.adopted) = (Arc::new(ring), adopted);
         if let Some(row) = meta.get(&resigning_key(apex)) {
-            self.resigning = Some(codec::decode(row, MAX_META_ROW).ok()?);
+            self.resigning = Some(codec::decode(row, usize::MAX).ok()?);
         }
         Some(())
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::ZoneMachine;
 use super::signing::{Due, Plan, Put, Version};
-use crate::limits::{MAX_ECDSA_TASKS, MAX_META_ROW};
+use crate::limits::MAX_ECDSA_TASKS;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_registry::signing::{Scheduler, TaskId};
@@ -27,7 +27,7 @@ impl Version {
     pub fn load_paced(&mut self, apex: &Name, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         let Some(unopened) = &mut self.unopened else { return Some(()) };
         if let Some(row) = meta.get(&paced_key(apex)) {
-            let tasks: BTreeMap<TaskId, u32> = codec::decode(row, MAX_META_ROW).ok()?;
+            let tasks: BTreeMap<TaskId, u32> = codec::decode(row, usize::MAX).ok()?;
             self.waiting.extend(tasks.into_iter().filter(|(_, slot)| !self.signed.contains_key(slot)));
         }
         let open: BTreeSet<u32> = self.waiting.values().copied().collect();

@@ -18,7 +18,7 @@ mod queue;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::queue::{Queue, Storage};
-use crate::limits::{BATCH_SIGNATURES, MAX_META_ROW, SIGNATURES_FOR_OLDEST, SMALL_CHANGE, VERSION_SIGNATURES};
+use crate::limits::{BATCH_SIGNATURES, SIGNATURES_FOR_OLDEST, SMALL_CHANGE, VERSION_SIGNATURES};
 use torrens_core::codec;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_zone::name::Name;
@@ -290,7 +290,7 @@ impl PendingChanges {
 
     /// Loads the single row of a title.
     pub fn load(&mut self, title: Name, row: &[u8]) -> Option<()> {
-        let (since, names): TitleRow = codec::decode(row, MAX_META_ROW).ok()?;
+        let (since, names): TitleRow = codec::decode(row, usize::MAX).ok()?;
         self.add(&title, since, names);
         self.titles.get_mut(&title)?.storage = Storage::TitleRow;
         self.changed_titles.clear();
@@ -299,7 +299,7 @@ impl PendingChanges {
 
     /// Loads the rows of all queued names of a title.
     pub fn load_names(&mut self, title: &Name, rows: Vec<(Name, &[u8])>) -> Option<()> {
-        let names = rows.into_iter().map(|(name, row)| Some((name, codec::decode(row, MAX_META_ROW).ok()?)));
+        let names = rows.into_iter().map(|(name, row)| Some((name, codec::decode(row, usize::MAX).ok()?)));
         let loaded = Queue::load(names.collect::<Option<_>>()?);
         self.update(title, |queue| *queue = loaded);
         Some(())

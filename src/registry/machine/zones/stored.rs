@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::bulk::Growing;
 use super::signing::{Plan, Version};
 use super::{AHEAD, ZoneMachine};
-use crate::limits::{MAX_GENESIS, MAX_META_ROW};
+use crate::limits::MAX_GENESIS;
 use torrens_core::codec;
 use torrens_core::rows::TableRows;
 use torrens_core::time::Timestamp;
@@ -38,10 +38,10 @@ impl ZoneMachine {
         self.load_introduction(meta)?;
         self.load_differences(differences)?;
         if let Some(time) = meta.get(&heartbeat_key(&self.apex)) {
-            self.last_heartbeat = Some(codec::decode(time, MAX_META_ROW).ok()?);
+            self.last_heartbeat = Some(codec::decode(time, usize::MAX).ok()?);
         }
         if let Some(time) = meta.get(&start_key(&self.apex)) {
-            self.last_start = Some(codec::decode(time, MAX_META_ROW).ok()?);
+            self.last_start = Some(codec::decode(time, usize::MAX).ok()?);
         }
         if let Some(whole) = meta.get(&whole_key(&self.apex)) {
             self.whole = codec::decode(whole, MAX_GENESIS).ok()?;
@@ -59,7 +59,7 @@ impl ZoneMachine {
         if let Some(plan) = meta.get(&plan_key(&self.apex)) {
             let mut plan: Plan = codec::decode(plan, usize::MAX).ok()?;
             if let Some(digest) = meta.get(&digest_key(&self.apex)) {
-                plan.puts.push(codec::decode(digest, MAX_META_ROW).ok()?);
+                plan.puts.push(codec::decode(digest, usize::MAX).ok()?);
             }
             self.load_version(plan, version, begun)?;
             self.version.as_mut()?.load_paced(&self.apex, meta)?;

@@ -19,7 +19,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use self::uploads::Uploads;
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
@@ -102,7 +101,7 @@ impl ZoneSet {
     /// Reads its rows from all of [`Table::Meta`]. Returns `None` if one is damaged.
     pub(crate) fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
         Some(Self {
-            changes: meta.get(CHANGES_ROW).map_or(Some(0), |row| codec::decode(row, MAX_META_ROW).ok())?,
+            changes: meta.get(CHANGES_ROW).map_or(Some(0), |row| codec::decode(row, usize::MAX).ok())?,
             pending: by_apex(meta, PENDING_ROW)?
                 .into_iter()
                 .map(|(apex, it)| (apex, Arc::<Pending>::new(it)))
@@ -131,5 +130,5 @@ fn by_apex<T: Serialize + DeserializeOwned>(
     prefix: &[u8],
 ) -> Option<Vec<(Name, T)>> {
     let rows = with_prefix(meta, prefix);
-    rows.map(|(apex, value)| Some((Name::from_wire(apex).ok()?, codec::decode(value, MAX_META_ROW).ok()?))).collect()
+    rows.map(|(apex, value)| Some((Name::from_wire(apex).ok()?, codec::decode(value, usize::MAX).ok()?))).collect()
 }

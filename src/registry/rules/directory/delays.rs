@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::protection::{Protection, ProtectionFault};
 use super::terms::{Period, in_force};
-use crate::limits::{MAX_META_ROW, MAX_PROTECTION_DELAY, SETUP_TIME};
+use crate::limits::{MAX_PROTECTION_DELAY, SETUP_TIME};
 use torrens_core::codec::{self, CodecError};
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -186,6 +186,6 @@ impl AllDelays {
 
     /// What was stored.
     pub fn load(row: &[u8]) -> Result<Self, CodecError> {
-        Ok(Self(Arc::new(codec::decode(row, MAX_META_ROW)?)))
+        Ok(Self(Arc::new(codec::decode(row, usize::MAX)?)))
     }
 }

@@ -21,7 +21,6 @@ use super::rrsets::{ByName, Entry, Rrsets, Size};
 use super::state::{LoadError, title_key};
 use super::sweep::{CURSOR_SUFFIX, Sweep};
 use super::title::Title;
-use crate::limits::{MAX_META_ROW, MAX_TITLE_ROW};
 use torrens_core::codec::{self, CodecError};
 use torrens_core::rows::{Row, Table};
 use torrens_zone::name::Name;
@@ -44,7 +43,7 @@ pub fn split_key(key: &[u8]) -> (&[u8], &[u8]) {
 
 /// Decodes a title's own row. A split title has no owner names until [`with_names`] adds them.
 pub fn read_title(row: &[u8]) -> Result<Title, CodecError> {
-    codec::decode(row, MAX_TITLE_ROW).or_else(|error| match codec::decode::<(Title, Size)>(row, MAX_META_ROW) {
+    codec::decode(row, usize::MAX).or_else(|error| match codec::decode::<(Title, Size)>(row, usize::MAX) {
         Ok((title, size)) if title.records.is_empty() => Ok(Title { records: Rrsets::split(size, []), ..title }),
         _ => Err(error),
     })
@@ -52,7 +51,7 @@ pub fn read_title(row: &[u8]) -> Result<Title, CodecError> {
 
 /// Decodes the row of an owner name.
 pub fn read_records(owner: &Name, row: &[u8]) -> Result<Arc<[Entry]>, CodecError> {
-    let rrsets: Vec<Rrset> = codec::decode(row, MAX_META_ROW)?;
+    let rrsets: Vec<Rrset> = codec::decode(row, usize::MAX)?;
     if rrsets.is_empty() || !rrsets.is_sorted_by(|a, b| a.rtype < b.rtype) {
         return Err(CodecError::Malformed);
     }
@@ -85,7 +84,7 @@ pub(super) fn load(rows: &[(Vec<u8>, Vec<u8>)]) -> Result<(Title, Option<Sweep>)
     for (key, row) in &rows[1..] {
         match read_suffixed(&title.name, split_key(key).1, row).map_err(|error| damaged(key, error))? {
             Some(entries) => names.push(entries),
-            None => sweep = Some(Sweep::Visit(codec::decode(row, MAX_META_ROW).map_err(|error| damaged(key, error))?)),
+            None => sweep = Some(Sweep::Visit(codec::decode(row, usize::MAX).map_err(|error| damaged(key, error))?)),
         }
     }
     if title.records.is_split() {

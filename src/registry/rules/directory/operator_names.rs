@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::primary::ZoneSource;
 use super::state::{Directory, ZoneRegistry, history_key, title_key};
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
@@ -52,7 +51,7 @@ static NONE: OperatorNames = OperatorNames { reserved: BTreeSet::new(), records:
 
 impl OperatorNames {
     pub fn from_row(value: &[u8]) -> Option<Self> {
-        codec::decode(value, MAX_META_ROW).ok()
+        codec::decode(value, usize::MAX).ok()
     }
 
     /// The RRsets at `root` and its subdomains, in canonical order.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::delays::Delays;
 use super::policy::{Policy, heartbeat_name};
 use super::terms::Terms;
-use crate::limits::{MAX_ANNOUNCED_TERMS, MAX_META_ROW};
+use crate::limits::MAX_ANNOUNCED_TERMS;
 use torrens_core::codec::{self, CodecError};
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
@@ -59,7 +59,7 @@ impl Policies {
     pub fn load(&mut self, rows: &TableRows) -> Result<(), CodecError> {
         for (key, row) in rows {
             let zone = Name::from_wire(key).map_err(|_| CodecError::Malformed)?;
-            Arc::make_mut(&mut self.0).insert(zone, codec::decode(row, MAX_META_ROW)?);
+            Arc::make_mut(&mut self.0).insert(zone, codec::decode(row, usize::MAX)?);
         }
         Ok(())
     }

@@ -19,7 +19,6 @@ use super::refusal::Refusal;
 use super::rejection::Rejection;
 use super::state::Directory;
 use super::title::Title;
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_zone::name::Name;
@@ -167,7 +166,7 @@ impl Directory {
     pub fn load_prefix_zones(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         for (key, value) in meta.range(PREFIX_ZONE_ROW.to_vec()..) {
             let Some(zone) = key.strip_prefix(PREFIX_ZONE_ROW) else { break };
-            self.index_zone(&Name::from_wire(zone).ok()?, codec::decode(value, MAX_META_ROW).ok()?)?;
+            self.index_zone(&Name::from_wire(zone).ok()?, codec::decode(value, usize::MAX).ok()?)?;
         }
         Some(())
     }

@@ -231,9 +231,9 @@ impl Directory {
     pub fn load_quotas<'a>(&mut self, meta: impl IntoIterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>) -> Option<()> {
         for (key, value) in meta {
             if let Some(zone) = key.strip_prefix(ZONE_ROW) {
-                self.quotas.zones.insert(Name::from_wire(zone).ok()?, codec::decode(value, MAX_META_ROW).ok()?);
+                self.quotas.zones.insert(Name::from_wire(zone).ok()?, codec::decode(value, usize::MAX).ok()?);
             } else if let Some(title) = key.strip_prefix(TITLE_ROW) {
-                self.quotas.titles.insert(Name::from_wire(title).ok()?, codec::decode(value, MAX_META_ROW).ok()?);
+                self.quotas.titles.insert(Name::from_wire(title).ok()?, codec::decode(value, usize::MAX).ok()?);
             }
         }
         Some(())

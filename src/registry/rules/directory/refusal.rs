@@ -344,5 +344,6 @@ impl Refusal {
 }
 
 fn list(zones: &[Name]) -> String {
-    zones.iter().map(Name::to_string).collect::<Vec<_>>().join(" or ")
+    let rest = (zones.len() > crate::limits::MAX_ZONES_LISTED).then(|| "another of its zones".to_owned());
+    zones.iter().take(crate::limits::MAX_ZONES_LISTED).map(Name::to_string).chain(rest).collect::<Vec<_>>().join(" or ")
 }

@@ -10,7 +10,6 @@ use super::apply::{Applied, Change};
 use super::expiry::{Expiry, Period};
 use super::state::Directory;
 use super::title::{Event, HistoryEntry, NOBODY, Title};
-use crate::limits::MAX_META_ROW;
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_core::rows::{Row, Table};
@@ -60,11 +59,11 @@ impl Directory {
     #[doc(hidden)]
     pub fn load_rewound(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         if let Some(row) = meta.get(STATE_ROW) {
-            self.rewound.state = codec::decode(row, MAX_META_ROW).ok()?;
+            self.rewound.state = codec::decode(row, usize::MAX).ok()?;
         }
         for (key, value) in meta.range(SET_UP_ROW.to_vec()..) {
             let Some(title) = key.strip_prefix(SET_UP_ROW) else { break };
-            self.rewound.set_up.insert(Name::from_wire(title).ok()?, codec::decode(value, MAX_META_ROW).ok()?);
+            self.rewound.set_up.insert(Name::from_wire(title).ok()?, codec::decode(value, usize::MAX).ok()?);
         }
         Some(())
     }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{
-    MAX_ANNOUNCED_TERMS, MAX_META_ROW, MAX_NAME_PRICE, MAX_PRICE_DOUBLINGS, MAX_TERMS_NOTICE, NAMES_PER_DAY,
-    PRICE_DOUBLING_MS, TERMS_NOTICE, TRIES_PER_SECOND,
+    MAX_ANNOUNCED_TERMS, MAX_NAME_PRICE, MAX_PRICE_DOUBLINGS, MAX_TERMS_NOTICE, NAMES_PER_DAY, PRICE_DOUBLING_MS,
+    TERMS_NOTICE, TRIES_PER_SECOND,
 };
 use torrens_core::codec::{self, CodecError};
 use torrens_core::rows::{Row, Table};
@@ -274,7 +274,7 @@ impl AllTerms {
 
     /// What was stored.
     pub fn load(row: &[u8]) -> Result<Self, CodecError> {
-        Ok(Self(Arc::new(codec::decode(row, MAX_META_ROW)?)))
+        Ok(Self(Arc::new(codec::decode(row, usize::MAX)?)))
     }
 }
 

@@ -11,9 +11,7 @@ use super::protection::{Consent, Protected};
 use super::rrsets::Rrsets;
 use super::state::{history_key, title_key};
 use super::terms::Terms;
-use crate::limits::{
-    MAX_META_ROW, MAX_PROTECTION_ROW, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, PLACE_BYTES, RRSET_OVERHEAD,
-};
+use crate::limits::{MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, PLACE_BYTES, RRSET_OVERHEAD};
 use torrens_core::codec::{self, CodecError};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -257,7 +255,7 @@ impl Title {
 
     /// Takes up what its row of [`Table::Term`] says.
     pub fn load_expiry(&mut self, row: &[u8]) -> Result<(), CodecError> {
-        self.expiry = Some(Box::new(codec::decode(row, MAX_META_ROW)?));
+        self.expiry = Some(Box::new(codec::decode(row, usize::MAX)?));
         Ok(())
     }
 
@@ -273,7 +271,7 @@ impl Title {
 
     /// Takes up what its row of [`Table::HardwareKey`] says.
     pub fn load_hardware(&mut self, row: &[u8]) -> Result<(), CodecError> {
-        self.hardware = Some(Arc::new(codec::decode(row, MAX_PROTECTION_ROW)?));
+        self.hardware = Some(Arc::new(codec::decode(row, usize::MAX)?));
         Ok(())
     }
 

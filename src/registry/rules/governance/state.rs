@@ -13,8 +13,7 @@ use super::{Action, CONFIGURATION_ROW, Configuration, Proposal, Subject, Verifie
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
 use crate::limits::{
-    CLOSED_PROPOSAL_KEPT_DAYS, MAX_META_ROW, MAX_PENDING_PROPOSALS, MAX_PROPOSAL, MAX_PROPOSAL_DAYS,
-    MAX_STORED_PROPOSALS,
+    CLOSED_PROPOSAL_KEPT_DAYS, MAX_PENDING_PROPOSALS, MAX_PROPOSAL, MAX_PROPOSAL_DAYS, MAX_STORED_PROPOSALS,
 };
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -95,7 +94,7 @@ pub struct Record {
 
 impl Record {
     pub fn from_row(value: &[u8]) -> Option<Self> {
-        codec::decode(value, MAX_META_ROW).ok()
+        codec::decode(value, usize::MAX).ok()
     }
 
     /// The refusal of an approval, unless the proposal is open.
@@ -152,7 +151,7 @@ impl Governance {
             self.configuration = Arc::new(Configuration::from_row(row)?);
         }
         if let Some(row) = meta.get(COUNTERS_ROW) {
-            self.counters = codec::decode(row, MAX_META_ROW).ok()?;
+            self.counters = codec::decode(row, usize::MAX).ok()?;
         }
         let with_prefix = |prefix: &'static [u8]| {
             meta.range(prefix.to_vec()..).map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
@@ -161,7 +160,7 @@ impl Governance {
             self.records.insert(Digest(id.try_into().ok()?), Arc::new(Record::from_row(value)?));
         }
         for (subject, value) in with_prefix(REVISION_ROW) {
-            self.revisions.insert(codec::decode(subject, MAX_META_ROW).ok()?, codec::decode(value, MAX_META_ROW).ok()?);
+            self.revisions.insert(codec::decode(subject, usize::MAX).ok()?, codec::decode(value, usize::MAX).ok()?);
         }
         Some(())
     }

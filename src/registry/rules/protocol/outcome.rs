@@ -25,9 +25,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use crate::directory::refusal::Refusal;
-use crate::limits::{
-    LATE_OPERATION_MS, MAX_HAPPENINGS, MAX_OPERATION, MAX_OPERATION_VALIDITY_MS, MAX_REFUSALS, OUTCOME_KEPT_MS,
-};
+use crate::limits::{LATE_OPERATION_MS, MAX_HAPPENINGS, MAX_OPERATION_VALIDITY_MS, MAX_REFUSALS, OUTCOME_KEPT_MS};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::mutants::{Mutant, planted};
@@ -170,7 +168,7 @@ impl Outcomes {
         let mut outcomes = Self::default();
         for (key, value) in rows {
             let digest = Digest(key.as_slice().try_into().ok()?);
-            let (expires, outcome) = codec::decode::<(Timestamp, Option<Outcome>)>(value, MAX_OPERATION).ok()?;
+            let (expires, outcome) = codec::decode::<(Timestamp, Option<Outcome>)>(value, usize::MAX).ok()?;
             outcomes.place(digest, Known { expires, outcome: outcome.map(Arc::new) });
         }
         Some(outcomes)
@@ -194,6 +192,20 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn a_refusal_that_lists_thousands_of_zones_loads_and_has_a_short_message() {
+        let label = "x".repeat(63);
+        let zone = |number| Name::parse(&format!("{number}.{label}.{label}.{label}."), None).unwrap();
+        let refusal = Refusal::OutsideZones { name: Name::root(), zones: (0..2048).map(zone).collect() };
+        assert!(refusal.to_string().len() < 4096);
+
+        let (now, mut rows) = (Timestamp(1_800_000_000_000), Vec::new());
+        let outcome = Outcome { position: 1, height: 1, time: now, result: Err(refusal.clone()) };
+        Outcomes::default().insert(Digest::ZERO, now, now, Some(Arc::new(outcome)), &mut rows);
+        let loaded = Outcomes::load(&rows.into_iter().map(|row| (row.key, row.value.unwrap())).collect()).unwrap();
+        assert!(loaded.get(&Digest::ZERO).unwrap().result.as_ref().err() == Some(&refusal));
+    }
 
     #[test]
     fn only_the_digest_of_an_old_refusal_is_kept() {

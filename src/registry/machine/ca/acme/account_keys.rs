@@ -9,7 +9,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{CERTIFICATES_PER_KEY_CHANGE, KEY_CHANGE_PERIOD_MS, MAX_META_ROW};
+use crate::limits::{CERTIFICATES_PER_KEY_CHANGE, KEY_CHANGE_PERIOD_MS};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
@@ -143,11 +143,11 @@ impl AccountKeys {
         for (key, value) in rows {
             let key = std::str::from_utf8(key).ok()?;
             if let Some(account) = key.strip_prefix(DEACTIVATED_ROW) {
-                let (title, at) = codec::decode(value, MAX_META_ROW).ok()?;
+                let (title, at) = codec::decode(value, usize::MAX).ok()?;
                 keys.deactivated.insert(account.to_owned());
                 keys.count(&title, at);
             } else {
-                keys.put(key.to_owned(), codec::decode(value, MAX_META_ROW).ok()?);
+                keys.put(key.to_owned(), codec::decode(value, usize::MAX).ok()?);
             }
         }
         Some(keys)

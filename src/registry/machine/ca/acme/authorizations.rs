@@ -12,7 +12,7 @@
 use imbl::{OrdMap, OrdSet};
 
 use crate::ca::tally::Tally;
-use crate::limits::{AUTHORIZATIONS_PER_CERTIFICATE, MAX_AUTHORIZATIONS_FORGOTTEN, MAX_META_ROW};
+use crate::limits::{AUTHORIZATIONS_PER_CERTIFICATE, MAX_AUTHORIZATIONS_FORGOTTEN};
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::rows::{Row, Table, TableRows};
@@ -194,12 +194,12 @@ impl Authorizations {
         let mut authorizations = Self::default();
         for (key, value) in rows {
             if key.len() > size_of::<Digest>() {
-                let (marker, title) = codec::decode(value, MAX_META_ROW).ok()?;
+                let (marker, title) = codec::decode(value, usize::MAX).ok()?;
                 authorizations.insert_marker(marker, title);
-            } else if let Ok((place, until, challenge)) = codec::decode(value, MAX_META_ROW) {
+            } else if let Ok((place, until, challenge)) = codec::decode(value, usize::MAX) {
                 authorizations.insert(place, Validation { until, challenge, time: None });
             } else {
-                let (place, until, challenge, time) = codec::decode(value, MAX_META_ROW).ok()?;
+                let (place, until, challenge, time) = codec::decode(value, usize::MAX).ok()?;
                 authorizations.insert(place, Validation { until, challenge, time: Some(time) });
             }
         }

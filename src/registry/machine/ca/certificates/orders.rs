@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Certificates;
 use crate::ca::revocations::Revocations;
-use crate::limits::{MAX_CERTIFICATE_ROW, MAX_CERTIFICATES_WITH_REVOKED};
+use crate::limits::MAX_CERTIFICATES_WITH_REVOKED;
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table};
@@ -74,10 +74,10 @@ impl Orders {
     }
 
     pub fn load(&mut self, order: Digest, value: &[u8]) -> Option<()> {
-        let (position, account, details) = match codec::decode::<(u64, String)>(value, MAX_CERTIFICATE_ROW) {
+        let (position, account, details) = match codec::decode::<(u64, String)>(value, usize::MAX) {
             Ok((position, account)) => (position, account, None),
             Err(_) => {
-                let (position, account, details) = codec::decode(value, MAX_CERTIFICATE_ROW).ok()?;
+                let (position, account, details) = codec::decode(value, usize::MAX).ok()?;
                 (position, account, Some(details))
             }
         };

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::governance::changes::{Kind, invalid};
 use crate::governance::epochs::Founding;
-use crate::limits::MAX_META_ROW;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::codec;
 use torrens_core::crypto::ecdsa::EcdsaPublic;
@@ -34,7 +33,7 @@ struct Sharing {
 impl Resharings {
     /// Returns `None` if the row is damaged.
     pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
-        meta.get(ROW).map_or_else(|| Some(Self::default()), |row| codec::decode(row, MAX_META_ROW).ok())
+        meta.get(ROW).map_or_else(|| Some(Self::default()), |row| codec::decode(row, usize::MAX).ok())
     }
 }
 

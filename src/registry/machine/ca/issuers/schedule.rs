@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{CERTIFICATE_BACKDATE_S, CRL_PREPUBLICATION_S, MAX_META_ROW};
+use crate::limits::{CERTIFICATE_BACKDATE_S, CRL_PREPUBLICATION_S};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -29,7 +29,7 @@ pub(crate) struct Schedule {
 impl Schedule {
     /// Returns `None` if the row is damaged.
     pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
-        meta.get(ROW).map_or_else(|| Some(Self::default()), |row| codec::decode(row, MAX_META_ROW).ok())
+        meta.get(ROW).map_or_else(|| Some(Self::default()), |row| codec::decode(row, usize::MAX).ok())
     }
 
     /// Drops what no longer applies, and corrects times that `recover-time` has left in the future.

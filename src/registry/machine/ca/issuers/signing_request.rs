@@ -6,7 +6,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Issuers, open};
-use crate::limits::MAX_META_ROW;
 use crate::machine::{Executed, Machine};
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -27,7 +26,7 @@ pub(super) struct Signing {
 impl Signing {
     /// The outer `None` means that the row is damaged.
     pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Option<Self>> {
-        meta.get(ROW).map(|row| codec::decode(row, MAX_META_ROW)).transpose().ok()
+        meta.get(ROW).map(|row| codec::decode(row, usize::MAX)).transpose().ok()
     }
 }
 

@@ -10,7 +10,6 @@ use super::Revoked;
 use crate::ca::issuers::assemble;
 use crate::limits::{
     CERTIFICATE_BACKDATE_S, CRL_ENTRIES_PER_MS, CRL_INTERVAL_MS, CRL_RENEWAL_S, CRL_VALIDITY_S, MAX_CRL_ENTRIES,
-    MAX_META_ROW,
 };
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -246,14 +245,14 @@ impl List {
     /// Reads one row.
     pub fn load(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
         match key {
-            STATE_ROW => self.state = codec::decode(value, MAX_META_ROW).ok()?,
+            STATE_ROW => self.state = codec::decode(value, usize::MAX).ok()?,
             SIGNED_ROW => self.signed = value.into(),
             TO_BE_SIGNED_ROW => self.to_be_signed = value.into(),
             [RETIRED_ROW, serial @ ..] if serial.len() == size_of::<Serial>() => {
-                let revoked: Revoked = codec::decode(value, MAX_META_ROW).ok()?;
+                let revoked: Revoked = codec::decode(value, usize::MAX).ok()?;
                 self.retired.insert((revoked.expires, serial.try_into().ok()?), Arc::new(revoked));
             }
-            serial => self.insert(serial.try_into().ok()?, codec::decode(value, MAX_META_ROW).ok()?),
+            serial => self.insert(serial.try_into().ok()?, codec::decode(value, usize::MAX).ok()?),
         }
         Some(())
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::with_prefix;
-use crate::limits::{MAX_ADDED_ZONE, MAX_META_ROW, UPLOAD_KEPT_S, ZONE_PART};
+use crate::limits::{MAX_ADDED_ZONE, UPLOAD_KEPT_S, ZONE_PART};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::{Row, Table};
@@ -135,14 +135,14 @@ impl Uploads {
     pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
         let mut uploads = OrdMap::<UploadId, Upload>::new();
         for (key, value) in with_prefix(meta, UPLOAD_ROW) {
-            let (count, expires) = codec::decode(value, MAX_META_ROW).ok()?;
+            let (count, expires) = codec::decode(value, usize::MAX).ok()?;
             let upload = Upload { count, expires, parts: OrdMap::new(), summary: None, has_uppercase: false };
-            uploads.insert(codec::decode(key, MAX_META_ROW).ok()?, upload);
+            uploads.insert(codec::decode(key, usize::MAX).ok()?, upload);
         }
         for (key, value) in with_prefix(meta, PART_ROW) {
-            let (id, index): (UploadId, u32) = codec::decode(key, MAX_META_ROW).ok()?;
+            let (id, index): (UploadId, u32) = codec::decode(key, usize::MAX).ok()?;
             let upload = uploads.get_mut(&id)?;
-            upload.parts.insert(index, codec::decode::<Vec<u8>>(value, MAX_META_ROW).ok()?.into());
+            upload.parts.insert(index, codec::decode::<Vec<u8>>(value, usize::MAX).ok()?.into());
             upload.inspect_if_complete(id);
         }
         Some(Self(uploads))

@@ -33,7 +33,7 @@ use serde::{Deserialize, Serialize};
 use super::Changes;
 use super::policy::{DEFAULT, PrimaryPolicy};
 use crate::directory::state::Directory;
-use crate::limits::{CHANGE_PART, MAX_META_ROW};
+use crate::limits::CHANGE_PART;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
@@ -338,10 +338,10 @@ impl Directory {
     pub fn load_primaries(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
         for (key, value) in meta {
             if let Some(zone) = key.strip_prefix(POLICY_ROW) {
-                let policy = codec::decode(value, MAX_META_ROW).ok()?;
+                let policy = codec::decode(value, usize::MAX).ok()?;
                 Arc::make_mut(&mut self.primaries.policies).insert(Name::from_wire(zone).ok()?, policy);
             } else if let Some(zone) = key.strip_prefix(HOLDS_ROW) {
-                let mut holds: Holds = codec::decode(value, MAX_META_ROW).ok()?;
+                let mut holds: Holds = codec::decode(value, usize::MAX).ok()?;
                 for version in &mut holds.pending {
                     let parts: Option<Vec<&[u8]>> = version.part_keys().map(|key| Some(&meta.get(&key)?[..])).collect();
                     version.changes = Arc::new(Changes::from_bytes(&parts?.concat()).ok()?);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Consent, Delegate, Party, Protection};
 use crate::directory::operation::Action;
 use crate::directory::rules::{WITH_DELAYS, WITH_JOINT_DECISIONS, WITH_UNDISTURBED_OWNERS};
-use crate::limits::{MAX_PROTECTION_ROW, OBJECTING_DELAYS};
+use crate::limits::OBJECTING_DELAYS;
 use torrens_core::codec::{self, CodecError};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
@@ -77,8 +77,8 @@ impl Protected {
 
     /// What [`Self::to_row`] wrote.
     pub fn from_row(row: &[u8]) -> Result<Self, CodecError> {
-        codec::decode(row, MAX_PROTECTION_ROW).or_else(|_| {
-            let (read, acted): (Self, Acted) = codec::decode(row, MAX_PROTECTION_ROW)?;
+        codec::decode(row, usize::MAX).or_else(|_| {
+            let (read, acted): (Self, Acted) = codec::decode(row, usize::MAX)?;
             Ok(Self { acted, ..read })
         })
     }
