@@ -38,6 +38,7 @@ mod epochs;
 mod failure_structures;
 mod faulty_replica;
 mod full_disk;
+mod halting;
 mod hardware_keys;
 mod hidden_primary;
 mod host_names;

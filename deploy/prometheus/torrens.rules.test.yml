@@ -423,6 +423,16 @@ tests:
         exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
   - interval: 1m
     input_series:
+      - series: 'torrens_halted_height{job="torrens", instance="bad", cause="panic: overflow"}'
+        values: "70x90"
+      - series: 'torrens_halted{job="torrens", instance="good"}'
+        values: "0x90"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensHalted"})
+        eval_time: 90m
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - series: 'torrens_backup_stale{job="torrens", instance="bad"}'
         values: "1x90"
       - series: 'torrens_backup_stale{job="torrens", instance="good"}'

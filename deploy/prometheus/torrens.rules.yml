@@ -281,6 +281,12 @@ groups:
         annotations:
           summary: "Replica {{ $labels.instance }} is paused because its disk is full"
           description: "Free at least 64 MiB. The replica still answers DNS queries, and resumes by itself."
+      - alert: TorrensHalted
+        expr: torrens_halted_height >= 0
+        labels: { severity: page }
+        annotations:
+          summary: "Replica {{ $labels.instance }} has halted at height {{ $value | printf \"%.0f\" }}: {{ $labels.cause }}"
+          description: "Keep the replica running and its data in place. Report the fault, and install a corrected release."
       - alert: TorrensKeySharesUnavailable
         expr: torrens_share_store_failing + torrens_key_shares_missing + torrens_keys_generating > 0
         for: 15m

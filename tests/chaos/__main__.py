@@ -47,6 +47,12 @@ def describe(options: argparse.Namespace, seed: int) -> str:
     return f"  {drawn.replicas} replicas, {drawn.algorithm}" + "".join(rounds)
 
 
+def software_faults(log: Path) -> list[str]:
+    """A replica survives these by reloading, so only its log shows them."""
+    lines = log.read_text(errors="replace").splitlines()
+    return [line for line in lines if "panicked at" in line or "the replica has halted" in line]
+
+
 def run_seed(options: argparse.Namespace, seed: int) -> bool:
     directory = Path(tempfile.mkdtemp(dir=options.out, prefix=f"n{options.replicas}-seed{seed}-"))
     limit = ["timeout", "--foreground", "--signal=KILL", str(_SECONDS_PER_ROUND * (options.rounds + 1))]
@@ -60,6 +66,7 @@ def run_seed(options: argparse.Namespace, seed: int) -> bool:
     file = directory / "history.jsonl"
     events = history.load(file) if file.exists() else []
     failures = checker.violations(events)
+    failures += [f"{log.stem}: {line}" for log in directory.glob("**/logs/*.log") for line in software_faults(log)]
     if worker.returncode != 0:
         failures.append(f"the run ended with {worker.returncode}:\n{(directory / 'worker.log').read_text()}")
     cost = f"{time.monotonic() - started:.0f} s, {usage.ru_utime + usage.ru_stime:.0f} s of CPU"

@@ -38,6 +38,9 @@ class Drill:
         assert not skipped, "the drill did not run these commands:\n" + "\n".join(skipped)
         assert self.alerts() <= site.alerts_seen, f"the drill did not raise {self.alerts() - site.alerts_seen}"
         assert site.is_verified, "the drill did not verify its outcome"
+        for member in site.members:
+            journal = member.journal()
+            assert journal.count("panicked at") == journal.count("\nplanted in"), f"{member.name} has panicked"
 
 
 DRILLS: dict[str, Drill] = {}

@@ -217,6 +217,12 @@ impl Drop for Testbed {
             for replica in 0..self.count() {
                 eprintln!("--- replica {replica}\n{}", tail(&self.path(&format!("replica-{replica}/log"))));
             }
+            return;
+        }
+        // A replica survives a panic, so a test could pass in spite of one.
+        for replica in 0..self.count() {
+            let log = std::fs::read_to_string(self.path(&format!("replica-{replica}/log"))).unwrap_or_default();
+            assert_eq!(log.matches("panicked at").count(), log.matches("\nplanted in").count(), "{log}");
         }
     }
 }
