@@ -149,7 +149,7 @@ impl Network {
         Ok(network)
     }
 
-    fn store(&self) -> anyhow::Result<RocksStore> {
+    pub fn store(&self) -> anyhow::Result<RocksStore> {
         Ok(RocksStore::open_any(&self.folder.join("replica-0/data"))?)
     }
 
@@ -165,9 +165,16 @@ impl Network {
 
     /// Of a replica with this database.
     pub fn resident_mib(&self) -> anyhow::Result<u64> {
+        Ok(self.start()?.1)
+    }
+
+    /// Returns the replica once it has loaded its state, and its resident MiB.
+    pub fn start(&self) -> anyhow::Result<(Process, u64)> {
         let home = self.folder.join("replica-0");
         let config = ReplicaConfig::read(&home.join("replica.toml"))?;
-        Ok(Process::start(Path::new(crate::TORRENS), &home)?.resident(config.listen.http)? / 1024)
+        let mut replica = Process::start(Path::new(crate::TORRENS), &home)?;
+        let mib = replica.resident(config.listen.http)? / 1024;
+        Ok((replica, mib))
     }
 
     /// The state as a replica reads it at its start.

@@ -7,6 +7,7 @@ mod abuse;
 mod certificates;
 mod epochs;
 mod flood;
+mod history;
 mod issuance;
 mod large_title;
 mod operators;
@@ -63,6 +64,7 @@ struct Cli {
 enum Command {
     Certificates(certificates::Args),
     Titles(titles::Args),
+    History(history::Args),
     LargeTitle(large_title::Args),
     Abuse(abuse::Args),
     Flood(flood::Args),
@@ -78,6 +80,7 @@ impl Command {
         match self {
             Self::Certificates(args) => args.run().await,
             Self::Titles(args) => args.run().await,
+            Self::History(args) => args.run().await,
             Self::LargeTitle(args) => args.run().await,
             Self::Abuse(args) => args.run().await,
             Self::Flood(args) => args.run().await,

@@ -80,7 +80,7 @@ impl Args {
         let mut network = Network::deal(folder, self.port_base, &bar)?;
         let empty = network.resident_mib()?;
         bar.set_message("titles");
-        let rows = self.rows(&network.genesis, &bar)?;
+        let rows = rows(self.titles, &network.genesis, &bar)?;
         network.write(rows)?;
         bar.set_message("memory");
         let full = network.resident_mib()?;
@@ -106,48 +106,48 @@ impl Args {
         });
         Ok(Report::accepted(text, json))
     }
+}
 
-    fn rows(&self, genesis: &Genesis, bar: &ProgressBar) -> anyhow::Result<Vec<Row>> {
-        let zone = &genesis.zones[0].apex;
-        let ends = Timestamp(genesis.created.0 + TERM_MS);
-        let expiry = codec::encode(&Expiry { ends, period: Period::Registered { grace: 0, redemption: MONTH } });
-        let mut rows = Vec::new();
-        for number in 0..self.titles {
-            bar.inc(1);
-            let name = Name::parse(&format!("name{number}"), Some(zone))?;
-            let key = |of: &str| PublicKey(hash(of, &[&number.to_be_bytes()]).0);
-            let owner = key("torrens bench owner");
-            let protection = Protection {
-                owners: KeySet::one(owner),
-                lock: Some(KeySet::one(key("torrens bench lock"))),
-                recovery: None,
-                locks_records: true,
-                delay: Some(MONTH),
-                delegates: Vec::new(),
-            };
-            let protected = Protected { protection, waiting: Vec::new(), decided: [0; 3], acted: Default::default() };
-            let address = Rrset::new(Rtype::A, 300, vec![(number as u32).to_be_bytes().to_vec()]);
-            let title = Title {
-                zone: zone.clone(),
-                name: name.clone(),
-                owner,
-                sequence: 2,
-                head: Digest(key("torrens bench head").0),
-                since: genesis.created,
-                offered_to: None,
-                places: 1,
-                records: BTreeMap::from([((name.clone(), Rtype::A), address)]).into(),
-                protected: None::<Arc<Protected>>,
-                hardware: None,
-                expiry: None,
-            };
-            let row = |table, value| Row::put(table, name.as_wire(), value);
-            rows.push(row(Table::Title, codec::encode(&title)));
-            rows.push(row(Table::Protection, codec::encode(&protected)));
-            rows.push(row(Table::Term, expiry.clone()));
-        }
-        Ok(rows)
+pub fn rows(titles: u64, genesis: &Genesis, bar: &ProgressBar) -> anyhow::Result<Vec<Row>> {
+    let zone = &genesis.zones[0].apex;
+    let ends = Timestamp(genesis.created.0 + TERM_MS);
+    let expiry = codec::encode(&Expiry { ends, period: Period::Registered { grace: 0, redemption: MONTH } });
+    let mut rows = Vec::new();
+    for number in 0..titles {
+        bar.inc(1);
+        let name = Name::parse(&format!("name{number}"), Some(zone))?;
+        let key = |of: &str| PublicKey(hash(of, &[&number.to_be_bytes()]).0);
+        let owner = key("torrens bench owner");
+        let protection = Protection {
+            owners: KeySet::one(owner),
+            lock: Some(KeySet::one(key("torrens bench lock"))),
+            recovery: None,
+            locks_records: true,
+            delay: Some(MONTH),
+            delegates: Vec::new(),
+        };
+        let protected = Protected { protection, waiting: Vec::new(), decided: [0; 3], acted: Default::default() };
+        let address = Rrset::new(Rtype::A, 300, vec![(number as u32).to_be_bytes().to_vec()]);
+        let title = Title {
+            zone: zone.clone(),
+            name: name.clone(),
+            owner,
+            sequence: 2,
+            head: Digest(key("torrens bench head").0),
+            since: genesis.created,
+            offered_to: None,
+            places: 1,
+            records: BTreeMap::from([((name.clone(), Rtype::A), address)]).into(),
+            protected: None::<Arc<Protected>>,
+            hardware: None,
+            expiry: None,
+        };
+        let row = |table, value| Row::put(table, name.as_wire(), value);
+        rows.push(row(Table::Title, codec::encode(&title)));
+        rows.push(row(Table::Protection, codec::encode(&protected)));
+        rows.push(row(Table::Term, expiry.clone()));
     }
+    Ok(rows)
 }
 
 impl Commits {
