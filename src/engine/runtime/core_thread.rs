@@ -37,7 +37,7 @@ pub use self::handle::{CoreHandle, Input, Stop};
 use self::paused::Pause;
 pub use self::process::{CoreResult, Interceptor, Launcher, Process, Started};
 pub use self::quarantine::launch_or_discard;
-use self::recovery::AdoptionError;
+use self::recovery::Adoption;
 use crate::block_service::BlockService;
 use crate::impersonation::Alarm;
 use crate::limits::{
@@ -100,7 +100,7 @@ pub struct CoreThread<P: Process> {
     /// The RSA signature share that another thread is computing.
     computing: Option<Receiver<Option<ShareEntry>>>,
     /// The synced state that another thread is loading.
-    adopting: Option<Preparing<Started<P::Host>, AdoptionError<P::Error>>>,
+    adopting: Option<Adoption<P>>,
     /// The threads that still use the data directory.
     background: Vec<JoinHandle<()>>,
     pause: Option<Pause>,

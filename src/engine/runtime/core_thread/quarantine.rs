@@ -7,9 +7,10 @@ use super::{CoreThread, LaunchError, Process};
 use torrens_driver::internal::is_intact;
 use torrens_driver::recovery::stored_progress;
 use torrens_state::Machine;
-use torrens_store::StoreError;
+use torrens_state::head::SignedHead;
 use torrens_store::internal::{Quarantined, quarantine, quarantined};
 use torrens_store::rocks::RocksStore;
+use torrens_store::{Local, Read, StoreError};
 
 pub(super) const DAMAGED: &str = "the stored state is damaged; restoring it by state sync. Check the disk";
 
@@ -33,7 +34,10 @@ pub fn launch_or_discard<T, E: LaunchError>(
 
 /// Replaces the database with an empty one.
 pub(super) fn set_aside(store: &mut RocksStore) -> Result<(), StoreError> {
-    let height = stored_progress(store).map_or(0, |progress| progress.height);
+    let executed = stored_progress(store).ok().map(|progress| progress.height).filter(|height| *height > 0);
+    let signed = store.local(Local::Head).ok().flatten().and_then(|head| SignedHead::from_bytes(&head));
+    // If its height is unknown, only an operator deletes it.
+    let height = executed.max(signed.map(|signed| signed.head.height)).unwrap_or(u64::MAX);
     let path = quarantine(store, height)?;
     tracing::warn!(path = %path.display(), "keeping the old database until its replacement has caught up");
     Ok(())

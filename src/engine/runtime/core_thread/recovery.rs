@@ -12,6 +12,8 @@ use torrens_state::Machine;
 use torrens_state::head::Head;
 use torrens_store::{Store, StoreError};
 
+pub(super) type Adoption<P> = Preparing<Started<<P as Process>::Host>, AdoptionError<<P as Process>::Error>>;
+
 /// Why a synced state was not adopted.
 pub(super) enum AdoptionError<E> {
     Damaged(E),

@@ -24,6 +24,7 @@ pub struct Jobs {
 
 #[derive(Default)]
 struct State {
+    has_joined: bool,
     executed: Executed,
     jobs: BTreeMap<Id, Underway>,
 }
@@ -76,6 +77,7 @@ impl Jobs {
             Executed { progress: machine.progress(), pending: scheduler.pending(), ecdsa: scheduler.ecdsa_status() };
         let mut state = self.state();
         state.executed = executed;
+        state.has_joined |= replica.is_voting() && replica.absence().is_none();
         let is_over = |(kind, zone): &&Id| {
             let is_ours = matches!(kind, Kind::Signing | Kind::Copying);
             is_ours && !jobs.iter().any(|job| (job.kind, &job.zone) == (*kind, zone))
@@ -84,6 +86,11 @@ impl Jobs {
         over.iter().for_each(|id| state.end(id));
         let now = Instant::now();
         jobs.into_iter().for_each(|job| state.set(job, now));
+    }
+
+    /// Whether this process has ever taken part in consensus.
+    pub fn has_joined(&self) -> bool {
+        self.state().has_joined
     }
 
     pub fn executed(&self) -> Executed {

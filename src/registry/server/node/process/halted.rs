@@ -60,6 +60,7 @@ impl Unloaded<'_> {
     ) -> anyhow::Result<(RocksStore, Started)> {
         let (mut backoff, mut view, mut crls) = (Backoff::default(), Arc::clone(self.view), None);
         loop {
+            let generation = store.path().to_owned();
             let loaded;
             (store, loaded) = startup::start(Arc::clone(restart), store, view, jobs).await?;
             let cause = match loaded {
@@ -69,6 +70,9 @@ impl Unloaded<'_> {
                 }
                 Err(cause) => cause,
             };
+            if store.path() != generation || self.view.load().withheld {
+                crls = None;
+            }
             let crls = match &crls {
                 Some(crls) => crls,
                 None => &*crls.insert(self.serve(&store).await),
@@ -96,6 +100,8 @@ impl Unloaded<'_> {
     async fn serve(&self, store: &RocksStore) -> Vec<(CrlName, Bytes)> {
         let zones = self.read("zones", store, |genesis, store| Ok(read_zones(genesis, store)?)).await;
         self.view.store(Arc::new(zones.map_or_else(View::withheld, |SignedZones { view, changes }| {
+            // A starting view refuses transfers.
+            let view = View { starting: false, ..view };
             let apexes = view.zones.clone();
             let view = Catalog::new(&self.config.dns_secondaries, self.genesis).add_to(view, &apexes, changes);
             Prepublication::load(self.home, &view).apply(view)

@@ -144,6 +144,8 @@ pub(super) fn restart(
         };
         let recovery = read(&home, &config, conduct, &genesis, store, &mut report);
         jobs.end(Kind::Reading, None);
+        // The operator forced one recovery. Later reloads pass the usual start-up check.
+        let conduct = Conduct { speak_at_once: conduct.speak_at_once && !jobs.has_joined(), ..conduct };
         launch(&home, recovery?, &secrets.lock().unwrap_or_else(PoisonError::into_inner), conduct, &genesis)
             .map_err(LoadError)
     })
