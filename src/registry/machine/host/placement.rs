@@ -185,6 +185,26 @@ mod tests {
     }
 
     #[test]
+    fn nothing_follows_the_largest_sequence_number() {
+        let (machine, _) = Machine::genesis(&crate::fixture::small_fixture().genesis).unwrap();
+        let block = Proposal { seat: ReplicaId(0), round: 10, clock: Timestamp(0), likely: Timestamp(0) };
+        for (first, second, follows) in [(4, 5, true), (u64::MAX, 0, false), (u64::MAX, u64::MAX, false)] {
+            let mut pool = Pool::new(Committee::new(4).unwrap(), block.seat);
+            let mut add = |bytes: &[u8], sequence, previous| {
+                let (digest, place) =
+                    (SignedOperation::digest_of_bytes(bytes), Place { sequence, previous, ..nowhere() });
+                pool.add(digest, bytes.into(), Kind::Operation { valid_until: Timestamp(1000), place }, 10).unwrap();
+                digest
+            };
+            let previous = add(b"first", first, Digest::ZERO);
+            add(b"second", second, previous);
+            pool.seen(previous, 10);
+            let kept = without_refused(&machine, &mut pool, block, vec![b"second".to_vec()]);
+            assert_eq!(kept.len(), usize::from(follows), "{first}, {second}");
+        }
+    }
+
+    #[test]
     fn only_requests_on_a_title_wait_for_their_rank() {
         assert_eq!((proposers(&Name::parse("a.example.", None).unwrap()), proposers(&Name::root())), (1, 4));
     }
