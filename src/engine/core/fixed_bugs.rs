@@ -44,6 +44,9 @@ fixed_bugs! {
         => unportable_records_are_refused_unless_they_are_stored,
 
     // --- state roots ---
+    /// After consensus time has jumped by 68 years, a restarted replica renews other signatures than a running one.
+    RenewalTimesCached
+        => a_reloaded_machine_agrees_after_any_jump_of_consensus_time,
     /// One peer stops a correct replica by replaying a signed root of a lost history.
     ReplayedRootStops
         => replayed_heads_of_a_lost_history_neither_stop_us_nor_replace_ours,

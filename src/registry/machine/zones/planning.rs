@@ -24,6 +24,7 @@ impl ZoneMachine {
     pub(crate) fn start(&mut self, directory: &Directory, progress: Progress, scheduler: &mut Scheduler) -> Vec<Row> {
         let mut rows = Vec::new();
         let now = progress.agreed_time;
+        self.renewals.set_time(now);
         if self.version.is_none() && !self.is_held && self.next_start() <= now {
             let has_changed = directory.policies().has_changed(&self.apex);
             let most = if has_changed { self.policy.renewals_at_once() } else { MAX_RENEWALS_PER_VERSION };

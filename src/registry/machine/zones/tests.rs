@@ -32,6 +32,8 @@ struct Cluster {
     assignments: Vec<Assignment>,
     rows: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
     owner: Owner,
+    /// Seconds by which consensus time has jumped.
+    jump: u64,
 }
 
 impl Cluster {
@@ -41,7 +43,7 @@ impl Cluster {
         let (machine, rows) = Machine::genesis(&genesis).unwrap();
         let signers = genesis.committee.ids().map(|id| fixture().signer(id, 1)).collect();
         let (assignments, owner) = (Vec::new(), Owner::new("fleet"));
-        let mut cluster = Self { genesis, machine, signers, assignments, rows: BTreeMap::new(), owner };
+        let mut cluster = Self { genesis, machine, signers, assignments, rows: BTreeMap::new(), owner, jump: 0 };
         cluster.store(&rows);
         cluster.act(Action::Register);
         cluster.settle();
@@ -73,7 +75,7 @@ impl Cluster {
             leader: BlockRef { round: height, author: ReplicaId(0), digest: Digest::ZERO },
             round: height,
             coin: CoinValue([height as u8; 32]),
-            agreed_time: Timestamp(START + 100 * height),
+            agreed_time: Timestamp(START + 100 * height).later_by(self.jump),
             blocks,
             alive: ReplicaSet::first(4),
             rows: Vec::new(),
@@ -196,5 +198,24 @@ fn changes_that_wait_during_the_upgrade_are_published() {
         cluster.settle();
         assert_eq!(cluster.published().len(), 80 + usize::from(changes_again));
         assert_eq!(cluster.count(Table::Meta, b"gathered/") + cluster.count(Table::Meta, b"queued/"), 0);
+    }
+}
+
+/// RRSIG times wrap after 2³² seconds, and appear to be in the future after half of that.
+#[test]
+fn a_reloaded_machine_agrees_after_any_jump_of_consensus_time() {
+    const YEAR: u64 = 365 * 86_400;
+    for jump in [YEAR, 1 << 31, 69 * YEAR, 100 * YEAR, 1 << 32, 137 * YEAR] {
+        for is_signing in [false, true] {
+            let mut cluster = Cluster::new(fixture().genesis.rules);
+            cluster.set_hosts(0..1, 1);
+            if !is_signing {
+                cluster.settle();
+            }
+            cluster.jump = jump;
+            // Each commit compares the two machines.
+            (0..6).for_each(|_| drop(cluster.commit(None)));
+            assert!(!cluster.is_busy(), "{jump} s");
+        }
     }
 }

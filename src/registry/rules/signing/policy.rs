@@ -68,7 +68,11 @@ impl Policy {
 
     /// When a signature is to be renewed. `now` is any agreed time within 68 years of it.
     pub fn renewal_due(&self, validity: Validity, now: Timestamp) -> Timestamp {
-        let seconds = unfold(validity.expiration, now).saturating_sub(u64::from(self.left_when_due()));
+        self.renewal_before(validity.expiration, now)
+    }
+
+    pub(super) fn renewal_before(&self, expiration: u32, now: Timestamp) -> Timestamp {
+        let seconds = unfold(expiration, now).saturating_sub(u64::from(self.left_when_due()));
         Timestamp(seconds.saturating_mul(1000))
     }
 

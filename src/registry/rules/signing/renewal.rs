@@ -1,37 +1,50 @@
-//! Which signature is to be made anew next.
+//! Schedules the renewal of a zone's signatures.
 
 use std::collections::BTreeSet;
 
 use super::policy::Policy;
 use super::rrsig::{Validity, validity_of};
+use torrens_core::internal::FixedBug;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::SignedZone;
 
-/// What the service makes itself and every version has anew.
+/// The types that every version generates anew.
 const OF_VERSION: [Rtype; 3] = [Rtype::SOA, Rtype::DNSKEY, Rtype::ZONEMD];
 
-/// The signatures of a zone in order of the time at which its policy has them renewed. That time follows from a
-/// signature's own, so that it is not kept a second time by name: a zone of a million names has three million of them.
-#[derive(Clone, PartialEq, Eq, Debug)]
+/// A zone's signatures, in the order of their renewal.
+///
+/// RRSIG times are 32-bit serial numbers, whose meaning depends on the present (RFC 4034 §3.1.5). The index keeps them
+/// in that form, so a running and a restarted replica agree however far consensus time has moved.
+#[derive(Clone, Eq, Debug)]
 pub struct Renewals {
     policy: Policy,
-    due: BTreeSet<(Timestamp, Name, Rtype)>,
-    /// RRsets with a larger TTL than the policy allows, as an earlier one let them be published: signed or not, they
-    /// are due at once.
+    /// There is no second index by name, because a zone of a million names has three million signatures.
+    by_expiration: BTreeSet<(u32, Name, Rtype)>,
+    /// RRsets whose TTL exceeds the limit of a new policy. They are due at once, whether signed or not.
     lowered: BTreeSet<(Name, Rtype)>,
+    /// The present, for the methods that are not given it.
+    now: Timestamp,
+}
+
+impl PartialEq for Renewals {
+    fn eq(&self, other: &Self) -> bool {
+        self.policy == other.policy
+            && self.lowered == other.lowered
+            && self.schedule(self.now).eq(other.schedule(other.now))
+    }
 }
 
 impl Renewals {
     pub fn new(policy: Policy) -> Self {
-        Self { policy, due: BTreeSet::new(), lowered: BTreeSet::new() }
+        Self { policy, by_expiration: BTreeSet::new(), lowered: BTreeSet::new(), now: Timestamp(0) }
     }
 
-    /// Of a zone's signatures, as it is after a restart. `now` is any agreed time within 68 years of them.
+    /// Indexes the signatures of `zone` at consensus time `now`.
     pub fn of(policy: Policy, zone: &SignedZone, now: Timestamp) -> Self {
         let mut lowered = BTreeSet::new();
-        let mut due = Vec::new();
+        let mut signatures = Vec::new();
         for node in zone.nodes() {
             let name = node.owner().to_name();
             for rrset in node.rrsets() {
@@ -39,69 +52,85 @@ impl Renewals {
                     lowered.insert((name.clone(), rrset.rtype));
                 }
                 if let Some(validity) = rrset.rrsig().and_then(validity_of) {
-                    due.push((policy.renewal_due(validity, now), name.clone(), rrset.rtype));
+                    signatures.push((validity.expiration, name.clone(), rrset.rtype));
                 }
             }
         }
-        // It sorts them once.
-        Self { policy, due: due.into_iter().collect(), lowered }
+        // Sorting once is faster than inserting each.
+        Self { policy, by_expiration: signatures.into_iter().collect(), lowered, now }
     }
 
-    /// This RRset was published by the policy, or is gone.
+    /// Unstable: sets the present for [`Self::earliest`] and [`Self::all_hold_until`].
+    #[doc(hidden)]
+    pub fn set_time(&mut self, now: Timestamp) {
+        if !FixedBug::RenewalTimesCached.is_planted() || self.is_empty() {
+            self.now = now;
+        }
+    }
+
+    /// Records that an RRset was published under the current policy, or deleted.
     pub fn published(&mut self, name: &Name, rtype: Rtype) {
         if !self.lowered.is_empty() {
             self.lowered.remove(&(name.clone(), rtype));
         }
     }
 
-    /// Notes the signature of an RRset, which has no other.
+    /// Adds the signature of an RRset that has no other.
     pub fn insert(&mut self, name: Name, rtype: Rtype, validity: Validity, now: Timestamp) {
-        self.due.insert((self.policy.renewal_due(validity, now), name, rtype));
+        self.set_time(now);
+        self.by_expiration.insert((validity.expiration, name, rtype));
     }
 
-    /// The signature of this validity is gone, or has a successor.
+    /// Removes a signature that was deleted or replaced.
     pub fn remove(&mut self, name: &Name, rtype: Rtype, validity: Validity, now: Timestamp) {
-        self.due.remove(&(self.policy.renewal_due(validity, now), name.clone(), rtype));
+        self.set_time(now);
+        self.by_expiration.remove(&(validity.expiration, name.clone(), rtype));
     }
 
-    /// RRsets to sign anew at agreed time `now`, the longest due first, at most `limit`. A TTL that is too large can
-    /// wait, a signature that ends cannot.
+    /// Every signature with its renewal time as seen from `now`, earliest first.
+    fn schedule(&self, now: Timestamp) -> impl Iterator<Item = (Timestamp, &Name, Rtype)> {
+        let now = if FixedBug::RenewalTimesCached.is_planted() { self.now } else { now };
+        let oldest = ((now.seconds() as u32).wrapping_add(1 << 31), Name::root(), Rtype(0));
+        let in_order = self.by_expiration.range(oldest.clone()..).chain(self.by_expiration.range(..oldest));
+        in_order.map(move |(expiration, name, rtype)| (self.policy.renewal_before(*expiration, now), name, *rtype))
+    }
+
+    /// Up to `limit` RRsets to re-sign at `now`: the most overdue signatures first, then excessive TTLs.
     pub fn due(&self, now: Timestamp, limit: usize) -> impl Iterator<Item = (&Name, Rtype)> {
-        let due = self.due.iter().take_while(move |(at, ..)| *at <= now).map(|(_, name, rtype)| (name, *rtype));
+        let due = self.schedule(now).take_while(move |(at, ..)| *at <= now).map(|(_, name, rtype)| (name, rtype));
         due.chain(self.lowered.iter().map(|(name, rtype)| (name, *rtype))).take(limit)
     }
 
-    /// Seconds that are left of every signature but those that are renewed; none if there are no others, or some have
-    /// ended: then nothing is won by having secondaries drop the zone.
+    /// Seconds until the first signature outside `renewed` expires. `None` if there is none, or it has expired: then
+    /// nothing is gained if secondaries drop the zone.
     pub fn left_beside(&self, renewed: &BTreeSet<(Name, Rtype)>, now: Timestamp) -> Option<u32> {
-        let mut others = self.due.iter().filter(|(_, name, rtype)| !renewed.contains(&(name.clone(), *rtype)));
-        let (due, ..) = others.next()?;
+        let (due, ..) = self.schedule(now).find(|&(_, name, rtype)| !renewed.contains(&(name.clone(), rtype)))?;
         let ends = due.0.saturating_add(1000 * u64::from(self.policy.left_when_due()));
         let left = ends.saturating_sub(now.0) / 1000;
         (left > 0).then(|| u32::try_from(left).unwrap_or(u32::MAX))
     }
 
-    /// When the next renewal is due: the time to set a timer to.
+    /// When the next renewal is due.
     pub fn earliest(&self) -> Option<Timestamp> {
         if self.lowered.is_empty() { self.first_due() } else { Some(Timestamp(0)) }
     }
 
     fn first_due(&self) -> Option<Timestamp> {
-        self.due.first().map(|(at, ..)| *at)
+        self.schedule(self.now).next().map(|(at, ..)| at)
     }
 
-    /// Until when all signatures hold, if none is renewed any more.
+    /// When the first signature expires, if none is renewed.
     pub fn all_hold_until(&self) -> Option<Timestamp> {
         let left = u64::from(self.policy.left_when_due()) * 1000;
         self.first_due().map(|due| Timestamp(due.0.saturating_add(left)))
     }
 
     pub fn len(&self) -> usize {
-        self.due.len()
+        self.by_expiration.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.due.is_empty()
+        self.by_expiration.is_empty()
     }
 }
 
@@ -151,6 +180,18 @@ mod tests {
         // Whenever that is.
         renewals.remove(&id("a").name, Rtype::A, validity, Timestamp(NOW.0 + 900_000_000));
         assert_eq!(renewals.earliest(), None);
+    }
+
+    #[test]
+    fn signatures_are_due_in_order_across_the_wrap_in_2106() {
+        let mut renewals = Renewals::new(POLICY);
+        let wrap = Timestamp(1000 << 32);
+        for (label, signed) in [("b", Timestamp(wrap.0 - 1_100_000)), ("a", Timestamp(wrap.0 - 900_000))] {
+            renewals.insert(id(label).name, Rtype::A, POLICY.validity(&id(label), signed), signed);
+        }
+        assert_eq!(renewals.earliest(), Some(Timestamp(wrap.0 - 700_000)));
+        let due: Vec<_> = renewals.due(wrap, 9).map(|(name, _)| name.clone()).collect();
+        assert_eq!(due, [id("b").name, id("a").name]);
     }
 
     /// As when a policy follows that allows a smaller TTL only.
