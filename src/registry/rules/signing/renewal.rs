@@ -10,13 +10,13 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::SignedZone;
 
-/// The types that every version generates anew.
+/// The types that the signer generates for each zone version.
 const OF_VERSION: [Rtype; 3] = [Rtype::SOA, Rtype::DNSKEY, Rtype::ZONEMD];
 
 /// A zone's signatures, in the order of their renewal.
 ///
-/// RRSIG times are 32-bit serial numbers, whose meaning depends on the present (RFC 4034 §3.1.5). The index keeps them
-/// in that form, so a running and a restarted replica agree however far consensus time has moved.
+/// RRSIG times are 32-bit serial numbers, whose meaning depends on the current time (RFC 4034 §3.1.5). The index keeps
+/// them in that form, so a running and a restarted replica agree however far consensus time has moved.
 #[derive(Clone, Eq, Debug)]
 pub struct Renewals {
     policy: Policy,
@@ -24,7 +24,7 @@ pub struct Renewals {
     by_expiration: BTreeSet<(u32, Name, Rtype)>,
     /// RRsets whose TTL exceeds the limit of a new policy. They are due at once, whether signed or not.
     lowered: BTreeSet<(Name, Rtype)>,
-    /// The present, for the methods that are not given it.
+    /// Consensus time, for the methods without a `now` argument.
     now: Timestamp,
 }
 
@@ -60,7 +60,7 @@ impl Renewals {
         Self { policy, by_expiration: signatures.into_iter().collect(), lowered, now }
     }
 
-    /// Unstable: sets the present for [`Self::earliest`] and [`Self::all_hold_until`].
+    /// Unstable: sets consensus time for [`Self::earliest`] and [`Self::all_hold_until`].
     #[doc(hidden)]
     pub fn set_time(&mut self, now: Timestamp) {
         if !FixedBug::RenewalTimesCached.is_planted() || self.is_empty() {
