@@ -3,22 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use super::output::Failure;
+use super::packaged;
+use super::secrets::SecretsArgs;
 use torrens_client::keyfile;
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_server::config::SecretBundle;
 use torrens_server::node::ceremony::GENESIS_FILE;
-use torrens_server::node::{membership, passphrase};
+use torrens_server::node::membership;
 
 #[derive(Debug, clap::Args)]
 pub struct ApproverArgs {
-    /// Directory that contains secrets.key [default: the replica's directory]
-    #[arg(long, value_name = "DIR")]
-    keys: Option<PathBuf>,
-    /// Read the passphrase for encrypted keys from this file instead of prompting
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    secrets: SecretsArgs,
     /// Sign with this registered approval key instead of the replica's online key
     #[arg(long, value_name = "FILE")]
     approval_key: Option<PathBuf>,
@@ -52,6 +50,11 @@ impl ApproverArgs {
         Ok(Approver { member, key })
     }
 
+    /// Whether `--approval-key` was given.
+    pub fn names_key(&self) -> bool {
+        self.approval_key.is_some()
+    }
+
     /// Whether `--as` was given.
     pub fn names_signer(&self) -> bool {
         self.signer.is_some()
@@ -76,8 +79,7 @@ impl ApproverArgs {
     /// The replica's seat and its `secrets.key`, which has its peer id.
     fn secrets(&self, dir: Option<&Path>, members: &[MemberReport]) -> Result<(ReplicaId, SecretBundle), Failure> {
         let dir = dir.ok_or_else(no_key)?;
-        let passphrase = || passphrase::of_keys(self.passphrase_file.as_deref(), self.keys.as_deref().unwrap_or(dir));
-        let secrets = SecretBundle::of_replica(dir, self.keys.as_deref(), &passphrase).map_err(usage)?;
+        let secrets = self.secrets.load(dir)?;
         let seat = match members.iter().find(|member| member.peer_id == secrets.id.0) {
             Some(member) => ReplicaId(member.id),
             None if !members.is_empty() => {
@@ -95,7 +97,7 @@ impl ApproverArgs {
 }
 
 fn no_key() -> Failure {
-    usage("no signing key: pass --dir DIR, or --approval-key FILE")
+    usage(format!("no signing key: pass --dir DIR, or --approval-key FILE{}", packaged::permission_hint()))
 }
 
 fn usage(error: impl std::fmt::Display) -> Failure {

@@ -9,6 +9,7 @@ use indicatif::{ProgressBar, ProgressFinish};
 use serde_json::json;
 
 use super::output::{Failure, Report};
+use super::packaged;
 use torrens_server::node::backup::{self, Keys, Verified};
 
 const NO_KEYS: &str =
@@ -28,13 +29,13 @@ or a day has passed. Once that backup is verified, it erases the replica's backu
 shares, and all but the newest --keep. It leaves everything else in the directory alone.
 
 Examples:
-  torrens backup --dir /var/lib/torrens --into /var/backups/torrens
-  torrens backup --dir /var/lib/torrens --out /mnt/backup/torrens-$(date +%F)
+  torrens backup --into /var/backups/torrens
+  torrens backup --out /mnt/backup/torrens-$(date +%F)
   torrens backup --verify /mnt/backup/torrens-$(date +%F)")]
 pub struct Args {
     /// The replica's directory
-    #[arg(long, value_name = "DIR", required_unless_present = "verify")]
-    dir: Option<PathBuf>,
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
+    dir: PathBuf,
     /// The directory to create; it may contain the replica's private keys
     #[arg(long, value_name = "DIR", required_unless_present_any = ["verify", "into"])]
     out: Option<PathBuf>,
@@ -55,9 +56,9 @@ impl Args {
         bar.enable_steady_tick(Duration::from_millis(200));
         match self {
             Self { verify: Some(backup), .. } => verify(&backup, &bar),
-            Self { dir: Some(dir), out: Some(out), .. } => create(&dir, &out, &bar),
-            Self { dir: Some(dir), into: Some(into), keep, .. } => rotate(&dir, &into, keep, &bar),
-            _ => Err(Failure::Usage("specify --dir with --out or --into, or --verify".into())),
+            Self { dir, out: Some(out), .. } => create(&dir, &out, &bar),
+            Self { dir, into: Some(into), keep, .. } => rotate(&dir, &into, keep, &bar),
+            _ => Err(Failure::Usage("specify --out, --into or --verify".into())),
         }
     }
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::output::Failure;
+use super::packaged;
 use torrens_client::internal::public_key;
 use torrens_client::seen::{Seen, folder_of_user};
 use torrens_client::shell::shell_word;
@@ -17,7 +18,8 @@ pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
 
 #[derive(Debug, clap::Args)]
 pub struct ClusterArgs {
-    /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`]
+    /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`, or
+    /// the packaged replica's]
     #[arg(long, value_name = "FILE", env = CLUSTER_FILE)]
     cluster: Option<PathBuf>,
     /// Timeout in seconds for each request to be confirmed by enough replicas
@@ -63,13 +65,14 @@ pub fn client_with_default_state(cluster: Cluster) -> Client {
     Client::new(cluster, seen)
 }
 
-/// The file that was named, or the one that was taken up by `torrens trust add`.
+/// The file that was named, the one that `torrens trust add` saved, or the packaged replica's.
 pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let taken_up = || own_file().filter(|file| file.exists());
-    named.map(Path::to_owned).or_else(taken_up).ok_or_else(|| {
-        Failure::Usage(
-            "no cluster is configured: run `torrens trust add URL --fingerprint …`, or pass --cluster FILE".into(),
-        )
+    named.map(Path::to_owned).or_else(taken_up).or_else(packaged::cluster_file).ok_or_else(|| {
+        Failure::Usage(format!(
+            "no cluster is configured: run `torrens trust add URL --fingerprint …`, or pass --cluster FILE{}",
+            packaged::permission_hint()
+        ))
     })
 }
 

@@ -43,6 +43,7 @@ mod operation;
 #[cfg(feature = "server")]
 mod operator;
 pub mod output;
+mod packaged;
 mod pasted;
 mod prompt;
 #[cfg(feature = "server")]
@@ -55,6 +56,8 @@ mod replica;
 mod review;
 #[cfg(feature = "server")]
 mod root;
+#[cfg(feature = "server")]
+mod secrets;
 mod signals;
 #[cfg(feature = "server")]
 mod simulate;

@@ -7,7 +7,7 @@ mod rejoin;
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rand_core::OsRng;
 use serde_json::json;
@@ -16,6 +16,7 @@ use zeroize::Zeroizing;
 use super::approver::{Approver, ApproverArgs};
 use super::cluster::{CLUSTER_FILE, file_or_default};
 use super::output::{Failure, Report};
+use super::packaged;
 use super::pasted::find;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys, addresses};
@@ -54,7 +55,7 @@ pub enum Command {
     /// Print a member card with its fingerprint and addresses
     Card {
         /// The directory created by `torrens operator new`, or a file that contains a card
-        #[arg(value_name = "DIR")]
+        #[arg(value_name = "DIR", default_value = packaged::DIR)]
         card: String,
     },
 }
@@ -66,7 +67,7 @@ the cluster that you are joining. Then confirm its fingerprint over a second cha
 card was replaced in transit.
 
 Example:
-  torrens operator new --name \"St Mary's Hospital\" --address torrens.example.org --dir /var/lib/torrens --lock")]
+  torrens operator new --name \"St Mary's Hospital\" --address torrens.example.org --lock")]
 pub struct New {
     /// Name of the organization that operates this replica
     #[arg(long, value_name = "NAME")]
@@ -78,7 +79,7 @@ pub struct New {
     #[arg(long, value_name = "IP")]
     dns_address: Option<IpAddr>,
     /// Directory for the keys and, later, the replica's data; created if missing
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
     /// Encrypt the keys, and later the root CA key share, with a passphrase of at least 12 characters; recommended for
     /// founders
@@ -105,10 +106,10 @@ A passphrase protects the keys if the disk or a backup is stolen. At start, the 
 from the terminal. If the passphrase is sealed to a TPM in DIR/passphrase.cred, commands unseal it instead of prompting.
 
 Example:
-  torrens operator lock --dir /var/lib/torrens")]
+  torrens operator lock")]
 pub struct Keys {
-    /// The replica's directory
-    #[arg(long, value_name = "DIR")]
+    /// The replica's directory, or another one with secrets.key or a root share
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
     /// Read the passphrase from the first line of this file instead of prompting
     #[arg(long, value_name = "FILE")]
@@ -125,15 +126,15 @@ Given a draft from `torrens network propose`, this command approves that change 
 draft first.
 
 Examples:
-  torrens operator approve --dir /var/lib/torrens --keys /etc/torrens > st-marys.approval
-  torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens > st-marys.approval
+  torrens operator approve > st-marys.approval
+  torrens operator approve draft > st-marys.approval
   torrens operator approve draft --approval-key approval.key --as 0 --cluster cluster.toml > st-marys.approval")]
 pub struct Approve {
     /// Output of `torrens network propose`, or a file that contains it
     #[arg(value_name = "DRAFT")]
     draft: Option<String>,
-    /// The replica's directory
-    #[arg(long, value_name = "DIR", required_unless_present = "approval_key")]
+    /// The replica's directory [default without --approval-key: /var/lib/torrens]
+    #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     /// Cluster file that identifies the cluster if there is no --dir [default: the one saved by `torrens trust add`]
     #[arg(long, value_name = "FILE", env = CLUSTER_FILE)]
@@ -152,7 +153,10 @@ enum Draft {
 }
 
 impl Approve {
-    fn run(&self) -> Result<Report, Failure> {
+    fn run(mut self) -> Result<Report, Failure> {
+        if !self.approver.names_key() {
+            self.dir.get_or_insert_with(|| packaged::DIR.into());
+        }
         let Some(draft) = &self.draft else { return self.approve_rules() };
         let parse = |token: &str| {
             let terms = TermsChange::parse(token).map(|change| Draft::Terms(Box::new(change)));
@@ -206,8 +210,13 @@ impl Approve {
 }
 
 impl Keys {
+    /// The directory of `secrets.key`.
+    fn keys(&self) -> &Path {
+        packaged::keys(None, &self.dir).unwrap_or(&self.dir)
+    }
+
     fn passphrase(&self) -> Result<Zeroizing<String>, String> {
-        passphrase::of_keys(self.passphrase_file.as_deref(), &self.dir)
+        passphrase::of_keys(self.passphrase_file.as_deref(), self.keys())
     }
 
     /// Whether a replica's directory has a locked root share, which must never be decrypted onto that disk.
@@ -220,12 +229,12 @@ impl Keys {
     }
 
     fn lock(&self) -> Result<Report, String> {
-        let passphrase = passphrase::choose(self.passphrase_file.as_deref(), Some(&self.dir))?;
+        let passphrase = passphrase::choose(self.passphrase_file.as_deref(), Some(self.keys()))?;
         if !self.keeps_root_share() {
             RootShare::lock(&self.dir, &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
         }
         if !self.has_only_root_share() {
-            SecretBundle::lock(&self.dir, &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
+            SecretBundle::lock(self.keys(), &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
         }
         Ok(Report::accepted(
             "Locked. The keys cannot be recovered without the passphrase.\n",
@@ -238,7 +247,7 @@ impl Keys {
             RootShare::unlock(&self.dir, &|| self.passphrase()).map_err(|error| error.to_string())?;
         }
         if !self.has_only_root_share() {
-            SecretBundle::unlock(&self.dir, &|| self.passphrase()).map_err(|error| error.to_string())?;
+            SecretBundle::unlock(self.keys(), &|| self.passphrase()).map_err(|error| error.to_string())?;
         }
         Ok(Report::accepted("Unlocked.\n", json!({ "result": "unlocked" })))
     }

@@ -39,7 +39,7 @@ Examples:
   torrens replica --dir demo/replica-1 --skip-startup-check")]
 pub struct ReplicaArgs {
     /// The replica's directory, with replica.toml, secrets.key and data
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = super::packaged::DIR)]
     dir: PathBuf,
     /// Replace a lost or damaged database with an empty one and sync the state from peers
     #[arg(long)]

@@ -42,7 +42,7 @@ Example:
   torrens network plan --zone zones/names.example.zone …")]
 pub struct ExportArgs {
     /// Replica directory, or its data directory
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "DIR", default_value = super::packaged::DIR)]
     replica: PathBuf,
     /// Output directory; one file is written per zone
     #[arg(long, value_name = "DIR", default_value = ".")]

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::cli::output::{Failure, Report};
-use torrens_server::node::{passphrase, superseded};
+use crate::cli::packaged;
+use crate::cli::secrets::SecretsArgs;
+use torrens_server::node::superseded;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -14,24 +16,19 @@ passphrase, is read-only or is a systemd credential, and `torrens status` then a
 shares that the replica has found to be superseded. The replica may be running.
 
 Example:
-  torrens operator erase-shares --dir /var/lib/torrens --keys /etc/torrens")]
+  torrens operator erase-shares")]
 pub struct Args {
     /// The replica's directory
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
-    /// Directory that contains secrets.key [default: the replica's directory]
-    #[arg(long, value_name = "DIR")]
-    keys: Option<PathBuf>,
-    /// Read the passphrase for encrypted keys from this file instead of prompting
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    secrets: SecretsArgs,
 }
 
 impl Args {
     pub fn run(self) -> Result<Report, Failure> {
-        let passphrase =
-            || passphrase::of_keys(self.passphrase_file.as_deref(), self.keys.as_ref().unwrap_or(&self.dir));
-        let erased = superseded::erase(&self.dir, self.keys.as_ref().unwrap_or(&self.dir), &passphrase);
+        let erased =
+            superseded::erase(&self.dir, self.secrets.directory(&self.dir), &|| self.secrets.passphrase(&self.dir));
         let erased = erased.map_err(|error| Failure::Usage(format!("{error:#}")))?;
         let text = match erased {
             true => {

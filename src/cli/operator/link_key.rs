@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::cli::output::{Failure, Report};
-use torrens_server::config::SecretBundle;
+use crate::cli::packaged;
+use crate::cli::secrets::SecretsArgs;
 use torrens_server::node::membership::{new_link_key, seat};
-use torrens_server::node::passphrase;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -16,32 +16,24 @@ with a key from secrets.key, and prints the proposal that activates it. The repl
 approves, and then switches without a restart.
 
 Example:
-  torrens operator link-key --dir /var/lib/torrens --keys /etc/torrens")]
+  torrens operator link-key")]
 pub struct Args {
     /// The replica's directory
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
-    /// Directory that contains secrets.key [default: the replica's directory]
-    #[arg(long, value_name = "DIR")]
-    keys: Option<PathBuf>,
-    /// Read the passphrase for encrypted keys from this file instead of prompting
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    secrets: SecretsArgs,
 }
 
 impl Args {
     pub fn run(self) -> Result<Report, Failure> {
-        let passphrase =
-            || passphrase::of_keys(self.passphrase_file.as_deref(), self.keys.as_ref().unwrap_or(&self.dir));
-        let secrets = SecretBundle::of_replica(&self.dir, self.keys.as_deref(), &passphrase);
-        let secrets = secrets.map_err(|error| Failure::Usage(error.to_string()))?;
+        let secrets = self.secrets.load(&self.dir)?;
         let made = seat(&self.dir, secrets.id).and_then(|id| Ok((id, new_link_key(&self.dir, &secrets)?)));
         let (id, endorsed) = made.map_err(|error| Failure::Usage(format!("{error:#}")))?;
-        let (key, dir) = (endorsed.key, self.dir.display());
-        let keys = self.keys.map_or_else(String::new, |keys| format!(" --keys {}", keys.display()));
+        let (key, options) = (endorsed.key, self.secrets.options(&self.dir));
         let text = format!(
             "Stored the new link key {key} of {id}. Make a new backup, and then propose the key:\n  \
-             torrens proposal new member {} --link-key {endorsed} --dir {dir}{keys}\n",
+             torrens proposal new member {} --link-key {endorsed}{options}\n",
             id.0
         );
         Ok(Report::accepted(text, json!({ "replica": id.0, "key": key.to_string(), "token": endorsed.to_string() })))

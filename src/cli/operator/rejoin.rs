@@ -8,10 +8,11 @@ use serde_json::json;
 
 use super::join::{api_address, read_cluster};
 use crate::cli::output::{self, Failure, Report};
+use crate::cli::packaged;
+use crate::cli::secrets::SecretsArgs;
 use torrens_client::Cluster;
 use torrens_server::config::SecretBundle;
 use torrens_server::node::ceremony::cluster_file;
-use torrens_server::node::passphrase;
 use torrens_server::node::rejoin::{Rejoiner, Restored, become_owner};
 
 #[derive(Debug, clap::Args)]
@@ -22,18 +23,17 @@ request, which the other members propose with `torrens proposal new rejoin`. The
 safe to repeat. If secrets.key or the share store was stolen, have the member replaced instead.
 
 Examples:
-  torrens operator rejoin --dir /var/lib/torrens --keys /etc/torrens | tee library.request
-  torrens operator rejoin cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\" --dir /var/lib/torrens --keys /etc/torrens")]
+  torrens operator rejoin | tee library.request
+  torrens operator rejoin cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"")]
 pub struct Args {
     /// The cluster's original cluster.toml, which every replica serves at /cluster.toml [default: the one in DIR]
     #[arg(value_name = "FILE")]
     cluster: Option<PathBuf>,
     /// The replica's directory; created if missing
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
-    /// Directory that contains secrets.key [default: the replica's directory]
-    #[arg(long, value_name = "DIR")]
-    keys: Option<PathBuf>,
+    #[command(flatten)]
+    secrets: SecretsArgs,
     /// Expected cluster fingerprint, as published by the operators
     #[arg(long, value_name = "FINGERPRINT")]
     fingerprint: Option<String>,
@@ -43,9 +43,6 @@ pub struct Args {
     /// If replica.toml is lost: local IP address to listen on instead of the published one; may be repeated
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     listen: Vec<IpAddr>,
-    /// Read the passphrase for encrypted keys from this file instead of prompting
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
 }
 
 impl Args {
@@ -66,10 +63,7 @@ impl Args {
             )));
         }
         let (cluster, text) = read_cluster(&path, self.fingerprint.as_deref())?;
-        let passphrase =
-            || passphrase::of_keys(self.passphrase_file.as_deref(), self.keys.as_ref().unwrap_or(&self.dir));
-        let secrets = SecretBundle::of_replica(&self.dir, self.keys.as_deref(), &passphrase);
-        let secrets = secrets.map_err(|error| Failure::Usage(error.to_string()))?;
+        let secrets = self.secrets.load(&self.dir)?;
         become_owner(&self.dir).map_err(|error| Failure::Usage(format!("{error:#}")))?;
         Ok((cluster, text, secrets))
     }

@@ -11,8 +11,8 @@ The ranges replace the current ones. Each must be inside a zone whose policy has
 must permit them too: that takes a new root or an outside chain. It requires protocol version 16.
 
 Examples:
-  torrens proposal new certified-addresses 192.0.2.0/24 2001:db8::/32 --dir /var/lib/torrens
-  torrens proposal new certified-addresses --none --dir /var/lib/torrens")]
+  torrens proposal new certified-addresses 192.0.2.0/24 2001:db8::/32
+  torrens proposal new certified-addresses --none")]
 pub struct Args {
     /// Range in which the owners of prefixes can get certificates for their addresses
     #[arg(value_name = "PREFIX", required_unless_present = "none")]

@@ -20,9 +20,9 @@ You can change the apex, service labels such as _dmarc, and the addresses of NS 
 SOA serial is ignored. Changes to CAA, _acme-challenge and _validation-persist wait for the zone's notice period.
 
 Examples:
-  torrens proposal new apex names.example '@ MX 10 mail' '_mta-sts TXT \"v=STSv1; id=1\"' --dir /var/lib/torrens
-  torrens proposal new apex names.example --add '@ NS ns3' --add 'ns3 A 192.0.2.55' --dir /var/lib/torrens
-  torrens proposal new apex names.example '@ SOA ns1 hostmaster 0 3h 1h 2w 5m' --delete @ TXT --dir /var/lib/torrens")]
+  torrens proposal new apex names.example '@ MX 10 mail' '_mta-sts TXT \"v=STSv1; id=1\"'
+  torrens proposal new apex names.example --add '@ NS ns3' --add 'ns3 A 192.0.2.55'
+  torrens proposal new apex names.example '@ SOA ns1 hostmaster 0 3h 1h 2w 5m' --delete @ TXT")]
 pub struct Args {
     /// Zone whose records to change
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

@@ -14,8 +14,8 @@ If a member's key is lost or stolen, another member proposes a new one with --re
 
 Examples:
   torrens key generate --out approval.key
-  torrens proposal new approval-key \"$(torrens key show approval.key)\" --dir /var/lib/torrens
-  torrens proposal new approval-key \"$(cat new-key.pub)\" --recover 2 --dir /var/lib/torrens")]
+  torrens proposal new approval-key \"$(torrens key show approval.key)\"
+  torrens proposal new approval-key \"$(cat new-key.pub)\" --recover 2")]
 pub struct Args {
     /// The new public key, as printed by `torrens key show`
     #[arg(value_name = "PUBKEY", value_parser = public_key)]

@@ -24,8 +24,8 @@ certificate with `torrens root sign`. From protocol version 16, it publishes its
 `torrens status` shows the progress.
 
 Examples:
-  torrens proposal new roll-issuer --dir /var/lib/torrens
-  torrens proposal new roll-issuer --keep-key --dir /var/lib/torrens")]
+  torrens proposal new roll-issuer
+  torrens proposal new roll-issuer --keep-key")]
 pub struct RollArgs {
     /// Certify the current key again instead of generating one
     #[arg(long)]
@@ -44,7 +44,7 @@ A new issuer normally publishes its CRL for 48 hours before it issues. This skip
 a file reject its certificates until they run `torrens cert crl` again. It requires protocol version 16.
 
 Example:
-  torrens proposal new activate-issuer 1 --dir /var/lib/torrens")]
+  torrens proposal new activate-issuer 1")]
 pub struct ActivateArgs {
     /// The new issuer's number in `torrens status`
     #[arg(value_name = "NUMBER")]
@@ -63,7 +63,7 @@ The holders of each root must sign a new CRL before the last one expires, by def
 fewer meetings, but an attacker can replay an earlier CRL for as long. It requires protocol version 16.
 
 Example:
-  torrens proposal new root-crl-lifetime --days 1825 --dir /var/lib/torrens")]
+  torrens proposal new root-crl-lifetime --days 1825")]
 pub struct CrlLifetimeArgs {
     /// Validity of the next CRLs, from 90 to 7305
     #[arg(long, value_name = "N")]
@@ -82,7 +82,7 @@ Revokes the issuer and all its certificates at once. Its roots must then sign ne
 If the issuer is active, the cluster issues nothing until `roll-issuer` has replaced it.
 
 Example:
-  torrens proposal new revoke-issuer 0 --reason compromised --dir /var/lib/torrens")]
+  torrens proposal new revoke-issuer 0 --reason compromised")]
 pub struct RevokeArgs {
     /// The issuer's number in `torrens status`
     #[arg(value_name = "NUMBER")]
@@ -108,7 +108,7 @@ impl RevokeArgs {
 The root joins the trust bundle. Its holders then certify the issuing CA with `torrens root sign`.
 
 Example:
-  torrens proposal new add-root root.pem --dir /var/lib/torrens")]
+  torrens proposal new add-root root.pem")]
 pub struct AddRootArgs {
     /// The root's self-signed certificate, in PEM or DER
     #[arg(value_name = "FILE")]
@@ -129,7 +129,7 @@ impl AddRootArgs {
 The root leaves the trust bundle and the certificate chains. Do this after all clients trust another root.
 
 Example:
-  torrens proposal new retire-root 0 --dir /var/lib/torrens")]
+  torrens proposal new retire-root 0")]
 pub struct RetireRootArgs {
     /// The root's number in `torrens status`
     #[arg(value_name = "NUMBER")]
@@ -148,7 +148,7 @@ Propose this when `torrens root receive` has stored every member's share. `torre
 members as holders of the root. It requires protocol version 16.
 
 Example:
-  torrens proposal new root-reshared 0 --dir /var/lib/torrens")]
+  torrens proposal new root-reshared 0")]
 pub struct RootResharedArgs {
     /// The root's number in `torrens status`
     #[arg(value_name = "NUMBER")]
@@ -167,7 +167,7 @@ Applies at once, without other members' approval. The replicas accept only the i
 requested and each root's next CRL. If they refuse one document, they install none.
 
 Example:
-  torrens proposal new root-signed signed.pem --dir /var/lib/torrens")]
+  torrens proposal new root-signed signed.pem")]
 pub struct RootSignedArgs {
     /// Certificates and CRLs in PEM, or one of them in DER
     #[arg(value_name = "FILE", required = true)]

@@ -11,7 +11,7 @@ The issuing CA's certificate lists them too, so the root must sign a new one: se
 version 16, request that with `torrens proposal new roll-issuer --keep-key`.
 
 Example:
-  torrens proposal new crl-urls http://a.example:5304/ca.crl http://b.example:5304/ca.crl --dir /var/lib/torrens")]
+  torrens proposal new crl-urls http://a.example:5304/ca.crl http://b.example:5304/ca.crl")]
 pub struct Args {
     /// An http:// URL that serves a replica's /ca.crl
     #[arg(value_name = "URL", required = true)]

@@ -13,9 +13,9 @@ The switch starts when a quorum approves. The zone stays valid and accepts updat
 the progress. NSEC3 uses no salt and no extra iterations (RFC 9276).
 
 Examples:
-  torrens proposal new denial names.example nsec3 --dir /var/lib/torrens
-  torrens proposal new denial names.example nsec3 --opt-out --dir /var/lib/torrens
-  torrens proposal new denial names.example nsec --dir /var/lib/torrens")]
+  torrens proposal new denial names.example nsec3
+  torrens proposal new denial names.example nsec3 --opt-out
+  torrens proposal new denial names.example nsec")]
 pub struct Args {
     /// Zone to switch
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

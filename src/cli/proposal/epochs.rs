@@ -39,7 +39,7 @@ Each newcomer makes its card with `torrens operator new`, and runs `torrens oper
 Compare each card's fingerprint with its operator before you approve. Newcomers take the next seats, in this order.
 
 Example:
-  torrens proposal new add-member archive.card library.card museum.card --dir /var/lib/torrens")]
+  torrens proposal new add-member archive.card library.card museum.card")]
 pub struct AddArgs {
     /// Output of `torrens operator new`, or a file that contains it
     #[arg(value_name = "CARD", required = true)]
@@ -54,7 +54,7 @@ The members need not cooperate or be running. At least four must remain. The mem
 gaps; the proposal shows which.
 
 Example:
-  torrens proposal new remove-member 1 4 6 --dir /var/lib/torrens")]
+  torrens proposal new remove-member 1 4 6")]
 pub struct RemoveArgs {
     /// Seat of the member, as `torrens status` shows it
     #[arg(value_name = "ID", required = true)]
@@ -69,7 +69,7 @@ The member need not cooperate or be running. The newcomer takes its seat. An ope
 card and joins in the same way.
 
 Example:
-  torrens proposal new replace-member 2 archive.card --dir /var/lib/torrens")]
+  torrens proposal new replace-member 2 archive.card")]
 pub struct ReplaceArgs {
     /// Seat of the member, as `torrens status` shows it
     #[arg(value_name = "ID")]
@@ -87,7 +87,7 @@ FILE has the format of `torrens network plan --structure`, and lists the members
 
 Example:
   echo 'threshold = { n = 7, f = 1 }' > structure.toml
-  torrens proposal new structure structure.toml --dir /var/lib/torrens")]
+  torrens proposal new structure structure.toml")]
 pub struct StructureArgs {
     /// The new failure structure
     #[arg(value_name = "FILE")]
@@ -101,8 +101,8 @@ pub struct StructureArgs {
 Every member gets new shares of the same keys, and new block and link keys. Old shares are useless together with new ones.
 
 Examples:
-  torrens proposal new refresh --dir /var/lib/torrens
-  torrens proposal new refresh --replace-keys --dir /var/lib/torrens")]
+  torrens proposal new refresh
+  torrens proposal new refresh --replace-keys")]
 pub struct RefreshArgs {
     /// Also replace the keys themselves, because enough old shares may have been stolen. Zones need new DS records
     #[arg(long)]
@@ -114,8 +114,8 @@ pub struct RefreshArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  torrens proposal new refresh-schedule 30d --dir /var/lib/torrens
-  torrens proposal new refresh-schedule off --dir /var/lib/torrens")]
+  torrens proposal new refresh-schedule 30d
+  torrens proposal new refresh-schedule off")]
 pub struct ScheduleArgs {
     /// Time from the end of one epoch change to the next refresh
     #[arg(value_name = "PERIOD|off", value_parser = schedule)]
@@ -127,7 +127,7 @@ pub struct ScheduleArgs {
 The current epoch continues as it was.
 
 Example:
-  torrens proposal new cancel-epoch --dir /var/lib/torrens")]
+  torrens proposal new cancel-epoch")]
 pub struct CancelArgs {}
 
 fn within(text: &str) -> Result<u32, String> {

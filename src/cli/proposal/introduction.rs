@@ -11,7 +11,7 @@ Do this before resolvers query the successor. The old key and its signature are 
 record, or until the signature is about to expire.
 
 Example:
-  torrens proposal new introduce-key signing/introduction.txt --dir /var/lib/torrens")]
+  torrens proposal new introduce-key signing/introduction.txt")]
 pub struct Args {
     /// The result of `torrens zone introduce`
     #[arg(value_name = "FILE")]

@@ -17,7 +17,7 @@ Settings that you omit keep their values. Replicas and clients follow the change
 change where the replica listens: edit [listen] in its replica.toml.
 
 Examples:
-  torrens proposal new member 2 --name \"City Archive\" --dir /var/lib/torrens
+  torrens proposal new member 2 --name \"City Archive\"
   torrens proposal new member 2 --dns 192.0.2.7:53 --http new.example.org:5304 --peers new.example.org:5305 --dir DIR
   torrens operator link-key --dir DIR > new-key
   torrens proposal new member 2 --link-key new-key --dir DIR")]

@@ -34,6 +34,7 @@ use std::path::PathBuf;
 
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report};
+use super::packaged;
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_client::{Client, Cluster};
 use torrens_registry::directory::refusal::Refusal;
@@ -74,7 +75,7 @@ impl Command {
 
 #[derive(Debug, clap::Args)]
 struct Connection {
-    /// The replica's directory, which has its keys and the default for --cluster
+    /// The replica's directory, which has its keys and the default for --cluster [default: /var/lib/torrens]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
     #[command(flatten)]
@@ -97,6 +98,16 @@ impl Connection {
                  pass --cluster {}",
                 file.display()
             );
+        }
+        if self.dir.is_none() {
+            self.dir = packaged::replica_of(client.cluster().network);
+            if self.dir.is_none() && self.cluster.option().is_empty() && packaged::replica().is_some() {
+                eprintln!(
+                    "warning: `torrens trust add` saved another cluster than that of this machine's replica. To use the \
+                     replica's, pass --dir {}",
+                    packaged::DIR
+                );
+            }
         }
         let settings = client.settings().await?.ok_or_else(|| {
             Failure::Usage(format!(

@@ -23,7 +23,7 @@ use torrens_zone::master::parse_seconds;
 Prints the proposal's id, and describes the proposal on standard error. The replicas refuse a change that is not valid.
 
 Examples:
-  torrens proposal new apex names.example '@ MX 10 mail' --dir /var/lib/torrens
+  torrens proposal new apex names.example '@ MX 10 mail'
   torrens proposal new apex names.example '@ MX 10 mail' --draft --as 0 > draft"
 )]
 pub struct NewArgs {

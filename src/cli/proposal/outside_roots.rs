@@ -13,7 +13,7 @@ The issuing CA's threshold key signs a CSR that asks for a CA certificate, name-
 prefixes. During a rollover, the new issuer signs it. It requires protocol version 16.
 
 Example:
-  torrens proposal new issuer-csr --dir /var/lib/torrens
+  torrens proposal new issuer-csr
   torrens cert issuer-csr --out issuer.csr")]
 pub struct CsrArgs {}
 
@@ -29,8 +29,8 @@ ACME, `torrens cert issue` and the replicas' HTTPS then serve this chain. The cl
 certificates would be invalid. The holder of the outside root can issue any certificate that the root permits.
 
 Examples:
-  torrens proposal new issuer-chain chain.pem --dir /var/lib/torrens
-  torrens proposal new issuer-chain issuer.pem root.pem --alternate --dir /var/lib/torrens")]
+  torrens proposal new issuer-chain chain.pem
+  torrens proposal new issuer-chain issuer.pem root.pem --alternate")]
 pub struct ChainArgs {
     /// Certificates in PEM or DER: the issuer's first, then any intermediates, and the root's last
     #[arg(value_name = "FILE", required = true)]

@@ -21,8 +21,8 @@ must be the only option, and proposes `roll-key --algorithm`, which needs no not
 `history-per-day` need a proposal without other options, which has a notice period only if it restricts owners.
 
 Examples:
-  torrens proposal new policy names.example 'history-per-day = \"64MiB\"' --dir /var/lib/torrens
-  torrens proposal new policy names.example 'open-to = \"invited\"' --dir /var/lib/torrens")]
+  torrens proposal new policy names.example 'history-per-day = \"64MiB\"'
+  torrens proposal new policy names.example 'open-to = \"invited\"'")]
 pub struct Args {
     /// Zone whose policy to change
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

@@ -13,8 +13,8 @@ use torrens_zone::name::Name;
 Settings that are not given keep their values.
 
 Examples:
-  torrens proposal new primary-policy example --max-removal 5 --removal-floor 100 --dir /var/lib/torrens
-  torrens proposal new primary-policy example --acme true --public-suffixes co.example org.example --dir /var/lib/torrens")]
+  torrens proposal new primary-policy example --max-removal 5 --removal-floor 100
+  torrens proposal new primary-policy example --acme true --public-suffixes co.example org.example")]
 pub struct PolicyArgs {
     /// Zone that comes from a hidden primary
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
@@ -48,7 +48,7 @@ The proposal fixes the version's content, and stays valid if the primary publish
 `torrens status` shows the held version and the reason.
 
 Example:
-  torrens proposal new release-version example 2026010102 --dir /var/lib/torrens")]
+  torrens proposal new release-version example 2026010102")]
 pub struct ReleaseArgs {
     /// Zone that comes from a hidden primary
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
@@ -76,7 +76,7 @@ impl ReleaseArgs {
 Use this after the primary was restored from a backup or changed its serial scheme. The published serial keeps increasing.
 
 Example:
-  torrens proposal new reset-serial example 1 --dir /var/lib/torrens")]
+  torrens proposal new reset-serial example 1")]
 pub struct ResetArgs {
     /// Zone that comes from a hidden primary
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

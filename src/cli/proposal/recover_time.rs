@@ -13,8 +13,8 @@ Correct every replica's clock first. Consensus time then returns to those clocks
 clock. Zones are re-signed, and certificates that are not yet valid are revoked. The runbook lists what cannot be undone.
 
 Examples:
-  torrens proposal new recover-time --dir /var/lib/torrens
-  torrens proposal new recover-time --jumped-from 2026-06-30T08:00:00Z --jumped-to 2027-06-30 --dir /var/lib/torrens")]
+  torrens proposal new recover-time
+  torrens proposal new recover-time --jumped-from 2026-06-30T08:00:00Z --jumped-to 2027-06-30")]
 pub struct Args {
     /// The earliest wrong time that the cluster can have had. Only if it was upgraded to protocol version 15 while ahead
     #[arg(long, value_name = "TIME", value_parser = time, requires = "jumped_from")]

@@ -17,7 +17,7 @@ The new key signs its consent. If its holder is not an operator, the holder adds
 that member.
 
 Example:
-  torrens proposal new registry-key new-registry.key --dir /var/lib/torrens")]
+  torrens proposal new registry-key new-registry.key")]
 pub struct Args {
     /// The new key: a key file, passkey file, or .pub file of a key in your SSH agent
     #[arg(value_name = "FILE")]

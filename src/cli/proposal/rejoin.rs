@@ -13,8 +13,8 @@ quorum of the other members compares its fingerprint with that operator and appr
 everyone gets new shares. If the keys were stolen, use `replace-member` instead.
 
 Examples:
-  torrens proposal new rejoin library.request --dir /var/lib/torrens
-  torrens proposal new rejoin library.request --shares-destroyed --dir /var/lib/torrens")]
+  torrens proposal new rejoin library.request
+  torrens proposal new rejoin library.request --shares-destroyed")]
 pub struct Args {
     /// Output of `torrens operator rejoin`, or a file that contains it
     #[arg(value_name = "REQUEST", required = true)]

@@ -12,8 +12,8 @@ Registering a reserved name requires the registry's signature. Existing titles a
 `torrens proposal settings` lists the reserved names.
 
 Examples:
-  torrens proposal new reserved-names names.example --defaults --dir /var/lib/torrens
-  torrens proposal new reserved-names names.example admin login --remove autoconfig --dir /var/lib/torrens")]
+  torrens proposal new reserved-names names.example --defaults
+  torrens proposal new reserved-names names.example admin login --remove autoconfig")]
 pub struct Args {
     /// Zone whose reserved names to change
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

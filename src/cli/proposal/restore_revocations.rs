@@ -26,7 +26,7 @@ A forced recovery forgets the revocations that were only on the lost disks. This
 loss, and proposes their entries with the original dates and reasons. The CRLs may have expired.
 
 Example:
-  torrens proposal new restore-revocations surviving.crl --dir /var/lib/torrens")]
+  torrens proposal new restore-revocations surviving.crl")]
 pub struct Args {
     /// A CRL (PEM or DER), or the output of `torrens cert crl`
     #[arg(value_name = "FILE", required = true)]

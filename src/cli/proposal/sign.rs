@@ -9,6 +9,7 @@ use super::{Connection, refused};
 use crate::cli::approver::{Approver, ApproverArgs};
 use crate::cli::operation::position_if_accepted;
 use crate::cli::output::{Exit, Failure, Report, readable};
+use crate::cli::packaged;
 use crate::cli::pasted::find;
 use torrens_client::Client;
 use torrens_client::report::proposals::MemberReport;
@@ -23,7 +24,7 @@ use torrens_registry::governance::{Action, Change, Draft, SignedAction, Status};
 The change applies when a quorum has approved it (2f + 1 of 3f + 1), or a notice period later if it affects owners.
 
 Examples:
-  torrens proposal approve 3f9a2c71 --dir /var/lib/torrens --keys /etc/torrens
+  torrens proposal approve 3f9a2c71
   torrens proposal approve proposal --offline --approval-key approval.key --as 2 > approval")]
 pub struct ApproveArgs {
     #[command(flatten)]
@@ -36,7 +37,7 @@ The author closes an open proposal. Another member takes its approval back, and 
 period, any member can withdraw, and the change is cancelled once a quorum has.
 
 Example:
-  torrens proposal withdraw 3f9a2c71 --dir /var/lib/torrens --keys /etc/torrens")]
+  torrens proposal withdraw 3f9a2c71")]
 pub struct WithdrawArgs {
     #[command(flatten)]
     signing: Signing,
@@ -155,12 +156,13 @@ impl Signing {
         }
         let draft = find(&self.proposal, "proposal", Draft::parse)?;
         let members = self.saved_members(&draft).unwrap_or_default();
-        Ok((draft, self.approver.load(self.connection.dir.as_deref(), &members)?))
+        let dir = self.connection.dir.clone().or_else(|| packaged::replica_of(draft.network));
+        Ok((draft, self.approver.load(dir.as_deref(), &members)?))
     }
 
     /// The members that this user last saw, if nothing else can tell the approval key's seat.
     fn saved_members(&self, draft: &Draft) -> Option<Vec<MemberReport>> {
-        if self.connection.dir.is_some() || self.approver.names_signer() {
+        if self.connection.dir.is_some() || self.approver.names_signer() || !self.approver.names_key() {
             return None;
         }
         let client = self.connection.cluster.client().ok().filter(|it| it.cluster().network == draft.network)?;

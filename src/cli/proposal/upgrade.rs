@@ -9,7 +9,7 @@ use torrens_registry::governance::upgrade::UpgradeChange;
 Propose or approve an upgrade only after your replica runs a release that supports the version.
 
 Example:
-  torrens proposal new upgrade --dir /var/lib/torrens")]
+  torrens proposal new upgrade")]
 pub struct Args {
     /// Protocol version to activate [default: the latest that this release supports]
     #[arg(long, value_name = "VERSION", default_value_t = NEWEST, hide_default_value = true)]

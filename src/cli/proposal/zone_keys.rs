@@ -25,9 +25,9 @@ The replicas generate a new key, publish it, re-sign the zone and ask the parent
 `torrens zone keys` shows the progress.
 
 Examples:
-  torrens proposal new roll-key names.example --dir /var/lib/torrens
-  torrens proposal new roll-key names.example --algorithm ecdsap256sha256 --dir /var/lib/torrens
-  torrens proposal new roll-key names.example --emergency --dir /var/lib/torrens")]
+  torrens proposal new roll-key names.example
+  torrens proposal new roll-key names.example --algorithm ecdsap256sha256
+  torrens proposal new roll-key names.example --emergency")]
 pub struct RollArgs {
     /// Zone whose key to replace
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
@@ -53,9 +53,9 @@ impl RollArgs {
 An option that you omit keeps its value. `torrens zone keys` shows the current values.
 
 Examples:
-  torrens proposal new key-policy names.example --lifetime 365d --dir /var/lib/torrens
-  torrens proposal new key-policy names.example --cds always --dir /var/lib/torrens
-  torrens proposal new key-policy names.example --trust anchor --dir /var/lib/torrens"
+  torrens proposal new key-policy names.example --lifetime 365d
+  torrens proposal new key-policy names.example --cds always
+  torrens proposal new key-policy names.example --trust anchor"
 )]
 pub struct PolicyArgs {
     /// Zone whose key policy to change
@@ -137,7 +137,7 @@ returns the same records. Ask those servers and not a resolver, which shows a lo
 
 Example:
   dig @ns.example +norecurse +noall +answer names.example DS > parent.ds
-  torrens proposal new confirm-ds names.example parent.ds --dir /var/lib/torrens")]
+  torrens proposal new confirm-ds names.example parent.ds")]
 pub struct ConfirmArgs {
     /// Zone that waits for its parent
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
@@ -169,7 +169,7 @@ already publishes are skipped.
 
 Example:
   dig @ns.other.example +norecurse +noall +answer names.example DNSKEY > other.keys
-  torrens proposal new add-foreign-key names.example other.keys --dir /var/lib/torrens")]
+  torrens proposal new add-foreign-key names.example other.keys")]
 pub struct AddForeignArgs {
     /// Zone that moves
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
@@ -202,7 +202,7 @@ impl AddForeignArgs {
 Propose this once resolvers no longer query the other operator's servers.
 
 Example:
-  torrens proposal new remove-foreign-key names.example 31406 8125 --dir /var/lib/torrens")]
+  torrens proposal new remove-foreign-key names.example 31406 8125")]
 pub struct RemoveForeignArgs {
     /// Zone that has moved in
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

@@ -31,8 +31,8 @@ parent or of another zone of the cluster, but only the registry can register nam
 A large zone is uploaded first, which needs the replica's keys (--dir).
 
 Examples:
-  torrens proposal new add-zone other.example.zone --policy policy.toml --dir /var/lib/torrens
-  torrens proposal new add-zone 2.0.192.in-addr.arpa=db.192.0.2 --dir /var/lib/torrens")]
+  torrens proposal new add-zone other.example.zone --policy policy.toml
+  torrens proposal new add-zone 2.0.192.in-addr.arpa=db.192.0.2")]
 pub struct AddArgs {
     /// The zone file. With ZONE=, names in it are relative to ZONE
     #[arg(value_name = "[ZONE=]FILE")]
@@ -51,7 +51,7 @@ A zone cannot be removed while anybody but the registry holds a title in it. If 
 for the zone's notice period.
 
 Example:
-  torrens proposal new remove-zone other.example --dir /var/lib/torrens")]
+  torrens proposal new remove-zone other.example")]
 pub struct RemoveArgs {
     /// The zone to remove
     #[arg(value_name = "ZONE", value_parser = absolute_name)]

@@ -13,7 +13,7 @@ use torrens_server::root::{self, Combined, Exchange};
 Verifies the signatures and makes a `root-signed` proposal, which needs no other member's approval. This needs no share.
 
 Example:
-  torrens root submit signing --dir /var/lib/torrens --keys /etc/torrens")]
+  torrens root submit signing")]
 pub struct Args {
     /// Directory with the request and the holders' messages
     #[arg(value_name = "DIRECTORY")]

@@ -8,11 +8,11 @@ use serde_json::json;
 use crate::cli::cluster::absolute_name;
 use crate::cli::local_time;
 use crate::cli::output::{Failure, Report, date};
+use crate::cli::packaged;
+use crate::cli::secrets::SecretsArgs;
 use torrens_client::Cluster;
 use torrens_client::seen::folder_of_user;
 use torrens_core::committee::ReplicaId;
-use torrens_server::config::SecretBundle;
-use torrens_server::node::passphrase;
 use torrens_server::root::list;
 use torrens_server::successor::introduction::{Introduce, Outcome, Step};
 use torrens_zone::name::Name;
@@ -31,14 +31,14 @@ If fewer than 2f + 1 holders of an algorithm 13 key are left, f + 1 of them can 
 in memory, signs the introduction and wipes the key. That machine could forge the zone until the DS record changes.
 
 Examples:
-  torrens zone introduce names.example --dir /var/lib/torrens --successor new.toml --exchange signing --signers 0,2
+  torrens zone introduce names.example --successor new.toml --exchange signing --signers 0,2
   torrens zone introduce names.example --dir backup --successor new.toml --exchange signing --signers 0,2 --rebuild-key")]
 pub struct Args {
     /// Zone whose new key is to be signed
     #[arg(value_name = "ZONE", value_parser = absolute_name)]
     zone: Name,
     /// Your replica's directory in the old cluster, or a backup of it
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
     /// The successor's cluster file
     #[arg(long, value_name = "FILE")]
@@ -58,12 +58,8 @@ pub struct Args {
     /// To start: days until the signature expires
     #[arg(long, value_name = "DAYS", default_value_t = 90)]
     days: u16,
-    /// Directory that contains secrets.key [default: the replica's directory]
-    #[arg(long, value_name = "DIR")]
-    keys: Option<PathBuf>,
-    /// Read the passphrase for encrypted keys from this file instead of prompting
-    #[arg(long, value_name = "FILE")]
-    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    secrets: SecretsArgs,
     /// Private directory for the state between rounds; never copy or restore it [default: $XDG_STATE_HOME/torrens or
     /// ~/.local/state/torrens]
     #[arg(long, value_name = "DIR")]
@@ -75,10 +71,7 @@ impl Args {
         let missing = || Failure::Usage("there is no home directory for the session's state: pass --state DIR".into());
         let state = self.state.or_else(folder_of_user).ok_or_else(missing)?.join("introductions");
         let successor = Cluster::load(&self.successor)?;
-        let passphrase =
-            || passphrase::of_keys(self.passphrase_file.as_deref(), self.keys.as_ref().unwrap_or(&self.dir));
-        let secrets = SecretBundle::of_replica(&self.dir, self.keys.as_deref(), &passphrase)
-            .map_err(|error| Failure::Usage(error.to_string()))?;
+        let secrets = self.secrets.load(&self.dir)?;
         let introduce = Introduce {
             home: &self.dir,
             secrets: &secrets,
