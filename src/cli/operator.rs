@@ -1,12 +1,13 @@
 //! `torrens operator`: what the operator of a replica does, for the network and for its keys.
 
 mod erase_shares;
+pub(super) mod facts;
 mod join;
 mod link_key;
 mod rejoin;
 
 use std::fs;
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use rand_core::OsRng;
@@ -19,7 +20,7 @@ use super::output::{Failure, Report};
 use super::packaged;
 use super::pasted::find;
 use torrens_ceremony::card::Facts;
-use torrens_ceremony::{Card, MemberKeys, addresses};
+use torrens_ceremony::{Card, MemberKeys};
 use torrens_client::Cluster;
 use torrens_client::input::durations::check_policy_change;
 use torrens_client::internal::durable;
@@ -89,13 +90,13 @@ pub struct New {
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
     /// DNS port (UDP and TCP)
-    #[arg(long, value_name = "PORT", default_value_t = 53)]
+    #[arg(long, value_name = "PORT", default_value_t = facts::DNS_PORT)]
     dns_port: u16,
     /// Port of the HTTP API and web page
-    #[arg(long, value_name = "PORT", default_value_t = 5304)]
+    #[arg(long, value_name = "PORT", default_value_t = facts::HTTP_PORT)]
     http_port: u16,
     /// Port for connections from other replicas
-    #[arg(long, value_name = "PORT", default_value_t = 5305)]
+    #[arg(long, value_name = "PORT", default_value_t = facts::PEERS_PORT)]
     peers_port: u16,
 }
 
@@ -296,41 +297,9 @@ impl Command {
 
 impl New {
     fn facts(&self) -> Result<Facts, String> {
-        let host = &self.address;
-        let unbracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-        let ip = unbracketed.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
-        if ip.is_none() && host.contains([':', '[', ']', '/']) {
-            return Err(format!("--address {host}: expected a host name or IP address, without a port or scope"));
-        }
-        let dns = match self.dns_address.or(ip) {
-            Some(ip) => ip.to_canonical(),
-            None => {
-                let found = (host.as_str(), self.dns_port).to_socket_addrs();
-                let found = found.map_err(|error| format!("cannot resolve {host}: {error}. {PASS_DNS_ADDRESS}"))?;
-                choose_dns_address(host, &found.map(|address| address.ip().to_canonical()).collect::<Vec<_>>())?
-            }
-        };
-        let at = |port: u16| ip.map_or_else(|| format!("{host}:{port}"), |ip| SocketAddr::new(ip, port).to_string());
-        let (dns, http, peers) = (SocketAddr::new(dns, self.dns_port), at(self.http_port), at(self.peers_port));
-        let facts = Facts { name: self.name.clone(), dns, http, peers };
-        addresses::check_member(&facts)
-            .map_err(|cause| format!("{cause}: use an address that other hosts can reach"))?;
-        Ok(facts)
+        let dns = self.dns_address.map_or_else(|| facts::dns_address(&self.address), Ok)?;
+        facts::build(&self.name, &self.address, dns, [self.dns_port, self.http_port, self.peers_port])
     }
-}
-
-const PASS_DNS_ADDRESS: &str = "Pass this machine's public IP address with --dns-address";
-
-/// Picks the card's DNS address from the local lookup of `host`. Prefers IPv4, which more resolvers can reach.
-fn choose_dns_address(host: &str, found: &[IpAddr]) -> Result<IpAddr, String> {
-    let usable = found.iter().filter(|&&ip| addresses::is_localhost(host) || addresses::is_reachable(ip));
-    usable.min_by_key(|ip| ip.is_ipv6()).copied().ok_or_else(|| {
-        let found = found.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", ");
-        format!(
-            "{host} resolves to {found} on this machine, which other hosts cannot reach (see /etc/hosts). \
-             {PASS_DNS_ADDRESS}"
-        )
-    })
 }
 
 fn report(card: &Card) -> Report {
@@ -344,28 +313,4 @@ fn report(card: &Card) -> Report {
         facts.name, facts.dns, facts.http, facts.peers
     );
     Report::accepted(shown, json)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn choose(host: &str, found: &str) -> Result<String, String> {
-        let found: Vec<IpAddr> = found.split(' ').map(|ip| ip.parse().unwrap()).collect();
-        choose_dns_address(host, &found).map(|ip| ip.to_string())
-    }
-
-    #[test]
-    fn the_dns_address_is_the_first_reachable_one_preferring_ipv4() {
-        assert_eq!(choose("a.example", "127.0.1.1 2001:db8::1 192.0.2.1 192.0.2.2").unwrap(), "192.0.2.1");
-        assert_eq!(choose("a.example", "127.0.1.1 fe80::1 2001:db8::1").unwrap(), "2001:db8::1");
-        assert_eq!(choose("localhost", "::1 127.0.0.1").unwrap(), "127.0.0.1");
-    }
-
-    #[test]
-    fn a_name_with_only_local_addresses_is_refused() {
-        let error = choose("a.example", "127.0.1.1 ::1 fe80::1").unwrap_err();
-        assert!(error.starts_with("a.example resolves to 127.0.1.1, ::1, fe80::1 on this machine"), "{error}");
-        assert!(error.ends_with("--dns-address"), "{error}");
-    }
 }

@@ -33,7 +33,7 @@ pub struct Args {
     #[arg(value_name = "FILE")]
     cluster: PathBuf,
     /// The directory created by `torrens operator new`
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", default_value = cli::packaged::DIR)]
     dir: PathBuf,
     /// Expected cluster fingerprint, as published by the operators
     #[arg(long, value_name = "FINGERPRINT")]
