@@ -33,7 +33,7 @@ impl Listeners {
     pub fn bind(file: &ReplicaFile) -> anyhow::Result<Self> {
         let ReplicaFile { config, listen, encrypted, .. } = file;
         let udp = bind_each(&listen.dns, "DNS", |binding| {
-            udp::bind_workers(binding, config.dns_workers).map_err(suggest_standby)
+            udp::bind_workers(binding, config.dns_workers).map_err(|error| suggest_remedy(error, binding.address))
         })?;
         let quic = encrypted.quic.as_ref().map(|addresses| bind_each(addresses, "DNS over QUIC", bind_udp));
         let streams = Streams {
@@ -74,15 +74,22 @@ fn bind_each<T>(
     addresses.bindings().map(|binding| bind(binding).with_context(|| failure(service, binding.address))).collect()
 }
 
-fn suggest_standby(error: io::Error) -> io::Error {
+pub(crate) const STUB_RESOLVER: &str =
+    "A wildcard address conflicts with any local resolver, such as systemd-resolved on 127.0.0.53";
+
+fn suggest_remedy(error: io::Error, address: SocketAddr) -> io::Error {
     if error.kind() != io::ErrorKind::AddrInUse {
         return error;
     }
     let remedy = "Stop the server that has this port, or pass --standby PORT to run beside it until you switch";
-    io::Error::new(error.kind(), format!("{error}. {remedy}"))
+    let mut message = format!("{error}. {remedy}");
+    if address.ip().is_unspecified() {
+        message += &format!(". {STUB_RESOLVER}: list this machine's own addresses under [listen] in replica.toml");
+    }
+    io::Error::new(error.kind(), message)
 }
 
-fn bind_udp(binding: Binding) -> io::Result<UdpSocket> {
+pub(crate) fn bind_udp(binding: Binding) -> io::Result<UdpSocket> {
     let socket = binding.socket(Type::DGRAM)?;
     socket.bind(&binding.address.into())?;
     Ok(socket.into())
