@@ -13,6 +13,8 @@ pub use torrens_registry::governance::card;
 mod certification;
 #[doc(hidden)]
 pub mod hosts;
+#[doc(hidden)]
+pub mod internal;
 pub mod keys;
 #[doc(hidden)]
 pub mod limits;

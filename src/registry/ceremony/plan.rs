@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::card::{Card, fingerprint};
+use crate::internal::check_distinct;
 use crate::limits::MAX_PLANNED_ZONES;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::dealing::{Suite, TransportKey};
@@ -98,22 +99,7 @@ impl Plan {
         if found != expected {
             return Err(PlanError::Members { found, expected });
         }
-        for (at, card) in self.members.iter().enumerate() {
-            for other in &self.members[..at] {
-                let shared = [
-                    (card.identity == other.identity || card.link == other.link, "key"),
-                    (card.transport == other.transport, "key"),
-                    (card.facts.peers == other.facts.peers, "peer address"),
-                    (card.facts.http == other.facts.http, "API address"),
-                    (card.facts.dns == other.facts.dns, "DNS address"),
-                    (card.facts.name.to_lowercase() == other.facts.name.to_lowercase(), "name"),
-                ];
-                if let Some((_, what)) = shared.into_iter().find(|(is_shared, _)| *is_shared) {
-                    let (first, second) = (other.facts.name.clone(), card.facts.name.clone());
-                    return Err(PlanError::Twice { first, second, what });
-                }
-            }
-        }
+        check_distinct(&self.members)?;
         if self.zones.is_empty() {
             return Err(PlanError::NoZones);
         }

@@ -1,8 +1,12 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
 pub use crate::config::plan::succession::{StreamedSuccession, build_succession, read_succession};
+pub use crate::config::policy::defaults::{SAFE_POLICY, with_safe_defaults};
 pub use crate::config::policy::safeguards::changed_safeguards;
 pub use crate::config::state_file::StateFile;
+pub use crate::node::founding::invitation::{Invitation, Invitee, Inviter, Roster, Seat};
+pub use crate::node::founding::ports::check_ports;
+pub use crate::node::founding::progress::{Progress, ceremony_progress};
 pub use crate::node::process::release::set_commit;
 pub use crate::node::process::run::serve_only;
 pub use crate::successor::survivors::{Exported, export_to};

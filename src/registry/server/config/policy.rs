@@ -11,6 +11,7 @@
 //! ```
 
 mod algorithm;
+pub(crate) mod defaults;
 mod denial;
 mod durations;
 mod primary;

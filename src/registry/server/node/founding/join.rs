@@ -39,6 +39,7 @@ use tokio::time::{Instant, interval, timeout};
 use super::ceremony::{
     GENESIS_FILE, Primes, clients_file, cluster_file, deal_rsa, replica_config, write_clients_file, write_trust,
 };
+use super::progress::state_file;
 use crate::config::custody::JOINING;
 use crate::config::listen::{Addresses, ListenTable};
 use crate::config::root_share::P256RootShare;
@@ -179,7 +180,7 @@ impl Join {
     }
 
     fn joining(&self, name: &str) -> PathBuf {
-        self.home.join(JOINING).join(self.plan.digest.to_string()).join(name)
+        state_file(&self.home, &self.plan, name)
     }
 
     /// What is stored under the plan, if it is.
@@ -408,7 +409,7 @@ pub fn clean_up(home: &Path) -> anyhow::Result<()> {
 }
 
 /// What cannot be read is not taken for missing: it would be made anew, and differ.
-fn read_if_there(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
+pub(super) fn read_if_there(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(bytes)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -1,0 +1,16 @@
+//! The invitation exchange, which brings the founders' cards to the inviter and its plan back to them.
+//!
+//! It only transports public data. The operators authenticate the plan by comparing its fingerprint.
+//!
+//! Specification: `docs/cryptography.md#invitations`.
+
+mod invitee;
+mod inviter;
+mod message;
+mod roster;
+mod token;
+
+pub use self::invitee::Invitee;
+pub use self::inviter::Inviter;
+pub use self::roster::{Roster, Seat};
+pub use self::token::Invitation;

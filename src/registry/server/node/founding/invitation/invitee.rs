@@ -1,0 +1,155 @@
+//! The client that claims a seat and fetches the plan.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, bail, ensure};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
+use zeroize::Zeroizing;
+
+use super::message::{self, Answer, Request, Response};
+use super::token::Invitation;
+use crate::config::{file, plan};
+use crate::limits::{
+    CEREMONY_CLOCK_SKEW, INVITATION_TIMEOUT, JOIN_POLL, MAX_INVITATION_REQUEST, MAX_INVITATION_RESPONSE,
+    PLAN_TRANSFER_TIMEOUT,
+};
+use crate::node::process::clock;
+use torrens_ceremony::{Card, Plan};
+use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
+use torrens_link::connect::{fallback, race};
+use torrens_link::tls::{self, Pinned};
+use torrens_registry::directory::rules::WITH_PORTABLE_RECORDS;
+
+pub struct Invitee<'a> {
+    invitation: &'a Invitation,
+    report: fn(&str),
+    last_report: String,
+}
+
+impl<'a> Invitee<'a> {
+    /// `report` receives progress messages.
+    pub fn new(invitation: &'a Invitation, report: fn(&str)) -> Self {
+        Self { invitation, report, last_report: String::new() }
+    }
+
+    /// Waits for the inviter, and checks that the invitation is unused and that the clocks agree.
+    pub async fn probe(&mut self) -> anyhow::Result<()> {
+        while self.ask(&self.request(None, None)).await?.is_none() {
+            sleep(JOIN_POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Claims the seat, waits for the plan and stores it at `path`. A plan that is already there is used if the inviter
+    /// has no other, or cannot be reached.
+    pub async fn fetch_plan(&mut self, card: &Card, path: &Path) -> anyhow::Result<Plan> {
+        let mut stored = self.read_plan(card, path).ok();
+        loop {
+            match (self.ask(&self.request(Some(card), stored.as_ref())).await?, stored.take()) {
+                (None | Some(Answer::Current), Some(plan)) => return Ok(plan),
+                (Some(Answer::Plan(text)), _) => {
+                    file::replace(path, text.as_bytes(), 0o644)?;
+                    let plan = self.read_plan(card, path).context("the inviter sent an unacceptable plan")?;
+                    // The inviter may exit as soon as it has this acknowledgement.
+                    let _ = self.exchange(&self.request(Some(card), Some(&plan))).await;
+                    return Ok(plan);
+                }
+                (Some(Answer::Waiting(vacant)), _) => {
+                    self.progress(format!("waiting for the plan; unused invitations: {vacant}"));
+                }
+                _ => {}
+            }
+            sleep(JOIN_POLL).await;
+        }
+    }
+
+    fn read_plan(&self, card: &Card, path: &Path) -> anyhow::Result<Plan> {
+        let plan = plan::read(path)?;
+        ensure!(plan.members.contains(card), "it does not contain this machine's card");
+        // Every release with invitations has this version, so an earlier one is a downgrade.
+        ensure!(plan.rules >= WITH_PORTABLE_RECORDS, "it has the outdated protocol version {}", plan.rules);
+        let inviter = plan.members.first().map(|first| first.link);
+        ensure!(inviter == Some(self.invitation.inviter), "its first member is not the inviter");
+        Ok(plan)
+    }
+
+    fn request(&self, card: Option<&Card>, plan: Option<&Plan>) -> Request {
+        let secret = self.invitation.secret.clone();
+        Request { secret, card: card.map(Card::to_string), plan: plan.map(|plan| plan.digest) }
+    }
+
+    /// Returns `None` if the inviter cannot be reached. A refusal is an error.
+    async fn ask(&mut self, request: &Request) -> anyhow::Result<Option<Answer>> {
+        let sent = clock::system().seconds();
+        let response = match self.exchange(request).await {
+            Ok(response) => response,
+            Err(error) => {
+                let address = &self.invitation.address;
+                self.progress(format!(
+                    "cannot reach the inviter at {address} ({error}): it must be running `torrens network found`, \
+                     with that port open"
+                ));
+                return Ok(None);
+            }
+        };
+        match response.answer {
+            Answer::Unknown => bail!("the inviter has revoked this invitation: ask for a new one"),
+            Answer::Used(card) => {
+                let facts = Card::parse(&card).context("the inviter sent an invalid card")?.facts;
+                bail!(
+                    "this invitation was already used by \"{}\" at {}, so it may have been stolen. Tell all the other \
+                     operators not to confirm the plan, and ask the inviter for a new invitation",
+                    facts.name,
+                    facts.peers
+                )
+            }
+            Answer::Rejected(reason) => {
+                let reason: String = reason.chars().take(MAX_INVITATION_REQUEST).collect();
+                bail!("the inviter refused this member: {reason:?}")
+            }
+            answer => check_clock(sent, response.clock, clock::system().seconds()).map(|()| Some(answer)),
+        }
+    }
+
+    async fn exchange(&self, request: &Request) -> io::Result<Response> {
+        let Invitation { address, ip, inviter, .. } = self.invitation;
+        let config = Arc::new(tls::client_config_of_owner(Pinned::new([(ReplicaId(0), *inviter)])));
+        let attempt = |address: std::net::SocketAddr| {
+            let connector = TlsConnector::from(Arc::clone(&config));
+            async move {
+                let stream = timeout(INVITATION_TIMEOUT, TcpStream::connect(address)).await??;
+                timeout(INVITATION_TIMEOUT, connector.connect(tls::server_name(), stream)).await?
+            }
+        };
+        let connected = race(address, fallback(address, *ip).as_slice(), attempt).await;
+        let (_, mut stream) = connected.map_err(|error| io::Error::other(error.to_string()))?;
+        timeout(INVITATION_TIMEOUT, message::write(&mut stream, &Zeroizing::new(codec::encode(request)))).await??;
+        timeout(PLAN_TRANSFER_TIMEOUT, message::read(&mut stream, MAX_INVITATION_RESPONSE)).await?
+    }
+
+    fn progress(&mut self, message: String) {
+        if message != self.last_report {
+            (self.report)(&message);
+            self.last_report = message;
+        }
+    }
+}
+
+/// The inviter read its clock between `sent` and `received`, so a slow exchange does not count as skew.
+fn check_clock(sent: u64, inviter: u64, received: u64) -> anyhow::Result<()> {
+    for (seconds, direction) in
+        [(sent.saturating_sub(inviter), "ahead of"), (inviter.saturating_sub(received), "behind")]
+    {
+        ensure!(
+            seconds <= CEREMONY_CLOCK_SKEW,
+            "this machine's clock is {seconds} s {direction} the inviter's: synchronize both with NTP, and run this \
+             command again"
+        );
+    }
+    Ok(())
+}

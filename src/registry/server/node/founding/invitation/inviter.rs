@@ -1,0 +1,172 @@
+//! The server that collects the invitees' cards and hands out the plan.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use anyhow::Context;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+use super::message::{self, Answer, Request, Response};
+use super::roster::Roster;
+use crate::config::listen::Addresses;
+use crate::limits::{
+    INVITATION_TIMEOUT, MAX_INVITATION_CONNECTIONS, MAX_INVITATION_CONNECTIONS_PER_CLIENT, MAX_INVITATION_REQUEST,
+    PLAN_TRANSFER_TIMEOUT,
+};
+use crate::node::process::clock;
+use torrens_ceremony::{Card, Plan};
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::throttle::Limit;
+use torrens_dns::connections::{Places, serve_counted};
+use torrens_link::net::{self, TcpListeners};
+use torrens_link::tls;
+
+/// Serves until it is stopped or dropped.
+pub struct Inviter {
+    state: watch::Sender<State>,
+    server: JoinSet<()>,
+}
+
+struct State {
+    roster: Roster,
+    plan: Option<(Digest, String)>,
+    report: fn(&str),
+}
+
+impl Inviter {
+    /// Must be called within a Tokio runtime. `report` receives a line for each claim of a seat.
+    pub fn start(roster: Roster, link: &SecretKey, listen: &Addresses, report: fn(&str)) -> anyhow::Result<Self> {
+        let bind = |binding: net::Binding| net::listen(binding.bind_tcp()?, MAX_INVITATION_CONNECTIONS as u32);
+        let listeners: std::io::Result<TcpListeners> = listen.bindings().map(bind).collect();
+        let listeners = listeners.with_context(|| format!("cannot listen on {listen}"))?;
+        let state = watch::Sender::new(State { roster, plan: None, report });
+        let mut server = JoinSet::new();
+        server.spawn(accept(listeners, Arc::new(tls::server_config_for_owners(link)).into(), state.clone()));
+        Ok(Self { state, server })
+    }
+
+    /// Waits until the roster meets a condition, and returns it.
+    pub async fn wait_for(&self, condition: impl Fn(&Roster) -> bool) -> Roster {
+        let mut changes = self.state.subscribe();
+        let state = changes.wait_for(|state| condition(&state.roster)).await;
+        state.expect("`self` has a sender").roster.clone()
+    }
+
+    /// Hands out this plan from now on.
+    pub fn offer(&self, text: String) {
+        self.state.send_modify(|state| state.plan = Some((Plan::digest_of(&text), text)));
+    }
+
+    /// Returns once the port is free.
+    pub async fn stop(mut self) {
+        self.server.shutdown().await;
+    }
+}
+
+async fn accept(listeners: TcpListeners, acceptor: TlsAcceptor, state: watch::Sender<State>) {
+    let places = Places {
+        all: MAX_INVITATION_CONNECTIONS,
+        of_one_client: MAX_INVITATION_CONNECTIONS_PER_CLIENT,
+        newest_first: true,
+    };
+    serve_counted(Limit::HttpConnections, places, listeners, |stream, source, _| {
+        let served = serve(stream, source, acceptor.clone(), state.clone());
+        async move { drop(served.await) }
+    })
+    .await;
+}
+
+async fn serve(
+    stream: TcpStream,
+    source: IpAddr,
+    acceptor: TlsAcceptor,
+    state: watch::Sender<State>,
+) -> std::io::Result<()> {
+    let mut stream = timeout(INVITATION_TIMEOUT, acceptor.accept(stream)).await??;
+    let request: Request = timeout(INVITATION_TIMEOUT, message::read(&mut stream, MAX_INVITATION_REQUEST)).await??;
+    let mut answer = Answer::Unknown;
+    state.send_modify(|state| answer = state.answer(&request, source).unwrap_or_else(Answer::Rejected));
+    let response = codec::encode(&Response { clock: clock::system().seconds(), answer });
+    timeout(PLAN_TRANSFER_TIMEOUT, message::write(&mut stream, &response)).await?
+}
+
+impl State {
+    fn answer(&mut self, request: &Request, source: IpAddr) -> Result<Answer, String> {
+        let Some(index) = self.roster.seats.iter().position(|seat| seat.secret == request.secret) else {
+            return Ok(Answer::Unknown);
+        };
+        let card = request.card.as_deref().map(Card::parse).transpose().map_err(|error| error.to_string())?;
+        match (self.roster.seats[index].card(), card) {
+            (Some(holder), card) if card.as_ref().is_none_or(|card| card.identity != holder.identity) => {
+                self.contest(index, source)?;
+                Ok(Answer::Used(holder.to_string()))
+            }
+            (_, None) => Ok(Answer::Waiting(self.roster.vacancies())),
+            (holder, Some(card)) => {
+                if holder.as_ref() != Some(&card) {
+                    self.claim(index, &card, source)?;
+                }
+                self.deliver(index, request.plan)
+            }
+        }
+    }
+
+    fn claim(&mut self, index: usize, card: &Card, source: IpAddr) -> Result<(), String> {
+        let number = index + 1;
+        if self.roster.vacancies() == 0 {
+            return Err(format!(
+                "the plan already has your earlier name and addresses. To change them, ask the inviter to repeat \
+                 its command with --reinvite {number}"
+            ));
+        }
+        let mut roster = self.roster.clone();
+        roster.seats[index].card = Some(card.to_string());
+        roster.check()?;
+        self.commit(roster)?;
+        let (name, vacant) = (&card.facts.name, self.roster.vacancies());
+        (self.report)(&format!("{name} used invitation {number} from {source}; {vacant} still unused"));
+        Ok(())
+    }
+
+    fn contest(&mut self, index: usize, source: IpAddr) -> Result<(), String> {
+        if self.roster.seats[index].contested_from.is_some() {
+            return Ok(());
+        }
+        let mut roster = self.roster.clone();
+        roster.seats[index].contested_from = Some(source);
+        if let Some(warning) = roster.seats[index].theft_warning(index + 1) {
+            (self.report)(&warning);
+        }
+        self.commit(roster)
+    }
+
+    fn deliver(&mut self, index: usize, stored: Option<Digest>) -> Result<Answer, String> {
+        match &self.plan {
+            None => Ok(Answer::Waiting(self.roster.vacancies())),
+            Some((digest, text)) if stored != Some(*digest) => Ok(Answer::Plan(text.clone())),
+            Some(_) => {
+                let mut roster = self.roster.clone();
+                roster.seats[index].delivered = stored;
+                self.commit(roster).map(|()| Answer::Current)
+            }
+        }
+    }
+
+    /// A claim must be durable before it is acknowledged, or a restart would make the invitation usable again.
+    fn commit(&mut self, roster: Roster) -> Result<(), String> {
+        if roster.seats != self.roster.seats
+            && let Err(error) = roster.save()
+        {
+            (self.report)(&format!("warning: {error:#}"));
+            return Err("the inviter cannot write to its disk".into());
+        }
+        self.roster = roster;
+        Ok(())
+    }
+}
