@@ -9,3 +9,7 @@ pub use self::deprecated::*;
 pub use torrens_agent::limits::*;
 #[cfg(feature = "server")]
 pub use torrens_server::limits::*;
+
+/// RRsets of each zone that founders see in their terminal, besides KEY records. The plan file has the others.
+#[cfg(feature = "server")]
+pub(crate) const MAX_REVIEWED_RRSETS: usize = 200;

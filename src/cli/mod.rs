@@ -188,11 +188,12 @@ Examples:
     /// For the holder of the registry key: create invitations, or raise a title's quota
     #[command(subcommand, after_help = "Example:\n  torrens registry invite names.example. --key registry.key")]
     Registry(registry::Command),
-    /// For all operators together: plan or join a cluster, and change its protocol version or zone policy
+    /// For all operators together: found or join a cluster, and change its protocol version or zone policy
     #[command(
         subcommand,
         after_help = "\
 Examples:
+  torrens network found --zone names.example.zone --members 4
   torrens network show plan.toml
   torrens network propose names.example. 'heartbeat = \"1m\"' > draft"
     )]

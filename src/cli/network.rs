@@ -1,8 +1,8 @@
-//! `torrens network`: plan a network of several operators, read its plan, and join it; change the rules that it keeps
-//! to.
+//! `torrens network`: found or join a cluster, and change its protocol version or zone policy.
 
 pub(super) mod algorithm;
 mod https;
+mod setup;
 mod successor;
 pub(super) mod terms;
 
@@ -15,6 +15,7 @@ use rand_core::OsRng;
 use serde_json::{Value, json};
 
 use self::algorithm::{CaAlgorithm, RSA_FALLBACK};
+use self::setup::SetupArgs;
 use super::carry_over::SettingsArgs;
 use super::cluster::ClusterArgs;
 use super::output::{Failure, Report, table};
@@ -39,17 +40,21 @@ use torrens_registry::signing::keyring::Algorithm;
 use torrens_registry::signing::policy::Policy;
 use torrens_server::config::zone::Source;
 use torrens_server::config::{self, custody, plan, root_share};
+use torrens_server::internal::{Invitation, SAFE_POLICY};
 use torrens_server::node::ceremony::{Primes, cluster_file};
 use torrens_server::node::join::{Join, clean_up, has_joined};
 use torrens_server::node::passphrase;
 use torrens_zone::master::{Checked, ZoneFile};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Partition, Titles};
+use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::Denial;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Write the plan for a new cluster: its members, zones and fault tolerance
+    /// Found a cluster: invite the other operators, generate the keys and start the replica
+    Found(Box<setup::found::Args>),
+    /// Write a plan file, for a successor or to found a cluster by exchanging files
     Plan(Box<PlanArgs>),
     /// Summarize a plan for review before joining
     Show {
@@ -57,8 +62,8 @@ pub enum Command {
         #[arg(value_name = "FILE")]
         plan: PathBuf,
     },
-    /// Run the key generation ceremony with the other members
-    Join(JoinArgs),
+    /// Become a member of a new or running cluster
+    Join(Box<JoinArgs>),
     /// Activate a protocol version that the operators approved
     Upgrade(UpgradeArgs),
     /// Draft a change to a zone's policy for the operators to approve
@@ -115,33 +120,45 @@ pub struct PlanArgs {
     out: PathBuf,
 }
 
-/// Of a plan that is given none. Without a price one computer takes a dictionary in a day; five days is what ICANN's
-/// Transfer Policy gives a registrar to object to a transfer.
-const USUAL_POLICY: &str = "\
-[default]
-price = \"on\"  # a registration needs about 20 s of proof of work; \"off\" disables it
-decision-delay = \"5d\"  # a transfer signed by a single key waits this long; \"0s\" disables it
-record-types = \"validated\"  # no types that replicas cannot check; \"any\" allows them
-history-per-day = \"64MiB\"  # about 300,000 record changes per title; \"off\" disables it
-";
-
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Every member runs this command with the same plan, in any order, and waits for the others. If it is interrupted, run it
-again. The root CA key share is encrypted with the passphrase from `torrens operator new --lock`.
+With an invitation from `torrens network found`, this command asks for what it needs, shows the plan for you to confirm,
+generates the keys, and starts the packaged replica and its backups. Without a terminal, it stops after showing the plan:
+repeat it with --fingerprint.
+
+With the URL of a running cluster's member, it prints the proposal that admits you, waits for its approval, and starts
+the replica and its backups.
+
+With a plan file, it only generates the keys. Every member runs it with the same plan, in any order. The root CA key share
+is encrypted with the passphrase from `torrens operator new --lock`.
+
+If the command is interrupted, run it again.
 
 Examples:
+  torrens network join torrens-join:GHRvcnJlbnMu...
+  torrens network join http://torrens.example.org:5304 --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
   torrens network join plan.toml --dir /var/lib/torrens --root-share /media/usb/root-share.key
   torrens network join plan.toml --dir /var/lib/torrens.new --settings-from /var/lib/torrens \\
     --root-share /media/usb/successor-root-share.key")]
 pub struct JoinArgs {
-    /// Plan file; all members must use the same one
-    #[arg(value_name = "FILE")]
-    plan: PathBuf,
-    /// The directory created by `torrens operator new`
-    #[arg(long, value_name = "DIR")]
+    /// An invitation, the URL of a running cluster's member, or a plan file
+    #[arg(value_name = "INVITATION|URL|FILE")]
+    source: PathBuf,
+    #[command(flatten)]
+    setup: SetupArgs,
+    #[command(flatten)]
+    machine: MachineArgs,
+    #[command(flatten)]
+    settings: SettingsArgs,
+}
+
+/// The options of every command that makes this machine a member.
+#[derive(Debug, clap::Args)]
+struct MachineArgs {
+    /// The replica's directory
+    #[arg(long, value_name = "DIR", default_value = super::packaged::DIR)]
     dir: PathBuf,
-    /// New file for your share of the root CA key, on removable storage [default: leave it in DIR]
+    /// New file for your share of the root CA key, on removable storage [default: ask; with a plan file, leave it in DIR]
     #[arg(long, value_name = "FILE")]
     root_share: Option<PathBuf>,
     /// Read the passphrase from the first line of this file instead of prompting
@@ -151,8 +168,6 @@ pub struct JoinArgs {
     /// IPv4 and IPv6 addresses
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     listen: Vec<IpAddr>,
-    #[command(flatten)]
-    settings: SettingsArgs,
     /// Use publicly known RSA primes (insecure, for tests)
     #[cfg(debug_assertions)]
     #[arg(long)]
@@ -225,16 +240,11 @@ fn wrong(error: impl std::fmt::Display) -> Failure {
 impl Command {
     pub async fn run(self) -> Result<Report, Failure> {
         match self {
+            Self::Found(args) => Box::pin(args.run()).await,
             Self::Plan(args) => args.run(),
             Self::Show { plan } => {
                 let (plan, succession) = successor::read(&plan)?;
-                let mut notes = address_warnings(&plan);
-                for (zone, policy) in &plan.zones {
-                    for warning in input::durations::check_policy(policy) {
-                        let _ = writeln!(notes, "warning: in the policy of {}, {warning}", zone.apex);
-                    }
-                }
-                let mut report = report(&plan, &notes);
+                let mut report = report(&plan, &warnings(&plan));
                 succession.inspect(|succession| successor::describe(succession, &mut report));
                 Ok(report)
             }
@@ -257,17 +267,7 @@ impl PlanArgs {
         }
         let mut notes: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
         let read = |path: &Option<PathBuf>| path.as_deref().map(read_embedded).transpose();
-        let structure = match read(&self.structure)? {
-            Some(text) => text,
-            None => {
-                let committee = Committee::new(cards.len()).map_err(wrong)?;
-                format!("threshold = {{ n = {}, f = {} }}", cards.len(), committee.faults())
-            }
-        };
-        if let Some(path) = &self.structure {
-            config::structure::check_spelling(path, &structure).map_err(wrong)?;
-        }
-        let committee = plan::parse_structure(&structure).map_err(|error| self.locate(error))?;
+        let (structure, committee) = read_structure(self.structure.as_deref(), cards.len())?;
         let dealer = algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
         if !self.from.is_empty() {
             return successor::plan(&self, &cards, structure, dealer);
@@ -285,7 +285,7 @@ impl PlanArgs {
             registry,
             authority_dealer: dealer.0,
             structure,
-            policy: read(&self.policy)?.unwrap_or_else(|| USUAL_POLICY.into()),
+            policy: read(&self.policy)?.unwrap_or_else(|| SAFE_POLICY.into()),
             member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
             zone: zones,
         };
@@ -326,6 +326,18 @@ impl PlanArgs {
     }
 }
 
+/// The failure structure in `file`, or else the best threshold for this many members, with its text.
+fn read_structure(file: Option<&Path>, members: usize) -> Result<(String, Committee), Failure> {
+    let Some(path) = file else {
+        let committee = Committee::new(members).map_err(wrong)?;
+        return Ok((format!("threshold = {{ n = {members}, f = {} }}", committee.faults()), committee));
+    };
+    let text = read_embedded(path)?;
+    config::structure::check_spelling(path, &text).map_err(wrong)?;
+    let committee = plan::parse_structure(&text).map_err(|error| InputError::new(path, error.line, error.cause))?;
+    Ok((text, committee))
+}
+
 /// Reads a file to embed in a plan, without the trailing whitespace that could be lost when the plan is sent.
 fn read_embedded(path: &Path) -> Result<String, InputError> {
     let text = input::text(path, input::read_up_to(path, MAX_CONFIG_FILE)?)?;
@@ -349,14 +361,34 @@ const UNLOCKED: &str = "member.key has no passphrase, so it and your share of th
 
 impl JoinArgs {
     async fn run(self) -> Result<Report, Failure> {
-        let (plan, succession) = successor::read(&self.plan)?;
-        let (plan, settings, is_successor) = (Arc::new(plan), self.settings.read()?, succession.is_some());
+        let Self { source, setup: args, machine, settings } = &self;
+        match source.to_str().filter(|_| !source.exists()) {
+            Some(text) if text.contains(Invitation::PREFIX) => {
+                Box::pin(setup::invited::run(text, machine, args, &settings.read()?)).await
+            }
+            Some(url) if url.contains("://") => {
+                Box::pin(setup::newcomer::run(url, machine, args, &settings.read()?)).await
+            }
+            _ if *args == SetupArgs::default() => machine.join_plan(source, settings).await,
+            _ => Err(wrong(format!(
+                "these options need a URL, or an invitation that starts with `{}`. A plan file takes only --dir, \
+                 --root-share, --passphrase-file, --listen and --settings-from",
+                Invitation::PREFIX
+            ))),
+        }
+    }
+}
+
+impl MachineArgs {
+    async fn join_plan(&self, path: &Path, settings: &SettingsArgs) -> Result<Report, Failure> {
+        let (plan, succession) = successor::read(path)?;
+        let (plan, settings, is_successor) = (Arc::new(plan), settings.read()?, succession.is_some());
         if has_joined(&self.dir) {
             clean_up(&self.dir).map_err(|error| wrong(format!("{error:#}")))?;
             let dir = self.dir.display();
             let has_share_to_move = self.root_share.is_some() && root_share::in_home(&self.dir).is_some();
             if (settings.is_requested() || has_share_to_move) && has_joined_plan(&self.dir, &plan)? {
-                self.move_root_share()?;
+                move_root_share(&self.dir, self.root_share.as_deref())?;
                 settings.apply(&self.dir)?;
                 return joined(&self.dir, &plan, is_successor);
             }
@@ -364,21 +396,9 @@ impl JoinArgs {
                 "this machine has already joined: start its replica with `torrens replica --dir {dir}`"
             )));
         }
-        if plan.created.seconds() > now().seconds() + CEREMONY_CLOCK_SKEW {
-            let (made, here) = (plan.created, now());
-            return Err(wrong(format!(
-                "the plan was created at {made}, but this machine's clock reads {here}: correct the clock and join again"
-            )));
-        }
+        check_creation_time(&plan)?;
         if let Some(destination) = &self.root_share {
-            custody::check_destination(&self.dir, destination).map_err(wrong)?;
-            if custody::shares_file_system(&self.dir, destination) {
-                eprintln!(
-                    "warning: {} would be on the replica's own file system: if the removable storage is not mounted, \
-                     interrupt this command, mount it, and run the command again",
-                    destination.display()
-                );
-            }
+            check_root_share(&self.dir, destination).map_err(wrong)?;
         }
         let file = self.passphrase_file.as_deref();
         let (keys, passphrase) =
@@ -398,7 +418,7 @@ impl JoinArgs {
         join.run_locked(&self.listen, passphrase.as_deref().map(String::as_str), &|what| eprintln!("{what}"))
             .await
             .map_err(|error| Failure::Usage(format!("{error:#}")))?;
-        self.move_root_share()?;
+        move_root_share(&self.dir, self.root_share.as_deref())?;
         settings.apply(&self.dir)?;
         if is_successor && !settings.is_requested() {
             eprintln!(
@@ -409,27 +429,6 @@ impl JoinArgs {
         joined(&self.dir, &plan, is_successor)
     }
 
-    fn move_root_share(&self) -> Result<(), Failure> {
-        let Some(destination) = &self.root_share else { return Ok(()) };
-        let (dir, shown) = (self.dir.display(), destination.display());
-        let is_moved = custody::move_share(&self.dir, destination).map_err(|error| {
-            wrong(format!(
-                "{error}. The ceremony is complete, and your root CA key share is still in {dir}: repeat this command \
-                 with a usable --root-share"
-            ))
-        })?;
-        if is_moved {
-            eprintln!("wrote your share of the root CA key to {shown}: make a second copy, and keep both offline");
-            if custody::shares_file_system(&self.dir, destination) {
-                eprintln!(
-                    "warning: {shown} is on the same file system as {dir}, and mounting storage over it would hide the \
-                     only copy: mount the storage elsewhere, copy the file there, and erase this one with `shred -u`"
-                );
-            }
-        }
-        Ok(())
-    }
-
     fn primes(&self) -> Primes {
         #[cfg(debug_assertions)]
         if self.fixture_primes {
@@ -437,6 +436,49 @@ impl JoinArgs {
         }
         Primes::Fresh
     }
+}
+
+fn check_creation_time(plan: &Plan) -> Result<(), Failure> {
+    if plan.created.seconds() > now().seconds() + CEREMONY_CLOCK_SKEW {
+        let (made, here) = (plan.created, now());
+        return Err(wrong(format!(
+            "the plan was created at {made}, but this machine's clock reads {here}: correct the clock and join again"
+        )));
+    }
+    Ok(())
+}
+
+fn check_root_share(home: &Path, destination: &Path) -> Result<(), String> {
+    custody::check_destination(home, destination).map_err(|error| error.to_string())?;
+    if custody::shares_file_system(home, destination) {
+        eprintln!(
+            "warning: {} would be on the replica's own file system: if the removable storage is not mounted, \
+                     interrupt this command, mount it, and run the command again",
+            destination.display()
+        );
+    }
+    Ok(())
+}
+
+fn move_root_share(home: &Path, destination: Option<&Path>) -> Result<(), Failure> {
+    let Some(destination) = destination else { return Ok(()) };
+    let (dir, shown) = (home.display(), destination.display());
+    let is_moved = custody::move_share(home, destination).map_err(|error| {
+        wrong(format!(
+            "{error}. The ceremony is complete, and your root CA key share is still in {dir}: repeat this command \
+                 with a usable --root-share"
+        ))
+    })?;
+    if is_moved {
+        eprintln!("wrote your share of the root CA key to {shown}: make a second copy, and keep both offline");
+        if custody::shares_file_system(home, destination) {
+            eprintln!(
+                "warning: {shown} is on the same file system as {dir}, and mounting storage over it would hide the \
+                     only copy: mount the storage elsewhere, copy the file there, and erase this one with `shred -u`"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Whether the replica in `dir` belongs to a cluster with the plan's members.
@@ -470,6 +512,29 @@ fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure
     );
     let json = json!({ "result": "joined", "cluster": file.display().to_string(), "fingerprint": fingerprint });
     Ok(Report::accepted(text, json))
+}
+
+/// What the reviewers of a plan should know about its addresses and policies, one warning per line.
+fn warnings(plan: &Plan) -> String {
+    let mut text = address_warnings(plan);
+    for (zone, policy) in &plan.zones {
+        let is_free = policy.terms.open_to == OpenTo::Anyone && policy.terms.price == 0;
+        let (safeguards, off) = (Safeguards::of_file(zone).unwrap_or_default(), Safeguards::default());
+        let is_supported = plan.rules >= rules::WITH_ZONE_SAFEGUARDS;
+        let has_any_types = is_supported && safeguards.record_types == off.record_types;
+        let has_unlimited_history = is_supported && safeguards.history_per_day == off.history_per_day;
+        let risks = [
+            (is_free, "`price` is off, so one client can register names in bulk"),
+            (policy.delays.decision == Some(0), "`decision-delay` is 0, so a stolen key can transfer a name at once"),
+            (has_any_types, "`record-types` is any, so one record can stop a secondary"),
+            (has_unlimited_history, "`history-per-day` is off, so one owner can fill disks"),
+        ];
+        let risks = risks.into_iter().filter(|(applies, _)| *applies && policy.source == ZoneSource::Titles);
+        for warning in risks.map(|(_, risk)| risk.to_owned()).chain(input::durations::check_policy(policy)) {
+            let _ = writeln!(text, "warning: in the policy of {}, {warning}", zone.apex);
+        }
+    }
+    text
 }
 
 /// Warnings about the members' addresses, one per line. A plan from an earlier release may have addresses that
@@ -516,6 +581,10 @@ fn differences(policy: &Policy) -> String {
     options.map(line).collect()
 }
 
+/// The types of the pseudo-records that carry a zone's settings into the genesis.
+const SETTINGS: &[Rtype] =
+    &[Quota::RTYPE, Denial::RTYPE, Algorithm::RTYPE, PrimaryPolicy::RTYPE, Titles::RTYPE, Safeguards::RTYPE];
+
 /// Who, what may fail, what is at stake, and what each key will be able to do.
 fn report(plan: &Plan, notes: &str) -> Report {
     let row = |(id, card): (u8, &Card)| {
@@ -538,9 +607,7 @@ fn report(plan: &Plan, notes: &str) -> Report {
             }
             ZoneSource::Primary => "transferred from a hidden primary; owners cannot register names".into(),
         };
-        let settings =
-            [Quota::RTYPE, Denial::RTYPE, Algorithm::RTYPE, PrimaryPolicy::RTYPE, Titles::RTYPE, Safeguards::RTYPE];
-        let rrsets = file.records.keys().filter(|(_, rtype)| !settings.contains(rtype)).count();
+        let rrsets = file.records.keys().filter(|(_, rtype)| !SETTINGS.contains(rtype)).count();
         let quota = match config::policy::initial_quota(file) {
             _ if plan.rules < rules::WITH_QUOTAS => Quota::MINIMUM,
             quota => quota.unwrap_or_else(|| Quota::default_for(policy.terms.open_to)),

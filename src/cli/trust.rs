@@ -2,7 +2,7 @@
 
 mod host;
 mod roots;
-mod source;
+pub(super) mod source;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -7,14 +7,14 @@ use torrens_client::fetch::fetch;
 use torrens_client::{Client, Cluster, input};
 use torrens_registry::governance::member::check_address;
 
-pub(super) enum Source {
+pub enum Source {
     Url(String),
     File(String),
 }
 
 impl Source {
     /// `HOST:PORT` stands for an HTTP URL, unless a file has that name.
-    pub(super) fn new(text: &str) -> Self {
+    pub fn new(text: &str) -> Self {
         if text.contains("://") {
             Self::Url(text.into())
         } else if check_address(text).is_ok() && !Path::new(text).exists() {
@@ -25,7 +25,7 @@ impl Source {
     }
 
     /// Returns the cluster and the text of its file.
-    pub(super) async fn read(&self, fingerprint: Option<&str>) -> Result<(Cluster, String), Failure> {
+    pub async fn read(&self, fingerprint: Option<&str>) -> Result<(Cluster, String), Failure> {
         let (source, text) = match self {
             Self::File(path) => (path, input::read_text(Path::new(path))?),
             Self::Url(url) => (url, fetch(url, "/cluster.toml").await.map_err(Failure::Usage)?.into()),
@@ -48,7 +48,7 @@ impl Source {
     }
 
     /// Asks the server for the current configuration, because the founding addresses in the file may all be gone.
-    pub(super) async fn update(&self, client: &Client) {
+    pub async fn update(&self, client: &Client) {
         if let Self::Url(url) = self
             && let Err(error) = client.refresh_from(&api_address(url)).await
         {
@@ -58,7 +58,7 @@ impl Source {
 }
 
 /// Turns a URL into `host:port`, and leaves other text as it is. A replica serves HTTP and HTTPS on the same port.
-pub(super) fn api_address(source: &str) -> String {
+pub fn api_address(source: &str) -> String {
     let (rest, port) = match source.split_once("://") {
         Some(("http", rest)) => (rest, 80),
         Some(("https", rest)) => (rest, 443),
@@ -73,6 +73,6 @@ pub(super) fn api_address(source: &str) -> String {
 }
 
 /// The digits of a fingerprint, however they are grouped.
-fn digits(text: &str) -> String {
+pub fn digits(text: &str) -> String {
     text.chars().filter(char::is_ascii_hexdigit).map(|digit| digit.to_ascii_lowercase()).collect()
 }

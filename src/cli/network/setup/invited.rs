@@ -1,0 +1,47 @@
+//! `torrens network join INVITATION`
+
+use super::founder::{Founder, Installation, plan_file};
+use super::home::Home;
+use super::{SetupArgs, failure, progress, review};
+use crate::cli::carry_over::CarryOver;
+use crate::cli::network::{MachineArgs, wrong};
+use crate::cli::output::{Failure, Report};
+use torrens_core::text::{normalize, token};
+use torrens_server::internal::{Invitation, Invitee};
+use torrens_server::node::join::has_joined;
+
+pub(in crate::cli::network) async fn run(
+    text: &str,
+    machine: &MachineArgs,
+    args: &SetupArgs,
+    settings: &CarryOver,
+) -> Result<Report, Failure> {
+    let invitation = token::find(&normalize(text), Invitation::parse)
+        .map_err(|_| wrong("the invitation is truncated or altered: copy it again"))?;
+    let dir = &machine.dir;
+    let installation = if has_joined(dir) {
+        Installation::resume(machine, args, |cluster| cluster.replicas[0].link == invitation.inviter)?
+    } else {
+        let mut invitee = Invitee::new(&invitation, progress);
+        if !Home::open(machine)?.has_keys() {
+            invitee.probe().await.map_err(failure)?;
+        }
+        let mut founder = Founder::prepare(machine, args)?;
+        let plan = match founder.agreed.take() {
+            Some(plan) if plan.members[0].link == invitation.inviter => plan,
+            Some(_) => {
+                return Err(wrong(format!(
+                    "{} has key shares of another cluster: use another directory",
+                    dir.display()
+                )));
+            }
+            None => invitee.fetch_plan(&founder.identity.card, &plan_file(dir)).await.map_err(failure)?,
+        };
+        if let Some(refusal) = review::refusal(&plan, dir, args, "")? {
+            return Ok(refusal);
+        }
+        founder.generate_keys(plan).await?
+    };
+    settings.apply(dir)?;
+    installation.finish().await
+}
