@@ -11,6 +11,7 @@ mod end_to_end;
 mod epochs;
 mod failure_structures;
 mod faulty_replica;
+mod founding;
 mod host_names;
 mod hostile_clients;
 mod idle;

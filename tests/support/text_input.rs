@@ -15,6 +15,7 @@ use torrens::directory::claim::ClaimCode;
 use torrens::zone::name::Name;
 use torrens::zone::prefix::Prefix;
 use torrens_registry::internal::crl_entries;
+use torrens_server::internal::Invitation;
 
 /// Checks that no reader panics, and that accepted input survives a round trip.
 pub fn text_file(bytes: &[u8]) {
@@ -45,6 +46,9 @@ pub fn text_file(bytes: &[u8]) {
         }
         if let Ok(pin) = line.parse::<Pin>() {
             assert_eq!(pin.to_string(), line.trim());
+        }
+        if let Some(invitation) = Invitation::parse(line) {
+            assert_eq!(*invitation.to_text(), line);
         }
         if let Some(code) = ClaimCode::parse(line) {
             assert_eq!(*code.to_text(), line.trim());
