@@ -13,6 +13,8 @@ use torrens_registry::governance::authorities::{
     ActivateIssuer, AddRoot, IssuerRevocationReason, RetireRoot, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
 };
 use torrens_registry::governance::root_holders::RootReshared;
+use torrens_registry::internal::RootSharing;
+use torrens_server::root::Fingerprint;
 
 pub(super) const CERTIFICATE: &str = "CERTIFICATE";
 const CRL: &str = "X509 CRL";
@@ -148,16 +150,24 @@ Propose this when `torrens root receive` has stored every member's share. `torre
 members as holders of the root. It requires protocol version 16.
 
 Example:
-  torrens proposal new root-reshared 0")]
+  torrens proposal new root-reshared 0 --sharing 8c0d-f0ac-2375-21c9-5ce3-77b1-09de-4a62-c813-5f2e")]
 pub struct RootResharedArgs {
     /// The root's number in `torrens status`
     #[arg(value_name = "NUMBER")]
     root: u32,
+    /// The `sharing` that `torrens root holder` shows for the new shares, so that `torrens operator check` can tell them
+    /// from the old ones; requires protocol version 17
+    #[arg(long, value_name = "FINGERPRINT")]
+    sharing: Option<Fingerprint>,
 }
 
 impl RootResharedArgs {
     pub fn change(self) -> Change {
-        Change::RootReshared(RootReshared { root: self.root })
+        let reshared = RootReshared { root: self.root };
+        match self.sharing {
+            Some(sharing) => Change::RootSharing(RootSharing { reshared, sharing: sharing.to_bytes() }),
+            None => Change::RootReshared(reshared),
+        }
     }
 }
 

@@ -138,7 +138,7 @@ fn report(directory: &Path, outcome: &Outcome) -> Report {
         ),
         Progress::Reshared { missing } if missing.is_empty() => (
             "Every member has stored its new share. Sign once with the new shares. Then destroy all copies of the earlier \
-             ones, which can still sign together."
+             ones, which can still sign together, and record the resharing: see `torrens proposal new root-reshared --help`."
                 .into(),
             json!({ "result": "reshared" }),
         ),

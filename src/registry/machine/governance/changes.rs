@@ -85,6 +85,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::RetireRoot(change) => change,
         Change::RootSigned(change) => change,
         Change::RootReshared(change) => change,
+        Change::RootSharing(change) => &change.reshared,
         Change::IntroduceKey(change) => change,
         Change::Epoch(change) => change,
         Change::CancelEpoch(change) => change,

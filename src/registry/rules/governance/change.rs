@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::rules::{
     WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_LOST_CERTIFICATES, WITH_OUTSIDE_ROOTS, WITH_PREFIX_TITLES,
-    WITH_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ZONE_SAFEGUARDS,
+    WITH_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
@@ -103,6 +103,7 @@ changes! {
     RootCrlLifetime(super::authorities::RootCrlLifetime) "root-crl-lifetime";
     RestoreRevocations(super::restore_revocations::RestoreRevocations) "restore-revocations";
     Safeguards(super::safeguards::SafeguardsChange) "policy";
+    RootSharing(super::root_sharing::RootSharing) "root-reshared";
 }
 
 impl Change {
@@ -115,6 +116,7 @@ impl Change {
         match self {
             Self::Rejoin(_) => WITH_REJOIN,
             Self::RootReshared(_) => WITH_ROOT_HOLDERS,
+            Self::RootSharing(_) => WITH_ROOT_SHARINGS,
             Self::ActivateIssuer(_) => WITH_CRL_PREPUBLICATION,
             Self::CdsPolicy(_) => WITH_CDS_POLICY,
             Self::Titles(_) | Self::CertifiedAddresses(_) => WITH_PREFIX_TITLES,

@@ -61,6 +61,7 @@ pub mod rejoin;
 pub mod reserved_names;
 pub(crate) mod restore_revocations;
 pub mod root_holders;
+pub(crate) mod root_sharing;
 pub(crate) mod safeguards;
 mod state;
 mod statement;

@@ -219,6 +219,12 @@ impl Fingerprint {
     pub fn of(digest: &Digest) -> Self {
         Self(std::array::from_fn(|at| digest.0[at]))
     }
+
+    /// Unstable: its form in a proposal.
+    #[doc(hidden)]
+    pub fn to_bytes(self) -> [u8; 20] {
+        self.0
+    }
 }
 
 impl fmt::Display for Fingerprint {

@@ -61,7 +61,7 @@ impl HolderShortage {
         match self.can_reshare {
             true => format!(
                 "pass it to the current members with `torrens root request DIR --reshare`, and record that with \
-                 `torrens proposal new root-reshared {}`",
+                 `torrens proposal new root-reshared {} --sharing FINGERPRINT`",
                 self.root
             ),
             false => "replace it before its CRL expires, starting with `torrens root request DIR --new-root`".into(),
