@@ -84,6 +84,15 @@ impl Snapshot {
         self.authorities().trusted_roots().filter(|root| root.path_length > 0).filter_map(shortage).collect()
     }
 
+    /// If only the founders have ever held `root`: how many of them have left, and whether those can use its key.
+    pub(crate) fn departed_founders(&self, root: &Root) -> Option<(usize, bool)> {
+        (root.number == 0 && !self.attachment::<Resharings>().0.contains_key(&0)).then(|| {
+            let (remaining, threshold) = self.holders(root, &self.configuration().members);
+            let departed = self.attachment::<Arc<Founding>>().identities.len().saturating_sub(remaining);
+            (departed, departed >= threshold)
+        })
+    }
+
     /// How many of `members` hold a share of `root`, and how many shares determine its key.
     fn holders(&self, root: &Root, members: &[Member]) -> (usize, usize) {
         let members_since = |epoch| members.iter().filter(|member| member.joined <= epoch).count();

@@ -94,9 +94,17 @@ pub(crate) fn keys_in_use(snapshot: &Snapshot, exposure: &Exposure) -> Vec<KeyEx
     for root in set.trusted_roots().filter(|root| !set.is_outside(root.number)) {
         let groups = exposure.watched.iter().filter(|group| root.number < group.keys.next_offline_key);
         let holders = groups.map(|group| group.departed().len()).max().unwrap_or(0);
+        // `exposure` assumes that newcomers hold every root. The snapshot knows better, except about a future epoch.
+        let known = snapshot.departed_founders(root).filter(|_| *exposure == snapshot.epochs().exposure);
+        let (holders, suffice) = known.unwrap_or((holders, true));
         let remedy =
             "if those members held its shares, replace it, starting with `torrens root request DIR --new-root`";
-        add(format!("the key of root {}", root.number), exposure.is_offline_key_exposed(root.number), holders, remedy);
+        add(
+            format!("the key of root {}", root.number),
+            suffice && exposure.is_offline_key_exposed(root.number),
+            holders,
+            remedy,
+        );
     }
     keys
 }
