@@ -171,6 +171,7 @@ class Cryptography(unittest.TestCase):
         "registry/server/config/member",
         "registry/server/config/root_share",
         "registry/server/config/secrets",
+        "registry/server/node/founding/invitation",
         "registry/server/root",
         "registry/server/successor/introduction",
     )
