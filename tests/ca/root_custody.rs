@@ -1,4 +1,4 @@
-//! Founders follow docs/deployment.md while their replicas' directories are searched for whatever yields a root share.
+//! Founders follow the manual while their replicas' directories are searched for whatever yields a root share.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -56,7 +56,7 @@ impl Founder {
     }
 
     fn manual(&self, prefix: &str) -> String {
-        let line = Page::read("docs/deployment.md").command(prefix);
+        let line = Page::read("docs/older-releases.md").section("Found with a plan file").command(prefix);
         assert!(line.contains("--lock") || line.contains("--root-share"), "{line}");
         match self.is_released_form {
             true => line.replace(" --lock", "").replace(&format!(" --root-share /{SHARE}"), ""),

@@ -1,4 +1,4 @@
-"""A cluster founded as in docs/deployment.md: one machine for each member, with a host name in the cluster's zone."""
+"""A cluster founded from a plan file: one machine for each member, with a host name in the cluster's zone."""
 
 import contextlib
 import http.client

@@ -205,9 +205,10 @@ impl Network {
     }
 }
 
-/// Follows the deployment guide, from `operator new` to a client that trusts the running cluster.
+/// Founds a cluster with a plan file, as every release can, from `operator new` to a client that trusts the running cluster.
 fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
-    let guide = guide("deployment");
+    let (deployment, older) = (guide("deployment"), guide("older-releases"));
+    let guide = older.section("Found with a plan file");
     let can_lock = network.run(0, "torrens operator new --help").ok().contains("--lock");
     // There is no terminal to type the passphrase at, and earlier releases lack these options.
     let founding = |prefix: &str| match guide.command(prefix) {
@@ -220,7 +221,7 @@ fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
         fs::copy(network.file(host, "var/lib/torrens/card"), network.file(0, CARDS[host])).unwrap();
     }
     fs::copy("zones/names.example.zone", network.file(0, "names.example.zone")).unwrap();
-    network.follow(0, &guide.section("2. Write the plan").commands());
+    network.follow(0, &[guide.command("torrens network plan")]);
     let plan = edit_plan(fs::read_to_string(network.file(0, "plan.toml")).unwrap());
     for host in 0..4 {
         fs::write(network.file(host, "plan.toml"), &plan).unwrap();
@@ -234,15 +235,15 @@ fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
         joining.into_iter().map(|member| member.join().unwrap()).collect::<Vec<_>>()
     });
     let last_joined = Instant::now();
-    (0..4).for_each(|host| network.follow(host, &guide.section("5. Start the replica").commands()));
+    (0..4).for_each(|host| network.follow(host, &older.section("Start the service manually").commands()));
     (0..4).for_each(|host| eventually("a replica takes part", || network.is_ready(host)));
     eprintln!("from the end of `join` to ready: {:?}", last_joined.elapsed());
 
     let joined: serde_json::Value = serde_json::from_str(&joined[0]).unwrap();
-    let trust = guide.command("torrens trust add").replace("torrens.example.org", &network.hosts.address(2));
+    let trust = deployment.command("torrens trust add").replace("torrens.example.org", &network.hosts.address(2));
     let trust = trust.replace(trust.split('"').nth(1).unwrap(), joined["fingerprint"].as_str().unwrap());
     network.run(CLIENT, &trust).ok();
-    network.run(CLIENT, &guide.command("torrens status")).ok();
+    network.run(CLIENT, &deployment.command("torrens status")).ok();
 }
 
 /// Has three operators run `command`, and sends their approvals to the client host.
@@ -260,13 +261,13 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     let mut network = Network::installed(env!("CARGO_BIN_EXE_torrens"), "");
     deploy(&mut network, |plan| plan);
 
-    let policy = guide("zone-policy");
+    let policy = guide("older-releases").section("Change a policy with files");
     network.run(CLIENT, &policy.command("torrens network propose names.example. 'price")).ok();
     (0..3).for_each(|host| _ = fs::copy(network.file(CLIENT, "draft"), network.file(host, "draft")).unwrap());
     approve(&network, &policy.command("torrens operator approve"));
     network.run(CLIENT, &policy.command("torrens network change")).ok();
     fs::copy(network.file(0, "plan.registry.key"), network.file(CLIENT, "plan.registry.key")).unwrap();
-    network.run(CLIENT, &policy.command("torrens registry invite")).ok();
+    network.run(CLIENT, &guide("zone-policy").command("torrens registry invite")).ok();
     let codes = fs::read_to_string(network.file(CLIENT, "codes")).unwrap();
     let code = codes.split_whitespace().find(|word| word.starts_with("torrens-invitation:")).unwrap();
 
