@@ -12,6 +12,7 @@ mod outside_roots;
 mod policy;
 mod prefixes;
 mod primary;
+mod quota;
 mod recover_time;
 mod registry_key;
 mod rejoin;
@@ -63,6 +64,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::Denial(change) => change,
         Change::Member(change) => change,
         Change::Policy(change) => change,
+        Change::Quota(change) => change,
         Change::RegistryKey(change) => change,
         Change::ReservedNames(change) => change,
         Change::Upgrade(change) => change,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::rules::{
     WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_LOST_CERTIFICATES, WITH_OUTSIDE_ROOTS, WITH_PREFIX_TITLES,
-    WITH_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_ZONE_SAFEGUARDS,
+    WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
@@ -104,6 +104,7 @@ changes! {
     RestoreRevocations(super::restore_revocations::RestoreRevocations) "restore-revocations";
     Safeguards(super::safeguards::SafeguardsChange) "policy";
     RootSharing(super::root_sharing::RootSharing) "root-reshared";
+    Quota(super::quota::QuotaChange) "policy";
 }
 
 impl Change {
@@ -114,6 +115,7 @@ impl Change {
     /// The first protocol version that has its kind.
     pub fn since_version(&self) -> u16 {
         match self {
+            Self::Quota(_) => WITH_QUOTA_PROPOSALS,
             Self::Rejoin(_) => WITH_REJOIN,
             Self::RootReshared(_) => WITH_ROOT_HOLDERS,
             Self::RootSharing(_) => WITH_ROOT_SHARINGS,

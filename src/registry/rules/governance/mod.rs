@@ -55,6 +55,7 @@ pub mod policy;
 pub mod prefixes;
 pub mod primary;
 mod proposal;
+pub(crate) mod quota;
 pub mod recover_time;
 pub mod registry_key;
 pub mod rejoin;

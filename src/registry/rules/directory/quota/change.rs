@@ -73,7 +73,7 @@ pub enum SignedChange {
     Title(TitleChange, Signature),
 }
 
-/// A change whose signatures are valid. Only [`VerifiedChange::read`] creates one.
+/// A change whose signatures are valid, or that a quorum has approved by proposal.
 #[derive(Clone, Debug)]
 pub struct VerifiedChange(SignedChange);
 
@@ -155,6 +155,10 @@ impl SignedChange {
 }
 
 impl VerifiedChange {
+    pub(crate) fn by_proposal(change: ZoneChange) -> Self {
+        Self(SignedChange::Zone(change, BTreeMap::new()))
+    }
+
     /// Decodes a change and verifies its signatures. Of `directory`, only the zones and their registry keys are used.
     pub fn read<E>(bytes: &[u8], rules: &Rules, directory: &Directory) -> Result<Self, E>
     where
