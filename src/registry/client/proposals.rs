@@ -5,6 +5,7 @@ use super::{Agreed, Client, NotConfirmed, Submission};
 use crate::report::proposals::{ConfigurationReport, HistoryPage, ProposalDetail, ProposalReport};
 use torrens_core::crypto::digest::Digest;
 use torrens_registry::governance::{SignedAction, SignedStatement, Subject};
+use torrens_registry::internal::SignedNote;
 
 impl Client {
     /// The pending and the most recently closed proposals whose ids start with the hexadecimal digits `prefix`, newest
@@ -51,6 +52,12 @@ impl Client {
     /// Submits a statement that an operator signed with its replica's key.
     #[doc(hidden)]
     pub async fn submit_statement(&self, signed: &SignedStatement) -> Result<Submission, NotConfirmed> {
+        self.submit_setting(signed.to_bytes()).await
+    }
+
+    /// Unstable: submits the reason for a proposal, or the proof of an approval key.
+    #[doc(hidden)]
+    pub async fn submit_note(&self, signed: &SignedNote) -> Result<Submission, NotConfirmed> {
         self.submit_setting(signed.to_bytes()).await
     }
 

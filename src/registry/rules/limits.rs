@@ -216,6 +216,10 @@ pub const REMOVED_ROWS_PER_COMMIT: usize = 1024;
 /// Bytes of an encoded proposal. With its signature it fits into one operation.
 pub const MAX_PROPOSAL: usize = 70 * 1024;
 const _: () = assert!(MAX_PROPOSAL + 1024 <= MAX_OPERATION);
+/// Bytes of the reason that an author gives for a proposal: a few paragraphs.
+pub const MAX_PROPOSAL_REASON: usize = 2048;
+/// Seconds by which the proof of an approval key may be dated ahead. An offline machine may keep local time.
+pub const KEY_PROOF_SKEW_S: u64 = 86_400;
 /// Days for which a proposal can stay open.
 pub const MAX_PROPOSAL_DAYS: u64 = 90;
 /// Open and waiting proposals of one author: enough to change one setting in each of many zones.

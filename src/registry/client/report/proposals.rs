@@ -6,7 +6,7 @@ use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 
 use super::receipt::{Bytes, Part};
-use super::{as_base64, as_text, lines};
+use super::{as_base64, as_optional_text, as_text, lines};
 use crate::head::ChainedHead;
 use crate::limits::MAX_PROPOSAL;
 use torrens_core::codec;
@@ -61,6 +61,9 @@ pub struct ProposalDetail {
     pub preview: Option<Preview>,
     /// Why it failed. A replica forgets this when it restarts.
     pub failure: Option<String>,
+    /// The author's own words, which nobody has checked. The history omits them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub author_reason: Option<String>,
 }
 
 /// Applied proposals, newest first.
@@ -99,6 +102,7 @@ impl ProposalDetail {
             details: record.proposal.change.describe().details(),
             preview,
             failure: record.failure.clone(),
+            author_reason: None,
         }
     }
 
@@ -143,6 +147,12 @@ pub struct MemberReport {
     pub link_key: PublicKey,
     #[serde(with = "as_text")]
     pub approval_key: PublicKey,
+    /// The key that stays valid until `approval_key` has signed something. [`Self::all`] omits this and later fields.
+    #[serde(with = "as_optional_text", default, skip_serializing_if = "Option::is_none")]
+    pub previous_approval_key: Option<PublicKey>,
+    /// When `approval_key` last signed, from protocol version 17.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval_key_signed: Option<Timestamp>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -163,7 +173,20 @@ impl MemberReport {
         let report = |(id, member): (u8, &Member)| {
             let Member { peer_id, joined, name, service: dns, http, peers, block_key, link_key, approval_key, .. } =
                 member.clone();
-            Self { id, peer_id: peer_id.0, joined, name, dns, http, peers, block_key, link_key, approval_key }
+            Self {
+                id,
+                peer_id: peer_id.0,
+                joined,
+                name,
+                dns,
+                http,
+                peers,
+                block_key,
+                link_key,
+                approval_key,
+                previous_approval_key: None,
+                approval_key_signed: None,
+            }
         };
         (0..).zip(&configuration.members).map(report).collect()
     }

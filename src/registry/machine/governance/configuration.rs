@@ -36,6 +36,7 @@ impl Machine {
     /// Changes the configuration and stores it. Its zones need no such call: see [`Self::update_configuration`].
     pub(crate) fn configure(&mut self, executed: &mut Executed, change: impl FnOnce(&mut Configuration)) {
         executed.rows.push(self.governance.configure(change));
+        executed.rows.extend(self.governance.forget_former_keys());
         executed.changed = true;
         self.follow_configuration();
     }
@@ -47,6 +48,8 @@ impl Machine {
         let block_keys = members.iter().chain(joining).map(|member| member.block_key).collect();
         let approval_keys = members.iter().map(|member| member.approval_key).collect();
         self.rules.set_members(self.core.committee.clone(), block_keys, approval_keys);
+        let previous = self.core.committee.ids().filter_map(|seat| Some((seat, self.governance.previous_key(seat)?)));
+        self.rules.set_previous_keys(previous.collect());
         self.issuers.set_crl_urls(crl_urls);
     }
 

@@ -22,7 +22,12 @@ impl Machine {
 
     /// Checks an action. If it is an approval, returns the change's notice period.
     pub(crate) fn check_action(&self, action: &VerifiedAction, now: Timestamp) -> Result<u32, Refusal> {
-        let Some(proposal) = self.governance.check(action, now)? else { return Ok(0) };
+        let mut governance = self.governance.clone();
+        // A pending key can repeat an approval, because its signature discards those of the previous key.
+        if self.is_pending_key(action.member(), action.key()) && !action.is_withdrawal() {
+            governance.discard_signatures(action.member(), &mut Vec::new());
+        }
+        let Some(proposal) = governance.check(action, now)? else { return Ok(0) };
         let notice = |change: &Change| -> Result<u32, String> {
             let kind = kind(change)?;
             kind.check_approver(self, action.member())?;
@@ -38,6 +43,7 @@ impl Machine {
     ) -> Result<Accepted, Refusal> {
         let now = self.core.progress.agreed_time;
         let notice = self.check_action(action, now)?;
+        self.record_signature(action.member(), action.key(), now, executed);
         self.governance.act(action, notice, &self.core.committee, now, &mut executed.rows);
         self.step_proposals(executed);
         let applied = self.governance.get(&action.id()).filter(|record| record.status == Status::Applied);

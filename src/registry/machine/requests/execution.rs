@@ -98,6 +98,9 @@ impl Machine {
             }
             let meter = self.start_meter(executed);
             let is_accepted = self.execute_bytes(&bytes, digest, author, moment, executed);
+            if is_accepted {
+                self.record_quorum(&bytes, executed);
+            }
             #[cfg(debug_assertions)]
             crate::planted_panic::check("execution", &bytes);
             self.charge(author, &bytes, is_accepted, meter, executed);

@@ -17,7 +17,7 @@ use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::{NEWEST, Rules};
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::governance::{SignedAction, SignedStatement, VerifiedAction, VerifiedStatement};
-use torrens_registry::internal::LostCertificate;
+use torrens_registry::internal::{LostCertificate, VerifiedNote};
 use torrens_registry::protocol::outcome::{Accepted, Outcome};
 use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_state::Moment;
@@ -33,6 +33,7 @@ pub enum Request {
     Staged(Box<Staged>),
     /// Its signature is verified with the state, which has the issuers' keys.
     LostCertificate(LostCertificate),
+    Note(VerifiedNote),
 }
 
 impl Request {
@@ -56,6 +57,7 @@ impl Request {
         Ok(match extension {
             Extension::Deactivation => Self::Deactivation(Deactivation::read(bytes)?),
             Extension::Proposal => Self::Proposal(VerifiedAction::read(bytes, rules)?),
+            Extension::Note => Self::Note(VerifiedNote::read(bytes, rules)?),
             Extension::Statement => Self::Statement(Box::new(VerifiedStatement::read(bytes, rules)?)),
             Extension::Staged => Self::Staged(Box::new(Staged::read(bytes, rules.network())?)),
             Extension::LostCertificate => {
@@ -87,8 +89,8 @@ impl Request {
                 Target::Authorization(authorization) => Some(authorization.until),
                 Target::Account { .. } => None,
             },
-            // It may be signed offline, days ahead. The state of its proposal prevents a replay.
-            Self::Proposal(_) => None,
+            // It may be signed offline, days ahead. The state of its proposal or key prevents a replay.
+            Self::Proposal(_) | Self::Note(_) => None,
             Self::Statement(statement) => Some(statement.valid_until()),
             Self::Staged(staged) => Some(staged.operation().valid_until),
             // A replay is refused, because the certificate is known or has expired.
@@ -105,6 +107,7 @@ impl Machine {
             Request::Quota(change) => self.directory.check_quota_change(change, now),
             Request::Deactivation(request) => self.check_deactivation(request, now).map(drop),
             Request::Proposal(action) => self.check_action(action, now).map(drop),
+            Request::Note(note) => self.check_note(note),
             Request::Statement(statement) => self.check_statement(statement, now),
             // A replica that is behind may lack the parts of a commit that the others accept.
             Request::Staged(staged) => staged.authorize(&self.directory, now),
@@ -137,6 +140,7 @@ impl Machine {
                 Ok(self.accept(&title))
             }
             Request::Proposal(action) => self.execute_action(action, executed),
+            Request::Note(note) => self.execute_note(note, executed),
             Request::Statement(statement) => self.execute_statement(statement, proposer, executed),
             Request::Staged(staged) => self.execute_staged(staged, proposer, executed),
             Request::LostCertificate(lost) => self.record_lost(lost, executed),

@@ -10,14 +10,14 @@ use torrens_registry::ca::acme::{ChallengeResponse, Finalization, KeyChange, Rev
 use torrens_registry::ca::time_stamp;
 use torrens_registry::directory::quota::change::SignedChange;
 use torrens_registry::directory::rules::{
-    WITH_ACME, WITH_ACME_ACCOUNTS, WITH_CHALLENGES, WITH_LARGE_UPDATES, WITH_LOST_CERTIFICATES, WITH_PROPOSALS,
-    WITH_QUOTAS, WITH_REVOCATION, WITH_SIG0, WITH_STABLE_ACME_URLS, WITH_TIME_STAMPS,
+    WITH_ACME, WITH_ACME_ACCOUNTS, WITH_CHALLENGES, WITH_LARGE_UPDATES, WITH_LOST_CERTIFICATES, WITH_NOTES,
+    WITH_PROPOSALS, WITH_QUOTAS, WITH_REVOCATION, WITH_SIG0, WITH_STABLE_ACME_URLS, WITH_TIME_STAMPS,
 };
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::directory::update::SignedUpdate;
 use torrens_registry::governance::{SignedAction, SignedStatement};
-use torrens_registry::internal::LostCertificate;
+use torrens_registry::internal::{LostCertificate, SignedNote};
 
 /// The prefix that [`Rules::read`](torrens_registry::directory::rules::Rules::read) expects.
 const UPGRADE_PREFIX: &[u8; 32] = b"torrens: go over to other rules ";
@@ -50,6 +50,7 @@ pub(crate) enum Extension {
     Statement,
     Staged,
     LostCertificate,
+    Note,
 }
 
 /// Whether some bytes start with one kind's prefix.
@@ -71,6 +72,7 @@ const KINDS: &[(HasPrefix, RequestKind, u16)] = &[
     (SignedStatement::is_meant, RequestKind::Extension(Extension::Statement), WITH_PROPOSALS),
     (Staged::is_meant, RequestKind::Extension(Extension::Staged), WITH_LARGE_UPDATES),
     (LostCertificate::has_prefix, RequestKind::Extension(Extension::LostCertificate), WITH_LOST_CERTIFICATES),
+    (SignedNote::has_prefix, RequestKind::Extension(Extension::Note), WITH_NOTES),
 ];
 
 /// A request's kind, and the first protocol version that has its prefix.

@@ -56,7 +56,7 @@ fn describe(bytes: &[u8], machine: &Machine) -> Option<UnexecutedRequest> {
         RequestKind::Upgrade
         | RequestKind::ChallengeResponse
         | RequestKind::TimeStamp
-        | RequestKind::Extension(Extension::Statement | Extension::LostCertificate) => return None,
+        | RequestKind::Extension(Extension::Statement | Extension::LostCertificate | Extension::Note) => return None,
     };
     Some(UnexecutedRequest { digest: SignedOperation::digest_of_bytes(bytes), kind, title, action })
 }

@@ -34,6 +34,8 @@ use serde::{Deserialize, Serialize};
 
 use self::attachments::Attachments;
 pub use self::switches::*;
+use super::quota::change::SignedChange;
+use super::terms::change::ApprovedTerms;
 use crate::limits::MAX_UPGRADE;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -66,7 +68,12 @@ struct Members {
     identities: Vec<PublicKey>,
     /// Keys that sign approvals, by replica. Each is the member's first block key until its operator registers another.
     approval_keys: Vec<PublicKey>,
+    /// The keys that stay valid while a member's approval key is pending.
+    previous_keys: BTreeMap<ReplicaId, PublicKey>,
 }
+
+/// A digest, and the operators' signatures on it.
+pub(crate) type Approvals = (Digest, BTreeMap<ReplicaId, Signature>);
 
 /// One operator's word that the network may go over to these rules.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -130,7 +137,13 @@ fn how_many(approved: ReplicaSet, committee: &Committee) -> String {
 
 impl Rules {
     pub fn new(in_force: u16, network: Digest, committee: Committee, identities: Vec<PublicKey>) -> Self {
-        let members = Members { network, committee, approval_keys: identities.clone(), identities };
+        let members = Members {
+            network,
+            committee,
+            approval_keys: identities.clone(),
+            identities,
+            previous_keys: BTreeMap::new(),
+        };
         Self { in_force, members: Arc::new(members), attachments: Attachments::default() }
     }
 
@@ -145,8 +158,40 @@ impl Rules {
     /// `approval_keys` has one key for each member. `block_keys` continues with those of the newcomers.
     #[doc(hidden)]
     pub fn set_members(&mut self, committee: Committee, block_keys: Vec<PublicKey>, approval_keys: Vec<PublicKey>) {
-        self.members =
-            Arc::new(Members { network: self.members.network, committee, identities: block_keys, approval_keys });
+        self.members = Arc::new(Members {
+            network: self.members.network,
+            committee,
+            identities: block_keys,
+            approval_keys,
+            previous_keys: BTreeMap::new(),
+        });
+    }
+
+    /// Unstable: adds the keys that stay valid while an approval key is pending. Call it after [`Self::set_members`].
+    #[doc(hidden)]
+    pub fn set_previous_keys(&mut self, keys: BTreeMap<ReplicaId, PublicKey>) {
+        Arc::make_mut(&mut self.members).previous_keys = keys;
+    }
+
+    /// The member's approval key, and its previous one while that is pending.
+    pub(crate) fn approval_keys(&self, member: ReplicaId) -> impl Iterator<Item = PublicKey> {
+        self.approval_key(member).into_iter().chain(self.members.previous_keys.get(&member).copied())
+    }
+
+    /// The one of [`Self::approval_keys`] that made this signature.
+    pub(crate) fn signer(&self, member: ReplicaId, digest: &Digest, signature: &Signature) -> Option<PublicKey> {
+        self.approval_keys(member).find(|key| key.verify(&digest.0, signature))
+    }
+
+    /// Unstable: the members and keys that signed an upgrade, a policy or a zone's quota. Other requests have none.
+    #[doc(hidden)]
+    pub fn quorum_signers(&self, bytes: &[u8]) -> Vec<(ReplicaId, PublicKey)> {
+        let network = &self.members.network;
+        let approvals = Upgrade::approvals_in(bytes, network)
+            .or_else(|| ApprovedTerms::approvals_in(bytes, network))
+            .or_else(|| SignedChange::approvals_in(bytes, network));
+        let Some((digest, approvals)) = approvals else { return Vec::new() };
+        approvals.iter().filter_map(|(&id, signature)| Some((id, self.signer(id, &digest, signature)?))).collect()
     }
 
     /// The failure structure of the current epoch.
@@ -190,18 +235,17 @@ impl Rules {
         digest: &Digest,
         approvals: &BTreeMap<ReplicaId, Signature>,
     ) -> Result<PublicKey, NotUpgraded> {
-        let Members { committee, approval_keys: keys, .. } = &*self.members;
+        let committee = self.committee();
         if let Some(&non_member) = approvals.keys().find(|id| !committee.contains(**id)) {
             return Err(NotUpgraded::Stranger(non_member));
         }
         let members: ReplicaSet = approvals.keys().copied().collect();
         let first = members.iter().next().filter(|_| committee.is_quorum(members));
         let Some(first) = first else { return Err(NotUpgraded::TooFew(members, committee.clone())) };
-        let holds = |(id, signature): (&ReplicaId, &Signature)| keys[id.index()].verify(&digest.0, signature);
-        match approvals.iter().find(|&approval| !holds(approval)) {
-            Some((&id, _)) => Err(NotUpgraded::BadSignature(id)),
-            None => Ok(keys[first.index()]),
-        }
+        let signer = |id: ReplicaId| self.signer(id, digest, &approvals[&id]).ok_or(NotUpgraded::BadSignature(id));
+        let key = signer(first)?;
+        members.iter().skip(1).try_for_each(|id| signer(id).map(drop))?;
+        Ok(key)
     }
 }
 
@@ -229,6 +273,11 @@ impl fmt::Display for Approval {
 }
 
 impl Upgrade {
+    fn approvals_in(bytes: &[u8], network: &Digest) -> Option<Approvals> {
+        let upgrade: Self = codec::decode(bytes.strip_prefix(MARK)?, MAX_UPGRADE).ok()?;
+        Some((approved(network, upgrade.rules), upgrade.approvals))
+    }
+
     /// What these approve; none if there are none, or of different versions.
     pub fn new(approvals: &[Approval]) -> Option<Self> {
         let rules = approvals.first()?.rules;

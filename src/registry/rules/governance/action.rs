@@ -13,7 +13,7 @@ use crate::limits::MAX_OPERATION;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, UncheckedCommittee};
 use torrens_core::crypto::digest::{Digest, Domain};
-use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
 use torrens_core::internal::FixedBug;
 
 /// The prefix of an encoded [`SignedAction`]. An owner's operation starts with the cluster's digest instead.
@@ -49,6 +49,7 @@ pub struct VerifiedAction {
     pub(super) action: Action,
     pub(super) member: ReplicaId,
     pub(super) id: Digest,
+    key: PublicKey,
 }
 
 impl Action {
@@ -124,13 +125,25 @@ impl VerifiedAction {
         if is_unknown || matches!(&action, Action::Propose(proposal) if proposal.author != member) {
             return Err(Refusal::Malformed);
         }
-        verify(&codec::encode(&action), member, &signature, rules)?;
-        Ok(Self { id: action.id(&rules.network()), action, member })
+        let key = verify(&codec::encode(&action), member, &signature, rules)?;
+        Ok(Self { id: action.id(&rules.network()), action, member, key })
     }
 
     /// The id of the proposal.
     pub fn id(&self) -> Digest {
         self.id
+    }
+
+    /// Unstable: the approval key that signed it.
+    #[doc(hidden)]
+    pub fn key(&self) -> PublicKey {
+        self.key
+    }
+
+    /// Unstable: whether it is an [`Action::Withdraw`].
+    #[doc(hidden)]
+    pub fn is_withdrawal(&self) -> bool {
+        matches!(self.action, Action::Withdraw(_))
     }
 
     /// The seat of the member that signed it.
@@ -168,19 +181,18 @@ fn signed_digest(network: &Digest, member: ReplicaId, action: &[u8]) -> Digest {
     SIGNED.hash(&[&network.0, &[member.0], action])
 }
 
-/// Verifies the signature on an encoded [`Action`] with the member's current approval key.
-fn verify(action: &[u8], member: ReplicaId, signature: &Signature, rules: &Rules) -> Result<(), Refusal> {
+/// Verifies the signature on an encoded [`Action`], and returns the approval key that made it.
+fn verify(action: &[u8], member: ReplicaId, signature: &Signature, rules: &Rules) -> Result<PublicKey, Refusal> {
     let Some(key) = rules.approval_key(member) else {
         return Err(Rejection::BadApproval.because(format!("{member} is not a member of this cluster")));
     };
-    if !key.verify(&signed_digest(&rules.network(), member, action).0, signature) {
+    rules.signer(member, &signed_digest(&rules.network(), member, action), signature).ok_or_else(|| {
         // Block keys rotate, so a different approval key may still be the one in `secrets.key`.
         let remedy = match rules.block_key(member) == Some(key) {
             true => "sign with the keys in the replica's directory (--dir DIR), for this cluster",
             false => "sign for this cluster, with --approval-key FILE if it has registered an offline key",
         };
-        return Err(Rejection::BadApproval
-            .because(format!("the signature does not match the approval key of {member}, {key}: {remedy}")));
-    }
-    Ok(())
+        Rejection::BadApproval
+            .because(format!("the signature does not match the approval key of {member}, {key}: {remedy}"))
+    })
 }

@@ -2,6 +2,9 @@
 //!
 //! A member replaces its own key by signing with the current one, and needs no quorum. A quorum replaces a lost or stolen
 //! key. These are different subjects, so a thief cannot make the recovery stale by replacing the key again.
+//!
+//! From protocol version 17, a key that a member registers itself is pending until it has signed something. The previous
+//! key stays valid until then, so a mistyped key locks nobody out. A recovery voids both keys at once.
 
 use serde::{Deserialize, Serialize};
 

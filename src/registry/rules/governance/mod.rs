@@ -51,6 +51,7 @@ pub mod epochs;
 pub mod introduction;
 pub mod key_generation;
 pub mod member;
+pub(crate) mod note;
 pub mod policy;
 pub mod prefixes;
 pub mod primary;
@@ -64,7 +65,7 @@ pub(crate) mod restore_revocations;
 pub mod root_holders;
 pub(crate) mod root_sharing;
 pub(crate) mod safeguards;
-mod state;
+pub(crate) mod state;
 mod statement;
 #[cfg(test)]
 mod tests;

@@ -2,12 +2,17 @@
 //!
 //! This module knows nothing about the effect of a change. The state machine validates and applies it.
 
+mod annotations;
+pub(crate) mod key_use;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
+use self::annotations::Annotations;
+use self::key_use::KeyUse;
 use super::registry_key;
 use super::{Action, CONFIGURATION_ROW, Configuration, Proposal, Subject, VerifiedAction};
 use crate::directory::refusal::Refusal;
@@ -130,6 +135,9 @@ pub struct Governance {
     founding_registry: PublicKey,
     revisions: OrdMap<Subject, u64>,
     records: OrdMap<Digest, Arc<Record>>,
+    annotations: OrdMap<Digest, Arc<Annotations>>,
+    /// By peer id.
+    key_uses: Arc<BTreeMap<ReplicaId, KeyUse>>,
     counters: Counters,
 }
 
@@ -141,6 +149,8 @@ impl Governance {
             configuration: Arc::new(configuration),
             revisions: OrdMap::new(),
             records: OrdMap::new(),
+            annotations: OrdMap::new(),
+            key_uses: Arc::default(),
             counters: Counters::default(),
         }
     }
@@ -153,11 +163,17 @@ impl Governance {
         if let Some(row) = meta.get(COUNTERS_ROW) {
             self.counters = codec::decode(row, usize::MAX).ok()?;
         }
+        if let Some(row) = meta.get(key_use::ROW) {
+            self.key_uses = Arc::new(codec::decode(row, usize::MAX).ok()?);
+        }
         let with_prefix = |prefix: &'static [u8]| {
             meta.range(prefix.to_vec()..).map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
         };
         for (id, value) in with_prefix(PROPOSAL_ROW) {
             self.records.insert(Digest(id.try_into().ok()?), Arc::new(Record::from_row(value)?));
+        }
+        for (id, value) in with_prefix(annotations::ROW) {
+            self.annotations.insert(Digest(id.try_into().ok()?), Arc::new(codec::decode(value, usize::MAX).ok()?));
         }
         for (subject, value) in with_prefix(REVISION_ROW) {
             self.revisions.insert(codec::decode(subject, usize::MAX).ok()?, codec::decode(value, usize::MAX).ok()?);
@@ -327,6 +343,7 @@ impl Governance {
                 self.put(id, closed(record, Status::Expired, now), rows);
             } else {
                 self.records.remove(&id);
+                rows.extend(self.forget_annotations(&id));
                 rows.push(Row::delete(Table::Meta, [PROPOSAL_ROW, &id.0].concat()));
             }
         }

@@ -1,17 +1,39 @@
 use super::Kind;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::WITH_APPROVAL_KEY_PROOFS;
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::approval_key::ApprovalKeyChange;
+use torrens_registry::internal::KeyUse;
 
 impl Kind for ApprovalKeyChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
-        ApprovalKeyChange::check(self, machine.configuration())
+        let (configuration, previous) = (machine.configuration(), |seat| machine.governance.previous_key(seat));
+        let is_listed = configuration.member(self.member).is_some_and(|member| member.approval_key == self.key);
+        // The member can return to its previous key, and a quorum can settle on either key.
+        if previous(self.member).is_some_and(|previous| previous == self.key || self.is_recovery && is_listed) {
+            return Ok(());
+        }
+        if machine.core.committee.ids().any(|seat| previous(seat) == Some(self.key)) {
+            return Err(format!("a member still uses {}: create a new key with `torrens key generate`", self.key));
+        }
+        ApprovalKeyChange::check(self, configuration)
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
+        let is_immediate = self.is_recovery || machine.rules.in_force() < WITH_APPROVAL_KEY_PROOFS;
+        let listed = machine.configuration().members[self.member.index()].approval_key;
+        let state = match machine.governance.previous_key(self.member).unwrap_or(listed) {
+            _ if is_immediate => None,
+            // That key has just signed this proposal.
+            previous if previous == self.key => Some(KeyUse::Signed(machine.core.progress.agreed_time)),
+            previous => Some(KeyUse::Pending { previous }),
+        };
+        executed.rows.extend(machine.governance.set_key_use(self.member, state));
         machine.configure(executed, |configuration| configuration.members[self.member.index()].approval_key = self.key);
-        machine.governance.discard_signatures(self.member, &mut executed.rows);
+        if is_immediate {
+            machine.governance.discard_signatures(self.member, &mut executed.rows);
+        }
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
@@ -20,6 +42,12 @@ impl Kind for ApprovalKeyChange {
             preview.replace("approval key", before.approval_key, self.key);
         }
         preview.note(format!("The holder of the new key approves for {member}. Confirm the key with its operator."));
+        if snapshot.rules.in_force() >= WITH_APPROVAL_KEY_PROOFS {
+            preview.note(match self.is_recovery {
+                true => "The old key and any pending key become invalid at once.",
+                false => "The old key stays valid until the new one has signed something.",
+            });
+        }
         preview.note(format!("The approvals that {member} gave to open proposals are discarded."));
         preview
     }

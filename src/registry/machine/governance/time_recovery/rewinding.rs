@@ -93,6 +93,7 @@ impl Machine {
         }
         self.change_authorities(executed, |set| set.rewind(now));
         self.rewind_epochs(now, executed);
+        self.rewind_approval_keys(now, executed);
         (executed.time_set_back, executed.changed) = (Some(now), true);
     }
 

@@ -29,7 +29,7 @@ use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_state::Moment;
 
 /// Every prefix of protocol version 17, and one that no version has.
-const PREFIXES: [&[u8; 32]; 19] = [
+const PREFIXES: [&[u8; 32]; 20] = [
     b"torrens: go over to other rules ",
     b"torrens: change terms of a zone ",
     b"torrens: change a zone's policy ",
@@ -46,6 +46,7 @@ const PREFIXES: [&[u8; 32]; 19] = [
     b"torrens: statement of a replica ",
     b"torrens: staged record changes  ",
     b"torrens: report lost certificate",
+    b"torrens: note by an approval key",
     b"torrens: signed by several keys ",
     b"torrens: signed by hardware keys",
     b"torrens: not a kind of request  ",
@@ -182,7 +183,7 @@ fn every_version_treats_valid_damaged_and_colliding_requests_as_its_release_did(
             seen.insert(kind);
         }
     }
-    assert_eq!(seen.len(), 15, "the requests must include every kind: {seen:?}");
+    assert_eq!(seen.len(), 16, "the requests must include every kind: {seen:?}");
     // Requests execute here outside commits, and nothing is signed. The other kinds are therefore only refused.
     let expected = [
         "Extension(Proposal)",

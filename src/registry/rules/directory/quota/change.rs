@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Quota, TitleQuota, ZoneQuota};
 use crate::directory::refusal::Refusal;
-use crate::directory::rules::{NotUpgraded, Rules};
+use crate::directory::rules::{Approvals, NotUpgraded, Rules};
 use crate::directory::state::Directory;
 use crate::limits::MAX_UPGRADE;
 use torrens_core::codec;
@@ -146,6 +146,13 @@ impl SignedChange {
 
     pub fn to_bytes(&self) -> Vec<u8> {
         [&MARK[..], &codec::encode(self)].concat()
+    }
+
+    pub(crate) fn approvals_in(bytes: &[u8], network: &Digest) -> Option<Approvals> {
+        match codec::decode::<Self>(bytes.strip_prefix(MARK)?, MAX_UPGRADE).ok()? {
+            Self::Zone(change, approvals) => Some((change.digest(network), approvals)),
+            Self::Title(..) => None,
+        }
     }
 
     /// Whether `bytes` start like a quota change.

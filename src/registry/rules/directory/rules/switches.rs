@@ -99,6 +99,8 @@ switches! {
     17 WITH_ROAST_RETRIES                "FROST attempts stay open, and a signer that owes a share is not drawn again";
     17 WITH_ECDSA_SESSIONS_V2            "founders and offline signers draw the randomizer of an ECDSA signature jointly";
     17 WITH_QUOTA_PROPOSALS              "a proposal can change a zone's quota";
+    17 WITH_APPROVAL_KEY_PROOFS          "an approval key stays valid until its replacement has signed something";
+    17 WITH_NOTES                        "an approval key can sign the reason for a proposal, or a proof of possession";
     17 WITH_PASSKEY_ORIGINS              "a passkey of `torrens.localhost` signs only from the reserved ports";
     17 WITH_STRICT_SUCCESSION            "an operation on a protected title can require that no other overtakes it";
     17 WITH_THRESHOLD_HISTORY            "the history records a new threshold of the owner keys as a change of owners";

@@ -29,7 +29,7 @@ use crate::directory::delays::Delays;
 use crate::directory::policy::{Policy, PolicyError, heartbeat_name};
 use crate::directory::primary::ZoneSource;
 use crate::directory::refusal::Refusal;
-use crate::directory::rules::{NotUpgraded, Rules, WITH_DELAYS, WITH_ORDERED_POLICY, WITH_TERMS};
+use crate::directory::rules::{Approvals, NotUpgraded, Rules, WITH_DELAYS, WITH_ORDERED_POLICY, WITH_TERMS};
 use crate::directory::state::{Directory, title_key, zone_key};
 use crate::directory::title::{Event, HistoryEntry};
 use crate::limits::MAX_UPGRADE;
@@ -230,11 +230,18 @@ impl ApprovedTerms {
 
     /// The change, and the key of the first who signed it, if a quorum of the operators did.
     pub fn read(bytes: &[u8], rules: &Rules) -> Result<(TermsChange, PublicKey), NotUpgraded> {
-        let mut marks = MARKS.into_iter().enumerate();
-        let read = marks.find_map(|(kind, (mark, _))| Some(Self::decode(kind, bytes.strip_prefix(mark)?)));
-        let Self { change, approvals } = read.and_then(Result::ok).ok_or(NotUpgraded::Malformed)?;
+        let Self { change, approvals } = Self::from_bytes(bytes).ok_or(NotUpgraded::Malformed)?;
         let first = rules.check_quorum(&change.digest(&rules.network()), &approvals)?;
         Ok((change, first))
+    }
+
+    pub(crate) fn approvals_in(bytes: &[u8], network: &Digest) -> Option<Approvals> {
+        Self::from_bytes(bytes).map(|Self { change, approvals }| (change.digest(network), approvals))
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let mut marks = MARKS.into_iter().enumerate();
+        marks.find_map(|(kind, (mark, _))| Some(Self::decode(kind, bytes.strip_prefix(mark)?)))?.ok()
     }
 }
 

@@ -47,6 +47,7 @@ use torrens_client::report::proposals::{
 };
 use torrens_client::report::receipt::Part;
 use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
 use torrens_machine::machine::Snapshot;
@@ -103,7 +104,11 @@ async fn detail(State(api): State<Arc<Api>>, Path(id): Path<String>) -> Result<R
     let invalid = || Problem::bad_request("bad-digest", "a proposal id must be 64 hexadecimal digits");
     let id = Digest::parse(&id).ok_or_else(invalid)?;
     let answer = api.answer(|snapshot| {
-        snapshot.governance().get(&id).map(|record| ProposalDetail::new(id, record, snapshot.preview(record)))
+        let governance = snapshot.governance();
+        let record = governance.get(&id)?;
+        let mut detail = ProposalDetail::new(id, record, snapshot.preview(record));
+        detail.author_reason = governance.reason(&id).map(str::to_owned);
+        Some(detail)
     });
     Ok(found(answer, "no-such-proposal", || "no such proposal: applied ones are in /v1/proposals/history".into()))
 }
@@ -166,7 +171,14 @@ async fn epoch(State(api): State<Arc<Api>>) -> Json<Answer<EpochReport>> {
 }
 
 async fn configuration(State(api): State<Arc<Api>>) -> Json<Answer<ConfigurationReport>> {
-    Json(api.answer(|snapshot| ConfigurationReport::new(snapshot.configuration(), &snapshot.directory)))
+    Json(api.answer(|snapshot| {
+        let mut report = ConfigurationReport::new(snapshot.configuration(), &snapshot.directory);
+        for member in &mut report.members {
+            member.previous_approval_key = snapshot.governance().previous_key(ReplicaId(member.id));
+            member.approval_key_signed = snapshot.governance().last_signed(ReplicaId(member.id));
+        }
+        report
+    }))
 }
 
 async fn configuration_proof(
