@@ -7,6 +7,7 @@ pub use crate::directory::portability::UnportableRrset;
 pub use crate::directory::safeguards::{HistoryLimit, InvalidHistoryLimit, RecordTypes, SAFEGUARDS_ROWS, Safeguards};
 pub use crate::directory::strict_succession::strictly_after;
 pub use crate::governance::note::{Note, SignedNote, VerifiedNote};
+pub use crate::governance::objection::Objection;
 pub use crate::governance::quota::QuotaChange;
 pub use crate::governance::restore_revocations::{RestoreRevocations, RestoredEntry};
 pub use crate::governance::root_sharing::RootSharing;

@@ -7,6 +7,11 @@ pub use torrens_client::limits::*;
 pub use torrens_dns::limits::*;
 pub use torrens_runtime::limits::*;
 
+// --- Proposals ---
+
+/// The shortest interval at which a replica examines the proposals. An objection must precede the last approval.
+pub(crate) const PROPOSAL_POLL: Duration = Duration::from_millis(100);
+
 // --- Divergence ---
 
 /// How often a replica asks its peers to compare histories.

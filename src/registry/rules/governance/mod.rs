@@ -10,7 +10,7 @@
 //! Open ──quorum──> Waiting ──notice period──> Applied
 //!  │                │
 //!  ├─> Withdrawn    ├─> Cancelled  a quorum withdrew
-//!  ├─> Expired      ├─> Failed     the change is no longer valid
+//!  ├─> Expired      ├─> Failed     the change is no longer valid, or a member objected while it was open
 //!  └─> Stale        └─> Stale      the subject's revision has advanced
 //! ```
 //!
@@ -52,6 +52,7 @@ pub mod introduction;
 pub mod key_generation;
 pub mod member;
 pub(crate) mod note;
+pub(crate) mod objection;
 pub mod policy;
 pub mod prefixes;
 pub mod primary;

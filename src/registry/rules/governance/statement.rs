@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
-use crate::directory::rules::{Rules, WITH_KEY_CONFIRMATION, WITH_PROPOSALS};
+use crate::directory::rules::{Rules, WITH_KEY_CONFIRMATION, WITH_OBJECTIONS, WITH_PROPOSALS};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
@@ -25,6 +25,7 @@ pub enum Statement {
     ZonePart(super::zones::ZonePart),
     Epoch(super::epochs::EpochStatement),
     Rotation(super::epochs::RotationStatement),
+    Objection(super::objection::Objection),
 }
 
 /// A statement with a valid signature. Only [`VerifiedStatement::read`] creates one.
@@ -39,7 +40,11 @@ impl Statement {
 
     /// The first protocol version that has its kind.
     pub fn since_version(&self) -> u16 {
-        if matches!(self, Self::Rotation(_)) { WITH_KEY_CONFIRMATION } else { WITH_PROPOSALS }
+        match self {
+            Self::Rotation(_) => WITH_KEY_CONFIRMATION,
+            Self::Objection(_) => WITH_OBJECTIONS,
+            _ => WITH_PROPOSALS,
+        }
     }
 }
 

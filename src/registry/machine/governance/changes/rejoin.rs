@@ -5,13 +5,15 @@ use std::sync::Arc;
 use super::epochs::note_exposure;
 use super::{Kind, invalid};
 use crate::governance::epochs::Founding;
+use crate::governance::statements::Handler;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::governance::epochs::{EpochChange, Epochal, MemberReport};
 use torrens_registry::governance::rejoin::Rejoin;
-use torrens_registry::governance::{Member, Preview};
+use torrens_registry::governance::{Member, Origin, Preview};
+use torrens_registry::internal::Objection;
 
 /// Whether `key` is the one in the member's `secrets.key`. `None` if that cannot be decided: the state keeps the first
 /// key of a member that is not a founder only as its approval key, which may since have been replaced by an offline
@@ -89,5 +91,19 @@ impl Kind for Rejoin {
         }
         note_exposure(snapshot, &exposure, false, &mut preview);
         preview
+    }
+}
+
+impl Handler for Objection {
+    fn check(&self, machine: &Machine, origin: Origin, _: Timestamp) -> Result<(), String> {
+        match (machine.governance.get(&self.proposal), machine.configuration().member(origin.member)) {
+            (Some(record), Some(member)) if Self::is_possible(record, member) => Ok(()),
+            _ => Err("a member can object only to an open `rejoin` proposal in its name".into()),
+        }
+    }
+
+    fn apply(&self, machine: &mut Machine, origin: Origin, executed: &mut Executed) {
+        let peer_id = machine.configuration().members[origin.member.index()].peer_id;
+        machine.governance.object(self.proposal, peer_id, machine.core.progress.agreed_time, &mut executed.rows);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Governance;
+use super::{Governance, Status, closed};
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
 use crate::governance::note::Note;
@@ -12,6 +12,7 @@ use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
 
 /// A key prefix in [`Table::Meta`], followed by the proposal's id.
 pub(super) const ROW: &[u8] = b"proposal-annotations/";
@@ -19,6 +20,8 @@ pub(super) const ROW: &[u8] = b"proposal-annotations/";
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub(super) struct Annotations {
     reason: Option<String>,
+    /// A peer id.
+    objector: Option<ReplicaId>,
 }
 
 impl Governance {
@@ -52,6 +55,20 @@ impl Governance {
     #[doc(hidden)]
     pub fn set_reason(&mut self, id: Digest, text: &str) -> Row {
         self.annotate(id, |annotations| annotations.reason = Some(text.into()))
+    }
+
+    /// Unstable: the peer id of the member whose objection closed the proposal.
+    #[doc(hidden)]
+    pub fn objector(&self, id: &Digest) -> Option<ReplicaId> {
+        self.annotations.get(id)?.objector
+    }
+
+    /// Unstable: closes a proposal as failed. Its subject keeps its revision, so that other proposals stay open.
+    #[doc(hidden)]
+    pub fn object(&mut self, id: Digest, peer_id: ReplicaId, now: Timestamp, rows: &mut Vec<Row>) {
+        let Some(record) = self.get(&id).cloned() else { return };
+        self.put(id, closed(record, Status::Failed, now), rows);
+        rows.push(self.annotate(id, |annotations| annotations.objector = Some(peer_id)));
     }
 
     fn annotate(&mut self, id: Digest, change: impl FnOnce(&mut Annotations)) -> Row {

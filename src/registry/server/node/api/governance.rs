@@ -108,6 +108,12 @@ async fn detail(State(api): State<Arc<Api>>, Path(id): Path<String>) -> Result<R
         let record = governance.get(&id)?;
         let mut detail = ProposalDetail::new(id, record, snapshot.preview(record));
         detail.author_reason = governance.reason(&id).map(str::to_owned);
+        if let Some(ReplicaId(peer)) = governance.objector(&id) {
+            detail.failure = Some(format!(
+                "peer {peer} objected, because it still has its block key. Ask its operator who made the request. If \
+                 either key is stolen, use `replace-member`"
+            ));
+        }
         Some(detail)
     });
     Ok(found(answer, "no-such-proposal", || "no such proposal: applied ones are in /v1/proposals/history".into()))

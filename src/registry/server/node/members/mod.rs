@@ -6,6 +6,7 @@ pub(crate) mod member_status;
 pub mod membership;
 pub(crate) mod names;
 pub mod newcomer;
+pub(crate) mod objections;
 pub mod origin;
 pub mod rejoin;
 pub mod superseded;

@@ -106,7 +106,8 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
 }
 
 fn impersonation() -> Finding {
-    let detail = "was used by somebody else to enrol for a share, or to announce or dispute keys";
+    let detail = "was used by somebody else to enrol for a share, or to announce or dispute keys, or was reported lost \
+                  in a rejoin request";
     let remedy = "replace the member, unless a second instance ran or its directory was rolled back to a snapshot; see \
                   TorrensImpersonation in the runbook";
     let mut finding = Finding::new("impersonation", "block key", detail, remedy);

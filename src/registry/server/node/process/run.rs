@@ -40,9 +40,9 @@ use crate::node::dns::transports::Transports;
 use crate::node::dns::updates::Updates;
 use crate::node::dns::{cookie_secrets, parents, primaries, secondaries, zone_checks};
 use crate::node::founding::ceremony::cluster_file;
-use crate::node::members::member_status;
 use crate::node::members::membership::{self, Membership};
 use crate::node::members::superseded::FoundingShares;
+use crate::node::members::{member_status, objections};
 use crate::node::monitor::disk;
 use crate::node::monitor::jobs::Jobs;
 use crate::node::monitor::metrics::Latencies;
@@ -396,6 +396,7 @@ async fn serve(
     let mut followers = JoinSet::new();
     followers.spawn(membership::follow(Arc::clone(&api)));
     followers.spawn(member_status::follow(Arc::clone(&api)));
+    followers.spawn(objections::watch(Arc::clone(&api)));
     followers.spawn(disk::watch(config.data.clone(), Arc::clone(&api.jobs)));
     followers.spawn(tls.renew(Arc::clone(&api), at_start));
     drop(notifier);
