@@ -2,9 +2,10 @@
 
 use super::read::escaped;
 use super::{Agreed, Client, NotConfirmed, Submission};
-use crate::report::proposals::{ConfigurationReport, HistoryPage, ProposalDetail, ProposalReport};
+use crate::report::proposals::{ConfigurationReport, HistoryPage, MemberReport, ProposalDetail, ProposalReport};
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
-use torrens_registry::governance::{SignedAction, SignedStatement, Subject};
+use torrens_registry::governance::{SignedAction, SignedStatement, Status, Subject};
 use torrens_registry::internal::SignedNote;
 
 impl Client {
@@ -15,6 +16,23 @@ impl Client {
         let path = format!("/v1/proposals?prefix={prefix}");
         let agreed: Option<Agreed<Vec<ProposalReport>>> = self.read_if_supported(path, Some).await?;
         Ok(agreed.map(|agreed| agreed.body).unwrap_or_default())
+    }
+
+    /// Unstable: the open proposals that this member can still approve, oldest first.
+    #[doc(hidden)]
+    pub async fn proposals_awaiting(&self, member: &MemberReport) -> Result<Vec<ProposalReport>, NotConfirmed> {
+        let mut awaiting = Vec::new();
+        for report in self.proposals("").await?.into_iter().rev() {
+            let has_signed = report.approvals.contains(&member.id) || report.withdrawals.contains(&member.id);
+            if report.status != Status::Open || has_signed {
+                continue;
+            }
+            let proposal = self.proposal(report.id).await?.and_then(|it| it.proposal(&self.cluster().network));
+            if proposal.is_none_or(|it| it.needs(ReplicaId(member.id), ReplicaId(member.peer_id))) {
+                awaiting.push(report);
+            }
+        }
+        Ok(awaiting)
     }
 
     /// A pending or recently closed proposal.

@@ -34,6 +34,15 @@ impl Proposal {
     pub fn id(&self, network: &Digest) -> Digest {
         ID.hash(&[&network.0, &codec::encode(self)])
     }
+
+    /// Unstable: whether the approval of the member with this seat and peer id would count.
+    #[doc(hidden)]
+    pub fn needs(&self, seat: ReplicaId, peer_id: ReplicaId) -> bool {
+        match &self.change {
+            Change::Rejoin(rejoin) => rejoin.peer_ids().all(|rejoining| rejoining != peer_id),
+            change => change.describe().decided_by().is_none_or(|decider| decider == seat),
+        }
+    }
 }
 
 /// A proposal and its cluster: everything that is needed to review and sign it offline.

@@ -94,6 +94,7 @@ pub fn render(api: &Api) -> String {
     consensus(&mut registry, api, &snapshot, &health);
     replica(&mut registry, api, &health);
     epochs(&mut registry, &snapshot, &health);
+    super::proposals::register_metrics(&mut registry, &snapshot, api.me);
     zones(&mut registry, api, &snapshot);
     zone_keys::register_metrics(&mut registry, &snapshot);
     generated_keys(&mut registry, api, &snapshot);

@@ -5,4 +5,5 @@ pub(crate) mod findings;
 pub(crate) mod health;
 pub(crate) mod jobs;
 pub(crate) mod metrics;
+pub(crate) mod proposals;
 pub(crate) mod stalls;

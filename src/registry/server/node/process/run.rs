@@ -46,6 +46,7 @@ use crate::node::members::{member_status, objections};
 use crate::node::monitor::disk;
 use crate::node::monitor::jobs::Jobs;
 use crate::node::monitor::metrics::Latencies;
+use crate::node::monitor::proposals;
 use crate::peer::{About, Mesh, MeshConfig, MeshHandle, PeerAddress};
 use torrens_client::Cluster;
 use torrens_client::tls::server_config_presenting;
@@ -397,6 +398,7 @@ async fn serve(
     followers.spawn(membership::follow(Arc::clone(&api)));
     followers.spawn(member_status::follow(Arc::clone(&api)));
     followers.spawn(objections::watch(Arc::clone(&api)));
+    followers.spawn(proposals::log(Arc::clone(&api)));
     followers.spawn(disk::watch(config.data.clone(), Arc::clone(&api.jobs)));
     followers.spawn(tls.renew(Arc::clone(&api), at_start));
     drop(notifier);
