@@ -103,13 +103,23 @@ impl Args {
     }
 }
 
-/// The thumbprint of each replica's ACME account, which outlasts a change of its link key.
-async fn accounts(client: &Client) -> Result<Vec<String>, Failure> {
+/// The thumbprints by which records authorize one replica.
+struct Accounts {
+    /// An account outlasts a change of its link key.
+    current: String,
+    /// Earlier accounts, by the name whose consent the replica has carried over.
+    carried: BTreeMap<Name, String>,
+}
+
+async fn accounts(client: &Client) -> Result<Vec<Accounts>, Failure> {
+    let members = client.settings().await?.map(|settings| settings.members).unwrap_or_default();
     let mut accounts = Vec::new();
     for replica in &client.cluster().replicas {
         let key = hosts::account(&replica.link).thumbprint();
         let has_changed = client.configuration().is_some();
-        accounts.push(if has_changed { client.acme_account(&key).await?.body.unwrap_or(key) } else { key });
+        let current = if has_changed { client.acme_account(&key).await?.body.unwrap_or(key) } else { key };
+        let carried = members.get(replica.id.index()).map(|it| it.carried_consents.clone()).unwrap_or_default();
+        accounts.push(Accounts { current, carried });
     }
     Ok(accounts)
 }
@@ -129,7 +139,7 @@ async fn submit(owner: &Owner, changes: Vec<RecordChange>) -> Result<Option<Repo
 fn changes(
     title: &TitleReport,
     hosts: &[(&Replica, Name)],
-    accounts: &[String],
+    accounts: &[Accounts],
     check_address: bool,
     remove: bool,
     results: &mut BTreeMap<u8, Result<Name, String>>,
@@ -139,9 +149,11 @@ fn changes(
     for (replica, host) in hosts {
         let checked = if check_address { hosts::check_address(&zone, host, replica.dns.ip()) } else { Ok(()) };
         let result = checked.and_then(|()| Authorized::read(&zone, host)).map(|mut authorized| {
-            let account = &accounts[replica.id.index()];
-            let is_changed = if remove { authorized.remove_account(account) } else { authorized.add_account(account) };
-            if is_changed {
+            let Accounts { current, carried } = &accounts[replica.id.index()];
+            let earlier = carried.get(host).filter(|earlier| *earlier != current);
+            let had_earlier = earlier.is_some_and(|earlier| authorized.remove_account(earlier));
+            let is_changed = if remove { authorized.remove_account(current) } else { authorized.add_account(current) };
+            if is_changed || had_earlier {
                 let key = (authorized.owner.clone(), Rtype::TXT);
                 zone.records.remove(&key);
                 zone.records.extend(authorized.rrset().map(|rrset| (key, rrset)));

@@ -18,6 +18,10 @@ pub const NAMES_INSPECTED_PER_RESIGNED: usize = 16;
 
 // --- Certificates and ACME ---
 
+/// Names whose consents follow one member to its next link key. A replica usually has one or two.
+pub const MAX_CARRIED_CONSENTS: usize = 256;
+/// Earlier ACME accounts that are remembered of one member, so that it can report a consent that it has lost.
+pub const MAX_EARLIER_ACCOUNTS: usize = 16;
 /// Milliseconds for which an ACME order is valid: the limit for any operation, less a margin for getting it ordered.
 pub const ORDER_VALIDITY_MS: u64 = 50 * 60 * 1000;
 /// A certificate's default validity in days: the longest that needs no CRL distribution point.

@@ -29,6 +29,7 @@ use std::sync::Arc;
 
 use crate::ca::acme::account_keys::AccountKeys;
 use crate::ca::acme::authorizations::Authorizations;
+use crate::ca::acme::replica_accounts::ReplicaAccounts;
 use crate::ca::certificates::Certificates;
 use crate::ca::issuers::Issuers;
 use crate::ca::issuers::root_holders::Resharings;
@@ -85,6 +86,7 @@ pub struct Machine {
     pub(crate) certificates: Certificates,
     pub(crate) authorizations: Authorizations,
     pub(crate) account_keys: AccountKeys,
+    pub(crate) replica_accounts: Arc<ReplicaAccounts>,
     pub(crate) revocations: Revocations,
     pub(crate) lost_certificates: LostCertificates,
     pub(crate) time_stamps: TimeStamps,

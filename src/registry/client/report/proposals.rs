@@ -1,5 +1,6 @@
 //! Replies about proposals and the cluster's configuration.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use data_encoding::BASE64;
@@ -153,6 +154,9 @@ pub struct MemberReport {
     /// When `approval_key` last signed, from protocol version 17.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval_key_signed: Option<Timestamp>,
+    /// The names for which it uses the consent to an earlier ACME account, each with that account's thumbprint.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub carried_consents: BTreeMap<Name, String>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -186,6 +190,7 @@ impl MemberReport {
                 approval_key,
                 previous_approval_key: None,
                 approval_key_signed: None,
+                carried_consents: BTreeMap::new(),
             }
         };
         (0..).zip(&configuration.members).map(report).collect()

@@ -10,5 +10,6 @@ pub mod authorizations;
 mod consents;
 mod deactivation;
 pub(crate) mod orders;
+pub(crate) mod replica_accounts;
 pub mod transferred;
 pub(crate) mod validation;

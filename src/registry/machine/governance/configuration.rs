@@ -35,7 +35,9 @@ impl Machine {
 
     /// Changes the configuration and stores it. Its zones need no such call: see [`Self::update_configuration`].
     pub(crate) fn configure(&mut self, executed: &mut Executed, change: impl FnOnce(&mut Configuration)) {
+        let before = self.configuration().members.clone();
         executed.rows.push(self.governance.configure(change));
+        self.carry_consents(&before, executed);
         executed.rows.extend(self.governance.forget_former_keys());
         executed.changed = true;
         self.follow_configuration();

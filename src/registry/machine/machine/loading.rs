@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Executed, Machine};
 use crate::ca::acme::account_keys::AccountKeys;
 use crate::ca::acme::authorizations::Authorizations;
+use crate::ca::acme::replica_accounts::ReplicaAccounts;
 use crate::ca::certificates::Certificates;
 use crate::ca::issuers::Issuers;
 use crate::ca::issuers::root_holders::Resharings;
@@ -122,6 +123,7 @@ impl Machine {
             certificates: Certificates::default(),
             authorizations: Authorizations::default(),
             account_keys: AccountKeys::default(),
+            replica_accounts: Arc::default(),
             revocations: Revocations::default(),
             lost_certificates: LostCertificates::default(),
             time_stamps: TimeStamps::default(),
@@ -175,6 +177,7 @@ impl Machine {
             Authorizations::load(&table(Table::Authorization)).ok_or_else(|| missing("authorizations"))?;
         machine.account_keys =
             AccountKeys::load(&table(Table::AccountKey)).ok_or_else(|| missing("ACME account keys"))?;
+        machine.replica_accounts = ReplicaAccounts::load(&meta).ok_or_else(|| missing("replicas' ACME accounts"))?;
         machine.revocations =
             Revocations::load(&table(Table::Revoked)).ok_or_else(|| missing("revoked certificates"))?;
         machine.certificates.load_revocations(&machine.revocations);

@@ -94,6 +94,7 @@ impl Machine {
             Box::new(self.governance.clone()),
             Box::new(Arc::clone(&self.core.epochs)),
             Box::new(Arc::clone(&self.founding)),
+            Box::new(Arc::clone(&self.replica_accounts)),
             Box::new(self.key_rings()),
             Box::new(self.core.keys.clone()),
             Box::new(self.zone_set.clone()),

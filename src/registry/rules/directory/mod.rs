@@ -32,6 +32,7 @@ pub mod beacon;
 pub mod changed_rrsets;
 #[doc(hidden)]
 pub mod claim;
+mod consent_index;
 pub mod decide;
 pub mod delays;
 pub mod expiry;

@@ -189,6 +189,14 @@ impl Rrsets {
         grouped(inline).rev().map(|(name, _)| name).chain(split.into_iter().flatten().rev().map(|(name, _)| name))
     }
 
+    /// Whether [`Self::acme_names`] has any. A large title is not scanned.
+    pub(super) fn has_acme_names(&self) -> bool {
+        match &self.0 {
+            Form::Inline(entries) => entries.iter().any(|((name, _), _)| is_acme(name)),
+            Form::Split(split) => !split.acme_names.is_empty(),
+        }
+    }
+
     /// The names for which [`is_consent`] or [`is_challenge`] holds.
     pub(super) fn acme_names(&self) -> Vec<&Name> {
         match &self.0 {

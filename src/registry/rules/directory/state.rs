@@ -7,6 +7,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::beacon::Beacons;
+use super::consent_index::ConsentIndex;
 use super::decide::pass::Used;
 use super::delays::AllDelays;
 use super::expiry::Expiries;
@@ -41,6 +42,7 @@ pub struct Directory {
     zones: Arc<BTreeMap<Name, ZoneRegistry>>,
     titles: OrdMap<Name, Arc<Title>>,
     pub(super) key_index: KeyIndex,
+    pub(super) consent_index: ConsentIndex,
     /// Large titles that are being withdrawn, restored or deleted.
     pub(super) sweeps: OrdMap<Name, Sweep>,
     pub(super) terms: AllTerms,
@@ -169,6 +171,7 @@ impl Directory {
             zones: Arc::new(zones),
             titles: OrdMap::new(),
             key_index: KeyIndex::default(),
+            consent_index: ConsentIndex::default(),
             sweeps: OrdMap::new(),
             terms: AllTerms::default(),
             policies: Policies::default(),
@@ -196,6 +199,7 @@ impl Directory {
         let title = Arc::new(title);
         let before = self.titles.insert(title.name.clone(), Arc::clone(&title));
         self.key_index.update(&title.name, before.as_deref(), Some(&*title));
+        self.consent_index.update(before.as_deref(), Some(&*title));
         if before.as_ref().is_some_and(|before| before.is_held()) != title.is_held() {
             self.index(&title, title.is_held());
         }
@@ -207,6 +211,7 @@ impl Directory {
         if let Some(removed) = self.titles.remove(title) {
             self.index(&removed, false);
             self.key_index.update(title, Some(&*removed), None);
+            self.consent_index.update(Some(&*removed), None);
             self.unportable_titles.remove(title);
         }
     }

@@ -163,10 +163,21 @@ pub fn since_rules(finalization: &Finalization) -> u16 {
 /// The title of the first name, and a refusal for each name that the account is not authorized for: by neither a
 /// consent record, nor a challenge that covers an order expiring at `until`. The refusals are computed lazily.
 pub fn judge_account<'d>(
+    state: (&'d Directory, &Authorizations),
+    account: &Account,
+    names: &[Name],
+    times: (Timestamp, Timestamp),
+) -> Result<(&'d Arc<Title>, impl Iterator<Item = Refusal>), Refusal> {
+    judge_with(state, account, names, times, |_: &Name| None)
+}
+
+/// Like [`judge_account`]. `carried` overrides the consent records ([`super::replica_accounts`]).
+pub(super) fn judge_with<'d>(
     (directory, authorizations): (&'d Directory, &Authorizations),
     account: &Account,
     names: &[Name],
     (now, until): (Timestamp, Timestamp),
+    carried: impl Fn(&Name) -> Option<bool>,
 ) -> Result<(&'d Arc<Title>, impl Iterator<Item = Refusal>), Refusal> {
     let first = names.first().ok_or(Refusal::WrongNumberOfNames { names: 0 })?;
     let title = title_of(directory, first).ok_or_else(|| Refusal::NoSuchTitle { name: first.clone() })?;
@@ -179,7 +190,7 @@ pub fn judge_account<'d>(
     let may_order = move |name: &Name| {
         let has_challenge = || !is_prefix && authorizations.get(&title.name, name, &thumbprint, until).is_some();
         title_of(directory, name).is_some_and(|other| other.name == title.name)
-            && (has_whole_prefix || places.include(name) || has_challenge())
+            && (has_whole_prefix || carried(name).unwrap_or_else(|| places.include(name)) || has_challenge())
     };
     let refused = names.iter().filter(move |name| !may_order(name));
     Ok((title, refused.map(|name| not_allowed(title, name, account))))

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use super::account_keys::AccountKeys;
 use super::accounts::check_challenge_under;
 use super::authorizations::Authorizations;
-use super::orders::{judge_account, not_allowed, title_of};
+use super::orders::{judge_with, not_allowed, title_of};
+use super::replica_accounts::{Context, ReplicaAccounts};
 use super::transferred::{TransferredZone, frozen_text};
 use crate::machine::{Machine, Snapshot};
 use crate::zones::zone_set::ZoneSet;
@@ -47,6 +49,8 @@ impl Holder {
 pub struct Validator<'a> {
     directory: &'a Directory,
     authorizations: &'a Authorizations,
+    account_keys: &'a AccountKeys,
+    replica_accounts: &'a ReplicaAccounts,
     zone_set: &'a ZoneSet,
     rules: u16,
 }
@@ -55,6 +59,10 @@ impl<'a> Validator<'a> {
     /// The zone of `name`, if it comes from a primary. Earlier protocol versions treat its labels as titles.
     pub(super) fn transferred_zone(self, name: &Name) -> Option<TransferredZone<'a>> {
         TransferredZone::of(self.directory, self.authorizations, name).filter(|_| self.rules >= WITH_PROPOSALS)
+    }
+
+    pub(super) fn carrying(self, now: Timestamp) -> Context<'a> {
+        Context { accounts: self.replica_accounts, directory: self.directory, keys: self.account_keys, now }
     }
 
     pub fn holder(self, name: &Name) -> Result<Holder, Refusal> {
@@ -85,7 +93,8 @@ impl<'a> Validator<'a> {
             let (holder, refusal) = zone.check_account(account, names, times)?;
             return Ok((Holder::Transferred(holder), refusal));
         }
-        let (title, mut refusals) = judge_account((self.directory, self.authorizations), account, names, times)?;
+        let carried = |name: &Name| self.carrying(times.0).verdict(account, name);
+        let (title, mut refusals) = judge_with((self.directory, self.authorizations), account, names, times, carried)?;
         Ok((Holder::Title(Arc::clone(title)), refusals.next()))
     }
 
@@ -109,6 +118,8 @@ impl Machine {
         Validator {
             directory: &self.directory,
             authorizations: &self.authorizations,
+            account_keys: &self.account_keys,
+            replica_accounts: &self.replica_accounts,
             zone_set: self.zone_set(),
             rules: self.rules.in_force(),
         }
@@ -121,6 +132,8 @@ impl Snapshot {
         Validator {
             directory: &self.directory,
             authorizations: &self.authorizations,
+            account_keys: &self.account_keys,
+            replica_accounts: self.attachment::<Arc<ReplicaAccounts>>(),
             zone_set: self.zone_set(),
             rules: self.rules.in_force(),
         }

@@ -5,8 +5,9 @@ use torrens_registry::governance::member::MemberChange;
 use torrens_registry::governance::{Member, Preview};
 
 impl Kind for MemberChange {
-    fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
-        MemberChange::check(self, &machine.core.network, machine.configuration())
+    fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
+        MemberChange::check(self, &machine.core.network, machine.configuration())?;
+        self.link_key.map_or(Ok(()), |endorsed| machine.check_link_key(&endorsed.key, now))
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
@@ -46,6 +47,7 @@ impl Kind for MemberChange {
             preview.note(format!(
                 "{id} switches to the new link key, which it has endorsed. Replicas reconnect and refuse the old key."
             ));
+            snapshot.note_carried_consents(before, &mut preview);
         }
         if has_new_key || after.http != before.http {
             preview.note(format!(

@@ -70,6 +70,7 @@ impl Kind for Rejoin {
                 "Ask the operator of {name} for the fingerprint over a second channel. It must be {}.",
                 request.fingerprint()
             ));
+            snapshot.note_carried_consents(member, &mut preview);
             if is_first_key(request.identity(), member, snapshot.attachment::<Arc<Founding>>()).is_none() {
                 preview.note(format!("The cluster cannot verify that the request is from the secrets.key of {name}."));
             }

@@ -72,6 +72,12 @@ impl Account {
         Some(Self { kind, key }).filter(Self::is_valid)
     }
 
+    /// Unstable: the account with this key in its URL.
+    #[doc(hidden)]
+    pub fn of_ed25519(key: &PublicKey) -> Self {
+        Self { kind: Kind::Ed25519, key: key.0.to_vec() }
+    }
+
     pub(super) fn is_valid(&self) -> bool {
         match self.kind {
             Kind::P256 => self.key.len() == 64,

@@ -182,6 +182,7 @@ async fn configuration(State(api): State<Arc<Api>>) -> Json<Answer<Configuration
         for member in &mut report.members {
             member.previous_approval_key = snapshot.governance().previous_key(ReplicaId(member.id));
             member.approval_key_signed = snapshot.governance().last_signed(ReplicaId(member.id));
+            member.carried_consents = snapshot.carried_consents(ReplicaId(member.peer_id));
         }
         report
     }))

@@ -2,8 +2,8 @@
 //!
 //! An owner authorizes an account, not a key. So when the link key changes, the replica changes the account's key
 //! (RFC 8555 §7.3.5). The authorizations stay valid, and the old key can no longer order certificates. The CA allows
-//! that only for an account with an unexpired certificate. Otherwise the new key is a new account, which the owner must
-//! authorize.
+//! that only for an account with an unexpired certificate. Otherwise the new key is a new account, which keeps only
+//! the consents that the state carries over.
 
 use std::sync::Arc;
 

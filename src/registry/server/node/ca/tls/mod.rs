@@ -68,7 +68,7 @@ struct Slot {
     names: Vec<Name>,
     path: PathBuf,
     credential: Option<Credential>,
-    /// Whether the owner has authorized the replica for any of the names.
+    /// Whether the owner has authorized the replica for any of the names, if only under an earlier link key.
     authorized: bool,
     problem: Option<String>,
 }

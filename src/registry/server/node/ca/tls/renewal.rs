@@ -33,7 +33,7 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_core::time::Timestamp;
 use torrens_link::internal::durable;
-use torrens_machine::machine::{Snapshot, judge_account};
+use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::Uses;
 use torrens_registry::ca::acme::{Account, Finalization, Order};
 use torrens_registry::directory::refusal::Refusal;
@@ -138,13 +138,16 @@ impl Renewal {
             self.account = account;
         }
         let (names, mut unauthorized) = self.authorized_names(&snapshot, now);
-        if names.is_empty() && account::awaits_move(&self.link.public(), &self.earlier_keys, &snapshot) {
+        if account::awaits_move(&self.link.public(), &self.earlier_keys, &snapshot) {
             // The owner's authorization belongs to the account, and applies again once that has its new key.
+            // Ordering with a carried consent meanwhile would make the new key an account of its own.
             if self.moving_since.get_or_insert_with(Instant::now).elapsed() <= TLS_SLOW_ORDER {
                 return;
             }
-            unauthorized =
-                Some(format!("the replica's ACME account has not moved to its new link key: {NEEDS_QUORUM}"));
+            if names.is_empty() {
+                unauthorized =
+                    Some(format!("the replica's ACME account has not moved to its new link key: {NEEDS_QUORUM}"));
+            }
         }
         if let Err(error) = self.follow_order(&snapshot, &names, now) {
             self.failure = Some(format!("{error:#}"));
@@ -160,9 +163,10 @@ impl Renewal {
             (self.issuer, self.backoff) = (Some(issuer.clone()), Backoff::default());
         }
         let rules = snapshot.rules.in_force();
+        self.slot.authorized =
+            !names.is_empty() || self.slot.names.iter().any(|it| snapshot.had_consent(self.api.me, it));
         drop(snapshot);
 
-        self.slot.authorized = !names.is_empty();
         if reason.is_none() && self.unsaved.is_none() {
             (self.failure, self.backoff) = (None, Backoff::default());
         } else if self.backoff.try_now(Instant::now()) {
@@ -188,10 +192,9 @@ impl Renewal {
     fn authorized_names(&self, snapshot: &Snapshot, now: Timestamp) -> (Vec<Name>, Option<String>) {
         let (mut names, mut problem) = (Vec::new(), None);
         for name in &self.slot.names {
-            let state = (&snapshot.directory, &snapshot.authorizations);
-            let judged = judge_account(state, &self.account, std::slice::from_ref(name), (now, now));
+            let judged = snapshot.validator().check_account(&self.account, std::slice::from_ref(name), (now, now));
             let host = name.to_host();
-            let why = match judged.map_or_else(Some, |(_, mut refusals)| refusals.next()) {
+            let why = match judged.map_or_else(Some, |(_, refusal)| refusal) {
                 None => {
                     names.push(name.clone());
                     continue;
