@@ -1,5 +1,6 @@
 //! `torrens network plan --from`, and what `show` and `join` add for a successor.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,8 +19,10 @@ use torrens_client::report::receipt::Receipt;
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::Table;
 use torrens_core::text::token;
+use torrens_machine::internal::Handover;
 use torrens_registry::directory::layout::{read_title, split_key};
 use torrens_registry::directory::rules;
+use torrens_registry::directory::terms::Period;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_replica::signed_state::{ROOT_TOKEN, parse_root, root_to_text};
 use torrens_server::config::plan::successor::{self, Written};
@@ -184,4 +187,22 @@ pub(super) fn describe(succession: &StreamedSuccession, report: &mut Report) {
         "certificates": certificates,
         "revoked": revoked,
     });
+    if let Some(handover) = &succession.handover {
+        describe_handover(handover, report);
+    }
+}
+
+fn describe_handover(handover: &Handover, report: &mut Report) {
+    let (text, mut https) = (&mut report.text, BTreeMap::<String, Vec<String>>::new());
+    text.extend(handover.refresh_interval.map(|it| format!("  a refresh of the shares every {}\n", Period(it))));
+    text.extend(handover.root_crl_days.map(|days| format!("  a lifetime of {days} days for the root's next CRLs\n")));
+    for (seat, name) in handover.consents() {
+        *text += &format!("  HTTPS for {}, carried over to member {}\n", name.to_host(), seat.0);
+        https.entry(seat.0.to_string()).or_default().push(name.to_host());
+    }
+    *text += "For HTTPS under any other name, its owner must run `torrens network allow-https`.\n";
+    let json = &mut report.json["predecessor"];
+    json["refresh_interval"] = json!(handover.refresh_interval);
+    json["root_crl_days"] = json!(handover.root_crl_days);
+    json["https"] = json!(https);
 }

@@ -1,7 +1,7 @@
 //! The state that a new cluster takes over from an earlier one.
 //!
 //! An [`Inheritance`] holds the rows that describe owners and their rights. It has nothing that depends on the earlier
-//! cluster's members or keys, so zones are signed again. It can be large, and the genesis contains only its digest and
+//! cluster's threshold keys, so zones are signed again. It can be large, and the genesis contains only its digest and
 //! size, in a [`Predecessor`]. Every replica keeps the rows in [`FILE`] and starts from them with
 //! [`Machine::succeeding`](crate::machine::Machine::succeeding).
 //!
@@ -11,6 +11,7 @@
 //! predecessor. SIG(0) updates and ACME orders do not. The successor refuses those that could have been made before its
 //! genesis was created.
 
+pub(crate) mod handover;
 mod keys;
 pub(crate) mod succeeding;
 mod zones;

@@ -1,6 +1,7 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
 pub use crate::governance::time_recovery::stored_time_resets;
+pub use crate::inheritance::handover::{Handover, Returning};
 #[cfg(debug_assertions)]
 pub use crate::planted_panic::plant_panic;
 pub use crate::storage::replay::{HistoryChanges, Replay, SplitState, stored_blocks};

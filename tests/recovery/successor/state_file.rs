@@ -11,7 +11,7 @@ use torrens::limits::MAX_STATE_FILE;
 use torrens_core::crypto::bls::heads::HeadSecret;
 use torrens_core::rows::{Table, write_row};
 use torrens_machine::storage::signed_state::SignedState;
-use torrens_server::internal::StateFile;
+use torrens_server::internal::{StateFile, read_succession};
 use torrens_store::tree::RowDigests;
 
 /// Writes `next.toml` without later blocks, and returns its state file.
@@ -26,7 +26,10 @@ fn streams_agree_with_the_parsers_in_memory() {
     let (folder, bytes) = (archive.path(), plan(archive.path()));
     let state = || SignedState::from_bytes(&bytes).unwrap();
     let (_, succession) = torrens::config::plan::successor::read(&folder.join("next.toml")).unwrap().unwrap();
-    assert!(state().to_bytes() == bytes && state().into_inheritance().unwrap() == succession.inheritance);
+    let (_, streamed) = read_succession(&folder.join("next.toml")).unwrap().unwrap();
+    let mut inheritance = state().into_inheritance().unwrap();
+    streamed.handover.unwrap().add_to(&mut inheritance);
+    assert!(state().to_bytes() == bytes && inheritance == succession.inheritance);
 
     let (mut header, _) = state().into_parts();
     let (fields, rows) = bytes.split_at(header.to_bytes().len());

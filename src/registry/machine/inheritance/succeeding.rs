@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Inheritance;
+use super::handover::{self, Handover};
 use crate::ca::acme::account_keys::AccountKeys;
 use crate::ca::certificates::Certificates;
 use crate::ca::revocations::Revocations;
@@ -63,8 +64,8 @@ impl Machine {
             inheritance.rows(table).iter().map(move |(key, value)| Row::put(table, key.clone(), value.clone()))
         });
         // CDS policies are written with the key rings, so that a removed zone leaves none behind.
-        let mut rows: Vec<Row> =
-            inherited.filter(|row| row.table != Table::Meta || !row.key.starts_with(CDS_POLICY_ROW)).collect();
+        let is_consumed = |key: &[u8]| key.starts_with(CDS_POLICY_ROW) || key == handover::ROW;
+        let mut rows: Vec<Row> = inherited.filter(|row| row.table != Table::Meta || !is_consumed(&row.key)).collect();
         for removed in meta.keys().filter(|key| key.starts_with(REMOVED_ROW)) {
             let apex = Name::from_wire(&removed[REMOVED_ROW.len()..]).map_err(|_| damaged("a removed zone"))?;
             while directory.delete_titles(&apex, (genesis.created, inheritance.position()), &mut rows).is_some() {}
@@ -97,7 +98,12 @@ impl Machine {
                 rows.extend(zone.set_key_ring(ring, &mut machine.core.keys, genesis.created));
             }
         }
-        Ok(machine.begin(genesis, rows))
+        let (mut machine, mut rows) = machine.begin(genesis, rows);
+        if let Some(row) = meta.get(handover::ROW) {
+            let handover: Handover = codec::decode(row, usize::MAX).map_err(|_| damaged("schedules and consents"))?;
+            rows.extend(handover.apply(&mut machine));
+        }
+        Ok((machine, rows))
     }
 
     /// Returns `None` if the row is damaged.

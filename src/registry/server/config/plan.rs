@@ -17,6 +17,7 @@
 //! records = "…"                # a master file without includes
 //! ```
 
+mod returning;
 pub(crate) mod succession;
 #[doc(hidden)]
 pub mod successor;

@@ -103,7 +103,7 @@ switches! {
     17 WITH_NOTES                        "an approval key can sign the reason for a proposal, or a proof of possession";
     17 WITH_OBJECTIONS                   "a member that has its block key can close a `rejoin` proposal in its name";
     17 WITH_CARRIED_CONSENTS             "the registry's HTTPS consents follow a member to its next link key";
-    17 WITH_INHERITED_SCHEDULES          "a successor keeps the refresh schedule and the lifetime of root CRLs";
+    17 WITH_SUCCESSOR_HANDOVER           "a successor keeps the schedules, and the returning members' HTTPS consents";
     17 WITH_PASSKEY_ORIGINS              "a passkey of `torrens.localhost` signs only from the reserved ports";
     17 WITH_STRICT_SUCCESSION            "an operation on a protected title can require that no other overtakes it";
     17 WITH_THRESHOLD_HISTORY            "the history records a new threshold of the owner keys as a change of owners";

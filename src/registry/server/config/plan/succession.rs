@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::Member;
+use super::returning::returning;
 use super::successor::{Succession, Written, state_file};
 use crate::config::row_file::History;
 use crate::config::state_file::StateFile;
@@ -17,9 +18,9 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::text;
 use torrens_core::time::Timestamp;
 use torrens_machine::inheritance::{Inheritance, Predecessor, founding_zones};
-use torrens_machine::internal::{Replay, SplitState, StateHeader};
+use torrens_machine::internal::{Handover, Replay, SplitState, StateHeader};
 use torrens_machine::storage::signed_state::{SignedState, StateError, Tables};
-use torrens_registry::directory::rules::WITH_PROPOSALS;
+use torrens_registry::directory::rules::{WITH_PROPOSALS, WITH_SUCCESSOR_HANDOVER};
 use torrens_registry::governance::epochs::HeadKeyChain;
 use torrens_registry::protocol::head::{Head, SignedHead};
 use torrens_registry::protocol::progress::Progress;
@@ -35,6 +36,8 @@ pub struct StreamedSuccession {
     pub progress: Progress,
     pub inheritance: StreamedInheritance,
     pub history_entries: u64,
+    /// It is part of the inheritance. Plans for earlier protocol versions have none.
+    pub handover: Option<Handover>,
 }
 
 impl StreamedSuccession {
@@ -71,9 +74,15 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     }
     let mut zones = founding_zones(&header.genesis, &tables, time).map_err(|error| error.to_string())?;
     policy::check_algorithms(&zones, &committee, written.rules)?;
+    let handover = (written.rules >= WITH_SUCCESSOR_HANDOVER)
+        .then(|| Handover::new(&header.genesis, &tables, time, |old| returning(old, &predecessor, &members)));
+    let handover = handover.transpose().map_err(|error| error.to_string())?;
     let rows =
         tables.into_iter().flat_map(|(table, rows)| rows.into_iter().map(move |(key, value)| (table, key, value)));
-    let rest = Inheritance::select(progress.position, rows).map_err(|error| error.to_string())?;
+    let mut rest = Inheritance::select(progress.position, rows).map_err(|error| error.to_string())?;
+    if let Some(handover) = &handover {
+        handover.add_to(&mut rest);
+    }
     let inheritance = StreamedInheritance { rest, history: History { stored, changes } };
     let Measured { digest, bytes, history_entries } = inheritance.measure().map_err(|error| error.to_string())?;
     if let Some((first, _)) = zones.first_mut() {
@@ -84,7 +93,7 @@ pub fn build_succession(written: &Written, file: StateFile) -> Result<(Plan, Str
     let (digest, authority_dealer) = (Plan::digest_of(&written.to_toml()), ReplicaId(written.authority_dealer));
     let plan = Plan { digest, rules: written.rules, created, committee, members, registry, zones, authority_dealer };
     plan.check().map_err(|error| error.to_string())?;
-    Ok((plan, StreamedSuccession { predecessor, root, head_keys, progress, inheritance, history_entries }))
+    Ok((plan, StreamedSuccession { predecessor, root, head_keys, progress, inheritance, history_entries, handover }))
 }
 
 fn execute_blocks(header: &StateHeader, tables: Tables) -> Result<(Progress, SplitState), StateError> {
