@@ -39,7 +39,7 @@ impl ApproverArgs {
             return Ok(Approver { member, key: SecretKey::from_seed(&secrets.identity.seed()) });
         };
         let key = keyfile::load(path)?;
-        let registered = members.iter().find(|member| member.approval_key == key.public()).map(|member| member.id);
+        let registered = members.iter().find(|member| approves_with(member, &key)).map(|member| member.id);
         let member = match registered {
             Some(id) if self.signer.is_none() => ReplicaId(id),
             None if dir.is_none() && !members.is_empty() => {
@@ -48,6 +48,11 @@ impl ApproverArgs {
             _ => self.member(dir, members)?,
         };
         Ok(Approver { member, key })
+    }
+
+    /// The key of `--approval-key`.
+    pub fn named_key(&self) -> Result<Option<SecretKey>, Failure> {
+        Ok(self.approval_key.as_deref().map(keyfile::load).transpose()?)
     }
 
     /// Whether `--approval-key` was given.
@@ -94,6 +99,11 @@ impl ApproverArgs {
         }
         Ok((seat, secrets))
     }
+}
+
+/// Whether the cluster accepts this key's approvals for the member.
+pub fn approves_with(member: &MemberReport, key: &SecretKey) -> bool {
+    member.approval_key == key.public() || member.previous_approval_key == Some(key.public())
 }
 
 fn no_key() -> Failure {

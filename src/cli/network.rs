@@ -24,8 +24,8 @@ use crate::limits::{CEREMONY_CLOCK_SKEW, MAX_CONFIG_FILE};
 use torrens_ceremony::{Card, Plan, addresses};
 use torrens_client::files::rollback::Rollback;
 use torrens_client::input::InputError;
-use torrens_client::{Cluster, ReplicaWord, input, keyfile};
-use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_client::{Cluster, input, keyfile};
+use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_core::text::layout;
 use torrens_core::time::Timestamp;
@@ -199,29 +199,7 @@ impl UpgradeArgs {
         let upgrade =
             Upgrade::new(&approvals).ok_or_else(|| wrong("the approvals are for different protocol versions"))?;
         let (client, rules) = (self.cluster.client()?, upgrade.rules);
-        let status = client.status().await?;
-        let knows = |word: &Option<ReplicaWord>| word.as_ref().is_some_and(|word| word.status.known_rules >= rules);
-        let (knowing, behind): (ReplicaSet, ReplicaSet) = {
-            let of = |known| {
-                status.replicas.iter().filter(move |(_, word)| knows(word) == known).map(|(&id, _)| id).collect()
-            };
-            (of(true), of(false))
-        };
-        let named = |id: ReplicaId| id.to_string();
-        if !client.cluster().committee.is_quorum(knowing) {
-            return Err(wrong(format!(
-                "the upgrade would leave no quorum; these replicas are unreachable or do not support protocol version {rules}: {}",
-                behind.iter().map(named).collect::<Vec<_>>().join(", ")
-            )));
-        }
-        let forgotten: Vec<String> = behind.iter().filter(|id| !self.leave_behind.contains(&id.0)).map(named).collect();
-        if !forgotten.is_empty() {
-            return Err(wrong(format!(
-                "these replicas are unreachable or do not support protocol version {rules}: {}. Upgrade them first, \
-                 or list them with --leave-behind; they then stop until they are upgraded",
-                forgotten.join(", ")
-            )));
-        }
+        let behind = super::proposal::versions::check_releases(&client, rules, &self.leave_behind).await?;
         if let Err(refused) = client.upgrade(&upgrade).await? {
             return Ok(Report::refused(&refused.code, &refused.message));
         }

@@ -24,6 +24,7 @@ use torrens_registry::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
 use torrens_registry::directory::terms::Terms;
 use torrens_registry::directory::terms::change::{ApprovedTerms, TermsApproval, TermsChange};
 use torrens_registry::governance::policy::PolicyChange;
+use torrens_registry::internal::QuotaChange;
 use torrens_server::config::policy;
 use torrens_zone::master::parse_seconds;
 use torrens_zone::name::Name;
@@ -116,6 +117,18 @@ impl<'a> Options<'a> {
         Ok((PolicyChange { zone: zone.zone.clone(), number, terms, policy, delays }, before))
     }
 
+    /// The change that the options, which are quotas only, make to the zone's last announced quota. Also returns that
+    /// quota, and the one in effect.
+    pub async fn quota_change(&self, client: &Client, zone: &ZoneStatus) -> Result<(QuotaChange, [Quota; 2]), Failure> {
+        let current = client.zone_quotas().await?.into_iter().find(|quota| quota.zone == zone.zone);
+        let current = current.ok_or_else(|| wrong(format!("the replicas report no quota for {}", zone.zone)))?;
+        let before = current.announced.map_or(current.quota, |next| next.quota);
+        let terms = zone.terms.as_ref().map_or_else(Terms::default, |terms| terms.now);
+        let changed = policy::changed_quota(&self.text, before, Quota::default_for(terms.open_to));
+        let quota = changed.unwrap_or(Ok(before)).map_err(|error| self.locate(error))?;
+        Ok((QuotaChange { zone: zone.zone.clone(), number: current.changes, quota }, [before, current.quota]))
+    }
+
     fn locate(&self, (line, cause): LineError) -> Failure {
         match line.and_then(|line| *self.origins.get(line - 1)?) {
             Some((file, line)) => InputError::new(file, Some(line), cause).into(),
@@ -137,8 +150,7 @@ impl ProposeArgs {
         let zone = zone_status(&status.body, &self.zone)?;
         let notice = zone.terms.as_ref().map_or(Policy::default().terms.notice, |terms| terms.now.notice);
         if policy::changed_quota(&options.text, Quota::MINIMUM, Quota::MINIMUM).is_some() {
-            let terms = zone.terms.as_ref().map_or_else(Terms::default, |terms| terms.now);
-            return self.draft_quota(&client, &options, terms, status.agreed_time).await;
+            return self.draft_quota(&client, &options, zone, status.agreed_time).await;
         }
         let [from, submit_by] = self.schedule(notice, status.agreed_time)?;
         let is_known = |known: fn(&TermsReport) -> bool| zone.terms.as_deref().is_some_and(known);
@@ -189,24 +201,21 @@ impl ProposeArgs {
         &self,
         client: &Client,
         options: &Options<'_>,
-        terms: Terms,
+        zone: &ZoneStatus,
         consensus_time: Timestamp,
     ) -> Result<Report, Failure> {
         require_quotas(client).await?;
-        let current = client.zone_quotas().await?.into_iter().find(|quota| quota.zone == self.zone);
-        let current = current.ok_or_else(|| wrong(format!("the replicas report no quota for {}", self.zone)))?;
-        let before = current.announced.map_or(current.quota, |next| next.quota);
-        let changed = policy::changed_quota(&options.text, before, Quota::default_for(terms.open_to));
-        let quota = changed.unwrap_or(Ok(before)).map_err(|error| options.locate(error))?;
+        let terms = zone.terms.as_ref().map_or_else(Terms::default, |terms| terms.now);
+        let (QuotaChange { zone, number, quota }, [before, current]) = options.quota_change(client, zone).await?;
         let (from, deadline) = match self.after {
-            _ if quota.is_lower_than(current.quota) => {
+            _ if quota.is_lower_than(current) => {
                 let [from, deadline] = self.schedule(terms.notice, consensus_time)?;
                 (from, Some(deadline))
             }
             Some(after) => (consensus_time.max(local_time()).later_by(after.into()), None),
             None => (consensus_time, None),
         };
-        let change = ZoneChange { zone: self.zone.clone(), number: current.changes, from, quota };
+        let change = ZoneChange { zone, number, from, quota };
         let text = format!("{change}\n\n{}\nbefore: {before}\n\n{}", change.describe(), next_steps(deadline));
         Ok(Report::accepted(text, json!({ "draft": change.to_string(), "change": change, "before": before })))
     }

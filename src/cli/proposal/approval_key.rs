@@ -9,8 +9,10 @@ use torrens_registry::governance::approval_key::ApprovalKeyChange;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Replacing your own key applies at once. From then on, only the new key approves for you: pass it with --approval-key.
-If a member's key is lost or stolen, another member proposes a new one with --recover, and a quorum approves.
+Replacing your own key needs no other approval. Pass the new key with --approval-key. The old key stays valid until the new
+one has signed an approval or `torrens proposal prove-key`; before protocol version 17, it becomes invalid at once.
+If a member's key is lost or stolen, another member proposes a new one with --recover, and a quorum approves. That
+voids the old key and any pending one at once.
 
 Examples:
   torrens key generate --out approval.key

@@ -1,7 +1,7 @@
 //! The kinds of `torrens proposal new`. Each has a file with its arguments, which it turns into a [`Change`].
 //!
 //! These options are common to all kinds, so a kind cannot use their names for its own fields or flags: `approval_key`,
-//! `as`, `cluster`, `dir`, `draft`, `expires_in`, `json`, `keys`, `passphrase_file`, `signer`, `state`, `timeout`, `yes`.
+//! `as`, `cluster`, `dir`, `draft`, `expires_in`, `json`, `keys`, `passphrase_file`, `signer`, `state`, `timeout`, `why`, `yes`.
 
 use crate::cli::approver::Approver;
 use crate::cli::output::Failure;

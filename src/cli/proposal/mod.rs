@@ -7,6 +7,7 @@ mod addresses;
 mod apex;
 mod approval_key;
 mod authorities;
+mod confirm;
 mod crl_urls;
 mod denial;
 mod epochs;
@@ -15,6 +16,7 @@ mod kinds;
 mod list;
 mod member;
 pub(super) mod new;
+pub(super) mod notes;
 mod outside_roots;
 mod policy;
 mod primary;
@@ -23,10 +25,12 @@ mod registry_key;
 mod rejoin;
 mod reserved_names;
 mod restore_revocations;
+mod review;
 mod settings;
 mod show;
 mod sign;
 mod upgrade;
+pub(super) mod versions;
 mod zone_keys;
 mod zones;
 
@@ -45,6 +49,8 @@ use torrens_server::node::ceremony::cluster_file;
 pub enum Command {
     /// Propose a change, approve it as its author, and print its id
     New(Box<new::NewArgs>),
+    /// Step through the proposals that await your approval
+    Review(review::Args),
     /// List the proposals that are open or in their notice period
     List(list::Args),
     /// Show a proposal, its diff and its consequences
@@ -53,7 +59,9 @@ pub enum Command {
     Approve(sign::ApproveArgs),
     /// Withdraw your proposal or approval, or vote to cancel a change in its notice period
     Withdraw(sign::WithdrawArgs),
-    /// Submit approvals and withdrawals that were signed offline
+    /// Show the cluster that your approval key works
+    ProveKey(notes::ProveArgs),
+    /// Submit approvals, withdrawals and proofs that were signed offline
     Submit(sign::SubmitArgs),
     /// Show the current values of the settings that proposals change
     Settings(settings::Args),
@@ -63,6 +71,8 @@ impl Command {
     pub async fn run(self) -> Result<Report, Failure> {
         match self {
             Self::New(args) => args.run().await,
+            Self::Review(args) => args.run().await,
+            Self::ProveKey(args) => args.run().await,
             Self::List(args) => args.run().await,
             Self::Show(args) => args.run().await,
             Self::Approve(args) => args.run().await,

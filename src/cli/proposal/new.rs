@@ -4,7 +4,8 @@ use rand_core::{OsRng, RngCore};
 use serde_json::json;
 
 use super::kinds::{Context, Kind};
-use super::{Connection, refused, show, sign};
+use super::notes::Reason;
+use super::{Connection, refused, show, sign, versions};
 use crate::cli::approver::ApproverArgs;
 use crate::cli::local_time;
 use crate::cli::output::{Exit, Failure, Report, readable};
@@ -12,7 +13,7 @@ use crate::limits::{MAX_PROPOSAL, MAX_PROPOSAL_DAYS};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::directory::rejection::Rejection;
-use torrens_registry::governance::{Action, Change, Draft, Proposal};
+use torrens_registry::governance::{Change, Draft, Proposal};
 use torrens_zone::master::parse_seconds;
 
 #[derive(Debug, clap::Args)]
@@ -23,7 +24,7 @@ use torrens_zone::master::parse_seconds;
 Prints the proposal's id, and describes the proposal on standard error. The replicas refuse a change that is not valid.
 
 Examples:
-  torrens proposal new apex names.example '@ MX 10 mail'
+  torrens proposal new apex names.example '@ MX 10 mail' --why 'The mail server has moved'
   torrens proposal new apex names.example '@ MX 10 mail' --draft --as 0 > draft"
 )]
 pub struct NewArgs {
@@ -42,6 +43,8 @@ pub struct Proposer {
     /// Print the proposal for `torrens proposal approve --offline` instead of signing and submitting it
     #[arg(long)]
     draft: bool,
+    #[command(flatten)]
+    reason: Reason,
     /// Accepted for uniformity; this command does not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -58,21 +61,28 @@ fn lifetime(text: &str) -> Result<u32, String> {
 
 impl NewArgs {
     pub async fn run(self) -> Result<Report, Failure> {
-        self.proposer.propose(async |context| self.kind.change(context).await).await
+        let leave_behind =
+            if let Kind::Upgrade(args) = &self.kind { args.check.leave_behind.clone() } else { Vec::new() };
+        self.proposer.propose(&leave_behind, async |context| self.kind.change(context).await).await
     }
 }
 
 impl Proposer {
     /// Proposes a change that depends only on its author.
     pub async fn propose_change(self, change: impl FnOnce(ReplicaId) -> Change) -> Result<Report, Failure> {
-        self.propose(async |context| Ok(change(context.author))).await
+        self.propose(&[], async |context| Ok(change(context.author))).await
     }
 
     async fn propose(
         mut self,
+        leave_behind: &[u8],
         change: impl AsyncFnOnce(&Context<'_>) -> Result<Change, Failure>,
     ) -> Result<Report, Failure> {
+        if self.draft && self.reason.why.is_some() {
+            return Err(Failure::Usage("a draft has no reason: pass --why to `torrens proposal approve`".into()));
+        }
         let (client, settings) = self.connection.open().await?;
+        self.reason.check(&client).await?;
         let (dir, members) = (self.connection.dir.as_deref(), &settings.members);
         let approver = if self.draft { None } else { Some(self.approver.load(dir, members)?) };
         let author =
@@ -80,6 +90,10 @@ impl Proposer {
         let block_key = || self.approver.block_key(dir, members);
         let change = change(&Context { client: &client, members, author, block_key: &block_key }).await?;
         sign::check_supported(&change)?;
+        // An upgrade can be drafted before the release is installed everywhere. Submitting it makes the check.
+        if !(self.draft && matches!(change, Change::Upgrade(_))) {
+            versions::check(&client, &change, leave_behind).await?;
+        }
         let revision = client.revision(&change.subject()).await?;
         let expires = revision.agreed_time.max(local_time()).later_by(self.expires_in.into());
         let mut nonce = [0; 16];
@@ -96,8 +110,7 @@ impl Proposer {
             let text = format!("{draft}\n\n{}", show::content(&draft));
             return Ok(Report::accepted(text, json!({ "id": id.to_string(), "draft": draft.to_string() })));
         };
-        let signed = Action::Propose(Box::new(draft.proposal)).sign(&draft.network, author, &approver.key);
-        let mut report = sign::submit(&client, &signed).await?;
+        let mut report = sign::approve(&client, &draft, &approver, self.reason.sign(id, &approver.key)).await?;
         if report.exit == Exit::Accepted {
             eprint!("{}", readable(&report.text));
             report.text = format!("{id}\n");

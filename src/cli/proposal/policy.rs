@@ -16,11 +16,12 @@ use torrens_zone::name::Name;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Options use the syntax of policy.toml, and those that you omit keep their values. The policy is announced when a quorum
-approves, and takes effect after the zone's notice period. Quotas change with `torrens network propose`. `algorithm`
-must be the only option, and proposes `roll-key --algorithm`, which needs no notice. `record-types` and
-`history-per-day` need a proposal without other options, which has a notice period only if it restricts owners.
+approves, and takes effect after the zone's notice period. `algorithm` must be the only option, and proposes
+`roll-key --algorithm`, which needs no notice. The quotas `title-rrsets` and `title-certificates` need a proposal of their
+own, as do `record-types` and `history-per-day`. Those have a notice period only if they restrict owners.
 
 Examples:
+  torrens proposal new policy names.example title-rrsets=200000
   torrens proposal new policy names.example 'history-per-day = \"64MiB\"'
   torrens proposal new policy names.example 'open-to = \"invited\"'")]
 pub struct Args {
@@ -36,7 +37,9 @@ impl Args {
     pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
         let options = Options::read(&self.options)?;
         if changed_quota(&options.text, Quota::MINIMUM, Quota::MINIMUM).is_some() {
-            return Err(Failure::Usage("change quotas with `torrens network propose`".into()));
+            let status = context.client.status().await?.cluster.body;
+            let (change, _) = options.quota_change(context.client, zone_status(&status, &self.zone)?).await?;
+            return Ok(Change::Quota(change));
         }
         if let Some(titles) = changed_titles(&options.text) {
             return Ok(Change::Titles(TitlesChange { zone: self.zone, titles }));

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::json;
 
 use super::Connection;
-use crate::cli::output::{Failure, Report, table};
+use crate::cli::output::{Failure, Report, date, table};
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::crypto::ed25519::PublicKey;
 
@@ -32,6 +32,11 @@ impl Args {
         let mut text =
             format!("registry key  {}\nCRL URLs      {}\n\n", settings.registry, settings.crl_urls.join(" "));
         text += &table(["replica", "name", "approval key", "kind"], settings.members.iter().map(row));
+        for MemberReport { id, previous_approval_key, approval_key_signed, .. } in &settings.members {
+            let pending = previous_approval_key.map(|key| format!("has never signed, so {key} is still valid"));
+            let state = pending.or(approval_key_signed.map(|at| format!("last signed at {}", date(at))));
+            text.extend(state.map(|state| format!("The key of replica {id} {state}.\n")));
+        }
         for zone in &settings.zones {
             let _ = writeln!(text, "\n{}", zone.zone);
             zone.records.iter().for_each(|record| text += &format!("  {record}\n"));

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use super::{Connection, refused};
-use crate::cli::output::{Failure, Report};
+use crate::cli::output::{Failure, Report, readable};
 use crate::cli::status::problems::sentence;
 use torrens_client::Client;
 use torrens_client::health::{Check, MemberNames};
@@ -15,9 +15,11 @@ use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::digest::Digest;
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::terms::Period;
-use torrens_registry::governance::{Draft, Status};
+use torrens_registry::governance::{Change, Draft, Status};
 
 const MIN_PREFIX: usize = 4;
+/// Columns of a quoted line. It must fit a terminal, or its continuation would lack the quotation mark.
+const QUOTE_WIDTH: usize = 72;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -76,6 +78,15 @@ impl Found {
             found.warnings = troubles.map(|it| format!("{} {}", sentence(&it.what), sentence(&it.remedy))).collect();
             found.warnings.extend(durations::check_change(change).iter().map(|it| format!("The setting {it}.")));
             found.names = names;
+        } else if let Change::ApprovalKey(change) = &found.draft.proposal.change {
+            let members = client.settings().await?.map(|settings| settings.members).unwrap_or_default();
+            if members.iter().any(|it| it.approval_key == change.key && it.previous_approval_key.is_some()) {
+                found.warnings.push(
+                    "The previous key stays valid until the new one has signed something: run `torrens proposal \
+                     prove-key --approval-key FILE`."
+                        .into(),
+                );
+            }
         }
         Ok(Some(found))
     }
@@ -138,7 +149,11 @@ impl Found {
         if !self.warnings.is_empty() {
             text += &format!("\nWarnings:\n{}", indented(&self.warnings));
         }
-        self.names.annotate(&text)
+        let mut text = self.names.annotate(&text);
+        if let Some(reason) = &self.detail.author_reason {
+            text += &format!("\nThe author's reason, which nobody has checked:\n{}", quoted(reason));
+        }
+        text
     }
 
     pub fn status(&self, committee: &Committee) -> String {
@@ -180,6 +195,26 @@ pub(super) fn content(draft: &Draft) -> String {
         one_line(&change.summary()),
         indented(&change.details())
     )
+}
+
+/// Wraps an author's text, and marks every line as a quotation.
+fn quoted(text: &str) -> String {
+    let width = |c: char| if c.is_ascii() { 1 } else { 2 };
+    let (mut quoted, mut column) = (String::from("  >"), 0);
+    for word in readable(text).split_whitespace() {
+        let fits = column == 0 || column + word.chars().map(width).sum::<usize>() < QUOTE_WIDTH;
+        quoted += if fits { " " } else { "\n  > " };
+        column = if fits { column + 1 } else { 1 };
+        for c in word.chars() {
+            if column >= QUOTE_WIDTH {
+                quoted += "\n  > ";
+                column = 1;
+            }
+            quoted.push(c);
+            column += width(c);
+        }
+    }
+    quoted + "\n"
 }
 
 fn indented(lines: &[String]) -> String {

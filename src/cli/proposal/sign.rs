@@ -4,8 +4,10 @@ use std::io::{self, IsTerminal};
 
 use serde_json::{Value, json};
 
+use super::notes::{self, Reason};
 use super::show::{self, Found, id_prefix, unknown};
-use super::{Connection, refused};
+use super::versions::{self, VersionCheck};
+use super::{Connection, confirm, refused};
 use crate::cli::approver::{Approver, ApproverArgs};
 use crate::cli::operation::position_if_accepted;
 use crate::cli::output::{Exit, Failure, Report, readable};
@@ -14,10 +16,12 @@ use crate::cli::pasted::find;
 use torrens_client::Client;
 use torrens_client::report::proposals::MemberReport;
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::NEWEST;
 use torrens_registry::governance::epochs::EpochChange;
 use torrens_registry::governance::{Action, Change, Draft, SignedAction, Status};
+use torrens_registry::internal::{Note, SignedNote};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -29,6 +33,14 @@ Examples:
 pub struct ApproveArgs {
     #[command(flatten)]
     signing: Signing,
+    /// For a rejoin: the request's fingerprint, as its operator told you; repeat it for each request [default: ask, unless
+    /// --yes is given]
+    #[arg(long = "fingerprint", value_name = "FINGERPRINT")]
+    fingerprints: Vec<String>,
+    #[command(flatten)]
+    reason: Reason,
+    #[command(flatten)]
+    versions: VersionCheck,
 }
 
 #[derive(Debug, clap::Args)]
@@ -67,35 +79,84 @@ This needs no key. If the proposal is a draft, list its author's approval first.
 Example:
   torrens proposal submit st-marys.approval university.approval")]
 pub struct SubmitArgs {
-    /// Output of `torrens proposal approve --offline` or `withdraw --offline`, or a file that contains it
+    /// Output of `torrens proposal approve`, `withdraw` or `prove-key` with --offline, or a file that contains it
     #[arg(value_name = "FILE", required = true)]
     signed: Vec<String>,
+    #[command(flatten)]
+    versions: VersionCheck,
     #[command(flatten)]
     connection: Connection,
 }
 
 impl ApproveArgs {
-    pub async fn run(self) -> Result<Report, Failure> {
-        let mut signing = self.signing;
-        if signing.offline {
-            let (draft, approver) = signing.open_offline()?;
-            check_supported(&draft.proposal.change)?;
-            signing.confirm(&show::content(&draft), approver.member)?;
-            return Ok(signed_offline(&draft, approval(&draft, approver.member), &approver));
+    pub async fn run(mut self) -> Result<Report, Failure> {
+        if self.signing.offline {
+            return self.run_offline();
         }
-        let (client, approver) = signing.open().await?;
-        let (draft, description) = match signing.find(&client).await? {
-            Target::Unknown => return Ok(unknown(&signing.proposal)),
+        let (client, members, approver) = self.signing.open().await?;
+        self.reason.check(&client).await?;
+        let (draft, description) = match self.signing.find(&client).await? {
+            Target::Unknown => return Ok(unknown(&self.signing.proposal)),
             Target::Draft(draft) => (Draft::clone(&draft), show::content(&draft)),
-            Target::Found(found) => match without_approval(&client, &found, approver.member) {
-                Some(report) => return Ok(report),
-                None => (found.draft.clone(), found.text(&client.cluster().committee)),
-            },
+            Target::Found(found) => {
+                // A pending key supersedes what the previous key has signed.
+                let is_pending =
+                    |it: &MemberReport| it.previous_approval_key.is_some() && it.approval_key == approver.key.public();
+                let signs_again = found.detail.report.status == Status::Open && members.iter().any(is_pending);
+                if let Some(report) = without_approval(&client, &found, approver.member).filter(|_| !signs_again) {
+                    return match self.signed_reason(&found.draft, &approver)? {
+                        Some(reason) => notes::submit(&client, &reason).await,
+                        None => Ok(report),
+                    };
+                }
+                (found.draft.clone(), found.text(&client.cluster().committee))
+            }
         };
+        let reason = self.signed_reason(&draft, &approver)?;
         check_supported(&draft.proposal.change)?;
-        signing.confirm(&description, approver.member)?;
-        let signed = approval(&draft, approver.member).sign(&draft.network, approver.member, &approver.key);
-        submit(&client, &signed).await
+        versions::check(&client, &draft.proposal.change, &self.versions.leave_behind).await?;
+        self.confirm(&description, &draft.proposal.change, approver.member)?;
+        approve(&client, &draft, &approver, reason).await
+    }
+
+    fn run_offline(&self) -> Result<Report, Failure> {
+        let (draft, approver) = self.signing.open_offline()?;
+        let reason = self.signed_reason(&draft, &approver)?;
+        check_supported(&draft.proposal.change)?;
+        self.confirm(&show::content(&draft), &draft.proposal.change, approver.member)?;
+        let mut report = signed_offline(&draft, approval(&draft, approver.member), &approver);
+        if let Some(reason) = reason {
+            report.text += &format!("\n{reason}\n");
+            report.json["signed_reason"] = reason.to_string().into();
+        }
+        Ok(report)
+    }
+
+    fn signed_reason(&self, draft: &Draft, approver: &Approver) -> Result<Option<SignedNote>, Failure> {
+        let author = draft.proposal.author;
+        if self.reason.why.is_some() && approver.member != author {
+            return Err(Failure::Usage(format!("--why: only the author, {author}, can give a reason")));
+        }
+        Ok(self.reason.sign(draft.id(), &approver.key))
+    }
+
+    fn confirm(&self, description: &str, change: &Change, member: ReplicaId) -> Result<(), Failure> {
+        if !self.fingerprints.is_empty() {
+            confirm::check_fingerprints(change, &self.fingerprints)?;
+        }
+        if self.signing.yes {
+            return Ok(());
+        }
+        eprintln!("{}", readable(&confirm::conceal(description, change)));
+        if !io::stdin().is_terminal() {
+            return Err(Failure::Usage(
+                "not approved: there is no terminal to confirm on. Pass --yes to approve".into(),
+            ));
+        }
+        if confirm::ask_approval(member, "y/N") != Some(true) {
+            return Err(Failure::Usage("not approved".into()));
+        }
+        if self.fingerprints.is_empty() { confirm::ask_fingerprints(change) } else { Ok(()) }
     }
 }
 
@@ -106,24 +167,29 @@ impl WithdrawArgs {
             let (draft, approver) = signing.open_offline()?;
             return Ok(signed_offline(&draft, Action::Withdraw(draft.id()), &approver));
         }
-        let (client, approver) = signing.open().await?;
+        let (client, _, approver) = signing.open().await?;
         let Target::Found(found) = signing.find(&client).await? else { return Ok(unknown(&signing.proposal)) };
         if !found.detail.report.status.is_pending() {
             return Ok(closed(&found));
         }
         let signed = Action::Withdraw(found.draft.id()).sign(&found.draft.network, approver.member, &approver.key);
-        submit(&client, &signed).await
+        submit(&client, &signed, None).await
     }
 }
 
 impl SubmitArgs {
     pub async fn run(mut self) -> Result<Report, Failure> {
-        let parse = |text: &String| find(text, "signed approval or withdrawal", SignedAction::parse);
-        let all = self.signed.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let all = self.signed.iter().map(|text| Offline::read(text)).collect::<Result<Vec<_>, _>>()?;
         let (client, _) = self.connection.open().await?;
         let mut report = Report::accepted("", Value::Null);
         for (index, signed) in all.iter().enumerate() {
-            report = submit(&client, signed).await?;
+            report = match signed {
+                Offline::Note(note) => notes::submit(&client, note).await?,
+                Offline::Action(signed, reason) => {
+                    self.check_versions(&client, &signed.action).await?;
+                    submit(&client, signed, reason.as_ref()).await?
+                }
+            };
             if report.exit != Exit::Accepted {
                 if all.len() > 1 {
                     report.text += &format!("This concerns argument {}. Later ones were not submitted.\n", index + 1);
@@ -132,6 +198,43 @@ impl SubmitArgs {
             }
         }
         Ok(report)
+    }
+
+    async fn check_versions(&self, client: &Client, action: &Action) -> Result<(), Failure> {
+        let proposal = match action {
+            Action::Propose(proposal) => Some((**proposal).clone()),
+            Action::Approve(id) => {
+                let open = client.proposal(*id).await?.filter(|detail| detail.report.status == Status::Open);
+                open.and_then(|detail| detail.proposal(&client.cluster().network))
+            }
+            Action::Withdraw(_) => None,
+        };
+        let Some(proposal) = proposal else { return Ok(()) };
+        versions::check(client, &proposal.change, &self.versions.leave_behind).await
+    }
+}
+
+/// The output of a command with `--offline`.
+enum Offline {
+    /// An author's approval may come with its reason.
+    Action(SignedAction, Option<SignedNote>),
+    Note(SignedNote),
+}
+
+impl Offline {
+    fn read(text: &str) -> Result<Self, Failure> {
+        let (mut action, mut note) = (None, None);
+        // One pass collects both, because the file may be a pipe.
+        let searched = find(text, "signed approval or withdrawal", |token| {
+            action = action.take().or_else(|| SignedAction::parse(token));
+            note = SignedNote::parse(token).or(note.take());
+            None::<Self>
+        });
+        match (action, note) {
+            (Some(action), reason) => Ok(Self::Action(action, reason)),
+            (None, Some(note)) => Ok(Self::Note(note)),
+            (None, None) => searched,
+        }
     }
 }
 
@@ -143,9 +246,10 @@ enum Target {
 }
 
 impl Signing {
-    async fn open(&mut self) -> Result<(Client, Approver), Failure> {
+    async fn open(&mut self) -> Result<(Client, Vec<MemberReport>, Approver), Failure> {
         let (client, settings) = self.connection.open().await?;
-        Ok((client, self.approver.load(self.connection.dir.as_deref(), &settings.members)?))
+        let approver = self.approver.load(self.connection.dir.as_deref(), &settings.members)?;
+        Ok((client, settings.members, approver))
     }
 
     fn open_offline(&self) -> Result<(Draft, Approver), Failure> {
@@ -179,23 +283,6 @@ impl Signing {
         }
         let found = Found::by_id(client, draft.id()).await?;
         Ok(found.map_or_else(|| Target::Draft(draft.into()), |found| Target::Found(found.into())))
-    }
-
-    fn confirm(&self, description: &str, member: ReplicaId) -> Result<(), Failure> {
-        if self.yes {
-            return Ok(());
-        }
-        eprintln!("{}", readable(description));
-        if !io::stdin().is_terminal() {
-            return Err(Failure::Usage(
-                "not approved: there is no terminal to confirm on. Pass --yes to approve".into(),
-            ));
-        }
-        eprint!("Approve this as {member}? [y/N] ");
-        let mut answer = String::new();
-        let is_yes =
-            io::stdin().read_line(&mut answer).is_ok() && ["y", "yes"].contains(&&*answer.trim().to_lowercase());
-        if is_yes { Ok(()) } else { Err(Failure::Usage("not approved".into())) }
     }
 }
 
@@ -254,13 +341,39 @@ fn closed(found: &Found) -> Report {
     }
 }
 
+/// Signs and submits an approval, which makes the proposal if it is the author's.
+pub(super) async fn approve(
+    client: &Client,
+    draft: &Draft,
+    approver: &Approver,
+    reason: Option<SignedNote>,
+) -> Result<Report, Failure> {
+    let signed = approval(draft, approver.member).sign(&draft.network, approver.member, &approver.key);
+    submit(client, &signed, reason.as_ref()).await
+}
+
+/// The proposal stands without its reason, so a failure is only a warning.
+async fn submit_reason(client: &Client, id: Digest, reason: &SignedNote) {
+    match notes::submit(client, reason).await {
+        Ok(report) if report.exit == Exit::Accepted || report.json["code"] == Rejection::ProposalClosed.code() => {}
+        Ok(Report { text, .. }) | Err(Failure::Usage(text) | Failure::NotConfirmed(text)) => eprintln!(
+            "warning: the reason was not stored: {}\nGive it again with `torrens proposal approve {id} --why TEXT`.",
+            readable(text.trim_end())
+        ),
+    }
+}
+
 /// Submits an action, and reports the state of its proposal afterwards.
-pub(super) async fn submit(client: &Client, signed: &SignedAction) -> Result<Report, Failure> {
+async fn submit(client: &Client, signed: &SignedAction, reason: Option<&SignedNote>) -> Result<Report, Failure> {
     let id = signed.action.id(&client.cluster().network);
     let submission = client.act_on_proposal(signed).await.map_err(|error| {
         Failure::NotConfirmed(format!("{error}\nIt may still be executed; check with `torrens proposal show {id}`."))
     })?;
     let accepted = position_if_accepted(submission);
+    let is_its_reason = |it: &&SignedNote| matches!(it.note, Note::Reason { proposal, .. } if proposal == id);
+    if let Some(reason) = reason.filter(is_its_reason).filter(|_| accepted.is_ok()) {
+        submit_reason(client, id, reason).await;
+    }
     // The outcome is known, so a failed read is not an error.
     let found = Found::by_id(client, id).await.ok().flatten();
     let position = match accepted {

@@ -1,12 +1,13 @@
 //! `torrens proposal new upgrade`
 
+use super::versions::VersionCheck;
 use torrens_registry::directory::rules::NEWEST;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::upgrade::UpgradeChange;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Propose or approve an upgrade only after your replica runs a release that supports the version.
+Install the release on every replica first. This command and each approval refuse if one reports an older release.
 
 Example:
   torrens proposal new upgrade")]
@@ -14,6 +15,8 @@ pub struct Args {
     /// Protocol version to activate [default: the latest that this release supports]
     #[arg(long, value_name = "VERSION", default_value_t = NEWEST, hide_default_value = true)]
     protocol_version: u16,
+    #[command(flatten)]
+    pub(super) check: VersionCheck,
 }
 
 impl Args {

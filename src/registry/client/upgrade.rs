@@ -9,9 +9,16 @@ use tokio::time::{Instant, sleep};
 use super::submit::Refused;
 use super::{Client, NotConfirmed, Transport};
 use crate::limits::{REQUEST_TIMEOUT_MS, RETRY_MS};
+use crate::report::StatusReport;
 use torrens_registry::directory::rules::Upgrade;
 
 impl Client {
+    /// Unstable: the active protocol version. Unlike [`Self::status`], this waits only for f + 1 replicas.
+    #[doc(hidden)]
+    pub async fn active_version(&self) -> Result<u16, NotConfirmed> {
+        Ok(self.read("/v1/status".into(), |status: StatusReport| Some(status.cluster.rules)).await?.body)
+    }
+
     /// Hands the upgrade to all replicas, and waits until f + 1 of them say that its rules, or later ones, are in
     /// force. The refusal, if nobody takes it.
     pub async fn upgrade(&self, upgrade: &Upgrade) -> Result<Result<(), Refused>, NotConfirmed> {
