@@ -13,6 +13,7 @@ use torrens::governance::{Change, Draft, SignedAction, SignedStatement};
 use torrens::time::Timestamp;
 use torrens::zone::master::{check_contents, parse_zone};
 use torrens::zone::rrset::Rtype;
+use torrens_registry::internal::SignedNote;
 
 const ZONE: &str = "$ORIGIN example.\n$TTL 300\n@ SOA ns host 7 3600 600 86400 60\n@ NS ns\n@ TXT a\nns A 192.0.2.1\n";
 
@@ -29,9 +30,12 @@ pub fn proposal(bytes: &[u8]) -> bool {
     if let Some(statement) = SignedStatement::from_bytes(bytes) {
         assert_eq!(statement.to_bytes(), bytes);
     }
+    if let Some(note) = SignedNote::from_bytes(&[b"torrens: note by an approval key", bytes].concat()) {
+        assert_eq!(SignedNote::parse(&note.to_string()), Some(note));
+    }
     let _ = Staged::read(&[b"torrens: staged record changes  ", bytes].concat(), Digest::ZERO);
     let text = String::from_utf8_lossy(bytes);
-    let _ = (Draft::parse(&text), SignedAction::parse(&text));
+    let _ = (Draft::parse(&text), SignedAction::parse(&text), SignedNote::parse(&text));
     if let Some(request) = RejoinRequest::parse(&text) {
         assert_eq!(request.to_string(), text.trim());
     }

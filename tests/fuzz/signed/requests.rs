@@ -18,7 +18,10 @@ use torrens_registry::directory::staged;
 use torrens_registry::directory::terms::change::{ApprovedTerms, TermsApproval, TermsChange};
 use torrens_registry::directory::update::SignedUpdate;
 use torrens_registry::directory::update::testing::{ANY, NONE, message_for, record};
+use torrens_registry::governance::approval_key::ApprovalKeyChange;
+use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
 use torrens_registry::governance::{self, Change, Origin, Proposal, Statement};
+use torrens_registry::internal::{Note, Objection};
 use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
@@ -45,6 +48,8 @@ pub const KINDS: &[(&str, usize, Build)] = &[
     ("proposal", 12, proposal),
     ("withdrawal", 1, withdrawal),
     ("statement", 6, statement),
+    ("note", 2, note),
+    ("objection", 2, objection),
     ("timestamp", 1, |it| Some(vec![it.generate::<time_stamp::Request>()?.to_bytes()])),
     ("ACME order", 1, acme::finalization),
     ("ACME challenge", 1, acme::challenge),
@@ -230,4 +235,36 @@ fn statement(it: &mut Builder<'_>) -> Option<Requests> {
     let (statement, made) = (it.generate::<Statement>()?, it.time(0));
     let signed = it.by_quorum(|network, member, key| statement.clone().sign(network, Origin { member, made }, key));
     Some(signed.map(|signed| signed.to_bytes()).into())
+}
+
+/// A proposal and its author's reason, or a new approval key and its proof.
+fn note(it: &mut Builder<'_>) -> Option<Requests> {
+    let (member, is_reason) = (ReplicaId(0), !it.input.one_in(4));
+    // A recovery stays open.
+    let change = ApprovalKeyChange { member, key: key(40).public(), is_recovery: is_reason };
+    let proposal = next_proposal(it.machine, Change::ApprovalKey(change));
+    let (note, signer) = match is_reason {
+        true => (
+            Note::Reason { proposal: proposal.id(&it.machine.network()), text: "why".into() },
+            it.fixture.identity(member),
+        ),
+        false => (Note::KeyProof { made: it.time(0) }, key(40)),
+    };
+    let note = if it.input.one_in(2) { it.mutate(note) } else { note };
+    Some(vec![approved(it.fixture, proposal).remove(0), note.sign(&signer).to_bytes()])
+}
+
+/// A rejoin of member 3, and an objection to it.
+fn objection(it: &mut Builder<'_>) -> Option<Requests> {
+    let (network, configuration) = (it.machine.network(), it.machine.configuration());
+    let (lost, identity) = (configuration.member(ReplicaId(3))?, it.fixture.identity(ReplicaId(3)));
+    let requests = vec![RejoinRequest::new(&network, (lost, configuration.epoch), &identity, &key(41), &key(42))];
+    let proposal =
+        next_proposal(it.machine, Change::Rejoin(Rejoin { requests, shares_destroyed: false, within: 3600 }));
+    let statement = Statement::Objection(Objection { proposal: proposal.id(&network) });
+    let origin = Origin { member: ReplicaId(it.input.pick(&[3, 3, 3, 2])), made: it.time(0) };
+    let mut requests = approved(it.fixture, proposal);
+    requests.truncate(it.input.pick(&[1, 1, 2, 3]));
+    requests.push(statement.sign(&network, origin, &it.fixture.identity(origin.member)).to_bytes());
+    Some(requests)
 }

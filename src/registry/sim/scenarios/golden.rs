@@ -12,6 +12,7 @@
 //! `make golden` makes those of the newest anew. Those of earlier versions stay as they are: networks may keep to them.
 
 mod accounts;
+mod approvals;
 mod certificates;
 mod delays;
 mod in_force;
@@ -354,6 +355,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     from_a_primary(&mut log);
     rejoining::rejoining(&mut log);
     prefixes::prefixes(&mut log);
+    approvals::approvals(&mut log);
     proposals::proposals(&mut log);
     for minutes in [10, 24 * 60] {
         log.time += minutes * MINUTE;

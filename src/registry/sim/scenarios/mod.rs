@@ -1,9 +1,13 @@
 //! Scripted tests of whole replicas, from a request to the published zone. They run on [`world::World`].
 
 #[cfg(test)]
+mod approvals;
+#[cfg(test)]
 mod authorities;
 mod budget;
 mod byzantine;
+#[cfg(test)]
+mod carried_consents;
 mod certificate_shares;
 mod disks;
 mod expiry;

@@ -25,6 +25,7 @@ use torrens_registry::governance::reserved_names::ReservedNamesChange;
 use torrens_registry::governance::upgrade::UpgradeChange;
 use torrens_registry::governance::zones::AddZone;
 use torrens_registry::governance::{Action, CONFIGURATION_ROW, Change, Configuration, HISTORY_PREFIX, Status};
+use torrens_registry::internal::Note;
 use torrens_registry::protocol::refusal::AdmissionError;
 use torrens_registry::signing::policy::Policy;
 use torrens_state::message::PeerMessage;
@@ -35,15 +36,15 @@ use torrens_zone::rrset::Rtype;
 
 const ALL: [u8; 4] = [0, 1, 2, 3];
 
-fn zone() -> Name {
+pub(super) fn zone() -> Name {
     Name::parse("names.example.", None).unwrap()
 }
 
-fn key(seed: u8) -> SecretKey {
+pub(super) fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed(&[seed; 32])
 }
 
-fn apex(lines: &[&str]) -> Change {
+pub(super) fn apex(lines: &[&str]) -> Change {
     let lines: Vec<String> = lines.iter().map(|line| (*line).into()).collect();
     let rrsets = parse_records(&lines, &zone(), 300).unwrap().into_iter();
     Change::Apex(ApexChange { zone: zone(), edits: rrsets.map(|(name, rrset)| Edit::Replace(name, rrset)).collect() })
@@ -53,11 +54,11 @@ fn reserve(label: &str) -> Change {
     Change::ReservedNames(ReservedNamesChange { zone: zone(), add: [label.into()].into(), remove: [].into() })
 }
 
-fn approval_key(member: u8, seed: u8, is_recovery: bool) -> Change {
+pub(super) fn approval_key(member: u8, seed: u8, is_recovery: bool) -> Change {
     Change::ApprovalKey(ApprovalKeyChange { member: ReplicaId(member), key: key(seed).public(), is_recovery })
 }
 
-fn upgraded(seed: u64) -> World {
+pub(super) fn upgraded(seed: u64) -> World {
     let mut world = World::of_version_14(seed, &ALL);
     world.run_until_quiet();
     world.upgrade_to_newest();
@@ -78,7 +79,7 @@ fn register(world: &mut World, label: &str, cosigners: &[&SecretKey]) -> Result<
     code(world.order(&signed.to_bytes())).map(|()| owner)
 }
 
-fn code<T>(result: Result<T, AdmissionError>) -> Result<(), &'static str> {
+pub(super) fn code<T>(result: Result<T, AdmissionError>) -> Result<(), &'static str> {
     result.map(drop).map_err(|error| error.code())
 }
 
@@ -180,6 +181,7 @@ fn an_offline_key_replaces_the_block_key_in_every_kind_of_approval() {
     let open = world.propose(0, apex(&["@ TXT x"])).unwrap();
     world.act(2, Action::Approve(open)).unwrap();
     world.propose(2, approval_key(2, 50, false)).unwrap();
+    world.order(&Note::KeyProof { made: world.now() }.sign(&key(50)).to_bytes()).unwrap();
     assert_eq!(world.record(open).approvals.len(), 1, "the old key's approval is discarded");
     world.crash(1, 0, Some(50));
     world.run_until_quiet();
@@ -221,16 +223,19 @@ fn an_offline_key_replaces_the_block_key_in_every_kind_of_approval() {
 fn a_request_that_a_key_change_overtakes_leaves_the_pool() {
     let mut world = upgraded(5);
     let (network, member) = (world.fixture().genesis.network(), ReplicaId(3));
-    let mut sign = |seed| {
+    world.propose(3, approval_key(3, 49, false)).unwrap();
+    // Either request invalidates the key of the other.
+    let previous = world.fixture().identity(member);
+    let mut sign = |seed, signer: &SecretKey| {
         let proposal = Box::new(world.proposal(3, approval_key(3, seed, false)));
-        Action::Propose(proposal).sign(&network, member, &world.fixture().identity(member)).to_bytes()
+        Action::Propose(proposal).sign(&network, member, signer).to_bytes()
     };
-    for bytes in [sign(50), sign(51)] {
+    for bytes in [sign(50, &previous), sign(51, &key(49))] {
         world.submit(1, 0, &bytes);
     }
     world.run_until_quiet();
     world.assert_agreement();
-    assert_eq!((world.refused, world.replica(0).machine().governance().records().count()), (0, 1));
+    assert_eq!((world.refused, world.replica(0).machine().governance().records().count()), (0, 2));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
 /// An order for one name beneath the zone, which ends in ten minutes.
-fn order_for(log: &Writer, label: &str) -> Order {
+pub(super) fn order_for(log: &Writer, label: &str) -> Order {
     order(&[&format!("{label}.names.example.")], Timestamp(log.time + 10 * MINUTE))
 }
 
@@ -48,7 +48,7 @@ fn meet(log: &mut Writer, owner: &SecretKey, response: &SignedRequest) {
     log.order(vec![delete]);
 }
 
-fn finalize(client: &Client, order: &Order) -> Vec<u8> {
+pub(super) fn finalize(client: &Client, order: &Order) -> Vec<u8> {
     Finalization::to_bytes(&client.finalize(order, "1"))
 }
 

@@ -6,7 +6,7 @@ use crate::limits;
 use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
     WITH_BACKGROUND_BULKS, WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET,
-    WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES,
+    WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_NOTES,
     WITH_OUTSIDE_ROOTS, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
     WITH_ZONE_SAFEGUARDS,
 };
@@ -138,6 +138,8 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_bulks = of_bulks.iter().filter(|_| rules >= WITH_BACKGROUND_BULKS);
     let of_chains = values![MAX_CHAIN_CERTIFICATES OUTSIDE_CLOCK_SKEW_S MAX_ISSUER_NAME];
     let of_chains = of_chains.iter().filter(|_| rules >= WITH_OUTSIDE_ROOTS);
+    let of_approvals = values![MAX_PROPOSAL_REASON KEY_PROOF_SKEW_S MAX_CARRIED_CONSENTS MAX_EARLIER_ACCOUNTS];
+    let of_approvals = of_approvals.iter().filter(|_| rules >= WITH_NOTES);
     let of_lost = values![MAX_RESTORED_REVOCATIONS];
     let of_lost = of_lost.iter().filter(|_| rules >= WITH_LOST_CERTIFICATES);
     let of_safeguards = values![HISTORY_ENTRY_OVERHEAD MAX_RDATA_FIELDS];
@@ -162,6 +164,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_bulks)
         .chain(of_chains)
         .chain(of_lost)
+        .chain(of_approvals)
         .chain(of_safeguards)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()

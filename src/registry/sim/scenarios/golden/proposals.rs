@@ -12,6 +12,7 @@ use torrens_registry::governance::registry_key::RegistryKeyChange;
 use torrens_registry::governance::reserved_names::ReservedNamesChange;
 use torrens_registry::governance::zone_keys::{CdsPolicyChange, KeyPolicyChange};
 use torrens_registry::governance::{Action, Change, Proposal};
+use torrens_registry::internal::Note;
 use torrens_registry::signing::keyring::{CdsPolicy, KeyPolicy};
 use torrens_zone::master::parse_records;
 
@@ -70,6 +71,12 @@ pub(super) fn proposals(log: &mut Writer) {
     pass(log, Change::RegistryKey(RegistryKeyChange::new(&network, &bob())));
     let (member, key) = (ReplicaId(3), alice().public());
     propose(log, 3, Change::ApprovalKey(ApprovalKeyChange { member, key, is_recovery: false }));
+    propose(log, 3, records(&["@ TXT pending"]));
+    let (previous, now) = (log.fixture.identity(member), log.time);
+    for (signer, made) in [(previous, now), (alice(), now + 48 * 60 * MINUTE), (alice(), now), (alice(), now - 1)] {
+        log.order_bytes(vec![Note::KeyProof { made: Timestamp(made) }.sign(&signer).to_bytes()]);
+    }
     propose(log, 3, records(&["@ TXT unsigned"]));
+    pass(log, Change::ApprovalKey(ApprovalKeyChange { member, key: bob().public(), is_recovery: true }));
     log.settle();
 }

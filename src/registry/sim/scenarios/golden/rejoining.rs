@@ -8,6 +8,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::governance::epochs::{CancelEpoch, Claim, EpochStatement, EpochStep, NewKeys, RotationStatement};
 use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
 use torrens_registry::governance::{Action, Change, Origin, Statement};
+use torrens_registry::internal::Objection;
 
 pub(super) fn rejoining(log: &mut Writer) {
     let (network, key) = (log.fixture.genesis.network(), |seed| SecretKey::from_seed(&[seed; 32]));
@@ -18,6 +19,13 @@ pub(super) fn rejoining(log: &mut Writer) {
     };
     propose(log, 0, rejoin(&key(200)));
     let own = rejoin(&log.fixture.identity(lost.peer_id));
+    let proposal = propose(log, 1, own.clone());
+    for member in [2, 3].map(ReplicaId) {
+        let origin = Origin { member, made: Timestamp(log.time) };
+        let signed = Statement::Objection(Objection { proposal }).sign(&network, origin, &log.fixture.identity(member));
+        log.order_bytes(vec![signed.to_bytes()]);
+    }
+    assert_eq!(log.reader.machine.governance().objector(&proposal), Some(lost.peer_id));
     let id = propose(log, 0, own);
     act(log, &[3, 1, 2], &Action::Approve(id));
 
