@@ -3,6 +3,7 @@
 mod forgeries;
 mod impostors;
 mod members;
+mod rejoins;
 mod restores;
 mod stale_references;
 mod users;

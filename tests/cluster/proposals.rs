@@ -1,5 +1,9 @@
 //! Operators change a running testbed with `torrens proposal`, and resolvers see the result.
 
+mod packaged;
+mod review;
+mod upgrade;
+
 use std::fs;
 use std::process::Command;
 
@@ -118,6 +122,8 @@ fn an_operator_signs_offline_and_the_cluster_changes_its_keys() {
     let bed = Testbed::start(&[]);
     let (offline, registry) = (bed.key("offline"), bed.key("registry"));
     bed.as_operator(2, "new approval-key", &[&offline]).ok();
+    bed.run("proposal prove-key --approval-key offline.key").ok();
+    bed.await_execution(0..4);
     bed.as_operator(2, "new approval-key", &[&registry]).refused("--approval-key FILE");
 
     let id = bed.propose("registry-key", &[&bed.file("registry.key")]);

@@ -1,5 +1,6 @@
 //! A cluster is succeeded by one with other members and keys, and its owners and resolvers carry on.
 
+mod handover;
 mod last_changes;
 mod state_file;
 

@@ -23,6 +23,7 @@ pub mod ports;
 pub mod process;
 pub mod proposal_input;
 pub mod proposals;
+pub mod replica_tls;
 pub mod secondaries;
 pub mod skip;
 pub mod successor;

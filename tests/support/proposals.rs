@@ -1,5 +1,8 @@
 //! Takes a change through `torrens proposal` on a testbed.
 
+use std::fs;
+use std::process::Command;
+
 use serde_json::Value;
 
 use super::process::Run;
@@ -9,6 +12,16 @@ impl Testbed {
     /// Runs `torrens proposal ARGUMENTS MORE --dir DIR` as the operator of this replica, which need not be running.
     pub fn as_operator(&self, replica: u16, arguments: &str, more: &[&str]) -> Run {
         self.run_with(&format!("proposal {arguments} --dir bed/replica-{replica}"), more)
+    }
+
+    /// Like [`Self::as_operator`], at a terminal where the operator types `input`. All output is in [`Run::out`].
+    pub fn at_terminal(&self, replica: u16, arguments: &str, input: &str) -> Run {
+        fs::write(self.file("typed"), input).unwrap();
+        let line =
+            format!("script -qec '\"$TORRENS\" proposal {arguments} --dir bed/replica-{replica}' /dev/null < typed");
+        let (mut shell, folder) = (Command::new("sh"), self.folder.path());
+        shell.env("TORRENS", env!("CARGO_BIN_EXE_torrens")).env("SHELL", "/bin/sh").env_remove("TORRENS_CLUSTER");
+        Run::of(shell.args(["-c", &line]).current_dir(folder).env("XDG_STATE_HOME", folder))
     }
 
     /// Has replica 0 run `torrens proposal new KIND MORE`, and returns the id.
