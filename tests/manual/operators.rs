@@ -389,8 +389,9 @@ fn four_operators_found_a_cluster_by_the_guide_and_clients_notice_no_faults() {
             owner_changes_a_record();
         }
         let run = |host: usize, line: &str| network.read().unwrap().run(host, line);
-        approve(&network.read().unwrap(), &guide("upgrades").command("torrens operator approve"));
-        let upgrade = guide("upgrades").command("torrens network upgrade");
+        let activation = guide("older-releases").section("Activate a version with files");
+        approve(&network.read().unwrap(), &activation.command("torrens operator approve"));
+        let upgrade = activation.command("torrens network upgrade");
         if upgraded.contains(&3) {
             run(CLIENT, &upgrade).ok();
         } else {

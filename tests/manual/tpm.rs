@@ -125,7 +125,9 @@ fn sealed_keys_survive_a_refresh_and_the_loss_of_the_tpm() {
     assert!(std::io::read_to_string(unencrypted).unwrap().bytes().all(|byte| byte == 0));
     let generate = Page::read("docs/tpm.md").commands().remove(0);
     assert_ne!(host.run(&generate).code, 0, "repeating the first step must not replace the recovery passphrase");
-    let approve = Page::read("docs/upgrades.md").command("torrens operator approve");
+    let approve = Page::read("docs/older-releases.md")
+        .section("Activate a version with files")
+        .command("torrens operator approve");
     host.run(&approve).ok();
 
     bed.pass("refresh", &[]);
