@@ -515,6 +515,16 @@ tests:
         exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
   - interval: 1m
     input_series:
+      - series: 'torrens_proposals_awaiting_approval{job="torrens", instance="bad"}'
+        values: "0 1x3 2x6"
+      - series: 'torrens_proposals_awaiting_approval{job="torrens", instance="good"}'
+        values: "0 1x6 0x3"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensProposalWaiting"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - series: 'torrens_shares_unerased{job="torrens", instance="bad"}'
         values: "1x90"
       - series: 'torrens_shares_unerased{job="torrens", instance="good"}'

@@ -327,11 +327,18 @@ groups:
         annotations:
           summary: "Replica {{ $labels.instance }} has paused, because other members have a conflicting history"
           description: "Start all members. If no history has a quorum, agree on one, and start the other replicas once with --lost-disk."
+      - alert: TorrensProposalWaiting
+        expr: torrens_proposals_awaiting_approval > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A proposal awaits the operator of {{ $labels.instance }}"
+          description: "Run `torrens proposal review` on that replica."
       - alert: TorrensImpersonation
         expr: torrens_findings{kind="impersonation"} > 0
         labels: { severity: page }
         annotations:
-          summary: "Somebody else has enrolled, or announced or disputed keys, in the name of replica {{ $labels.instance }}"
+          summary: "Somebody else has enrolled, asked to rejoin, or announced or disputed keys, in the name of replica {{ $labels.instance }}"
           description: "Replace the member, unless a second instance ran or its directory was rolled back to a snapshot."
       - alert: TorrensMisbehaviour
         expr: delta(torrens_misbehaviour[1h]) > 0 or (torrens_misbehaviour unless torrens_misbehaviour offset 1h)

@@ -96,9 +96,10 @@ class Site:
 
     def approve(self, proposed: Output, by: Iterable[Host], directory: str = DIRECTORY) -> None:
         """`directory` may name another replica than the service's, which keeps its secrets.key there."""
-        place = {} if directory == DIRECTORY else {AS_MEMBER: f"--dir {directory}"}
+        options = [] if directory == DIRECTORY else [f"--dir {directory}"]
+        options += [f"--fingerprint '{it}'" for it in re.findall(r"request ([0-9a-f ]+) from peer", proposed.text)]
         for member in by:
-            member.follow(APPROVE, {"3f9a2c71": proposal_id(proposed), **place})
+            member.follow(APPROVE, {"3f9a2c71": proposal_id(proposed)}, options=" ".join(options))
 
     def await_epoch(self, epoch: int, members: Iterable[Host] | None = None) -> None:
         for member in members or self.members:
