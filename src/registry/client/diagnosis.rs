@@ -5,10 +5,13 @@
 use std::collections::BTreeMap;
 
 use super::{Cluster, ReplicaWord, Status};
+use crate::health::condition::{Condition, Outage};
+use crate::health::problem::{Problem, Rank};
 use crate::health::{Survey, listed};
 use crate::limits::{BEHIND_COMMITS, CLOCKS_DIFFER_MS, DISK_NEARLY_FULL, RECENT_ROUNDS, SIGNATURES_END_SOON_MS};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::WITH_PROPOSALS;
 
 /// A problem that needs an operator's attention.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,10 +27,26 @@ struct Diagnosis<'a> {
     status: &'a Status,
     survey: Option<&'a Survey>,
     replies: BTreeMap<ReplicaId, &'a ReplicaWord>,
-    found: Vec<Trouble>,
+    found: Vec<Problem>,
 }
 
 impl Status {
+    /// Unstable: like [`diagnose`], with ranks.
+    #[doc(hidden)]
+    pub fn problems(&self, survey: Option<&Survey>, cluster: &Cluster, now: Timestamp) -> Vec<Problem> {
+        let replies = self.replicas.iter().filter_map(|(&id, reply)| Some((id, reply.as_ref()?))).collect();
+        let mut diagnosis = Diagnosis { cluster, status: self, survey, replies, found: Vec::new() };
+        diagnosis.check_quorum();
+        diagnosis.check_signatures(now);
+        diagnosis.check_unreachable();
+        diagnosis.check_evidence();
+        diagnosis.check_each_replica();
+        diagnosis.check_links();
+        diagnosis.check_releases();
+        diagnosis.check_protocol_version();
+        diagnosis.found
+    }
+
     /// The median of the clocks that replicas report.
     pub(super) fn median_clock(&self) -> Option<Timestamp> {
         let mut clocks: Vec<_> =
@@ -45,22 +64,12 @@ pub fn troubles(status: &Status, cluster: &Cluster, now: Timestamp) -> Vec<Troub
 /// Like [`troubles`], with the reasons that `survey` has for silent replicas and missing links.
 #[doc(hidden)]
 pub fn diagnose(status: &Status, survey: Option<&Survey>, cluster: &Cluster, now: Timestamp) -> Vec<Trouble> {
-    let replies = status.replicas.iter().filter_map(|(&id, reply)| Some((id, reply.as_ref()?))).collect();
-    let mut diagnosis = Diagnosis { cluster, status, survey, replies, found: Vec::new() };
-    diagnosis.check_quorum();
-    diagnosis.check_signatures(now);
-    diagnosis.check_unreachable();
-    diagnosis.check_evidence();
-    diagnosis.check_each_replica();
-    diagnosis.check_links();
-    diagnosis.check_releases();
-    diagnosis.check_protocol_version();
-    diagnosis.found
+    status.problems(survey, cluster, now).into_iter().map(|problem| problem.trouble).collect()
 }
 
 impl Diagnosis<'_> {
-    fn report(&mut self, replica: Option<ReplicaId>, what: String, remedy: &str) {
-        self.found.push(Trouble { replica, what, remedy: remedy.to_owned() });
+    fn report(&mut self, rank: Rank, replica: Option<ReplicaId>, what: String, remedy: &str) {
+        self.found.push(Problem::new(rank, replica, what, remedy));
     }
 
     fn answering(&self) -> ReplicaSet {
@@ -69,20 +78,21 @@ impl Diagnosis<'_> {
 
     fn check_quorum(&mut self) {
         let committee = &self.cluster.committee;
-        if !committee.is_quorum(self.answering()) {
-            let what = format!("too many replicas are unreachable (tolerated: {committee}): there is no quorum");
-            self.report(
-                None,
-                what,
-                "restore the replicas listed below; published zones stay valid until their signatures expire. If \
-                 their data is lost, see docs/backup.md",
-            );
+        let condition = |id| if self.replies.contains_key(&id) { Condition::Ready } else { Condition::Unreachable };
+        let silence = || Some(Outage::of(committee, condition)?.problem(committee));
+        if let Some(outage) = self.survey.and_then(Survey::outage).or_else(silence) {
+            self.found.push(outage);
             return;
         }
         let reaches_quorum = |id: &ReplicaId| committee.is_quorum(self.linked_to(*id));
         if !committee.is_quorum(self.answering().iter().filter(reaches_quorum).collect()) {
             let what = "the replicas are partitioned: there is no quorum, so the cluster accepts no changes".to_owned();
-            self.report(None, what, "restore the links listed below; consensus then resumes automatically");
+            self.report(
+                Rank::Quorum,
+                None,
+                what,
+                "restore the links listed below; consensus then resumes automatically",
+            );
         }
     }
 
@@ -107,7 +117,12 @@ impl Diagnosis<'_> {
             && self.cluster.committee.is_kernel(ending.keys().copied().collect())
         {
             let what = format!("re-signing is overdue: the earliest RRSIG expiration is {until}");
-            self.report(None, what, "check that a quorum of replicas is connected and that their clocks are correct");
+            self.report(
+                Rank::Symptom,
+                None,
+                what,
+                "check that a quorum of replicas is connected and that their clocks are correct",
+            );
         }
     }
 
@@ -116,15 +131,20 @@ impl Diagnosis<'_> {
         for id in silent.collect::<Vec<_>>() {
             let Some(replica) = self.cluster.replicas.get(id.index()) else { continue };
             let address = &replica.api;
-            match self.survey.map(|survey| survey.trouble_of(id)) {
-                Some(Some(trouble)) => self.found.push(trouble),
+            match self.survey.map(|survey| survey.problem_of(id)) {
+                Some(Some(problem)) => self.found.push(problem),
                 Some(None) => {
                     let what = format!("does not answer at {address} as quickly as the others");
-                    self.report(Some(id), what, "if this persists, check its load and the network path to it");
+                    self.report(
+                        Rank::Symptom,
+                        Some(id),
+                        what,
+                        "if this persists, check its load and the network path to it",
+                    );
                 }
                 None => {
                     let remedy = "check the service (`systemctl status torrens-replica`) and the firewall";
-                    self.report(Some(id), format!("does not answer at {address}"), remedy);
+                    self.report(Rank::Replica, Some(id), format!("does not answer at {address}"), remedy);
                 }
             }
         }
@@ -141,8 +161,9 @@ impl Diagnosis<'_> {
         }
         for (id, _) in accusers.into_iter().filter(|(_, accusers)| self.cluster.committee.is_kernel(*accusers)) {
             let what = "signed messages that violate the protocol".to_owned();
-            let remedy = "check for a second instance or stolen keys; other replicas serve the proof at /v1/evidence";
-            self.report(Some(id), what, remedy);
+            let remedy = "unless it took part in a forced recovery, check for a second instance or stolen keys; other \
+                          replicas serve the proof at /v1/evidence. Then run `torrens status --acknowledge-violations`";
+            self.report(Rank::Fault, Some(id), what, remedy);
         }
     }
 
@@ -153,11 +174,12 @@ impl Diagnosis<'_> {
             let behind = self.status.cluster.height.saturating_sub(reply.height.max(reported.height));
             if behind > BEHIND_COMMITS {
                 let remedy = "it catches up automatically; if the gap grows, check its disk and network";
-                self.report(Some(id), format!("is {behind} commits behind"), remedy);
+                self.report(Rank::Symptom, Some(id), format!("is {behind} commits behind"), remedy);
             }
             if reply.height == self.status.cluster.height && !reply.zones_as_agreed {
                 let remedy = "it may be damaged or compromised; run `torrens check ZONE`";
                 self.report(
+                    Rank::Fault,
                     Some(id),
                     "reports zones that differ from the cluster's at the same height".to_owned(),
                     remedy,
@@ -169,11 +191,17 @@ impl Diagnosis<'_> {
                     if reported.clock.0 < usual { "behind" } else { "ahead of" },
                 );
                 let what = format!("has a clock {seconds} s {direction} the other replicas");
-                self.report(Some(id), what, "synchronize it with chrony or systemd-timesyncd");
+                self.report(
+                    Rank::Replica,
+                    Some(id),
+                    what,
+                    "synchronize it with chrony or systemd-timesyncd (`timedatectl set-ntp true`)",
+                );
             }
             if let Some(free) = reported.disk_free.filter(|&free| free < DISK_NEARLY_FULL) {
                 let what = format!("has {} MiB left on its disk", free >> 20);
                 self.report(
+                    Rank::Warning,
                     Some(id),
                     what,
                     "free some space; with a full disk, the replica serves its zones but accepts no changes",
@@ -188,24 +216,34 @@ impl Diagnosis<'_> {
             for other in self.answering().difference(self.linked_to(id)).iter() {
                 by_error.entry(self.survey.and_then(|survey| survey.link_error(id, other))).or_default().insert(other);
             }
+            let rank = if self.cluster.committee.is_quorum(self.linked_to(id)) { Rank::Fault } else { Rank::Replica };
             for (error, others) in by_error {
                 let error = error.map_or_else(String::new, |error| format!(": {error}"));
                 let remedy = "both ends are running; check the peer address, and allow the peer port through the \
                               firewall in both directions";
-                self.report(Some(id), format!("has no link to {}{error}", listed(others)), remedy);
+                self.report(rank, Some(id), format!("has no link to {}{error}", listed(others)), remedy);
             }
         }
     }
 
     fn check_releases(&mut self) {
-        let mut releases: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        // Several releases have the same number, and differ only in their protocol versions.
+        let mut releases: BTreeMap<(&str, u16), Vec<String>> = BTreeMap::new();
         for (id, reply) in &self.replies {
-            releases.entry(&reply.status.version).or_default().push(id.0.to_string());
+            releases
+                .entry((reply.status.version.as_str(), reply.status.known_rules))
+                .or_default()
+                .push(id.0.to_string());
         }
+        let name = |(number, protocol): (&str, u16)| match releases.keys().filter(|it| it.0 == number).count() {
+            1 => number.to_owned(),
+            _ => format!("{number} with protocol version {protocol}"),
+        };
         if releases.len() > 1 {
             let each: Vec<String> =
-                releases.iter().map(|(release, ids)| format!("{release} at {}", ids.join(", "))).collect();
+                releases.iter().map(|(release, ids)| format!("{} at {}", name(*release), ids.join(", "))).collect();
             self.report(
+                Rank::Warning,
                 None,
                 format!("replicas run different releases: {}", each.join("; ")),
                 "upgrade the replicas one at a time",
@@ -219,17 +257,17 @@ impl Diagnosis<'_> {
         let behind = |(_, reply): &(&ReplicaId, &&ReplicaWord)| reply.status.known_rules < in_force;
         for id in self.replies.iter().filter(behind).map(|(&id, _)| id).collect::<Vec<_>>() {
             let what = format!("runs a release that does not support the active protocol version {in_force}");
-            self.report(Some(id), what, "upgrade it; it cannot participate until then");
+            self.report(Rank::Replica, Some(id), what, "upgrade it; it cannot participate until then");
         }
         let all = self.replies.len() == self.cluster.committee.len();
         let known = self.replies.values().map(|reply| reply.status.known_rules).min().unwrap_or_default();
         if all && known > in_force {
             let what = format!("protocol version {in_force} is active, but all replicas support version {known}");
-            self.report(
-                None,
-                what,
-                "each operator runs `torrens operator approve`, then one runs `torrens network upgrade`",
-            );
+            let remedy = match in_force >= WITH_PROPOSALS {
+                true => "activate it with `torrens proposal new upgrade`",
+                false => "each operator runs `torrens operator approve`, then one runs `torrens network upgrade`",
+            };
+            self.report(Rank::Warning, None, what, remedy);
         }
     }
 }
@@ -304,7 +342,8 @@ mod tests {
     #[test]
     fn a_protocol_upgrade_is_suggested_once_every_replica_supports_it() {
         let know = |count| found(move |replicas| (0..count).for_each(|id| of(replicas, id).status.known_rules = 9));
-        assert_eq!(know(3), []);
+        let releases = "1.0 with protocol version 8 at 3; 1.0 with protocol version 9 at 0, 1, 2";
+        assert_eq!(know(3), [(None, format!("replicas run different releases: {releases}"))]);
         assert_eq!(know(4), [(None, "protocol version 8 is active, but all replicas support version 9".to_owned())]);
     }
 

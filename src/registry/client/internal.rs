@@ -3,6 +3,8 @@
 pub mod public_key;
 
 pub use crate::description::{describe, new_owner};
+pub use crate::health::condition::{Condition, Outage};
+pub use crate::health::problem::{Problem, Rank, Triage};
 pub use crate::key_titles::{KeyPage, Role, TitleSummary};
 pub use crate::safeguards::SafeguardsReport;
 pub use torrens_link::internal::durable;

@@ -54,6 +54,8 @@ pub const SURVEY_TIMEOUT_MS: u64 = 2_000;
 pub const STATUS_PATIENCE_MS: u64 = 3_000;
 /// Characters shown of a replica's error message, which includes its remedy.
 pub const MAX_MESSAGE_SHOWN: usize = 2_000;
+/// Deadlines in the text of `torrens status`. Its JSON has all of them.
+pub const DEADLINES_SHOWN: usize = 5;
 /// Findings of one replica that a client considers: one for each zone, and a few more.
 pub const MAX_HEALTH_FINDINGS: usize = 2_048;
 /// Pages of the proposal history in which a client looks for the addresses of former members.

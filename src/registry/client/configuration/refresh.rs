@@ -91,6 +91,20 @@ impl Client {
         }
     }
 
+    /// Unstable: follows a configuration from another source, unless the client knows a later one.
+    #[doc(hidden)]
+    pub fn follow(&self, proven: &ProvenConfiguration) {
+        if let Err(error) = self.cluster.accept(proven.as_bytes()) {
+            tracing::debug!(%error, "ignoring a configuration");
+        }
+    }
+
+    /// Unstable: the file with this extension in the client's state for the cluster, if it keeps any.
+    #[doc(hidden)]
+    pub fn state_file(&self, extension: &str) -> Option<std::path::PathBuf> {
+        self.seen.beside(extension)
+    }
+
     /// Like [`Cluster::zone_for`], but first looks for added zones if no known zone contains `name`.
     pub async fn find_zone(&self, name: &Name) -> Option<&Zone> {
         if self.cluster.zone_for(name).is_none() {

@@ -1,6 +1,6 @@
 //! Validates each zone's SOA, DNSKEY and heartbeat RRsets as a resolver would (RFC 4035 §5.3).
 
-use super::{Check, Level, Subject};
+use super::{Check, Level, Rank, Subject};
 use crate::check::{overdue, proven_heartbeat};
 use crate::configuration::current::Current;
 use crate::dns_query::{Proven, Reply, ask};
@@ -24,7 +24,8 @@ pub(super) async fn zones(cluster: &Current, id: ReplicaId) -> Vec<Check> {
             async { Some(ask(server, apex, &keys, &heartbeat::name(apex)?, Rtype::TXT).await) },
         );
         if soa == Reply::Silent {
-            let subject = Subject::new("DNS service", "check the replica's listen address and firewall");
+            let subject =
+                Subject::new("DNS service", "check the replica's listen address and firewall").ranked(Rank::Symptom);
             checks.push(subject.result(Level::Failed, format!("does not answer at {server}")));
             break;
         }
@@ -33,7 +34,8 @@ pub(super) async fn zones(cluster: &Current, id: ReplicaId) -> Vec<Check> {
         let now = local_time();
         checks.push(signatures(apex, [&soa, &dnskey].into_iter().chain(&heartbeat), now));
         if let Some((_, heartbeat)) = heartbeat.as_ref().and_then(proven_heartbeat) {
-            let subject = Subject::new(format!("heartbeat of {apex}"), "check that a quorum of replicas is connected");
+            let subject = Subject::new(format!("heartbeat of {apex}"), "check that a quorum of replicas is connected")
+                .ranked(Rank::Symptom);
             checks.push(match overdue(heartbeat, now) {
                 Some(_) => subject.result(Level::Warning, format!("is overdue: it was signed at {}", heartbeat.time)),
                 None => subject.result(Level::Ok, "is current"),
@@ -43,9 +45,16 @@ pub(super) async fn zones(cluster: &Current, id: ReplicaId) -> Vec<Check> {
     checks
 }
 
+/// The answers at the published address are the predecessor's, and say nothing about this replica.
+pub(super) fn standby(port: u16) -> Check {
+    let remedy = "introduce the new DNSSEC keys with `torrens zone introduce`, and then switch (docs/successor.md)";
+    let subject = Subject::new("DNS service", remedy).ranked(Rank::Replica);
+    subject.result(Level::Warning, format!("is in standby on port {port}"))
+}
+
 fn signatures<'a>(apex: &Name, replies: impl Iterator<Item = &'a Reply>, now: Timestamp) -> Check {
     let remedy = "validating resolvers reject these answers; check the clocks and run `torrens check ZONE`";
-    let subject = Subject::new(format!("DNSSEC signature of {apex}"), remedy);
+    let subject = Subject::new(format!("DNSSEC signature of {apex}"), remedy).ranked(Rank::Symptom);
     let mut common = Lifetime { not_before: Timestamp(0), not_after: Timestamp(u64::MAX) };
     for reply in replies {
         let valid = match reply {

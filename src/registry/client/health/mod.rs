@@ -5,12 +5,14 @@
 //! finds out why replicas do not answer, and collects their findings. Expiry thresholds match the alert rules in
 //! `deploy/prometheus`.
 
+pub(crate) mod condition;
 mod departed;
 pub(super) mod dnssec;
 mod exposure;
 mod names;
 mod pending;
 mod pki;
+pub(crate) mod problem;
 mod reported;
 mod survey;
 #[cfg(test)]
@@ -25,12 +27,13 @@ use tokio::task::JoinSet;
 
 pub use self::exposure::exposed_keys;
 pub use self::names::MemberNames;
+use self::problem::{Problem, Rank};
 pub use self::survey::Survey;
 use super::diagnosis::Trouble;
 use super::transport::Transport;
 use super::{Client, Status, local_time};
 use crate::limits::{MAX_ANSWER, MAX_MESSAGE_SHOWN, REQUEST_TIMEOUT_MS};
-use crate::report::health::HealthReport;
+use crate::report::health::Diagnosis;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::lifetime::Lifetime;
@@ -64,6 +67,8 @@ pub struct Subject {
     pub name: String,
     /// What the operator should do if the check does not pass.
     remedy: Cow<'static, str>,
+    /// `None` if the check's level decides.
+    rank: Option<Rank>,
 }
 
 /// The result of one check. The subject's name followed by `detail` forms a sentence.
@@ -80,7 +85,11 @@ pub struct Check {
 
 impl Subject {
     fn new(name: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> Self {
-        Self { name: name.into(), remedy: remedy.into() }
+        Self { name: name.into(), remedy: remedy.into(), rank: None }
+    }
+
+    fn ranked(self, rank: Rank) -> Self {
+        Self { rank: Some(rank), ..self }
     }
 
     fn result(self, level: Level, detail: impl Into<String>) -> Check {
@@ -112,9 +121,9 @@ pub(super) fn listed(replicas: ReplicaSet) -> String {
     replicas.iter().map(|id| id.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// Whether a replica's reason for not being ready is a halt. Such a reason names the alert.
+/// Whether a replica's reason for not being ready is a halt.
 pub(super) fn is_halt(reason: &str) -> bool {
-    reason.contains("TorrensHalted")
+    condition::Condition::of_reason(reason) == condition::Condition::Halted
 }
 
 /// Reduces untrusted text to one line of printable ASCII.
@@ -137,6 +146,13 @@ impl Check {
         };
         (self.level >= Level::Warning).then(|| Trouble { replica, what, remedy: self.subject.remedy.to_string() })
     }
+
+    /// Unstable: like [`Self::trouble`], with its rank.
+    #[doc(hidden)]
+    pub fn problem(&self) -> Option<Problem> {
+        let by_level = if self.level == Level::Failed { Rank::Fault } else { Rank::Warning };
+        Some(Problem { rank: self.subject.rank.unwrap_or(by_level), replicas: self.replicas, trouble: self.trouble()? })
+    }
 }
 
 impl Client {
@@ -148,9 +164,16 @@ impl Client {
         for (&id, _) in status.replicas.iter().filter(|(_, reply)| reply.is_some()) {
             let (api, cluster, set) = (self.endpoint(id), self.cluster.clone(), authorities.as_ref().ok().cloned());
             tasks.spawn(async move {
-                let health = api.health().await;
-                let (zones, served) =
-                    tokio::join!(dnssec::zones(&cluster, id), pki::served(&api, set.as_ref(), health.as_ref()));
+                let diagnosis = api.diagnosis().await;
+                let standby = diagnosis.as_ref().ok().and_then(|it| it.standby_port).map(dnssec::standby);
+                let health = diagnosis.map(|it| it.health);
+                let zones = async {
+                    match standby {
+                        Some(check) => vec![check],
+                        None => dnssec::zones(&cluster, id).await,
+                    }
+                };
+                let (zones, served) = tokio::join!(zones, pki::served(&api, set.as_ref(), health.as_ref()));
                 let reported = reported::replica(health.as_ref(), &cluster, local_time());
                 ((id, [served, zones, reported].concat()), health)
             });
@@ -172,7 +195,7 @@ impl Client {
         for id in replicas.iter() {
             let (api, set) = (self.endpoint(id), authorities.as_ref().ok().cloned());
             tasks.spawn(async move {
-                let health = api.health().await;
+                let health = api.diagnosis().await.map(|it| it.health);
                 let mut checks = pki::served(&api, set.as_ref(), health.as_ref()).await;
                 checks.extend(health.ok().map(|health| reported::tls(&health, local_time())));
                 (id, checks)
@@ -196,8 +219,10 @@ fn merge(mut results: Vec<(ReplicaId, Vec<Check>)>) -> Vec<Check> {
                 .iter()
                 .position(|it| (&it.subject, it.level, &it.detail) == (&check.subject, check.level, &check.detail));
             let index = same.unwrap_or_else(|| {
-                let index =
-                    merged.iter().rposition(|it| it.subject == check.subject).map_or(merged.len(), |last| last + 1);
+                let index = merged
+                    .iter()
+                    .rposition(|it| it.subject.name == check.subject.name)
+                    .map_or(merged.len(), |last| last + 1);
                 merged.insert(index, check);
                 index
             });
@@ -230,7 +255,7 @@ impl Endpoint {
     }
 
     /// Older releases do not have this route.
-    async fn health(&self) -> Result<HealthReport, Unavailable> {
+    async fn diagnosis(&self) -> Result<Diagnosis, Unavailable> {
         serde_json::from_slice(&self.get("/v1/health").await?).map_err(|_| Unavailable::Failed)
     }
 }

@@ -21,7 +21,7 @@ impl Client {
         let mut tasks = JoinSet::new();
         for id in transport.committee().ids() {
             let api = Endpoint { transport: transport.clone(), replica: id };
-            tasks.spawn(async move { (id, api.health().await) });
+            tasks.spawn(async move { (id, api.diagnosis().await.map(|it| it.health)) });
         }
         let mut reporters = BTreeMap::<(u32, Digest), ReplicaSet>::new();
         while let Some(Ok((id, report))) = tasks.join_next().await {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
 
-use super::{Check, Endpoint, Level, Subject, Unavailable};
+use super::{Check, Endpoint, Level, Rank, Subject, Unavailable};
 use crate::authorities::authority_of;
 use crate::limits::CRL_VALIDITY_S;
 use crate::local_time;
@@ -79,9 +79,16 @@ fn under_root(set: &AuthoritySet, root: &Root, now: Timestamp) -> Result<Vec<Che
 /// The outside CA maintains the root and its CRL. The chain was verified when it was installed.
 fn outside_chain(set: &AuthoritySet, root: &Root, now: Timestamp) -> Option<Check> {
     let lifetime = set.trusted_certificates(set.active()).find(|it| it.root == root.number)?.certificate.lifetime;
-    // Outside CAs often sign for a year or less.
-    let lead = CA_LEAD.min((lifetime.not_after.seconds() - lifetime.not_before.seconds()) / 3);
-    Some(Subject::new(format!("outside chain (root {})", root.number), OUTSIDE_REMEDY).lifetime(lifetime, lead, now))
+    Some(Subject::new(format!("outside chain (root {})", root.number), OUTSIDE_REMEDY).lifetime(
+        lifetime,
+        lead(lifetime),
+        now,
+    ))
+}
+
+/// Seconds of warning for a certificate. Outside CAs often sign for a year or less, and the TSA's ends with the chain.
+pub(super) fn lead(lifetime: Lifetime) -> u64 {
+    CA_LEAD.min(lifetime.not_after.seconds().saturating_sub(lifetime.not_before.seconds()) / 3)
 }
 
 fn revoked(active: &Issuer) -> Option<Check> {
@@ -110,7 +117,8 @@ pub(super) async fn served(
         backoff.pause().await;
         list = crl_of(api, set.active()).await;
     }
-    let (subject, now) = (Subject::new("TSA certificate", CA_REMEDY), local_time());
+    let remedy = if set.trusted_roots().all(|root| set.is_outside(root.number)) { OUTSIDE_REMEDY } else { CA_REMEDY };
+    let (subject, now) = (Subject::new("TSA certificate", remedy), local_time());
     let tsa = match tsa {
         Ok(pem) => {
             let der = from_pem(&String::from_utf8_lossy(&pem), &["CERTIFICATE"]).unwrap_or_default();
@@ -153,7 +161,7 @@ pub(super) fn issuing_crl(
     ca: &Authority,
     now: Timestamp,
 ) -> Check {
-    let subject = Subject::new("CRL", CRL_REMEDY);
+    let subject = Subject::new("CRL", CRL_REMEDY).ranked(Rank::Symptom);
     match (list, required) {
         (_, Some(false)) => subject.result(Level::Skipped, "is not needed: there are no certificates"),
         (Ok(list), _) => crl(subject, list, ca, CRL_LEAD, now),
@@ -166,12 +174,12 @@ pub(super) fn issuing_crl(
 /// A failed request says nothing about the CA, so the subject's own remedy does not apply.
 fn not_fetched(subject: Subject) -> Check {
     let remedy = "see the replica's `/readyz` and its log, and check the network path to it";
-    Subject::new(subject.name, remedy).result(Level::Warning, "could not be fetched")
+    Subject::new(subject.name, remedy).ranked(Rank::Symptom).result(Level::Warning, "could not be fetched")
 }
 
 fn certificate(subject: Subject, der: &[u8], issuer: &Authority, now: Timestamp) -> Check {
     match Lifetime::of_certificate(der).filter(|_| verify_signature(der, issuer)) {
-        Some(lifetime) => subject.lifetime(lifetime, CA_LEAD, now),
+        Some(lifetime) => subject.lifetime(lifetime, lead(lifetime), now),
         None => subject.result(Level::Failed, "is not a certificate signed by the CA"),
     }
 }

@@ -1,14 +1,12 @@
 //! Evaluates what replicas report about themselves. A Byzantine replica can make up its own results, but no others.
 
-use super::{Check, Level, Subject, Unavailable, is_halt, sanitized};
+use super::condition::Condition;
+use super::{Check, Level, Rank, Subject, Unavailable, is_halt, sanitized};
 use crate::limits::{CLOCKS_DIFFER_MS, ORDERING_STALL_S, SIGNING_STALL_S};
 use crate::report::health::{HealthReport, PrimaryHealth};
 use crate::{Cluster, Status};
 use torrens_core::time::Timestamp;
 
-/// The reason comes from the replica, and includes what to do about it.
-pub(super) const NOT_READY_REMEDY: &str =
-    "see the replica's log (`journalctl -u torrens-replica`), and do not stop another replica until it is ready";
 /// Seconds without progress that count as a stall.
 const ADOPTION_STALL: u64 = 300;
 /// The warning starts in the last sixth of a TLS certificate's lifetime. Renewal is normally due with a third left.
@@ -21,12 +19,14 @@ pub(super) fn clocks(status: &Status, now: Timestamp) -> Vec<Check> {
     // Consensus time advances only with commits, so it is normally behind in an idle cluster.
     let time = status.cluster.agreed_time;
     let subject =
-        Subject::new("consensus time", "check the local clock, then see TorrensConsensusTimeAhead in the runbook");
+        Subject::new("consensus time", "check the local clock, then see TorrensConsensusTimeAhead in the runbook")
+            .ranked(Rank::Time);
     let consensus = match time.0.saturating_sub(now.0) {
         0..=CLOCKS_DIFFER_MS => subject.result(Level::Ok, "is not ahead of the local clock"),
         ahead => subject.result(Level::Failed, format!("is {} s ahead of the local clock", ahead / 1000)),
     };
-    let subject = Subject::new("local clock", "check time synchronization on this host and on the replicas");
+    let subject =
+        Subject::new("local clock", "check time synchronization on this host and on the replicas").ranked(Rank::Time);
     let local = match status.median_clock().map(|median| median.0.abs_diff(now.0)) {
         None => subject.result(Level::Skipped, "cannot be compared: no replica reports its clock"),
         Some(0..=CLOCKS_DIFFER_MS) => subject.result(Level::Ok, "agrees with the replicas' clocks"),
@@ -39,11 +39,11 @@ pub(super) fn clocks(status: &Status, now: Timestamp) -> Vec<Check> {
 
 pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Cluster, now: Timestamp) -> Vec<Check> {
     let remedy = if health.is_ok_and(|health| health.not_ready.as_deref().is_some_and(is_halt)) {
-        "keep the halted replicas running and their data in place, and see TorrensHalted in the runbook"
+        Condition::Halted.remedy()
     } else {
         "check the replica's links to its peers, its disk and its load, and `journalctl -u torrens-replica`"
     };
-    let subject = |name: &str| Subject::new(name, remedy);
+    let subject = |name: &str| Subject::new(name, remedy).ranked(Rank::Symptom);
     let health = match health {
         Ok(health) => health,
         Err(Unavailable::NotFound) => {
@@ -61,7 +61,8 @@ pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Clu
             subject(name).result(Level::Ok, "is not stalled")
         }
     };
-    let readiness = Subject::new("replica", NOT_READY_REMEDY);
+    let condition = health.not_ready.as_deref().map_or(Condition::Ready, Condition::of_reason);
+    let readiness = Subject::new("replica", condition.remedy()).ranked(condition.rank());
     let mut checks = vec![
         match &health.not_ready {
             Some(why) => readiness.result(Level::Failed, format!("is not ready: {}", sanitized(why))),
@@ -73,7 +74,7 @@ pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Clu
         system_clock(health),
     ];
     if health.unerased_shares {
-        let remedy = "run `torrens operator erase-shares --dir DIR --keys DIR`, and delete all copies of the old file";
+        let remedy = "run `torrens operator erase-shares`, restart the replica, and delete all copies of the old file";
         checks.push(Subject::new("file secrets.key", remedy).result(Level::Warning, "has shares of an earlier epoch"));
     }
     let primaries = cluster.zones.iter().filter_map(|zone| health.primaries.iter().find(|it| it.zone == zone.name));
@@ -83,7 +84,8 @@ pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Clu
 
 fn system_clock(health: &HealthReport) -> Check {
     let subject =
-        Subject::new("system clock", "correct the clock; if it is right, see TorrensClockRejected in the runbook");
+        Subject::new("system clock", "correct the clock; if it is right, see TorrensClockRejected in the runbook")
+            .ranked(Rank::Replica);
     match health.clock_rejected_seconds {
         0 => subject.result(Level::Ok, "has not jumped"),
         seconds => subject.result(Level::Failed, format!("jumped {seconds} s ahead and is being ignored")),
@@ -93,6 +95,9 @@ fn system_clock(health: &HealthReport) -> Check {
 pub(super) fn tls(health: &HealthReport, now: Timestamp) -> Check {
     let subject = Subject::new("TLS certificate", "see TorrensTlsRenewalFailing in the runbook, and the replica's log");
     let problem = health.tls_problem.as_deref().map(sanitized);
+    // Only a replica that is ready orders certificates.
+    let is_symptom = health.not_ready.is_some() || problem.is_none();
+    let subject = if is_symptom { subject.ranked(Rank::Symptom) } else { subject };
     match (health.tls_certificate, problem) {
         (Some(lifetime), problem) => {
             let length = lifetime.not_after.seconds().saturating_sub(lifetime.not_before.seconds());

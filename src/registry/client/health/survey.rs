@@ -12,7 +12,8 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::reported::NOT_READY_REMEDY;
+use super::condition::{Condition, Outage};
+use super::problem::{Problem, Rank};
 use super::{Check, Level, Subject, sanitized};
 use crate::cluster::Replica;
 use crate::diagnosis::Trouble;
@@ -21,6 +22,7 @@ use crate::limits::{MAX_ANSWER, MAX_HEALTH_FINDINGS, MAX_OUTCOME_ANSWER, SURVEY_
 use crate::report::health::{Diagnosis, Finding};
 use crate::{Client, Refused, Transport};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
 const WITHIN: Duration = Duration::from_millis(SURVEY_TIMEOUT_MS);
@@ -71,14 +73,14 @@ async fn ask(transport: Transport, id: ReplicaId) -> (ReplicaId, Reply) {
         Some((StatusCode::OK, body)) => Reply::Diagnosis(serde_json::from_slice(&body).unwrap_or_default()),
         Some((StatusCode::NOT_FOUND, _)) => Reply::Diagnosis(Box::default()),
         Some((status, body)) => {
+            let why = message(&body).unwrap_or_else(|| status.to_string());
             let (what, remedy) = match status {
-                StatusCode::SERVICE_UNAVAILABLE => ("is not ready", NOT_READY_REMEDY),
+                StatusCode::SERVICE_UNAVAILABLE => ("is not ready", Condition::of_reason(&why).remedy()),
                 StatusCode::FORBIDDEN => {
                     ("refuses this client", "ask from a network that `status` under [http] in its replica.toml allows")
                 }
                 _ => ("refuses the request", "try again, and see the replica's log if this persists"),
             };
-            let why = message(&body).unwrap_or_else(|| status.to_string());
             Reply::Refused(status, trouble(format!("{what}: {why}"), remedy))
         }
         None => {
@@ -107,27 +109,69 @@ async fn why_unreachable(replica: &Replica) -> (String, &'static str) {
 }
 
 async fn why_no_answer(sockets: &[SocketAddr]) -> (String, &'static str) {
-    const START: &str = "start the service, or find out why it stopped (`systemctl status torrens-replica`)";
     const PATH: &str = "check that the host is up (`systemctl status torrens-replica`), and the route and the firewall";
     const HUNG: &str = "check whether the process is stopped or overloaded (`systemctl status torrens-replica`)";
     const KEY: &str = "follow the replica's own advice or its log. If it has none, check that this address and the \
                        cluster file are current (`torrens trust refresh --from HOST:PORT`)";
     let address = match timeout(WITHIN, async { TcpStream::connect(sockets).await?.peer_addr() }).await {
         Ok(Ok(address)) => address.to_string(),
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return ("the port is closed".into(), START),
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
+            return ("the port is closed".into(), Condition::Unreachable.remedy());
+        }
         Ok(Err(error)) => return (format!("the connection failed: {error}"), PATH),
         Err(_) => return ("the connection timed out".into(), PATH),
     };
     // A replica that has lost its keys can explain that only without TLS.
     let unproven = "the server there did not prove this member's link key";
     match get_plain(&address, "/readyz", MAX_OUTCOME_ANSWER, WITHIN).await.map(|(_, body)| message(&body)) {
-        Ok(Some(reason)) => (format!("{unproven}. Without authentication, it reports: {reason}"), KEY),
+        Ok(Some(reason)) => {
+            let remedy = keyless(&reason).map_or(KEY, Condition::remedy);
+            (format!("{unproven}. Without authentication, it reports: {reason}"), remedy)
+        }
         Ok(None) => (format!("{unproven} in time"), KEY),
         Err(_) => ("the port is open, but the server does not respond".into(), HUNG),
     }
 }
 
+/// The condition in an unauthenticated reason, if it explains why the replica cannot prove its link key.
+fn keyless(reason: &str) -> Option<Condition> {
+    let condition = Condition::of_reason(reason);
+    matches!(condition, Condition::LockedOut | Condition::Rejoining | Condition::LacksLinkKey).then_some(condition)
+}
+
 impl Survey {
+    /// Unstable: whether the replica takes part in consensus, and why not.
+    #[doc(hidden)]
+    pub fn condition(&self, id: ReplicaId) -> Condition {
+        match self.replies.get(&id) {
+            Some(Reply::Diagnosis(it)) => it.health.not_ready.as_deref().map_or(Condition::Ready, Condition::of_reason),
+            Some(Reply::Refused(StatusCode::SERVICE_UNAVAILABLE, trouble)) => Condition::of_reason(&trouble.what),
+            Some(Reply::Refused(..)) => Condition::Undisclosed,
+            Some(Reply::Unreachable(trouble)) => keyless(&trouble.what).unwrap_or(Condition::Unreachable),
+            None => Condition::Unreachable,
+        }
+    }
+
+    /// Unstable: why there is no quorum, if the replicas' conditions rule one out.
+    #[doc(hidden)]
+    pub fn outage(&self) -> Option<Problem> {
+        Some(Outage::of(&self.committee, |id| self.condition(id))?.problem(&self.committee))
+    }
+
+    /// Unstable: like [`Self::trouble_of`], with its rank.
+    #[doc(hidden)]
+    pub fn problem_of(&self, id: ReplicaId) -> Option<Problem> {
+        Some(Problem::ranked(self.condition(id).rank(), self.trouble_of(id)?))
+    }
+
+    /// Unstable: the median of the replicas' earliest RRSIG expirations.
+    #[doc(hidden)]
+    pub fn signed_until(&self) -> Option<Timestamp> {
+        let mut times: Vec<_> = self.diagnoses().filter_map(|(_, diagnosis)| diagnosis.signed_until).collect();
+        times.sort_unstable();
+        times.get(times.len().checked_sub(1)? / 2).copied()
+    }
+
     pub(super) fn diagnoses(&self) -> impl Iterator<Item = (ReplicaId, &Diagnosis)> {
         self.replies.iter().filter_map(|(&id, reply)| match reply {
             Reply::Diagnosis(diagnosis) => Some((id, &**diagnosis)),
@@ -150,12 +194,6 @@ impl Survey {
         self.committee.is_kernel(self.replies.iter().filter(|(_, it)| is_running(it)).map(|(&id, _)| id).collect())
     }
 
-    /// Unstable: whether a replica has halted without loading its state.
-    #[doc(hidden)]
-    pub fn has_serve_only(&self) -> bool {
-        self.diagnoses().any(|(_, diagnosis)| diagnosis.serve_only)
-    }
-
     /// Unstable: whether f + 1 replicas report that they have halted.
     #[doc(hidden)]
     pub fn has_halted(&self) -> bool {
@@ -168,7 +206,7 @@ impl Survey {
         match self.replies.get(&id)? {
             Reply::Diagnosis(diagnosis) => {
                 let what = format!("is not ready: {}", sanitized(diagnosis.health.not_ready.as_ref()?));
-                Some(Trouble { replica: Some(id), what, remedy: NOT_READY_REMEDY.into() })
+                Some(Trouble { replica: Some(id), what, remedy: self.condition(id).remedy().into() })
             }
             Reply::Refused(_, trouble) | Reply::Unreachable(trouble) => Some(trouble.clone()),
         }
@@ -198,6 +236,11 @@ impl Survey {
             // A single replica's claim must not look like a verdict on the cluster.
             let level = if finding.failed && !finding.local { Level::Failed } else { Level::Warning };
             let subject = Subject::new(sanitized(&finding.subject), sanitized(&finding.remedy));
+            let subject = match finding.kind.as_str() {
+                "impersonation" | "signer-suspended" => subject.ranked(Rank::Fault),
+                "key-shares" | "divergence" => subject.ranked(Rank::Symptom),
+                _ => subject,
+            };
             let replicas = if finding.local { replicas } else { ReplicaSet::EMPTY };
             Check { replicas, ..subject.result(level, sanitized(&finding.detail)) }
         };

@@ -1,7 +1,7 @@
 use super::*;
 use crate::Cluster;
 use crate::cluster::tests::cluster_of;
-use crate::report::health::{Diagnosis, Finding, PrimaryHealth};
+use crate::report::health::{Diagnosis, Finding, HealthReport, PrimaryHealth};
 use torrens_registry::ca::certificate::assemble;
 use torrens_registry::ca::crl::{self, Edition};
 use torrens_registry::ca::testing::{NOW, authority, name};
@@ -119,4 +119,10 @@ fn stalls_of_a_halted_replica_point_to_the_runbook() {
         let stall = reported::replica(Ok(&health), &cluster(), NOW)[1].trouble().unwrap();
         assert!(stall.what.contains("stalled") && stall.remedy.contains(remedy), "{}", stall.remedy);
     }
+}
+
+#[test]
+fn a_certificate_is_a_warning_only_in_its_last_third_and_its_last_year() {
+    let lead = |days: u64| pki::lead(Lifetime { not_before: NOW, not_after: NOW.later_by(days * 86_400) }) / 86_400;
+    assert_eq!([90, 365, 3650].map(lead), [30, 121, 365]);
 }

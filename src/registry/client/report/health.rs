@@ -56,6 +56,12 @@ pub struct Diagnosis {
     /// The replica has not loaded its state. It serves zones and CRLs, but no other part of the API.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub serve_only: bool,
+    /// The earliest expiration of the RRSIGs that the replica serves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signed_until: Option<Timestamp>,
+    /// The port on which a replica in standby serves DNS, while another has the published one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby_port: Option<u16>,
 }
 
 /// A problem that a replica has found in its state. Correct replicas of one release word it identically.
