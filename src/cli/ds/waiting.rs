@@ -47,6 +47,11 @@ impl Waiting {
         }
     }
 
+    #[cfg(feature = "server")]
+    pub fn has_foreign_keys(&self, zone: &Name) -> bool {
+        self.of(zone).iter().any(|(_, change)| matches!(change, Some(Change::AddForeignKeys(_))))
+    }
+
     /// One line for each change to the zone.
     pub fn describe(&self, report: &KeysReport) -> Vec<String> {
         let lines = self.of(&report.zone).into_iter().map(|(proposal, change)| {

@@ -16,7 +16,8 @@ use torrens_zone::name::Name;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Each record of a key is hidden, introducing, propagated or withdrawing. It is propagated once every
-cache that holds its RRset has it.
+cache that holds its RRset has it. A DS record is unobserved if nobody has reported the parent's records,
+and missing if the parent was last seen without it.
 
 Examples:
   torrens zone keys names.example
@@ -43,9 +44,12 @@ impl Args {
         approved
             .extend(announced.iter().map(|next| format!("signing policy from {}: {}", date(next.from), next.policy)));
         let mut json = json!(report);
+        for (index, key) in report.keys.iter().enumerate() {
+            json["keys"][index]["ds_unconfirmed"] = json!(unconfirmed_ds(key, &report));
+        }
         json["waiting"] = waiting.to_json(&self.zone);
         json["announced_policies"] = json!(announced);
-        Ok(Report::accepted(describe(&report, &approved), json))
+        Ok(Report::accepted(describe(&report, &approved, waiting.has_foreign_keys(&self.zone)), json))
     }
 }
 
@@ -55,9 +59,9 @@ pub(in crate::cli) async fn keys_of(client: &Client, zone: &Name) -> Result<Keys
     report.ok_or_else(|| Failure::Usage(format!("{zone} is not a zone of this cluster: see `torrens status`")))
 }
 
-fn describe(report: &KeysReport, approved: &[String]) -> String {
+fn describe(report: &KeysReport, approved: &[String], awaits_foreign_keys: bool) -> String {
     let header = ["key", "algorithm", "holder", "role", "DNSKEY", "RRSIG", "DS", "trust anchor"];
-    let mut text = table(header, report.keys.iter().map(row));
+    let mut text = table(header, report.keys.iter().map(|key| row(key, report)));
     if !approved.is_empty() {
         let _ = writeln!(text, "\nApproved changes that are not in effect yet:\n  {}", approved.join("\n  "));
     }
@@ -67,7 +71,7 @@ fn describe(report: &KeysReport, approved: &[String]) -> String {
         let _ = writeln!(text, "  {step}: waiting for {waits_for}{until}");
     }
     if report.keys.iter().any(|key| key.ds.is_some()) && !report.lists_compromised_key() {
-        text += &describe_parent(report);
+        text += &describe_parent(report, awaits_foreign_keys);
     }
     if let Some(warning) = parent_warning(report) {
         let _ = writeln!(text, "\nWarning: {warning}");
@@ -76,7 +80,7 @@ fn describe(report: &KeysReport, approved: &[String]) -> String {
     text + &format!("\nKey policy: {}, cds {}\n", settings.join(", "), report.cds)
 }
 
-fn row(key: &KeyReport) -> [String; 8] {
+fn row(key: &KeyReport, report: &KeysReport) -> [String; 8] {
     let state = |state: Option<RecordState>| state.map_or_else(|| "-".into(), |state| state.to_string());
     [
         key.tag.to_string(),
@@ -85,15 +89,23 @@ fn row(key: &KeyReport) -> [String; 8] {
         format!("{}{}", key.role, if key.compromised { ", compromised" } else { "" }),
         key.dnskey.to_string(),
         state(key.rrsig),
-        state(key.ds),
+        unconfirmed_ds(key, report).map_or_else(|| state(key.ds), str::to_owned),
         state(key.anchor),
     ]
 }
 
-fn describe_parent(report: &KeysReport) -> String {
+/// A rollover must assume that resolvers have the DS record of a zone's first key, which is no evidence that they do.
+fn unconfirmed_ds(key: &KeyReport, report: &KeysReport) -> Option<&'static str> {
+    key.ds.filter(|state| *state == RecordState::Propagated)?;
+    let Some(seen) = &report.parent_ds else { return Some("unobserved") };
+    (!seen.iter().any(|ds| ds.starts_with(&format!("{} ", key.tag)))).then_some("missing")
+}
+
+fn describe_parent(report: &KeysReport, awaits_foreign_keys: bool) -> String {
     let lines = |records: &[String]| records.iter().map(|ds| format!("  DS {ds}\n")).collect::<String>();
     let wanted = if report.ds.is_empty() { "  no DS record\n".into() } else { lines(&report.ds) };
-    let mut text = format!("\nThe parent should publish:\n{wanted}");
+    let subject = if awaits_foreign_keys { "Only after the notice period, the parent" } else { "The parent" };
+    let mut text = format!("\n{subject} should publish:\n{wanted}");
     match &report.parent_ds {
         Some(seen) if seen.is_empty() => text += "It was last seen with no DS record.\n",
         Some(seen) if seen.len() == report.ds.len() && seen.iter().all(|ds| report.ds.contains(ds)) => {

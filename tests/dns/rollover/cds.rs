@@ -17,6 +17,7 @@ fn the_records_for_the_parent_follow_the_cds_policy_and_approved_changes() {
     let (own, served) =
         (bed.run("ds").ok(), |rtype: &str| dig(bed.dns(0), &format!("+norecurse {ZONE} {rtype}")).data(rtype));
     assert!(served("CDS").is_empty() && keys(&bed).get("cds").is_none());
+    assert!(bed.run(&format!("zone keys {ZONE}")).ok().contains("unobserved"));
     fs::write(bed.file("empty"), "").unwrap();
     bed.as_operator(0, &format!("new confirm-ds {ZONE} empty"), &[]).wrong("found none");
 
@@ -54,6 +55,7 @@ fn the_records_for_the_parent_follow_the_cds_policy_and_approved_changes() {
     for expected in [foreign.as_str(), "notice period", "signing policy from", "propagation-delay 2h", "cds always"] {
         assert!(shown.contains(expected), "{expected}: {shown}");
     }
+    assert!(shown.contains("Only after the notice period, the parent should publish"), "{shown}");
     assert_eq!(keys(&bed)["waiting"][0]["id"], id);
     wait_for_records(&bed, "DNSKEY", 1);
     for replica in 0..3 {
