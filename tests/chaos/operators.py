@@ -16,8 +16,8 @@ from lab.cluster import Cluster, Member
 
 # For a repair or an epoch change, once no fault is left.
 PATIENCE_SECONDS = 120
-# The remedy that a locked-out replica names.
-_REJOIN = "torrens operator rejoin"
+# What a replica says if it needs to rejoin.
+_REJOIN = "locked out of epoch"
 
 
 class Phase(enum.IntEnum):

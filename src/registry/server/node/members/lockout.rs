@@ -7,12 +7,14 @@ use std::fmt;
 use super::membership::Active;
 use crate::node::api::Api;
 use torrens_core::committee::ReplicaId;
-use torrens_registry::governance::epochs::Claim;
+use torrens_registry::governance::epochs::{Claim, rejoin_entry};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Lockout {
     /// It lacks its block key of this epoch.
     BlockKey { epoch: u64 },
+    /// The same, and it has made new keys for the others to approve.
+    Requested { epoch: u64 },
     /// The same, and somebody else has enrolled or announced keys in its name.
     Impersonated { epoch: u64 },
     /// It has its block key, so it can endorse another link key.
@@ -27,8 +29,14 @@ impl fmt::Display for Lockout {
             Self::BlockKey { epoch } => write!(
                 f,
                 "this replica is locked out of epoch {epoch}: it lacks its current block key, as after restoring a backup \
-                 from an earlier epoch. Restore a backup from epoch {epoch}, or run `torrens operator rejoin` and have a \
-                 quorum of the other members approve its request"
+                 from an earlier epoch. Run `torrens operator recover`. It restores a backup from epoch {epoch}, runs \
+                 `torrens operator rejoin` if a quorum is left to approve that, or explains how to found a successor"
+            ),
+            Self::Requested { epoch } => write!(
+                f,
+                "this replica is locked out of epoch {epoch}, and has requested to rejoin. It waits for a quorum of the \
+                 other members to approve. `torrens operator recover` shows the request again, or explains how to found a \
+                 successor if too few are left"
             ),
             Self::Impersonated { epoch } => write!(
                 f,
@@ -67,8 +75,14 @@ impl Api {
         let is_member = active.configuration.seat_of(self.me).is_some()
             && active.configuration.epoch >= snapshot.configuration().epoch;
         if is_member && !active.has_block_key {
-            let (epoch, is_impersonated) = (active.configuration.epoch, self.core.is_impersonated());
-            return Some(if is_impersonated { Lockout::Impersonated { epoch } } else { Lockout::BlockKey { epoch } });
+            let epoch = active.configuration.epoch;
+            return Some(if self.core.is_impersonated() {
+                Lockout::Impersonated { epoch }
+            } else if self.membership.keys.shares.peek(rejoin_entry(epoch)).is_ok() {
+                Lockout::Requested { epoch }
+            } else {
+                Lockout::BlockKey { epoch }
+            });
         }
         if is_member && !active.has_link_key {
             return Some(Lockout::LinkKey);
@@ -84,5 +98,24 @@ impl Api {
         };
         let stored = self.membership.keys.shares.peek(entry).ok().and_then(|secrets| secrets.block_key());
         stored.is_none_or(|key| key.public() != keys.block_key).then_some(Lockout::NextKeys)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use torrens_client::internal::Condition;
+
+    #[test]
+    fn clients_recognize_each_lockout() {
+        for (lockout, condition) in [
+            (Lockout::BlockKey { epoch: 1 }, Condition::LockedOut),
+            (Lockout::Impersonated { epoch: 1 }, Condition::LockedOut),
+            (Lockout::Requested { epoch: 1 }, Condition::Rejoining),
+            (Lockout::LinkKey, Condition::LacksLinkKey),
+            (Lockout::NextKeys, Condition::Starting),
+        ] {
+            assert_eq!(Condition::of_reason(&lockout.to_string()), condition);
+        }
     }
 }
