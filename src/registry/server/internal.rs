@@ -7,6 +7,8 @@ pub use crate::config::state_file::StateFile;
 pub use crate::node::founding::invitation::{Invitation, Invitee, Inviter, Roster, Seat};
 pub use crate::node::founding::ports::check_ports;
 pub use crate::node::founding::progress::{Progress, ceremony_progress};
+pub use crate::node::maintenance::{checks, recovery};
+pub use crate::node::monitor::health::report_standby;
 pub use crate::node::process::release::set_commit;
 pub use crate::node::process::run::serve_only;
 pub use crate::successor::survivors::{Exported, export_to};

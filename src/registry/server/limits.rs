@@ -417,5 +417,11 @@ pub const BACKUP_INTERVAL: Duration = Duration::from_secs(23 * 3600);
 pub const BACKUP_STALE_AFTER: Duration = Duration::from_secs(48 * 3600);
 /// How often at most a replica compares its shares with those of its newest backup.
 pub const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a result of `torrens operator check` counts.
+pub const OPERATOR_CHECK_VALIDITY: Duration = Duration::from_secs(180 * 86_400);
+/// Bytes of the encoded results of an offline check.
+pub const MAX_OPERATOR_PROOF: usize = 64 * 1024;
+/// How long `torrens operator recover` waits for the replica to become ready.
+pub const RECOVERY_PATIENCE: Duration = Duration::from_secs(120);
 /// Bytes of a backup's manifest, which has about 100 for each key.
 pub const MAX_BACKUP_MANIFEST: u64 = 16 * 1024 * 1024;

@@ -38,9 +38,9 @@ mod compat;
 pub(crate) mod divergence;
 mod dns;
 pub(crate) mod founding;
-mod maintenance;
+pub(crate) mod maintenance;
 pub(crate) mod members;
-mod monitor;
+pub(crate) mod monitor;
 pub(crate) mod process;
 
 pub use self::compat::paths::*;

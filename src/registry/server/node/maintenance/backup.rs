@@ -1,7 +1,7 @@
 //! Backups of a replica's directory. [`torrens_runtime::backup`] explains why they are consistent while it runs.
 
 mod freshness;
-mod manifest;
+pub(super) mod manifest;
 mod rotation;
 mod verify;
 
@@ -26,10 +26,10 @@ use torrens_runtime::backup::{DATA, Draft, copy, lacks_state};
 use torrens_store::Read;
 use torrens_store::rocks::RocksStore;
 
-const SECRETS_FILE: &str = "secrets.key";
+pub(super) const SECRETS_FILE: &str = "secrets.key";
 
 /// Files that the configuration does not name. The root key share belongs offline and is left out.
-const FILES: [&str; 11] = [
+const FILES: [&str; 12] = [
     SECRETS_FILE,
     GENESIS_FILE,
     torrens_machine::inheritance::FILE,
@@ -41,6 +41,7 @@ const FILES: [&str; 11] = [
     link_keys::DIRECTORY,
     CONFIGURATION_FILE,
     ADDRESSES_FILE,
+    super::checks::FILE,
 ];
 
 /// Summary of a new backup.
@@ -61,7 +62,7 @@ pub fn run(home: &Path, out: &Path) -> anyhow::Result<Backup> {
 #[doc(hidden)]
 pub fn create(home: &Path, out: &Path, bar: &ProgressBar) -> anyhow::Result<Backup> {
     let (backup, manifest) = create_unrecorded(home, out, bar)?;
-    manifest.record(home);
+    manifest.record(home, out);
     Ok(backup)
 }
 

@@ -29,9 +29,9 @@ use torrens_driver::shares::ShareStore;
 use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
 use torrens_machine::keygen::Secrets;
-use torrens_registry::governance::Member;
 use torrens_registry::governance::epochs::rejoin_entry;
 use torrens_registry::governance::rejoin::RejoinRequest;
+use torrens_registry::governance::{Configuration, Member};
 use torrens_store::rocks::RocksStore;
 
 pub struct Rejoiner<'a> {
@@ -69,7 +69,7 @@ impl Rejoiner<'_> {
             "no member offers a configuration that this cluster signed. A quorum must be running; if the members have \
              moved, pass a current API address with --from HOST:PORT",
         )?;
-        let (seat, member) = self.own_member(proven)?;
+        let (seat, member) = own_member(self.cluster, self.secrets, proven.configuration())?;
         let has_default_settings = settings.is_none();
         let settings = match settings {
             Some(settings) => settings,
@@ -100,22 +100,6 @@ impl Rejoiner<'_> {
             bail!("secrets.key belongs to peer {}, but {} is for peer {}", id.0, path.display(), other.0);
         }
         Ok(settings)
-    }
-
-    fn own_member<'a>(&self, proven: &'a ProvenConfiguration) -> anyhow::Result<(ReplicaId, &'a Member)> {
-        let (configuration, id, identity) = (proven.configuration(), self.secrets.id, self.secrets.identity.public());
-        let is_founder = self.cluster.replicas.get(id.index()).is_some_and(|founder| founder.identity == identity);
-        let seat = configuration.seat_of(id);
-        let member = seat.map(|seat| (seat, &configuration.members[seat.index()]));
-        // Peer ids are used again, long after their member has left.
-        member.filter(|(_, member)| member.founding_seat().is_some() == is_founder).ok_or_else(|| {
-            anyhow!(
-                "this secrets.key belongs to no member of the cluster {} in epoch {}. A member that was removed or replaced \
-                 needs a new card from `torrens operator new`",
-                self.cluster.fingerprint(),
-                configuration.epoch
-            )
-        })
     }
 
     /// Settings that make the replica listen where the others expect it.
@@ -184,4 +168,25 @@ impl Rejoiner<'_> {
         let (block, link) = secrets.block_key().zip(secrets.link_key()).context("the stored keys are damaged")?;
         Ok(Some(RejoinRequest::new(&network, (member, epoch), identity, &block, &link)))
     }
+}
+
+/// The member whose `secrets.key` this is, and its seat.
+pub(crate) fn own_member<'a>(
+    cluster: &Cluster,
+    secrets: &SecretBundle,
+    configuration: &'a Configuration,
+) -> anyhow::Result<(ReplicaId, &'a Member)> {
+    let (id, identity) = (secrets.id, secrets.identity.public());
+    let is_founder = cluster.replicas.get(id.index()).is_some_and(|founder| founder.identity == identity);
+    let seat = configuration.seat_of(id);
+    let member = seat.map(|seat| (seat, &configuration.members[seat.index()]));
+    // Peer ids are used again, long after their member has left.
+    member.filter(|(_, member)| member.founding_seat().is_some() == is_founder).ok_or_else(|| {
+        anyhow!(
+            "this secrets.key belongs to no member of the cluster {} in epoch {}. A member that was removed or replaced \
+             needs a new card from `torrens operator new`",
+            cluster.fingerprint(),
+            configuration.epoch
+        )
+    })
 }

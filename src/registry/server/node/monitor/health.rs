@@ -1,7 +1,7 @@
 //! Serves `GET /v1/health`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use axum::extract::State;
@@ -19,6 +19,13 @@ use torrens_client::report::health::{Diagnosis, HealthReport};
 use torrens_core::committee::ReplicaSet;
 use torrens_registry::directory::rules::WITH_REVOCATION;
 use torrens_registry::governance::Configuration;
+
+static STANDBY_PORT: OnceLock<u16> = OnceLock::new();
+
+/// Tells clients that this process serves DNS on `port`, and not at its published address.
+pub fn report_standby(port: u16) {
+    STANDBY_PORT.get_or_init(|| port);
+}
 
 impl Api {
     pub(crate) fn health(&self) -> HealthReport {
@@ -73,6 +80,8 @@ impl Api {
         diagnosis.names = names.into_iter().map(|(id, name)| (id.0, name)).collect();
         diagnosis.link_errors = self.link_errors();
         diagnosis.findings = self.findings();
+        diagnosis.signed_until = self.snapshot().signed_until.values().min().copied();
+        diagnosis.standby_port = STANDBY_PORT.get().copied();
         diagnosis
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! Linux keeps credentials per thread, and new threads inherit them, so the process must still have only one.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::{fs, io, thread};
 
 use anyhow::{Context, bail};
 use rustix::process::{Gid, Uid, geteuid};
@@ -43,6 +43,22 @@ pub fn become_owner(directory: &Path) -> anyhow::Result<()> {
         }
         _ => Ok(()),
     }
+}
+
+/// Like [`become_owner`], but only for `action`, which runs on a thread of its own.
+pub(crate) fn as_owner(directory: &Path, action: impl FnOnce() -> io::Result<()> + Send) -> io::Result<()> {
+    let owner = fs::metadata(directory)?;
+    if !geteuid().is_root() || owner.uid() == 0 {
+        return action();
+    }
+    let (uid, gid) = (Uid::from_raw(owner.uid()), Gid::from_raw(owner.gid()));
+    let unprivileged = move || {
+        set_thread_groups(&[])?;
+        set_thread_res_gid(gid, gid, gid)?;
+        set_thread_res_uid(uid, uid, uid)?;
+        action()
+    };
+    thread::scope(|scope| scope.spawn(unprivileged).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
 fn switch(identity: Identity, user: &str) -> anyhow::Result<()> {

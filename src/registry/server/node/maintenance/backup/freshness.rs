@@ -22,7 +22,8 @@ pub struct BackupStatus {
 impl BackupStatus {
     /// The warning for `torrens status`, if the backup is stale.
     pub fn finding(self) -> Option<Finding> {
-        let remedy = "run `torrens backup`, and enable torrens-backup.timer; see TorrensBackupStale in the runbook";
+        let remedy = "run `systemctl start torrens-backup` and enable its timer or, without the package, run `torrens \
+                      backup --dir DIR --into BACKUPS`; see TorrensBackupStale in the runbook";
         let mut finding = Finding::new("backup-stale", "newest backup", self.problem?, remedy);
         finding.local = true;
         Some(finding)
@@ -94,7 +95,7 @@ mod tests {
         manifest(1).write(&home.path().join(FILE)).unwrap();
         assert_eq!(problem(1), None);
         assert!(problem(2).unwrap().contains("from epoch 1"));
-        manifest(2).record(home.path());
+        manifest(2).record(home.path(), home.path());
         assert_eq!(problem(2), None);
     }
 

@@ -2,16 +2,17 @@
 //!
 //! Each backup has one. The replica's directory has a copy of the newest, so that the replica can report a stale backup.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, fchmod, open};
 use serde::{Deserialize, Serialize};
 
 use super::SECRETS_FILE;
-use crate::config::{file, link_keys, shares};
+use crate::config::{ReplicaConfig, file, link_keys, shares};
 use crate::limits::MAX_BACKUP_MANIFEST;
 use crate::node::process::clock;
 use torrens_core::committee::ReplicaId;
@@ -21,15 +22,16 @@ use torrens_machine::genesis::Genesis;
 use torrens_machine::storage::recovery::stored_progress;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_registry::signing::keys::KeyNumber;
+use torrens_store::rocks::open_rows;
 use torrens_store::{Local, Read};
 
 /// Its name in a backup.
-pub(super) const FILE: &str = "backup.json";
+pub(crate) const FILE: &str = "backup.json";
 /// The name of the copy in the replica's directory.
-pub(super) const LATEST_FILE: &str = "last-backup.json";
+pub(crate) const LATEST_FILE: &str = "last-backup.json";
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-pub(super) struct Manifest {
+pub(crate) struct Manifest {
     pub cluster: String,
     /// The peer id.
     pub replica: u8,
@@ -40,10 +42,13 @@ pub(super) struct Manifest {
     pub shares: Shares,
     /// A digest of `secrets.key`, if there is one.
     pub secrets: Option<String>,
+    /// Where the backup was written. Only the copy in the replica's directory has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<PathBuf>,
 }
 
 /// A digest of each encrypted entry of a share store and each stored link key, by its relative path.
-pub(super) type Shares = BTreeMap<String, String>;
+pub(crate) type Shares = BTreeMap<String, String>;
 
 impl Manifest {
     /// Describes a replica's directory or a backup, whose database is `store`.
@@ -58,6 +63,7 @@ impl Manifest {
             height: stored_progress(store)?.height,
             shares: read_shares(directory)?,
             secrets: secrets.map(|path| file::read(&path)).transpose()?.map(|text| digest(text.as_bytes())),
+            path: None,
         })
     }
 
@@ -76,8 +82,10 @@ impl Manifest {
     }
 
     /// Tells the replica in `home` that this is its newest backup. The backup is good even if that fails.
-    pub fn record(&self, home: &Path) {
-        if let Err(error) = self.write(&home.join(LATEST_FILE)) {
+    pub fn record(&self, home: &Path, backup: &Path) {
+        let path = backup.canonicalize().ok().filter(|path| path.to_str().is_some());
+        let recorded = Self { path, ..self.clone() };
+        if let Err(error) = recorded.write(&home.join(LATEST_FILE)) {
             tracing::warn!("cannot record the backup, so the replica may report a stale one: {error:#}");
         }
     }
@@ -87,16 +95,42 @@ impl Manifest {
     }
 }
 
-pub(super) fn read_shares(directory: &Path) -> io::Result<Shares> {
+pub(crate) fn read_shares(directory: &Path) -> io::Result<Shares> {
     let entries = shares::entries(directory)?.into_iter().chain(link_keys::entries(directory)?);
     Ok(entries.map(|(name, content)| (name.display().to_string(), digest(&content))).collect())
 }
 
 /// The key of a share store's entry in [`Shares`].
-pub(super) fn entry_path(entry: KeyNumber) -> String {
+pub(crate) fn entry_path(entry: KeyNumber) -> String {
     format!("{}/key-{}", shares::DIRECTORY, entry.0)
 }
 
 fn digest(content: &[u8]) -> String {
     hash("torrens v1 backup manifest", &[content]).to_string()
+}
+
+/// The backup at `path`, or those directly below it, the newest first. Omits directories in which a replica has run.
+pub(crate) fn find(path: &Path) -> Vec<(PathBuf, Manifest)> {
+    let read = |path: PathBuf| {
+        if path.join("pid").exists() {
+            return None;
+        }
+        // Earlier releases wrote no manifest.
+        let describe = || {
+            let config = ReplicaConfig::read(&path.join("replica.toml")).ok()?;
+            let manifest = Manifest::describe(&path, config.id, &open_rows(&config.data).ok()?).ok()?;
+            Some(Manifest { time: Timestamp(0), ..manifest })
+        };
+        let manifest = Manifest::read(&path.join(FILE)).or_else(describe)?;
+        Some((path, manifest))
+    };
+    let below = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut found: Vec<_> = below.chain([path.to_owned()]).filter_map(read).collect();
+    found.sort_by_key(|(_, manifest)| Reverse(manifest.time));
+    found
+}
+
+/// Where the replica in `home` was last backed up.
+pub(crate) fn latest_path(home: &Path) -> Option<PathBuf> {
+    Manifest::read(&home.join(LATEST_FILE))?.path
 }

@@ -65,7 +65,7 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
             None => {
                 // A restored replica has no record of its backups.
                 if !home.join(manifest::LATEST_FILE).exists() {
-                    newest.record(home);
+                    newest.record(home, path);
                 }
                 return Ok(result(path, newest, None));
             }
@@ -82,7 +82,7 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
         Ok(made) => made,
         Err(error) => return erase(&scratch).and(Err(error.context("no backup was made, and none was erased"))),
     };
-    manifest.record(home);
+    manifest.record(home, &path);
 
     bar.set_message("erasing old backups");
     let mut rotation = result(&path, &manifest, Some(reason));
@@ -125,7 +125,7 @@ fn check_is_current(home: &Path, current: &Manifest, backups: &[(PathBuf, Manife
         let own = configuration.members.iter().find(|member| member.peer_id.0 == current.replica);
         ensure!(
             own.and_then(|member| member.key_entry).is_none_or(|entry| current.shares.contains_key(&entry_path(entry))),
-            "the replica is locked out of epoch {}: restore a backup from that epoch, or run `torrens operator rejoin`",
+            "the replica is locked out of epoch {}: run `torrens operator recover`",
             configuration.epoch
         );
         if let Some(own) = own {

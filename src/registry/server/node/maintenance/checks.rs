@@ -1,0 +1,15 @@
+//! Checks that an operator's secrets and backups still work.
+//!
+//! A check has two halves. [`Evidence`] is gathered where the secret is, and has only public values. [`Operator`] compares
+//! it with the cluster and the replica's directory. This guards against an operator's mistakes, not against the operator.
+
+mod evidence;
+mod location;
+mod operator;
+mod records;
+
+pub use self::evidence::{Evidence, Proof};
+pub use self::location::Location;
+pub use self::operator::{Operator, Standing, has_passphrase};
+pub(super) use self::records::FILE;
+pub use self::records::Item;

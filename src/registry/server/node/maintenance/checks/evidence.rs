@@ -1,0 +1,126 @@
+//! The half of a check that needs the secret, and no network.
+
+use std::fmt;
+use std::path::Path;
+
+use anyhow::Context;
+use data_encoding::BASE64URL_NOPAD;
+use indicatif::ProgressBar;
+use serde::{Deserialize, Serialize};
+
+use super::Location;
+use crate::config::SecretBundle;
+use crate::config::root_share::AnyRootShare;
+use crate::limits::MAX_OPERATOR_PROOF;
+use crate::node::maintenance::backup::manifest::{self, Shares, read_shares};
+use crate::node::maintenance::backup::{SECRETS_FILE, inspect};
+use crate::root::Fingerprint;
+use torrens_core::codec;
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::governance::authorities::fingerprint;
+
+const TOKEN: &str = "torrens-check:";
+
+/// Public facts about a file that was opened.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Evidence {
+    /// `note` is an offline key's signed statement for the cluster.
+    ApprovalKey {
+        key: PublicKey,
+        note: Option<String>,
+    },
+    RootShare {
+        certificate: String,
+        sharing: [u8; 20],
+        holder: u8,
+    },
+    /// It opened the replica's `secrets.key`.
+    Passphrase,
+    KeyCopy {
+        identity: PublicKey,
+        location: Location,
+    },
+    Backup {
+        cluster: String,
+        peer_id: u8,
+        epoch: u64,
+        made: Timestamp,
+        shares: Digest,
+        location: Location,
+    },
+    DamagedBackup {
+        cluster: String,
+        peer_id: u8,
+    },
+}
+
+impl Evidence {
+    /// Reading the share has already compared it with the public part of its sharing.
+    pub fn of_root_share(share: &AnyRootShare) -> Self {
+        let sharing = Fingerprint::of(&share.sharing()).to_bytes();
+        Self::RootShare { certificate: fingerprint(share.certificate()), sharing, holder: share.member().0 }
+    }
+
+    pub fn of_key_copy(directory: &Path, secrets: &SecretBundle) -> anyhow::Result<Self> {
+        Ok(Self::KeyCopy {
+            identity: secrets.identity.public(),
+            location: Location::of(&directory.join(SECRETS_FILE))?,
+        })
+    }
+
+    /// Verifies the backup at `path`, or the newest one in that directory.
+    pub fn of_backup(path: &Path, bar: &ProgressBar) -> anyhow::Result<Self> {
+        let newest = manifest::find(path).into_iter().next();
+        let (path, manifest) = newest.with_context(|| format!("{}: found no readable backup", path.display()))?;
+        let epoch = match inspect(&path, bar) {
+            Ok(inspection) => inspection.epoch,
+            Err(error) => {
+                tracing::warn!("{} is unusable: {error:#}", path.display());
+                return Ok(Self::DamagedBackup { cluster: manifest.cluster, peer_id: manifest.replica });
+            }
+        };
+        Ok(Self::Backup {
+            cluster: manifest.cluster,
+            peer_id: manifest.replica,
+            epoch,
+            made: manifest.time,
+            shares: digest(&read_shares(&path)?),
+            location: Location::of(&path)?,
+        })
+    }
+}
+
+pub(super) fn digest(shares: &Shares) -> Digest {
+    hash("torrens v1 shares of a backup", &[&codec::encode(shares)])
+}
+
+/// The evidence of one run, as an operator carries it from another machine.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Proof {
+    pub made: Timestamp,
+    pub evidence: Vec<Evidence>,
+}
+
+impl Proof {
+    pub fn parse(token: &str) -> Option<Self> {
+        let bytes = BASE64URL_NOPAD.decode(token.strip_prefix(TOKEN)?.as_bytes()).ok()?;
+        let (body, _) = bytes.split_last_chunk::<8>().filter(|(body, stored)| **stored == checksum(body))?;
+        codec::decode(body, MAX_OPERATOR_PROOF).ok()
+    }
+}
+
+impl fmt::Display for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut bytes = codec::encode(self);
+        bytes.extend(checksum(&bytes));
+        write!(f, "{TOKEN}{}", BASE64URL_NOPAD.encode(&bytes))
+    }
+}
+
+fn checksum(body: &[u8]) -> [u8; 8] {
+    let digest = hash("torrens v1 operator check", &[body]);
+    std::array::from_fn(|at| digest.0[at])
+}
