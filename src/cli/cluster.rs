@@ -16,7 +16,7 @@ use torrens_zone::prefix::{Prefix, parse_title};
 /// The environment's word for `--cluster`.
 pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct ClusterArgs {
     /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`, or
     /// the packaged replica's]

@@ -63,6 +63,8 @@ mod signals;
 mod simulate;
 mod status;
 #[cfg(feature = "server")]
+mod systemd;
+#[cfg(feature = "server")]
 mod testbed;
 mod title;
 mod trust;

@@ -1,9 +1,11 @@
 //! `torrens operator`: what the operator of a replica does, for the network and for its keys.
 
+mod check;
 mod erase_shares;
 pub(super) mod facts;
 mod join;
 mod link_key;
+mod recover;
 mod rejoin;
 
 use std::fs;
@@ -41,6 +43,10 @@ pub enum Command {
     New(New),
     /// Join a running cluster as a new member, and run the replica
     Join(join::Args),
+    /// Prove that your approval key, root share, passphrase and off-site backup still work
+    Check(check::Args),
+    /// Find the procedure that returns this member to service, and run it
+    Recover(recover::Args),
     /// Restore this member from secrets.key, and request new keys if it is locked out
     Rejoin(rejoin::Args),
     /// Encrypt a replica's keys with a passphrase, required at each start
@@ -285,6 +291,8 @@ impl Command {
                 Ok(report(&card))
             }
             Self::Join(_) | Self::Rejoin(_) => unreachable!("`main` runs these before any thread starts"),
+            Self::Check(args) => args.run().await,
+            Self::Recover(args) => args.run().await,
             Self::EraseShares(args) => args.run(),
             Self::Lock(keys) => keys.lock().map_err(Failure::Usage),
             Self::Unlock(keys) => keys.unlock().map_err(Failure::Usage),

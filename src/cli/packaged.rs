@@ -10,6 +10,11 @@ use torrens_core::crypto::digest::Digest;
 pub const DIR: &str = "/var/lib/torrens";
 /// The directory of `secrets.key`.
 pub const KEYS: &str = "/etc/torrens";
+/// The default destination of automatic backups, and the file that sets another.
+#[cfg(feature = "server")]
+pub const BACKUPS: &str = "/var/backups/torrens";
+#[cfg(feature = "server")]
+pub const BACKUP_DROP_IN: &str = "/etc/systemd/system/torrens-backup.service.d/destination.conf";
 
 const CLUSTER: &str = "cluster.toml";
 
@@ -43,8 +48,14 @@ pub fn replica_of(network: Digest) -> Option<PathBuf> {
 /// Only the packaged replica gets [`KEYS`], so that another directory is never paired with its keys.
 #[cfg(feature = "server")]
 pub fn keys<'a>(named: Option<&'a Path>, dir: &Path) -> Option<&'a Path> {
-    let (packaged, keys) = (Path::new(DIR), Path::new(KEYS));
-    let is_packaged = dir == packaged || dir.canonicalize().is_ok_and(|dir| packaged.canonicalize().ok() == Some(dir));
+    let keys = Path::new(KEYS);
     let has_secrets = |dir: &Path| dir.join("secrets.key").exists();
-    named.or((is_packaged && !has_secrets(dir) && has_secrets(keys)).then_some(keys))
+    named.or((is_replica_dir(dir) && !has_secrets(dir) && has_secrets(keys)).then_some(keys))
+}
+
+/// Whether `dir` is [`DIR`], which need not exist.
+#[cfg(feature = "server")]
+pub fn is_replica_dir(dir: &Path) -> bool {
+    let packaged = Path::new(DIR);
+    dir == packaged || dir.canonicalize().is_ok_and(|dir| packaged.canonicalize().ok() == Some(dir))
 }

@@ -20,7 +20,14 @@ pub fn confirm_signing(description: &str) -> Result<bool, Failure> {
             "{description}Cannot prompt because stdin is not a terminal; nothing was signed. To sign this operation, add --yes"
         )));
     }
-    eprint!("{description}Sign this? [y/N] ");
+    confirm(&format!("{description}Sign this?"))
+}
+
+pub fn confirm(question: &str) -> Result<bool, Failure> {
+    if !io::stdin().is_terminal() {
+        return Err(Failure::Usage("cannot prompt because stdin is not a terminal. To continue, add --yes".into()));
+    }
+    eprint!("{question} [y/N] ");
     let mut answer = String::new();
     let read = io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer);
     read.map_err(|error| Failure::Usage(format!("cannot read from the terminal: {error}")))?;

@@ -6,7 +6,7 @@ use super::signals::stop;
 
 use super::log;
 use torrens_server::config::ReplicaFile;
-use torrens_server::internal::serve_only;
+use torrens_server::internal::{report_standby, serve_only};
 use torrens_server::node::clock::{self, ConfirmedDate};
 use torrens_server::node::migration;
 use torrens_server::node::remedy::with_remedy;
@@ -15,6 +15,8 @@ use torrens_server::node::run::{self, Conduct};
 /// Run one replica in the foreground, until SIGTERM or Ctrl-C. SIGHUP is ignored.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+After a failure, `torrens operator recover` finds the procedure that applies.
+
 Lost or damaged database: start once with --lost-disk. The replica asks its peers for its last block, syncs the signed
 state from them and rejoins under the same identity. It needs secrets.key and, after an epoch change, shares/.
 A database restored from a backup needs no option; the replica detects the rollback. In both cases the replica counts as
@@ -101,6 +103,7 @@ impl ReplicaArgs {
         if let Some(port) = self.standby {
             tracing::warn!("standby: serving DNS on port {port} only. Restart without --standby to answer resolvers");
             file.stand_by(port);
+            report_standby(port);
         }
         if let Some(date) = self.confirm_date {
             match date.matching_time() {

@@ -1,27 +1,33 @@
 //! `torrens status`
 
+mod agenda;
+mod approval_keys;
 pub(super) mod authorities;
 mod change;
 pub(super) mod checks;
 mod denial;
 mod membership;
-mod outage;
+#[cfg(feature = "server")]
+pub(super) mod operator;
+pub(super) mod outage;
 pub(super) mod prefixes;
 pub(super) mod problems;
 pub(super) mod proposals;
 mod safeguards;
 mod sections;
+mod violations;
 mod zone_keys;
 
 use std::fmt::Write;
 
 use serde_json::{Value, json};
 
+use self::agenda::Agenda;
 use super::cluster::{ClusterArgs, title_name};
 use super::local_time;
 use super::output::{Failure, Report, date, table};
-use torrens_client::diagnosis::diagnose;
 use torrens_client::health::{Check, MemberNames};
+use torrens_client::internal::{Problem, Rank, Triage};
 use torrens_client::liars::Lie;
 use torrens_client::report::Misbehaviour;
 use torrens_client::report::quota::ZoneQuotaReport;
@@ -37,6 +43,8 @@ Examples:
   torrens status --json | jq -e '.troubles == []'
   torrens status alice.names.example
 
+Problems are listed cause first. On a replica, the report ends with what waits for its operator.
+
 DNSSEC signatures, the CA chain and CRLs are validated against the local clock. Replicas report their links, stalls, the
 parents' DS records, hidden primaries and their TLS certificates. The exit code is 0 whenever a status was obtained, even
 if it lists problems. If too few replicas answer, it is 3, and the output says what is wrong with each.")]
@@ -46,10 +54,19 @@ pub struct Args {
     name: Option<Name>,
     #[command(flatten)]
     cluster: ClusterArgs,
+    #[cfg(feature = "server")]
+    #[command(flatten)]
+    replica: operator::Args,
+    /// From now on, do not count the protocol violations reported so far as problems for this user
+    #[arg(long, conflicts_with = "name")]
+    acknowledge_violations: bool,
 }
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
+        #[cfg(feature = "server")]
+        let client = self.replica.client(&self.cluster)?;
+        #[cfg(not(feature = "server"))]
         let client = self.cluster.client()?;
         if let Some(name) = &self.name {
             return client.across_epochs(|_| change::report(&client, name)).await;
@@ -76,26 +93,44 @@ impl Args {
             let names = client.names_in(&survey);
             (sections::all(client, &names).await, survey, names)
         };
-        let (mut checks, departed, quotas, ((sections, unread), survey, names)) =
-            tokio::join!(client.health_checks(&status), client.departed_members(), client.zone_quotas(), survey);
+        let (mut checks, departed, quotas, settings, agenda, ((mut sections, unread), survey, names)) = tokio::join!(
+            client.health_checks(&status),
+            client.departed_members(),
+            client.zone_quotas(),
+            client.settings(),
+            Agenda::read(client),
+            survey
+        );
         checks.extend(survey.findings(None));
-        let unread = unread.or_else(|| departed.as_ref().err().cloned());
+        let unread =
+            unread.or_else(|| departed.as_ref().err().or(settings.as_ref().err()).or(agenda.as_ref().err()).cloned());
+        let (settings, mut agenda) = (settings.ok().flatten(), agenda.unwrap_or_default());
         checks.extend(departed.unwrap_or_default());
         // The status matters most when reads fail, so it is shown without the quotas then.
         let quotas = quotas.unwrap_or_default();
-        let mut troubles = diagnose(&status, Some(&survey), client.cluster(), local_time());
-        troubles.extend(
-            checks.iter().filter(|check| !problems::repeats_readiness(check, &survey)).filter_map(Check::trouble),
+        let unacknowledged = violations::without_acknowledged(client, &status, self.acknowledge_violations)?;
+        let mut found = unacknowledged.problems(Some(&survey), client.cluster(), local_time());
+        found.extend(
+            checks.iter().filter(|check| !problems::repeats_readiness(check, &survey)).filter_map(Check::problem),
         );
-        troubles.extend(sections.iter().flat_map(|section| section.troubles.clone()));
-        troubles.extend(unread.as_ref().map(sections::incomplete));
-        let text = text(&status, &quotas, &client.anchor().fingerprint(), &names)
+        agenda.add_expiries(&checks, &survey, &found);
+        if let Some(settings) = &settings {
+            sections.push(approval_keys::section(settings, &names));
+            #[cfg(feature = "server")]
+            sections.extend(self.replica.section(client, settings, &mut agenda).await);
+        }
+        let of_sections = sections.iter().flat_map(|section| section.troubles.clone());
+        found.extend(of_sections.map(|trouble| Problem::ranked(Rank::Warning, trouble)));
+        found.extend(unread.map(|error| Problem::ranked(Rank::Symptom, sections::incomplete(&error))));
+        let triage = Triage::of(found);
+        let text = problems::headline(&triage, &names)
+            + &text(&status, &quotas, &client.anchor().fingerprint(), &names)
             + &sections.iter().map(|section| section.text.as_str()).collect::<String>()
             + &names.annotate(&checks::text(&checks))
-            + &problems::text(&troubles, &names)
-            + &names.annotate(&lies(client));
+            + &names.annotate(&lies(client))
+            + &problems::conclusion(&triage, &agenda, &names);
         let mut json = to_json(&status, &checks, &names);
-        json["troubles"] = problems::to_json(&troubles, &names);
+        problems::add_json(&mut json, &triage, &agenda, &names);
         json["quotas"] = json!(quotas);
         for section in sections {
             json[section.key] = section.json;

@@ -16,6 +16,7 @@ use super::cluster::{
 };
 use super::output::{Failure, Report, date, table};
 use super::status::authorities;
+use super::status::outage::explained;
 use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::files::file;
 use torrens_client::files::rollback::Rollback;
@@ -122,8 +123,9 @@ impl Refresh {
             let fetched = client.refresh_from(&api_address(from)).await;
             fetched.map_err(|error| Failure::Usage(format!("--from {from}: {error}")))?;
         }
-        client.refresh().await?;
-        let roots_changed = roots::refresh(&authority_file(&path), &client.authorities().await?.body)?;
+        explained(&client, client.refresh().await).await?;
+        let set = explained(&client, client.authorities().await).await?.body;
+        let roots_changed = roots::refresh(&authority_file(&path), &set)?;
         let anchors = anchors_file(&path);
         if client.configuration().is_some() && anchors.exists() {
             let text = delv_conf(&client);

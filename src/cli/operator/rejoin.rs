@@ -10,13 +10,20 @@ use super::join::{api_address, read_cluster};
 use crate::cli::output::{self, Failure, Report};
 use crate::cli::packaged;
 use crate::cli::secrets::SecretsArgs;
-use torrens_client::Cluster;
+use crate::cli::status::problems::{sentence, statement};
+use torrens_client::configuration::ProvenConfiguration;
+use torrens_client::diagnosis::Trouble;
+use torrens_client::internal::{Condition, Outage};
+use torrens_client::seen::Seen;
+use torrens_client::{Client, Cluster};
 use torrens_server::config::SecretBundle;
 use torrens_server::node::ceremony::cluster_file;
 use torrens_server::node::rejoin::{Rejoiner, Restored, become_owner};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+`torrens operator recover` runs this command if nothing simpler helps.
+
 Use this if the replica's directory is lost, or comes from a backup of an earlier epoch. It needs secrets.key and a running
 quorum. The command writes the missing files. If the member lacks its current keys, it also makes new ones and prints a
 request, which the other members propose with `torrens proposal new rejoin`. The replica may be running, and the command is
@@ -79,7 +86,28 @@ impl Args {
             progress: &|progress| eprintln!("{progress}"),
         };
         let restored = rejoiner.prepare().await.map_err(|error| Failure::Usage(format!("{error:#}")))?;
-        Ok(self.report(&restored))
+        let mut report = self.report(&restored);
+        if let Some(request) = &restored.request
+            && let Some(trouble) = self.obstacle(cluster, &restored).await
+        {
+            let (fingerprint, why) = (request.fingerprint(), statement(&trouble));
+            report.text = format!(
+                "{request}\nfingerprint {fingerprint}\n\nThis request cannot be approved now, because {why}\n{}\n",
+                sentence(&trouble.remedy)
+            );
+            report.json["obstacle"] = why.into();
+        }
+        Ok(report)
+    }
+
+    /// Why the other members cannot approve a request, if they cannot.
+    async fn obstacle(&self, cluster: Cluster, restored: &Restored) -> Option<Trouble> {
+        let saved = ProvenConfiguration::load(&self.dir.join("configuration.json"), &cluster.heads, cluster.network)?;
+        let client = Client::new(cluster, Seen::in_memory());
+        client.follow(&saved);
+        let (survey, committee) = (client.survey().await, &client.cluster().committee);
+        let condition = |id| if id == restored.seat { Condition::Rejoining } else { survey.condition(id) };
+        Some(Outage::of(committee, condition)?.problem(committee).trouble)
     }
 
     fn report(&self, restored: &Restored) -> Report {

@@ -5,12 +5,13 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::agenda::Agenda;
 use super::problems;
-use crate::cli::output::{Exit, Report};
-use torrens_client::diagnosis::Trouble;
+use crate::cli::output::{Exit, Failure, Report};
 use torrens_client::health::Survey;
+use torrens_client::internal::{Problem, Rank, Triage};
 use torrens_client::limits::STATUS_PATIENCE_MS;
-use torrens_client::{Client, Status};
+use torrens_client::{Client, NotConfirmed, Status};
 
 /// The agreed status, or else a report on each replica. Gives up before the client's timeout if too few are running.
 pub(super) async fn status_or_report(client: &Client) -> Result<Status, Report> {
@@ -37,44 +38,38 @@ pub(super) async fn status_or_report(client: &Client) -> Result<Status, Report> 
     Err(report(client, &why, &survey))
 }
 
+/// Adds the cause to the error of another command's request, as far as the replicas show it.
+pub(in crate::cli) async fn explained<T>(client: &Client, result: Result<T, NotConfirmed>) -> Result<T, Failure> {
+    let error = match result {
+        Ok(value) => return Ok(value),
+        Err(error) => error,
+    };
+    let survey = client.survey().await;
+    let causes = problems::list(&Triage::of(causes(client, &survey)).causes, &client.names_in(&survey));
+    Err(Failure::NotConfirmed(format!("{error}\n{}", causes.trim_end())))
+}
+
+fn causes(client: &Client, survey: &Survey) -> Vec<Problem> {
+    let of_replicas = client.cluster().committee.ids().filter_map(|id| survey.problem_of(id));
+    let stale = || {
+        let what = "the replicas do not agree on a state that is as recent as one that this client has seen";
+        let forget = client.state_file("head").map(|file| {
+            format!(". If the operators confirm that they restored an earlier state, delete {}", file.display())
+        });
+        let remedy = format!("wait for the replicas to catch up{}", forget.unwrap_or_default());
+        survey.expects_agreement().then(|| Problem::new(Rank::Fault, None, what, remedy))
+    };
+    survey.outage().or_else(stale).into_iter().chain(of_replicas).collect()
+}
+
 fn report(client: &Client, why: &str, survey: &Survey) -> Report {
-    let (committee, names) = (&client.cluster().committee, client.names_in(survey));
-    let mut troubles = vec![match survey.expects_agreement() {
-        true => Trouble {
-            replica: None,
-            what: "the replicas do not agree on a state that is as recent as one that this client has seen".into(),
-            remedy:
-                "resolve any problem below, and wait for the replicas to catch up. If the cluster was restored to an \
-                     earlier state, see docs/backup.md"
-                    .into(),
-        },
-        false if survey.has_serve_only() => Trouble {
-            replica: None,
-            what: format!(
-                "too many replicas have halted or are unreachable (tolerated: {committee}): there is no quorum"
-            ),
-            remedy: "keep the halted replicas running and their data in place, and see TorrensHalted in the runbook"
-                .into(),
-        },
-        false => Trouble {
-            replica: None,
-            what: format!("too many replicas are unreachable (tolerated: {committee}): there is no quorum"),
-            remedy:
-                "restore the replicas listed below. If they have moved or been replaced, run `torrens trust refresh \
-                     --from HOST:PORT`. If their data is lost, see docs/backup.md"
-                    .into(),
-        },
-    }];
-    troubles.extend(committee.ids().filter_map(|id| survey.trouble_of(id)));
+    let (found, names, mut agenda) = (causes(client, survey), client.names_in(survey), Agenda::default());
+    agenda.add_expiries(&[], survey, &found);
+    let triage = Triage::of(found);
     let replica = |id| json!({ "id": id, "name": names.of_seat(id), "answered": survey.has_answered(id) });
-    Report {
-        exit: Exit::NotConfirmed,
-        text: format!("torrens: {why}\n{}", problems::text(&troubles, &names)),
-        json: json!({
-            "result": "not-confirmed",
-            "message": why,
-            "troubles": problems::to_json(&troubles, &names),
-            "replicas": committee.ids().map(replica).collect::<Vec<_>>(),
-        }),
-    }
+    let replicas: Vec<_> = client.cluster().committee.ids().map(replica).collect();
+    let mut json = json!({ "result": "not-confirmed", "message": why, "replicas": replicas });
+    problems::add_json(&mut json, &triage, &agenda, &names);
+    let text = format!("torrens: {why}\n{}", problems::conclusion(&triage, &agenda, &names));
+    Report { exit: Exit::NotConfirmed, text, json }
 }

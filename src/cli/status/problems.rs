@@ -2,8 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::agenda::Agenda;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::{Check, MemberNames, Survey};
+use torrens_client::internal::Triage;
 
 /// Whether each replica with this result also gives it as its reason for not being ready, which is listed already.
 pub(super) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
@@ -12,19 +14,47 @@ pub(super) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
         && check.replicas.iter().all(|id| survey.trouble_of(id).is_some_and(|it| it.what.starts_with(&reason)))
 }
 
-pub(super) fn text(troubles: &[Trouble], names: &MemberNames) -> String {
-    if troubles.is_empty() {
-        return "\nAll is well.\n".into();
+/// The first cause, for the top of the report. Empty if there is none.
+pub(super) fn headline(triage: &Triage, names: &MemberNames) -> String {
+    triage
+        .causes
+        .first()
+        .map_or_else(String::new, |cause| names.annotate(&format!("Problem: {}\n\n", statement(cause))))
+}
+
+/// The last paragraph of the report.
+pub(super) fn conclusion(triage: &Triage, agenda: &Agenda, names: &MemberNames) -> String {
+    let mut text = match (triage.causes.is_empty(), agenda.tasks.is_empty()) {
+        (true, true) => "\nAll is well.\n".into(),
+        (true, false) => "\nNo problems found.\n".into(),
+        (false, _) => list(&triage.causes, names),
+    };
+    if !triage.consequences.is_empty() {
+        text += "Details and consequences:\n";
     }
-    list(troubles, names)
+    text.extend(triage.consequences.iter().map(|trouble| names.annotate(&format!("- {}\n", statement(trouble)))));
+    text + &names.annotate(&agenda.text())
+}
+
+/// Adds the conclusion to a report. Its `troubles` are the causes, followed by the consequences.
+pub(super) fn add_json(report: &mut Value, triage: &Triage, agenda: &Agenda, names: &MemberNames) {
+    let mut troubles = to_json(&[&triage.causes[..], &triage.consequences[..]].concat(), names);
+    for (index, trouble) in troubles.as_array_mut().into_iter().flatten().enumerate() {
+        trouble["consequence"] = (index >= triage.causes.len()).into();
+    }
+    report["troubles"] = troubles;
+    report["waiting"] = json!(agenda.tasks);
+    report["deadlines"] = json!(agenda.deadlines);
+}
+
+pub(in crate::cli) fn statement(Trouble { replica, what, .. }: &Trouble) -> String {
+    let who = replica.map_or_else(String::new, |id| format!("{id} "));
+    format!("{who}{}.", what.trim_end_matches('.'))
 }
 
 /// Empty if there are no problems.
 pub(in crate::cli) fn list(troubles: &[Trouble], names: &MemberNames) -> String {
-    let entry = |Trouble { replica, what, remedy }: &Trouble| {
-        let who = replica.map_or_else(String::new, |id| format!("{id} "));
-        names.annotate(&format!("- {who}{}.\n  {}\n", what.trim_end_matches('.'), sentence(remedy)))
-    };
+    let entry = |it: &Trouble| names.annotate(&format!("- {}\n  {}\n", statement(it), sentence(&it.remedy)));
     let entries: String = troubles.iter().map(entry).collect();
     if entries.is_empty() { entries } else { format!("\nProblems:\n{entries}") }
 }

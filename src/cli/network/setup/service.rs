@@ -4,7 +4,6 @@ mod backups;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -13,6 +12,7 @@ use super::{SetupArgs, progress};
 use crate::cli::network::wrong;
 use crate::cli::output::Failure;
 use crate::cli::packaged::{DIR, KEYS};
+use crate::cli::systemd::{REPLICA, property, run};
 use crate::limits::{JOIN_POLL, JOIN_REQUEST_TIMEOUT, MAX_CONFIG_FILE};
 use torrens_client::fetch::get_plain;
 use torrens_client::internal::durable;
@@ -20,7 +20,6 @@ use torrens_client::shell::shell_word;
 use torrens_core::constant_time;
 use torrens_server::config::{ReplicaFile, file};
 
-const REPLICA: &str = "torrens-replica.service";
 const SECRETS: &str = "secrets.key";
 
 pub(super) struct Service {
@@ -138,16 +137,4 @@ async fn wait_until_ready() -> Result<()> {
 /// Whether the replica is running, starting or queued to start.
 fn is_up() -> Result<bool> {
     Ok(!property(REPLICA, "Job")?.is_empty() || matches!(&*property(REPLICA, "SubState")?, "start" | "running"))
-}
-
-fn property(unit: &str, name: &str) -> Result<String> {
-    run("systemctl", &["show", "--value", "--property", name, unit])
-}
-
-fn run(program: &str, arguments: &[&str]) -> Result<String> {
-    let output = Command::new(program).args(arguments).stdin(Stdio::null()).output();
-    let output = output.with_context(|| format!("cannot run {program}"))?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`{program} {}` failed: {}", arguments.join(" "), errors.trim());
-    Ok(String::from_utf8_lossy(&output.stdout).trim().into())
 }

@@ -11,14 +11,12 @@ use crate::cli::network::setup::progress;
 use crate::cli::network::setup::questions::{ask, can_ask};
 use crate::cli::network::wrong;
 use crate::cli::output::Failure;
-use crate::cli::packaged::DIR;
+use crate::cli::packaged::{BACKUP_DROP_IN as DROP_IN, BACKUPS as DEFAULT, DIR};
 use torrens_client::internal::durable;
 use torrens_server::config::file;
 
-const DEFAULT: &str = "/var/backups/torrens";
 const SERVICE: &str = "torrens-backup.service";
 const TIMER: &str = "torrens-backup.timer";
-const DROP_IN: &str = "/etc/systemd/system/torrens-backup.service.d/destination.conf";
 /// The replica's own directory, and those that are temporary or that the unit's sandbox hides.
 const UNUSABLE: [&str; 7] = [DIR, "/dev", "/home", "/root", "/run", "/tmp", "/var/tmp"];
 

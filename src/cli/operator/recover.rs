@@ -1,0 +1,234 @@
+//! `torrens operator recover`
+
+mod explanation;
+mod service;
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use indicatif::{ProgressBar, ProgressFinish};
+use serde_json::Value;
+
+use self::explanation::Explanation;
+use self::service::Service;
+use super::join::{api_address, read_cluster};
+use crate::cli::cluster::file_or_default;
+use crate::cli::output::{Exit, Failure, Report, readable};
+use crate::cli::secrets::SecretsArgs;
+use crate::cli::status::problems::{sentence, statement};
+use crate::cli::{packaged, prompt};
+use crate::limits::{JOIN_POLL, RECOVERY_PATIENCE};
+use torrens_client::Client;
+use torrens_client::internal::Condition;
+use torrens_client::seen::Seen;
+use torrens_client::shell::shell_word;
+use torrens_core::committee::ReplicaId;
+use torrens_server::config::SecretBundle;
+use torrens_server::internal::recovery::{Backups, Database, Examination, Procedure};
+use torrens_server::node::ceremony::cluster_file;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examines the replica's directory, its backups and the other members. It says which procedure applies and what would be
+lost, and asks before it changes anything. It runs a restart, a restore, the replacement of a lost database or a rejoin, and
+deletes no database. It can be interrupted and repeated. It stops and starts the packaged service; stop and start any other
+replica yourself.
+
+For a forced recovery, a successor or another step that needs people, it only gives guidance, and exits with 1.
+
+Examples:
+  torrens operator recover
+  torrens operator recover --backup /mnt/nas/torrens --dry-run
+  torrens operator recover --cluster cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"")]
+pub struct Args {
+    /// The replica's directory, which may be missing
+    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
+    dir: PathBuf,
+    #[command(flatten)]
+    secrets: SecretsArgs,
+    /// A backup, or a directory of backups; may be repeated [default: where backups were last made, and the package's]
+    #[arg(long, value_name = "DIR")]
+    backup: Vec<PathBuf>,
+    /// The cluster's original cluster.toml [default: the one in DIR or in a backup, or from `torrens trust add`]
+    #[arg(long, value_name = "FILE")]
+    cluster: Option<PathBuf>,
+    /// Expected cluster fingerprint, as published by the operators
+    #[arg(long, value_name = "FINGERPRINT")]
+    fingerprint: Option<String>,
+    /// API address of a current member, if the known ones have moved or left; may be repeated
+    #[arg(long, value_name = "HOST:PORT", value_parser = api_address)]
+    from: Vec<String>,
+    /// If replica.toml is lost and in no backup: local IP address to listen on instead of the published one; may be repeated
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    listen: Vec<IpAddr>,
+    /// Only show the procedure
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(long, conflicts_with = "dry_run")]
+    yes: bool,
+}
+
+impl Args {
+    pub async fn run(self) -> Result<Report, Failure> {
+        let backups = Backups::find(&self.dir, &self.backup, service::backup_folders(&self.dir)).map_err(usage)?;
+        let (secrets, has_secrets) = self.load_secrets(&backups)?;
+        let file = self.cluster_file(&backups).map_err(usage)?;
+        // Saved state would make the client reject a cluster that was restored.
+        let client = Client::new(read_cluster(&file, self.fingerprint.as_deref())?.0, Seen::in_memory());
+        let found =
+            Examination::new(&self.dir, (&secrets, has_secrets), backups, &client, &self.from, &spinner()).await;
+        drop(secrets);
+        let found = found.map_err(usage)?;
+        let explanation = Explanation::of(&found, &client.names_in(&found.survey));
+        let procedure = found.facts.procedure();
+        match procedure {
+            Procedure::Nothing => return Ok(explanation.report(Exit::Accepted, "unchanged")),
+            Procedure::Restart | Procedure::Restore | Procedure::LostDisk | Procedure::Rejoin => {}
+            _ => return Ok(explanation.report(Exit::Faulty, "guidance")),
+        }
+        let mut report = explanation.report(Exit::Accepted, "planned");
+        if self.dry_run {
+            return Ok(report);
+        }
+        eprint!("{}", readable(&std::mem::take(&mut report.text)));
+        // A running replica picks up the keys of a rejoin, and may be answering queries meanwhile.
+        let stays_up = procedure == Procedure::Rejoin
+            && found.facts.is_running
+            && matches!(found.facts.database, Database::Intact { .. });
+        let service = Service::of(&self.dir);
+        if service.is_none() && found.facts.is_running && !stays_up {
+            return Err(usage("stop the replica, and run this command again; nothing was changed"));
+        }
+        if !self.yes && !prompt::confirm("Run this procedure?")? {
+            return Ok(Report::refused("declined", "cancelled at the prompt: nothing was changed"));
+        }
+
+        let service = service.filter(|_| !stays_up);
+        service.iter().try_for_each(Service::stop).map_err(usage)?;
+        self.repair(&found, &file, &mut report).map_err(usage)?;
+        report.json["result"] = if report.json["request"].is_string() { "requested" } else { "prepared" }.into();
+        if let Some(service) = service {
+            service.start().map_err(usage)?;
+            if procedure != Procedure::Rejoin {
+                await_readiness(&client, found.facts.seat, &mut report).await;
+            }
+        } else if !stays_up {
+            let dir = shell_word(&self.dir.to_string_lossy());
+            report.text += &format!("Start the replica: torrens replica --dir {dir}\n");
+        }
+        Ok(report)
+    }
+
+    /// Also returns whether the file is in place. Otherwise it comes from a backup.
+    fn load_secrets(&self, backups: &Backups) -> Result<(SecretBundle, bool), Failure> {
+        if self.secrets.directory(&self.dir).join("secrets.key").try_exists().unwrap_or(true) {
+            return Ok((self.secrets.load(&self.dir)?, true));
+        }
+        // The service reads the file from a directory that only root can write, and no backup belongs there.
+        let place = Service::of(&self.dir).map(|_| Path::new(packaged::KEYS)).or(self.secrets.keys.as_deref());
+        match backups.with_file("secrets.key").map_err(usage)? {
+            Some(backup) if place.is_none() => Ok((self.secrets.load(backup)?, false)),
+            _ => Err(usage(format!(
+                "secrets.key is missing. Put any copy of it, however old, in {}, and run this command again. If every \
+                 copy is lost, have the member replaced (docs/membership.md), or found a successor if no quorum is left \
+                 (docs/successor.md)",
+                place.unwrap_or(&self.dir).display()
+            ))),
+        }
+    }
+
+    fn cluster_file(&self, backups: &Backups) -> Result<PathBuf> {
+        if let Some(file) = self.cluster.clone().or(Some(cluster_file(&self.dir)).filter(|file| file.exists())) {
+            return Ok(file);
+        }
+        backups.with_file("cluster.toml")?.map(cluster_file).or_else(|| file_or_default(None).ok()).context(
+            "found no cluster.toml. Pass a backup with --backup, or download /cluster.toml from any replica and pass it \
+             with --cluster and --fingerprint",
+        )
+    }
+
+    fn repair(&self, found: &Examination, cluster: &Path, report: &mut Report) -> Result<()> {
+        let mut kept = found.repair(&spinner())?;
+        let was_incomplete = found.is_incomplete();
+        if was_incomplete || found.facts.procedure() == Procedure::Rejoin {
+            let rejoined = self.rejoin(cluster)?;
+            if let Some((request, fingerprint)) = rejoined["request"].as_str().zip(rejoined["fingerprint"].as_str()) {
+                report.text += &format!(
+                    "{request}\nfingerprint {fingerprint}\n\nSend this request to another member, who proposes it with \
+                     `torrens proposal new rejoin`. Tell the approvers the fingerprint over a second channel.\n"
+                );
+                (report.json["request"], report.json["fingerprint"]) = (request.into(), fingerprint.into());
+            }
+        }
+        // Replacing a database needs the files that have only just arrived.
+        if was_incomplete && matches!(found.facts.database, Database::Damaged(_) | Database::Diverged) {
+            kept = found.repair(&spinner())?;
+        }
+        if let Some(kept) = kept {
+            report.text += &format!("The old database is in {}.\n", kept.display());
+            report.json["old_database"] = kept.display().to_string().into();
+        }
+        Ok(())
+    }
+
+    /// `operator rejoin` gives up root for good, so it needs a process of its own.
+    fn rejoin(&self, cluster: &Path) -> Result<Value> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["operator", "rejoin", "--json", "--dir"]).arg(&self.dir);
+        for (option, path) in [("--keys", &self.secrets.keys), ("--passphrase-file", &self.secrets.passphrase_file)] {
+            if let Some(path) = path {
+                command.arg(option).arg(path);
+            }
+        }
+        command.args(self.listen.iter().map(|address| format!("--listen={address}")));
+        command.args(self.from.iter().map(|address| format!("--from={address}"))).arg("--").arg(cluster);
+        let output = command.stdin(Stdio::inherit()).stderr(Stdio::inherit()).output()?;
+        let Ok(reply) = serde_json::from_slice::<Value>(&output.stdout) else {
+            bail!("`torrens operator rejoin` failed: {}", output.status);
+        };
+        ensure!(
+            output.status.success(),
+            "`torrens operator rejoin`: {}",
+            reply["message"].as_str().unwrap_or("failed")
+        );
+        Ok(reply)
+    }
+}
+
+/// Waits while the replica can become ready by itself, and reports how far it got.
+async fn await_readiness(client: &Client, seat: ReplicaId, report: &mut Report) {
+    let (bar, started) = (spinner(), Instant::now());
+    loop {
+        let survey = client.survey().await;
+        let Some(own) = survey.problem_of(seat) else {
+            report.text += "The replica is ready.\n";
+            report.json["result"] = "ready".into();
+            return;
+        };
+        let (outage, condition) = (survey.outage(), survey.condition(seat));
+        let is_underway = matches!(condition, Condition::Starting | Condition::RolledBack | Condition::Unreachable);
+        if outage.is_some() || !is_underway || started.elapsed() > RECOVERY_PATIENCE {
+            let trouble = outage.unwrap_or(own).trouble;
+            let text = format!("The replica has started, but {}\n{}\n", statement(&trouble), sentence(&trouble.remedy));
+            report.text += &client.names_in(&survey).annotate(&text);
+            report.json["result"] = "started".into();
+            return;
+        }
+        bar.set_message(statement(&own.trouble));
+        tokio::time::sleep(JOIN_POLL).await;
+    }
+}
+
+pub(super) fn spinner() -> ProgressBar {
+    let bar = ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
+    bar.enable_steady_tick(Duration::from_millis(200));
+    bar
+}
+
+pub(super) fn usage(error: impl std::fmt::Display) -> Failure {
+    Failure::Usage(format!("{error:#}"))
+}
