@@ -10,4 +10,5 @@ mod full_disk;
 mod halting;
 mod lost_certificates;
 mod migrate;
+mod operator;
 mod successor;

@@ -16,6 +16,7 @@ use torrens::zone::name::Name;
 use torrens::zone::prefix::Prefix;
 use torrens_registry::internal::crl_entries;
 use torrens_server::internal::Invitation;
+use torrens_server::internal::checks::Proof;
 
 /// Checks that no reader panics, and that accepted input survives a round trip.
 pub fn text_file(bytes: &[u8]) {
@@ -49,6 +50,9 @@ pub fn text_file(bytes: &[u8]) {
         }
         if let Some(invitation) = Invitation::parse(line) {
             assert_eq!(*invitation.to_text(), line);
+        }
+        if let Some(proof) = Proof::parse(line) {
+            assert_eq!(Proof::parse(&proof.to_string()), Some(proof));
         }
         if let Some(code) = ClaimCode::parse(line) {
             assert_eq!(*code.to_text(), line.trim());

@@ -32,6 +32,18 @@ fn a_reshared_root_certifies_a_new_issuer() {
         [FOUNDING_SHARES, "new"].map(|shares| site.offline_json(&format!("holder --share {shares}-2.key")));
     assert!(old["key_sha256"] == new["key_sha256"] && old["sharing"] != new["sharing"]);
     assert_eq!([&new["holder"], &new["signers_needed"], &new["dealers_needed"]], [2, 3, 2]);
+    let check = |shares: &str, code: i32, text: &str| {
+        let proof = site.bed.run_local(&format!("operator check --offline --root-share {shares}-2.key")).ok();
+        let run = site.bed.run(&format!("operator check {proof} --dir bed/replica-2"));
+        assert!(run.code == code && run.out.contains(text), "{text}: {run:?}");
+    };
+    check(FOUNDING_SHARES, 0, "share of root 0");
+    check("new", 1, "none is recorded");
+    site.bed.pass("root-reshared 0", &[]);
+    check(FOUNDING_SHARES, 1, "recorded without its fingerprint");
+    site.bed.pass("root-reshared 0", &["--sharing", new["sharing"].as_str().unwrap()]);
+    check(FOUNDING_SHARES, 1, "it is superseded");
+    check("new", 0, "share of root 0");
     site.bed.pass("roll-issuer", &[]);
     site.bed.pass("activate-issuer 1", &[]);
     site.sign("signing", "new", [0, 2, 3]);

@@ -43,3 +43,16 @@ fn a_replaced_member_is_reported_in_crl_urls_ns_records_and_root_holders() {
     bed.await_log(1, "cannot connect to replica-0 (Museum)");
     expect_status(bed, "replica-0 (Museum) does not answer");
 }
+
+#[test]
+#[ignore = "long"]
+fn a_former_newcomer_is_no_holder_of_the_founders_root() {
+    let bed = &Testbed::start(&[]);
+    bed.pass_as(&[0, 1, 2], &format!("add-member {}", bed.new_card(4)));
+    let _newcomer = bed.join(4, "");
+    bed.await_epoch(1, &[0, 1, 2, 3, 4]);
+    bed.pass_as(&[0, 1, 2, 3], "remove-member 4");
+    bed.await_epoch(2, &[0, 1, 2, 3]);
+    let keys = bed.json("status", &[])["membership"]["keys"].to_string();
+    assert!(keys.contains("key of issuer 0") && !keys.contains("key of root 0"), "{keys}");
+}
