@@ -34,9 +34,12 @@ class Drill:
     def run(self, site: Site) -> None:
         """The coverage check relies on `steps`, so a drill fails unless it does all that they promise."""
         self.body(site)
-        skipped = sorted(map(str, self.commands() - Host.followed))
+        skipped = sorted(map(str, self.commands() - set(Host.followed)))
         assert not skipped, "the drill did not run these commands:\n" + "\n".join(skipped)
         assert self.alerts() <= site.alerts_seen, f"the drill did not raise {self.alerts() - site.alerts_seen}"
+        assert site.advice, "the drill did not check that `torrens status` names its fault"
+        ignored = [advice.remedy for advice in site.advice if not advice.is_followed()]
+        assert not ignored, f"the drill did not follow these remedies: {ignored}"
         assert site.is_verified, "the drill did not verify its outcome"
         for member in site.members:
             journal = member.journal()

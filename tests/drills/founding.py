@@ -1,4 +1,4 @@
-"""Founds a cluster as docs/deployment.md says. The drills start from copies of its stopped machines."""
+"""Founds a cluster from a plan file. The drills start from copies of its stopped machines."""
 
 from collections.abc import Sequence
 
@@ -11,11 +11,11 @@ OPERATORS = {"st-marys": "St Mary's Hospital", "university": "University", "arch
 EXAMPLE_HOST = "torrens.example.org"
 EXAMPLE_FINGERPRINT = "8c0d f0ac 2375 21c9 5ce3"
 
-CREATE_CARD = Steps("deployment.md", "1. Create a card")
-WRITE_PLAN = Steps("deployment.md", "2. Write the plan")
-GENERATE_KEYS = Steps("deployment.md", "4. Generate the keys").only("network join")
-START_REPLICA = Steps("deployment.md", "5. Start the replica")
-TRUST = Steps("deployment.md", "6. Publish the trust anchors").only("trust add")
+FOUND = Steps("older-releases.md", "Found with a plan file")
+CREATE_CARD = FOUND.only("operator new")
+GENERATE_KEYS = FOUND.only("network join")
+START_REPLICA = Steps("older-releases.md", "Start the service manually")
+TRUST = Steps("deployment.md", "4. Publish the trust anchors").only("trust add")
 
 # Short TTLs, so that no drill waits for a cache.
 POLICY = f'[default]\nmax-ttl = 2\n\n[zone."{ECDSA_ZONE}."]\nalgorithm = "{ZONES[ECDSA_ZONE]}"\n'
@@ -33,8 +33,7 @@ def found(site: Site) -> None:
         lines += [f"{member.name} A {member.address}" for member in members if zone == ZONE]
         author.write(f"{zone}.zone", "\n".join(lines) + "\n")
     author.write("policy.toml", POLICY)
-    author.follow(WRITE_PLAN.without("network plan"))
-    author.follow(WRITE_PLAN.only("network plan"), options=f"--zone {ECDSA_ZONE}.zone --policy policy.toml")
+    author.follow(FOUND.only("network plan"), options=f"--zone {ECDSA_ZONE}.zone --policy policy.toml")
     author.send("plan.registry.key", site.owner)
     join(members)
     site.boot()

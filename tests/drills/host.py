@@ -11,7 +11,7 @@ from typing import ClassVar
 
 from drills import terminal
 from drills.machine import USERS, WORKING_DIRECTORY, Machine
-from drills.manual import RUNBOOK, Command, ManualError, Steps, substitute
+from drills.manual import Command, ManualError, Steps, substitute
 from drills.systemd import Systemd
 from drills.terminal import Output
 from lab.cluster import HTTP_PORT
@@ -21,13 +21,13 @@ from lab.lab import Lab
 ZONES = {"names.example": "ed25519", "other.example": "ecdsap256sha256"}
 ZONE, ECDSA_ZONE = ZONES
 DIRECTORY = "/var/lib/torrens"
-AS_MEMBER = f"--dir {DIRECTORY} --keys /etc/torrens"
 REPLICA = "torrens-replica"
 
 
 class Host(Machine):
-    # The manual's commands that have run on any host.
-    followed: ClassVar[set[Command]] = set()
+    # The manual's commands that have run on any host, and all commands, in order.
+    followed: ClassVar[list[Command]] = []
+    history: ClassVar[list[str]] = []
 
     def __init__(self, lab: Lab, name: str) -> None:
         super().__init__(lab, name)
@@ -36,14 +36,13 @@ class Host(Machine):
         self.systemd = Systemd(self, lab.logs)
         self._transcript = lab.logs / "transcript.log"
 
-    def run(
-        self, command: str, *, as_root: bool = True, check: bool = True, environment: Mapping[str, str] | None = None
-    ) -> Output:
+    def run(self, command: str, *, as_root: bool = True, check: bool = True) -> Output:
         user = "root" if as_root else "admin"
-        variables = {"HOME": f"/home/{user}", "DRILL_MANAGER": str(self.systemd.socket), **(environment or {})}
+        variables = {"HOME": f"/home/{user}", "DRILL_MANAGER": str(self.systemd.socket)}
         shell = ["env", f"--chdir={WORKING_DIRECTORY}", "bash", "-o", "pipefail", "-c", command]
         started = time.strftime("%T", time.gmtime())
-        output = terminal.run(self.wrap(shell, user, variables))
+        output = terminal.run(self.wrap(shell, user, variables), on_screen="proposal review" in command)
+        Host.history.append(command)
         report = f"{self.name}{'#' if as_root else '$'} {command}\n{output.text}"
         report += f"[exit {output.code}]\n" if output.code else ""
         with self._transcript.open("a") as transcript:
@@ -66,13 +65,12 @@ class Host(Machine):
             if not any(example in command.text for command in commands):
                 raise ManualError(f"no command of '{steps.heading}' in docs/{steps.page} contains '{example}'")
         values = {"REPLICA": self.host_name, "ZONE": ZONE, **(values or {})}
-        environment = {"TORRENS_CLUSTER": f"{DIRECTORY}/cluster.toml"} if steps.page == RUNBOOK else {}
         outputs = []
         for command in commands:
             text = f"{substitute(command.text, values)} {options}".strip()
             check = not text.startswith(tuple(may_fail))
-            outputs.append(self.run(text, as_root=command.as_root, check=check, environment=environment))
-            Host.followed.add(command)
+            outputs.append(self.run(text, as_root=command.as_root, check=check))
+            Host.followed.append(command)
         code = max(output.code for output in outputs)
         return Output(code, "".join(it.stdout for it in outputs), "".join(it.stderr for it in outputs))
 

@@ -101,6 +101,7 @@ def _install(disk: Path) -> None:
     files = {
         "passwd": "".join(f"{name}:x:{uid}:{uid}::/home/{name}:/bin/sh\n" for name, uid in USERS.items()),
         "group": "".join(f"{name}:x:{uid}:\n" for name, uid in USERS.items()),
+        "machine-id": f"{os.urandom(16).hex()}\n",
         "hosts": "127.0.0.1 localhost\n",
         "resolv.conf": f"nameserver {CLIENT.address}\n",
     }

@@ -6,8 +6,9 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 
 from drills import alerts
+from drills.advice import Advice
 from drills.checks import concurrently, contains, equal, eventually
-from drills.host import AS_MEMBER, DIRECTORY, ZONES, Host
+from drills.host import DIRECTORY, ZONES, Host
 from drills.manual import Steps
 from drills.nameserver import PARENT, Parent
 from drills.terminal import Output
@@ -15,6 +16,7 @@ from lab.lab import Lab
 from lab.resolver import Resolver
 
 APPROVE = Steps("proposals.md", "Propose and approve").only("proposal approve")
+RECOVER = Steps("backup.md", "Recover a member")
 
 
 class Site:
@@ -33,6 +35,7 @@ class Site:
         # The labels below `alice` of the confirmed writes.
         self.confirmed = ["founded"]
         self.alerts_seen: set[str] = set()
+        self.advice: list[Advice] = []
         self.is_verified = False
         self._writes = 0
 
@@ -92,7 +95,7 @@ class Site:
     def propose(self, change: str, by: Sequence[Host] = ()) -> None:
         """The first of a quorum proposes a change, and the others approve it."""
         author, *others = by or self.members[:3]
-        self.approve(author.run(f"torrens proposal new {change} {AS_MEMBER}"), others)
+        self.approve(author.run(f"torrens proposal new {change}"), others)
 
     def approve(self, proposed: Output, by: Iterable[Host], directory: str = DIRECTORY) -> None:
         """`directory` may name another replica than the service's, which keeps its secrets.key there."""
@@ -133,6 +136,32 @@ class Site:
         eventually(check)
         self.alerts_seen |= set(names)
 
+    def await_fault(self, cause: str, remedy: str, at: Host | None = None, options: str = "") -> None:
+        """Waits until the status, for the owner or the operator `at`, leads with this cause and prints this remedy.
+
+        The drill fails unless it follows the remedy afterwards, and then calls `verify`.
+        """
+
+        def read() -> Advice:
+            status = (at or self.owner).run(f"torrens status --json {options}", as_root=at is not None, check=False)
+            return Advice.read(status.stdout, cause, remedy)
+
+        self.advice.append(eventually(read))
+        self.is_verified = False
+
+    def recover(self, member: Host, cause: str, procedure: str, steps: Steps = RECOVER) -> Output:
+        """The status names the cause and advises `torrens operator recover`, which chooses this procedure."""
+        self.await_fault(cause, "torrens operator recover")
+        only_guides = procedure in ("wait", "forced-recovery", "successor")
+        output = member.follow(steps, may_fail=["torrens operator recover"] * only_guides)
+        contains(output.text, f"Procedure: {procedure}")
+        equal(
+            member.run(f"find {DIRECTORY} ! -user torrens ! -name last-backup.json").stdout,
+            "",
+            "files that the replica does not own",
+        )
+        return output
+
     def await_problem(self, *texts: str) -> None:
         """Waits until `torrens status` reports a problem, with these texts."""
 
@@ -168,11 +197,10 @@ class Site:
 
         eventually(check)
 
-    def verify(self, repaired: Sequence[Host] = (), lasting_problem: str = "") -> None:
+    def verify(self, repaired: Sequence[Host] = ()) -> None:
         """Asserts that the cluster works, has lost nothing, and that nothing reports a problem.
 
         With `repaired`, another member stops for one write, so that the quorum and the ECDSA signature need them.
-        `lasting_problem` is the one problem that `torrens status` must still report.
         """
         self.await_ready()
         if repaired:
@@ -185,16 +213,19 @@ class Site:
         self.await_records()
         for zone in ZONES:
             self.await_validation(f"absent.{zone}", "A", [])
-
-        def check_status() -> None:
-            status = self.client("status").text
-            contains(status, lasting_problem or "All is well")
-            equal(len(re.findall(r"(?m)^- ", status)), int(bool(lasting_problem)), f"the problems in:\n{status}")
-
-        eventually(check_status)
+        eventually(lambda: contains(self.client("status").text, "All is well"))
+        eventually(lambda: check_own_status((repaired or self.members)[0]))
         concurrently(lambda zone: eventually(lambda: self.client(f"check {zone}")), ZONES)
         eventually(lambda: equal(alerts.firing(alerts.scrape(self.members), self.now()), set(), "alerts"))
         self.is_verified = True
+
+
+def check_own_status(member: Host) -> None:
+    """The operator sees no problem either, except that a drill's machine has only one disk."""
+    report = json.loads(member.run(f"torrens status --json --dir {DIRECTORY}").stdout)
+    assert report.get("operator_checks"), f"the status on {member.name} is not its operator's"
+    problems = [it["what"] for it in report["troubles"] if "survive the loss of its disk" not in it["what"]]
+    equal(problems, [], f"the problems that the operator of {member.name} sees")
 
 
 def proposal_id(proposed: Output) -> str:

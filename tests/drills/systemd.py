@@ -60,6 +60,9 @@ class Systemd:
         return self._services[name]
 
     def _systemctl(self, arguments: list[str]) -> Reply:
+        if arguments[:-1] == ["show", "--value", "--property", "LoadState"]:
+            self.unit(arguments[-1])
+            return 0, "loaded"
         parser = _Parser()
         parser.add_argument("verb")
         parser.add_argument("names", nargs="*")

@@ -2,6 +2,7 @@
 
 import os
 import re
+import select
 import subprocess
 import tempfile
 import termios
@@ -25,15 +26,24 @@ class Output:
         return self.stdout + self.stderr
 
 
-def run(command: Sequence[str]) -> Output:
-    """Confirms each question, and types PASSPHRASE when asked for one. Kills a command that does not end."""
+def run(command: Sequence[str], on_screen: bool = False) -> Output:
+    """Confirms each question, and types PASSPHRASE when asked for one. Kills a command that does not end.
+
+    With `on_screen`, standard output is the terminal too, which some commands require before they ask.
+    """
     keyboard, terminal = os.openpty()
     with tempfile.TemporaryFile() as stdout, tempfile.TemporaryFile() as stderr:
-        process = subprocess.Popen(command, stdin=terminal, stdout=stdout, stderr=stderr)
+        process = subprocess.Popen(command, stdin=terminal, stdout=terminal if on_screen else stdout, stderr=stderr)
         deadline = time.monotonic() + _TIMEOUT
         answered = 0
+
+        def read_screen() -> None:
+            while on_screen and select.select([keyboard], [], [], 0)[0]:
+                os.write(stdout.fileno(), os.read(keyboard, 4096))
+
         while process.poll() is None:
-            prompts = re.findall(r"\[y/N\] |Passphrase: ", _read(stderr))[answered:]
+            read_screen()
+            prompts = re.findall(r"\[y/N(?:/q)?\] |Passphrase: ", _read(stderr))[answered:]
             # What is typed before the echo is off would be discarded.
             if prompts and (prompts[0] != "Passphrase: " or not termios.tcgetattr(terminal)[3] & termios.ECHO):
                 os.write(keyboard, f"{PASSPHRASE if prompts[0] == 'Passphrase: ' else 'y'}\n".encode())
@@ -41,6 +51,7 @@ def run(command: Sequence[str]) -> Output:
             if time.monotonic() > deadline:
                 process.kill()
             time.sleep(0.02)
+        read_screen()
         os.close(keyboard)
         os.close(terminal)
         return Output(process.returncode, _read(stdout), _read(stderr))

@@ -22,6 +22,7 @@ def panic_in_execution(site: Site) -> None:
     equal(poisoned.code, 3, "the exit code for a change that is neither accepted nor refused")
     assert_no_outage(site)
     site.await_alerts("Halted")
+    site.await_fault("have halted", "TorrensHalted")
     site.await_problem("halted at height", "panic: planted in execution")
     contains("".join(member.follow(entry("Halted")).text for member in site.members), "panicked at")
 

@@ -65,7 +65,9 @@ def pass_root(site: Site) -> None:
     for member in members * 2:
         take_turn(member, "receive", f"--fingerprint {keys}")
     sign_as_root(site, (0, 2, 3), "root-share-2027.key")
-    site.approve(members[0].follow(PASS_ROOT.only("root-reshared")), members[1:3])
+    holder = members[0].run("torrens root holder --share /media/usb/root-share-2027.key", as_root=False)
+    sharing = {EXAMPLE_REQUEST: fingerprints(holder)[0]}
+    site.approve(members[0].follow(PASS_ROOT.only("root-reshared"), sharing), members[1:3])
 
 
 def verify_certificates(site: Site) -> None:
@@ -88,8 +90,8 @@ def issuer_expires(site: Site) -> None:
     site.boot(site.members)
     confirm_date(site)
     site.await_alerts(*EXPIRING)
-    for alert in EXPIRING:
-        contains(site.members[0].follow(entry(alert)).text, "issuing CA certificate expires", "root CRL expired")
+    site.await_fault("root CRL expired", "torrens root request")
+    site.await_problem("issuing CA certificate expires")
     roll_issuer(site)
     site.approve(site.members[0].follow(ACTIVATE_ISSUER), site.members[1:3])
     site.verify()
@@ -101,7 +103,7 @@ def issuer_revoked(site: Site) -> None:
     site.boot()
     site.approve(site.members[0].follow(REVOKE_ISSUER), site.members[1:3])
     site.await_alerts("NoIssuer", "RootCrlOutdated")
-    site.await_problem("roll-issuer")
+    site.await_fault("issuing CA was revoked", "torrens proposal new roll-issuer")
     site.write()
     roll_issuer(site)
     site.verify()
@@ -116,10 +118,10 @@ def replica_not_authorized(site: Site) -> None:
     site.client("network allow-https --remove --replica 1 --key plan.registry.key")
     member.run(f"systemctl stop {REPLICA} && rm -r {DIRECTORY}/tls && systemctl start {REPLICA}")
     site.await_alerts("TlsCertificateMissing", "TlsRenewalFailing")
-    site.await_problem("allow-https")
+    site.await_fault("TLS certificate cannot be obtained", "torrens network allow-https")
     contains(member.follow(entry("TlsCertificateMissing")).text, "allow-https")
     member.follow(entry("TlsRenewalFailing").inline("cert list"), {"NAME": member.host_name})
-    remedy = re.findall(r"`torrens (network allow-https[^`]*)`", member.follow(entry("TlsRenewalFailing")).text)[0]
+    remedy = re.findall(r"`torrens (network allow-https[^`]*)`", member.run("torrens status").text)[0]
     site.client(re.sub(r"--key \S+", "--key plan.registry.key", remedy))
     site.verify()
     verify_certificates(site)

@@ -6,13 +6,14 @@ from drills.checks import concurrently, contains, eventually
 from drills.drill import drill
 from drills.host import ZONE, Host
 from drills.manual import entry
-from drills.site import Site, proposal_id
+from drills.site import Site
 from lab.clock import DAY
 
 
 def confirm_date(site: Site) -> None:
     """A quorum restarts with today's date, and the last member follows consensus time."""
     site.await_alerts("ClockRejected")
+    site.await_fault("were off for a long time", "TorrensClockRejected")
     concurrently(lambda member: member.follow(entry("ClockRejected"), {"YYYY-MM-DD": site.today()}), site.members[:3])
     site.await_ready()
 
@@ -25,7 +26,7 @@ def one_wrong_clock(site: Site) -> None:
     for offset, alert in ((-300, "ClockOff"), (365 * DAY, "ClockRejected")):
         member.set_clock(offset)
         site.await_alerts(alert)
-        site.await_problem("clock")
+        site.await_fault("clock", "timedatectl set-ntp true" if offset < 0 else "clock")
         site.write()
         contains(member.follow(entry("ClockOff")).text, "synchronized: no")
         site.verify()
@@ -38,7 +39,6 @@ def cluster_off_for_fifty_days(site: Site) -> None:
     site.boot(site.members)
     site.await_alerts("ClockRejected")
     site.await_servfail(site.members[0].host_name)
-    site.await_problem("--confirm-date")
     confirm_date(site)
     site.verify()
 
@@ -60,7 +60,7 @@ def all_clocks_ahead(site: Site) -> None:
     site.boot()
     site.await_alerts(*AHEAD)
     site.await_servfail(author.host_name)
-    site.await_problem("TorrensConsensusTimeAhead")
+    site.await_fault("consensus time is", "TorrensConsensusTimeAhead")
     for member in site.members:
         member.follow(entry("ClockOff"))
     for member in site.members:
@@ -71,7 +71,7 @@ def all_clocks_ahead(site: Site) -> None:
     )
     contains(author.follow(entry("CertificateNotYetValid"), {"TITLE": author.host_name}).text, "notBefore=")
     contains(author.follow(entry("CrlUnusable"), {"REPLICA": author.address}).text, "lastUpdate=")
-    proposed = author.follow(entry("ConsensusTimeAhead").without("approve"))
+    author.follow(entry("ConsensusTimeAhead").without("review"))
     for member in approvers:
-        member.follow(entry("ConsensusTimeAhead").only("approve"), {"ID": proposal_id(proposed)})
+        member.follow(entry("ConsensusTimeAhead").only("review"))
     site.verify()

@@ -15,14 +15,13 @@ def full(site: Site) -> None:
     member.run(f"cp -a {DIRECTORY} saved && mount -t tmpfs -o size=200m tmpfs {DIRECTORY} && cp -a saved/. {DIRECTORY}")
     site.boot()
     site.await_alerts("DiskNearlyFull")
-    site.await_problem("disk")
-    for alert in ("DiskFillingUp", "DiskNearlyFull"):
-        contains(member.follow(entry(alert)).text, f"{DIRECTORY}/data")
+    site.await_fault("MiB left on its disk", "free some space")
+    contains(member.follow(entry("DiskFillingUp")).text, f"{DIRECTORY}/data")
 
     contains(member.run(f"cat /dev/zero > {DIRECTORY}/filler", check=False).text, "No space left")
     site.write()
     site.await_alerts("DiskFull")
-    site.await_problem("disk")
+    site.await_fault("the disk is full", "free space")
     shown = member.follow(entry("DiskFull")).text
     assert re.search(r"\b(9\d|100)% ", shown), f"df does not show a full disk:\n{shown}"
     member.run(f"systemctl restart {REPLICA}")

@@ -4,7 +4,7 @@ from drills.checks import concurrently, contains, equal, eventually
 from drills.drill import drill
 from drills.host import DIRECTORY, ZONE, Host
 from drills.manual import entry
-from drills.procedures.restore import MAKE_BACKUP, REPLACE_DATABASE, RESTORE
+from drills.procedures.restore import FORCE, MAKE_BACKUP, RESTORE
 from drills.site import Site
 
 
@@ -24,8 +24,7 @@ def fork(site: Site) -> str:
     # The client would reject the restored state.
     site.owner.run("rm -r /home/admin/.local && mv /home/root/client /home/admin/.local")
     concurrently(lambda member: member.follow(RESTORE), restored)
-    forced = {"--lost-disk": "--skip-startup-check", "start": "restart"}
-    concurrently(lambda member: member.follow(REPLACE_DATABASE, forced), restored)
+    concurrently(lambda member: member.follow(FORCE), restored)
     site.await_ready(restored)
     site.write()
     return lost
@@ -42,9 +41,8 @@ def missed_recovery(site: Site) -> None:
     member = site.members[0]
     member.start()
     site.await_alerts("Diverged")
-    site.await_problem("has diverged", "--lost-disk")
     contains(site.lab.dig(member.address, f"{lost}.alice.{ZONE}", "TXT"), "SERVFAIL")
-    member.follow(entry("Diverged"))
+    contains(site.recover(member, "has diverged", "lost-disk", entry("Diverged")).text, "data.lost-1")
     site.verify(repaired=[member])
 
 
@@ -58,6 +56,7 @@ def even_split(site: Site) -> None:
     losing[1].run(f"rm -r {DIRECTORY} && mv {DIRECTORY}.old {DIRECTORY}")
     concurrently(Host.start, losing)
     site.await_alerts("HistoryConflict")
+    site.await_fault("have conflicting histories", "TorrensHistoryConflict")
     steps = entry("HistoryConflict")
     for member in site.members:
         site.await_metric(member, 'torrens_findings{kind="divergence",zone="",result="warning"}', 1)

@@ -4,16 +4,16 @@ from collections.abc import Iterable
 
 from drills.checks import concurrently, contains, eventually
 from drills.drill import drill
-from drills.founding import CREATE_CARD, EXAMPLE_FINGERPRINT, EXAMPLE_HOST
+from drills.founding import CREATE_CARD, EXAMPLE_FINGERPRINT, EXAMPLE_HOST, START_REPLICA
 from drills.host import DIRECTORY, REPLICA, Host
 from drills.manual import Steps, entry
 from drills.procedures.certificates import pass_root
-from drills.procedures.restore import BACKUP, MAKE_BACKUP, RESTORE, lose
-from drills.site import Site
+from drills.procedures.restore import MAKE_BACKUP, RESTORE, lose
+from drills.site import RECOVER, Site
 
 ERASE_SHARES = Steps("backup.md", "Backups and epochs")
 REPLACE_MEMBER = Steps("membership.md", "Remove or replace a member").only("replace-member")
-JOIN = Steps("deployment.md", "Join a running cluster")
+JOIN = Steps("older-releases.md", "Join with a cluster file")
 
 
 def erase_shares(site: Site, members: Iterable[Host], steps: Steps = ERASE_SHARES) -> None:
@@ -29,7 +29,7 @@ def refresh(site: Site) -> None:
     site.propose("refresh")
     site.await_epoch(1)
     site.await_alerts("SharesNotErased")
-    site.await_problem("erase-shares")
+    site.await_fault("has shares of an earlier epoch", "torrens operator erase-shares")
     erase_shares(site, site.members[:2])
     erase_shares(site, site.members[2:], entry("SharesNotErased"))
 
@@ -42,12 +42,12 @@ def share_stores_lost_after_refresh(site: Site) -> None:
     site.write()
     site.members[0].follow(RESTORE)
     site.await_ready()
-    for lost in (site.members[3:], site.members[1:]):
+    for lost, cause in ((site.members[3:], "the port is closed"), (site.members[1:], "no quorum")):
         for member in lost:
             lose(member, "shares")
+        site.await_fault(cause, "torrens operator recover")
         for member in lost:
-            member.run(f"cp -a {BACKUP}/shares {DIRECTORY}/ && chown -R torrens: {DIRECTORY}")
-            member.run(f"systemctl start {REPLICA}")
+            contains(member.follow(RECOVER).text, "Procedure: restore", "with its present database")
         site.verify(repaired=lost)
 
 
@@ -60,6 +60,8 @@ def secrets_lost(site: Site) -> None:
     member.crash()
     member.run(f"rm -r /etc/torrens/secrets.key /media/usb/root-share.key {DIRECTORY}/*")
     site.write()
+    site.await_fault("the port is closed", "torrens operator recover")
+    contains(member.follow(RECOVER, may_fail=["torrens"]).text, "have the member replaced")
     member.follow(CREATE_CARD, {EXAMPLE_HOST: member.host_name, "St Mary's Hospital": "Archive"})
     member.send(f"{DIRECTORY}/card", author, "library.card")
 
@@ -72,10 +74,11 @@ def secrets_lost(site: Site) -> None:
     site.approve(author.follow(REPLACE_MEMBER), others[1:])
     author.send(f"{DIRECTORY}/cluster.toml", member, "cluster.toml")
     member.follow(JOIN, {EXAMPLE_FINGERPRINT: site.fingerprint()})
+    member.follow(START_REPLICA)
     site.await_epoch(1)
     erase_shares(site, others)
     site.client("network allow-https --replica 2 --key plan.registry.key")
     site.await_alerts("RootHoldersLow")
-    site.await_problem("root-reshared")
+    site.await_fault("has no spare holder", "torrens proposal new root-reshared 0 --sharing")
     pass_root(site)
     site.verify(repaired=[member])

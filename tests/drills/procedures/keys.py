@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable
 
 from drills.checks import contains, equal, eventually
 from drills.drill import drill
-from drills.host import DIRECTORY, ECDSA_ZONE, REPLICA, ZONES
+from drills.host import DIRECTORY, ECDSA_ZONE, ZONES
 from drills.manual import entry
-from drills.procedures.restore import lose
-from drills.site import Site
+from drills.procedures.restore import MAKE_BACKUP, lose
+from drills.site import RECOVER, Site
 from lab.clock import DAY
 
 
@@ -52,7 +52,7 @@ def parent_keeps_old_ds(site: Site) -> None:
     site.set_time(4 * DAY)
     site.boot()
     site.await_alerts("ParentDsPending")
-    site.await_problem("torrens ds")
+    site.await_fault("has been due for a change", "torrens ds")
     site.await_records()
     for zone in ZONES:
         finish_rollover(site, zone)
@@ -71,10 +71,10 @@ def parent_has_wrong_ds(site: Site) -> None:
     site.await_alerts("DelegationBroken")
     site.await_problem(*(f"torrens ds {zone}" for zone in ZONES))
     member = site.members[0]
-    contains(member.follow(entry("DelegationBroken").without("torrens ds")).text, "matches none of the zone's keys")
+    site.await_fault("matches none of the zone's keys", "torrens ds")
     for zone in ZONES:
         equal(site.client(f"check {zone}", check=False).code, 5, f"the exit code of the check of {zone}")
-        site.delegate({zone: member.follow(entry("DelegationBroken").only("torrens ds"), {"ZONE": zone}).stdout})
+        site.delegate({zone: member.follow(entry("ParentDsPending").only("torrens ds"), {"ZONE": zone}).stdout})
     site.verify()
 
 
@@ -84,7 +84,7 @@ def share_store_unwritable_and_then_lost(site: Site) -> None:
     member.run(f"install -d -o root -m 755 {DIRECTORY}/shares")
     start_rollovers(site, [ECDSA_ZONE])
     site.await_alerts("KeySharesUnavailable")
-    site.await_problem("share")
+    site.await_fault("share store", "`shares` directory writable")
     eventually(lambda: contains(member.journal(), f"{DIRECTORY}/shares", "Permission denied"))
     await_parents_turn(site, ECDSA_ZONE)
     finish_rollover(site, ECDSA_ZONE)
@@ -92,8 +92,24 @@ def share_store_unwritable_and_then_lost(site: Site) -> None:
     site.verify(repaired=[member])
 
     lose(member, "shares")
-    member.run(f"systemctl start {REPLICA}")
+    site.recover(member, "the port is closed", "restart")
     site.verify(repaired=[member])
+
+
+@drill(RECOVER)
+def share_stores_lost_in_epoch_0(site: Site) -> None:
+    """Too few shares of the new key are left for the members to recover theirs from each other."""
+    start_rollovers(site, [ECDSA_ZONE])
+    await_parents_turn(site, ECDSA_ZONE)
+    finish_rollover(site, ECDSA_ZONE)
+    lost = site.members[1:]
+    for member in lost:
+        member.follow(MAKE_BACKUP)
+        lose(member, "shares")
+    site.await_fault("no quorum", "torrens operator recover")
+    for member in lost:
+        contains(member.follow(RECOVER).text, "Procedure: restore", "with its present database")
+    site.verify(repaired=lost)
 
 
 @drill(entry("Impersonation"))
@@ -113,6 +129,6 @@ def impostor_obtains_a_share(site: Site) -> None:
     member.run(f"rm -r {DIRECTORY} && mv {DIRECTORY}.genuine {DIRECTORY}")
     member.start()
     site.await_alerts("Impersonation")
-    site.await_problem("block key", "TorrensImpersonation")
+    site.await_fault("block key", "TorrensImpersonation")
     contains(member.follow(entry("Impersonation")).text, "an enrolment for a share", "possible impersonation")
     site.verify(repaired=[member])

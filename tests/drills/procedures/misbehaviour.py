@@ -50,7 +50,7 @@ def second_instance(site: Site) -> None:
     site.await_alerts("Misbehaviour", since=before)
 
     def reported_round() -> str:
-        shown = witness.follow(entry("Misbehaviour").only("torrens status")).text
+        shown = witness.run("torrens status").text
         found = re.search(r"replica-0 .* replica-3 .* (\d+) +equivocation +kept", shown)
         assert found, f"status shows no evidence:\n{shown}"
         return found[1]
@@ -67,4 +67,9 @@ def second_instance(site: Site) -> None:
     accused.run(f"sed -i s/{copy.address}/{accused.address}/ {BACKUP}/replica.toml")
     accused.follow(RESTORE)
     absent.start()
-    site.verify(repaired=[accused], lasting_problem="signed messages that violate the protocol")
+    site.await_ready()
+    site.write()
+    site.await_fault("signed messages that violate the protocol", "torrens status --acknowledge-violations")
+    witness.follow(entry("Misbehaviour").only("torrens status"))
+    site.client("status --acknowledge-violations")
+    site.verify(repaired=[accused])

@@ -8,10 +8,8 @@ from drills.checks import concurrently, contains
 from drills.drill import drill
 from drills.host import ECDSA_ZONE, ZONE
 from drills.manual import entry
-from drills.site import Site
+from drills.site import RECOVER, Site
 from lab.clock import DAY
-
-START = entry("ReplicaDown").only("systemctl start")
 
 
 @drill(entry("ReplicaDown"), short=True)
@@ -20,9 +18,8 @@ def replica_down(site: Site) -> None:
     member = site.members[1]
     member.crash()
     site.await_alerts("ReplicaDown")
-    site.await_problem(member.host_name)
     site.write()
-    contains(member.follow(entry("ReplicaDown"), may_fail=["systemctl status"]).text, "Active: failed")
+    contains(site.recover(member, member.host_name, "restart", entry("ReplicaDown")).text, "The replica is ready")
     site.verify(repaired=[member])
 
 
@@ -33,14 +30,13 @@ def partition(site: Site) -> None:
     network = site.lab.network
     network.drop(member.interface, [other.interface for other in others])
     site.await_alerts("LinkDown")
-    site.await_problem("link")
+    site.await_fault("has no link to replica-0", "firewall")
     for _ in range(20):
         site.write()
         if others[0].metrics()["torrens_abcast_height"] > member.metrics()["torrens_abcast_height"] + 200:
             break
     site.await_alerts("ReplicaBehind")
     site.await_problem("behind")
-    member.follow(entry("LinkDown"), may_fail=["torrens status"])
     network.restore(member.interface, [other.interface for other in others])
     member.follow(entry("ReplicaBehind"))
     site.verify(repaired=[member])
@@ -63,11 +59,9 @@ def quorum_lost_under_load(site: Site) -> None:
     outputs = concurrently(lambda number: site.client(retry % number, check=False), range(8))
     assert all(output.code != 0 for output in outputs), "a write was confirmed without a quorum"
     site.await_alerts("OrderingStalled", "SigningStalled", "Overloaded", since=before, after_stall=300)
-    site.await_problem("quorum")
-    member.follow(entry("OrderingStalled"))
-    member.follow(entry("SigningStalled"))
+    site.await_fault("no quorum", "torrens operator recover")
     contains(member.follow(entry("Overloaded")).text, "operation_pool")
-    concurrently(lambda host: host.follow(START), lost)
+    concurrently(lambda host: host.follow(RECOVER), lost)
     site.await_validation(f"host-40.alice.{ECDSA_ZONE}", "A", ["192.0.2.40"])
     site.verify()
 
@@ -81,11 +75,9 @@ def quorum_lost_for_six_days(site: Site) -> None:
     site.boot(site.members[:2])
     member = site.members[0]
     site.await_alerts(*EXPIRING, "NotReady")
-    site.await_problem("quorum")
+    site.await_fault("no quorum", "torrens operator recover")
     site.await_validation(f"founded.alice.{ZONE}", "TXT", ['"founded"'])
-    for alert in EXPIRING:
-        # A replica that is not ready orders no certificate, so its log says nothing about TLS.
-        output = member.follow(entry(alert), may_fail=["torrens check", "journalctl"])
-        contains(output.text, "Problems:")
-    concurrently(lambda host: host.follow(START), site.members[2:])
+    site.await_problem("re-signing is overdue", "the first DNSSEC signatures expire")
+    contains(member.follow(entry("HeartbeatOverdue"), may_fail=["torrens check"]).text, "Problems:")
+    concurrently(lambda host: host.follow(RECOVER), site.members[2:])
     site.verify()

@@ -8,7 +8,7 @@ from drills.drill import drill
 from drills.host import DIRECTORY
 from drills.manual import entry
 from drills.nameserver import NameServer
-from drills.site import Site, proposal_id
+from drills.site import Site
 
 HIDDEN = "hidden.example"
 
@@ -50,7 +50,7 @@ def faults(site: Site) -> None:
     site.delegate({HIDDEN: site.await_ds(HIDDEN)})
     primary.await_version(100)
     primary.publish(101)
-    site.await_problem("[[primary]]")
+    site.await_fault("is not configured", "add a [[primary]] table")
     for member in site.members:
         member.write(
             f"{DIRECTORY}/tsig.keys", f"hmac-sha256:{member.name}.:{primary.keys[member.name]}\n", "torrens", 0o600
@@ -66,7 +66,7 @@ def faults(site: Site) -> None:
     query = {"PRIMARY": primary.server.address, "KEYFILE": f"{DIRECTORY}/tsig.keys", "ZONE": HIDDEN}
     primary.server.stop()
     site.await_alerts("PrimaryUnreachable")
-    site.await_problem("primary")
+    site.await_fault("has been unavailable", "check that the primary is running")
     assert author.follow(entry("PrimaryUnreachable"), query, may_fail=["dig"]).code != 0, "the primary answered"
     primary.await_version(101)
     primary.publish(102)
@@ -75,15 +75,15 @@ def faults(site: Site) -> None:
 
     primary.publish(1)
     site.await_alerts("PrimarySerialRegressed")
-    site.await_problem("reset-serial")
-    site.approve(author.follow(entry("PrimarySerialRegressed"), {**query, "example": HIDDEN}), approvers)
+    site.await_fault("is older than", "torrens proposal new reset-serial")
+    site.approve(author.follow(entry("PrimarySerialRegressed"), {"example": HIDDEN}), approvers)
     primary.await_version(1)
 
     invalid = primary.zone_file(2, more="* NS ns0.names.example.")
     primary.server.serve(invalid)
     author.write("hidden.zone", invalid)
     site.await_alerts("PrimaryVersionNotAdopted")
-    site.await_problem(HIDDEN)
+    site.await_fault("was rejected", "correct the zone")
     checked = author.follow(entry("PrimaryVersionNotAdopted"), {"ZONEFILE": "hidden.zone"}, may_fail=["torrens zone"])
     assert checked.code != 0, "`zone check` accepts the rejected version"
     primary.publish(3)
@@ -91,10 +91,10 @@ def faults(site: Site) -> None:
 
     primary.publish(4, hosts=1)
     site.await_alerts("PrimaryVersionHeld")
-    site.await_problem("release-version")
+    site.await_fault("has been held", "torrens proposal new release-version")
     primary.await_version(3)
-    proposed = author.follow(entry("PrimaryVersionHeld").without("approve"), {"ZONE": HIDDEN})
+    author.follow(entry("PrimaryVersionHeld").without("review"), {"ZONE": HIDDEN})
     for member in approvers:
-        member.follow(entry("PrimaryVersionHeld").only("approve"), {"ID": proposal_id(proposed)})
+        member.follow(entry("PrimaryVersionHeld").only("review"))
     primary.await_version(4)
     site.verify()

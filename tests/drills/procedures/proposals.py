@@ -13,7 +13,8 @@ def proposal_waits(site: Site) -> None:
     author, member, third, _ = site.members
     proposed = author.run(f"torrens proposal new apex {ZONE} '@ TXT drill' --why 'This is a drill'")
     site.await_alerts("ProposalWaiting")
+    site.await_fault("awaits approval", "torrens proposal review")
     eventually(lambda: contains(member.journal(), "awaits your approval"))
     contains(member.follow(entry("ProposalWaiting")).text, 'TXT "drill"', "> This is a drill")
-    site.approve(proposed, [member, third])
+    site.approve(proposed, [third])
     site.verify()

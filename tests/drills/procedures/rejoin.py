@@ -6,34 +6,32 @@ from drills.checks import contains, equal, eventually
 from drills.drill import drill
 from drills.founding import EXAMPLE_FINGERPRINT, EXAMPLE_HOST
 from drills.host import DIRECTORY, ZONE, Host
-from drills.manual import RUNBOOK, Steps, entry
+from drills.manual import Steps, entry
 from drills.procedures.epochs import erase_shares, refresh
 from drills.procedures.restore import BACKUP, MAKE_BACKUP, RESTORE, lose
 from drills.site import Site
 
 REJOIN = Steps("backup.md", "Rejoin with secrets.key")
-WITH_DIRECTORY = REJOIN.only("rejoin --dir")
-WITHOUT_DIRECTORY = REJOIN.without("rejoin --dir", "proposal new")
-LOCKED_OUT = Steps(RUNBOOK, "A replica is locked out")
+WITHOUT_DIRECTORY = REJOIN.without("proposal new")
 AUTOMATIC = Steps("backup.md", "Automatic backups")
 BACKUPS = "/var/backups/torrens"
 
 
-def approve_request(site: Site, member: Host) -> None:
+def approve_request(site: Site, member: Host, request: str) -> None:
+    site.await_fault("has requested to rejoin", "torrens proposal new rejoin")
     foreign = member.run(f"find {DIRECTORY} ! -user torrens").stdout
     equal(foreign, "", "files that the replica does not own")
     author, *approvers = (other for other in site.members if other is not member)
-    member.send("library.request", author)
+    author.write("library.request", request)
     site.approve(author.follow(REJOIN.only("proposal new")), approvers)
     site.await_epoch(2)
     site.await_ready()
-    site.client(f"network allow-https --replica {site.members.index(member)} --key plan.registry.key")
+    site.await_metric(member, "torrens_tls_certificate_loaded", 1)
 
 
 def await_lockout(site: Site, member: Host) -> None:
-    eventually(lambda: contains(member.get("/readyz")[1], "locked out", "operator rejoin"))
+    eventually(lambda: contains(member.get("/readyz")[1], "locked out", "operator recover"))
     site.await_alerts("NotReady")
-    site.await_problem("operator rejoin")
     eventually(lambda: contains(member.journal(), "locked out"))
 
 
@@ -41,11 +39,12 @@ def lose_directory(site: Site, member: Host) -> str:
     member.crash()
     member.run(f"rm -r {DIRECTORY}")
     site.write()
+    site.await_fault("the port is closed", "torrens operator recover")
     values = {EXAMPLE_HOST: site.members[0].host_name, EXAMPLE_FINGERPRINT: site.fingerprint()}
     return member.follow(WITHOUT_DIRECTORY, values).text
 
 
-@drill(WITH_DIRECTORY, REJOIN.only("proposal new"))
+@drill(REJOIN.only("proposal new"))
 def backup_of_an_earlier_epoch(site: Site) -> None:
     site.boot()
     member = site.members[3]
@@ -55,13 +54,12 @@ def backup_of_an_earlier_epoch(site: Site) -> None:
     member.follow(RESTORE)
     await_lockout(site, member)
     eventually(lambda: contains(site.lab.dig(member.address, ZONE, "SOA"), "status: SERVFAIL"))
-    contains(member.follow(WITH_DIRECTORY).text, "fingerprint")
-    approve_request(site, member)
+    approve_request(site, member, site.recover(member, "locked out of epoch 1", "rejoin").stdout)
     member.follow(MAKE_BACKUP, {BACKUP: "/var/backups/torrens-2"})
     site.verify(repaired=[member])
 
 
-@drill(LOCKED_OUT, REJOIN.only("proposal new"))
+@drill(REJOIN.only("proposal new"))
 def share_store_lost_without_backup(site: Site) -> None:
     """The member still has its link key, so it follows the cluster and serves current answers."""
     site.boot()
@@ -72,8 +70,7 @@ def share_store_lost_without_backup(site: Site) -> None:
     await_lockout(site, member)
     site.write()
     site.await_records()
-    contains(member.follow(LOCKED_OUT).text, "locked out of epoch 1")
-    approve_request(site, member)
+    approve_request(site, member, site.recover(member, "locked out of epoch 1", "rejoin").stdout)
     site.verify(repaired=[member])
 
 
@@ -83,13 +80,12 @@ def directory_lost(site: Site) -> None:
     site.boot()
     member = site.members[2]
     member.run("cp /etc/torrens/secrets.key /media/usb/")
-    contains(lose_directory(site, member), "needs no approval")
+    contains(lose_directory(site, member), "Procedure: lost-disk")
     site.verify(repaired=[member])
 
     refresh(site)
     member.run("cp /media/usb/secrets.key /etc/torrens/")
-    lose_directory(site, member)
-    approve_request(site, member)
+    approve_request(site, member, lose_directory(site, member))
     erase_shares(site, [member])
     site.verify(repaired=[member])
 
@@ -110,11 +106,12 @@ def automatic_backup(site: Site) -> None:
 
     refresh(site)
     site.await_alerts("BackupStale")
-    site.await_problem("backup")
+    site.await_fault("newest backup", "systemctl start torrens-backup")
     member.follow(entry("BackupStale").inline("journalctl"))
     member.follow(entry("BackupStale"))
     (current,) = backups(member)
     assert current not in before, "the backup of the earlier epoch was not erased"
     site.write()
-    member.follow(RESTORE, {BACKUP: f"{BACKUPS}/{current}"})
+    lose(member, "*")
+    contains(site.recover(member, "the port is closed", "restore").text, current)
     site.verify(repaired=[member])

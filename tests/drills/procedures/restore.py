@@ -6,13 +6,14 @@ from drills.checks import concurrently, contains, eventually
 from drills.drill import drill
 from drills.host import DIRECTORY, REPLICA, ZONE, Host
 from drills.manual import Steps, entry
-from drills.site import Site
+from drills.site import RECOVER, Site
 
-KEY_COPY = Steps("backup.md", "Backup and recovery").inline("operator lock", "operator unlock")
+KEY_COPY = Steps("backup.md", "Automatic backups").inline("operator lock", "operator unlock")
 MAKE_BACKUP = Steps("backup.md", "Make a backup")
 RESTORE = Steps("backup.md", "Restore a backup")
-REPLACE_DATABASE = Steps("backup.md", "Replace a lost database")
-CHECK_EPOCH = Steps("backup.md", "Recover from more than f lost databases").inline("--verify")
+CHECK_SECRETS = Steps("backup.md", "Check your secrets")
+FORCE = Steps("backup.md", "Recover from more than f lost databases")
+CHECK_EPOCH = FORCE.inline("--verify")
 SAVE_CRL = CHECK_EPOCH.inline("cert crl")
 RESTORE_REVOCATIONS = Steps("backup.md", "Restore revocations")
 BACKUP = "/var/backups/torrens-1"
@@ -26,14 +27,13 @@ def lose(member: Host, *names: str) -> None:
 
 def skip_startup_check(site: Site, waiting: Sequence[Host]) -> None:
     site.await_alerts("NotReady")
-    site.await_problem()
-    eventually(lambda: contains(waiting[0].follow(entry("NotReady")).text, "--skip-startup-check"))
-    values = {"--lost-disk": "--skip-startup-check", "start": "restart"}
-    concurrently(lambda member: member.follow(REPLACE_DATABASE, values), waiting)
+    site.await_fault("have lost data or were restored", "--skip-startup-check")
+    site.recover(waiting[0], "no quorum", "forced-recovery", entry("NotReady"))
+    concurrently(lambda member: member.follow(FORCE), waiting)
     site.verify(repaired=waiting)
 
 
-@drill(KEY_COPY, MAKE_BACKUP, RESTORE, short=True)
+@drill(KEY_COPY, MAKE_BACKUP, RECOVER, short=True)
 def backup(site: Site) -> None:
     """The member also loses secrets.key, of which it has an encrypted copy."""
     site.boot()
@@ -44,14 +44,42 @@ def backup(site: Site) -> None:
     member.follow(MAKE_BACKUP)
     site.write()
     member.crash()
-    member.run("rm /etc/torrens/secrets.key")
+    member.run(f"rm -r /etc/torrens/secrets.key {DIRECTORY}")
     member.run("cp /media/usb/keys/secrets.key /etc/torrens/")
+    site.await_fault("the port is closed", "torrens operator recover")
+    contains(member.follow(RECOVER, may_fail=["torrens"]).text, "Procedure: restore", "torrens operator unlock")
+    # Otherwise systemd's next attempt could start the replica in the middle of the examination.
+    member.stop()
     member.follow(KEY_COPY.inline("operator unlock"), {"DIR": "/etc/torrens"})
-    member.follow(RESTORE)
+    site.recover(member, "the port is closed", "restart")
     site.verify(repaired=[member])
 
 
-@drill(REPLACE_DATABASE, short=True)
+@drill(CHECK_SECRETS)
+def backup_on_the_same_disk(site: Site) -> None:
+    """The operator mirrors it to a machine without a network, which also has its secrets."""
+    site.boot()
+    member, vault = site.members[1], site.add_host("vault")
+    vault.run("ip link set eth0 down && mkdir /media/usb/keys")
+    member.run("systemctl start torrens-backup")
+    site.await_fault("is on the replica's own disk", "torrens operator check", at=member)
+    contains(member.run("torrens operator check --backup /var/backups/torrens", check=False).text, "own disk")
+
+    vault.run("torrens key generate --out approval.key", as_root=False)
+    key = vault.run("torrens key show approval.key", as_root=False).stdout.strip()
+    member.run(f"torrens proposal new approval-key {key}")
+    member.send("/var/backups/torrens", vault, "mirror")
+    member.send("/etc/torrens/secrets.key", vault, "/media/usb/keys/secrets.key")
+    member.send("/media/usb/root-share.key", vault)
+    vault.follow(CHECK_SECRETS.only("--offline"))
+    for proof in ("secrets.proof", "backup.proof"):
+        vault.send(proof, member)
+    member.follow(CHECK_SECRETS.without("--offline"))
+    site.verify()
+    eventually(lambda: contains(member.run("torrens status").text, "All is well"))
+
+
+@drill(RECOVER, short=True)
 def lost_database(site: Site) -> None:
     site.boot()
     member = site.members[0]
@@ -60,11 +88,11 @@ def lost_database(site: Site) -> None:
     refused = member.run(f"systemctl start {REPLICA}", check=False)
     assert refused.code != 0, "the replica started without its database"
     contains(member.journal(), "--lost-disk")
-    member.follow(REPLACE_DATABASE)
+    site.recover(member, "does not answer", "lost-disk")
     site.verify(repaired=[member])
 
 
-@drill(REPLACE_DATABASE, entry("NotReady"))
+@drill(FORCE, entry("NotReady"))
 def two_lost_databases(site: Site) -> None:
     site.boot()
     site.write()
@@ -72,7 +100,7 @@ def two_lost_databases(site: Site) -> None:
     lost = site.members[2:]
     for member in lost:
         lose(member, "data")
-    concurrently(lambda member: member.follow(REPLACE_DATABASE), lost)
+    concurrently(lambda member: member.follow(RECOVER), lost)
     skip_startup_check(site, lost)
 
 
@@ -98,7 +126,8 @@ def lost_revocation(site: Site) -> None:
         concurrently(Host.stop, site.members)
         for member in site.members:
             member.run(command)
-            member.start()
+        site.await_fault("no quorum", "torrens operator recover")
+        concurrently(lambda member: member.follow(RECOVER), site.members)
         site.await_ready()
 
     def check_revoked() -> None:

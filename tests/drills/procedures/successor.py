@@ -1,4 +1,4 @@
-"""docs/successor.md, and the end of docs/backup.md: moving to a new cluster."""
+"""docs/successor.md: moving to a new cluster."""
 
 import itertools
 import json
@@ -23,7 +23,6 @@ PUBLISH = Steps(PAGE, "Publish the introduction")
 SWITCH = Steps(PAGE, "Switch to the successor")
 OWNERS = Steps(PAGE, "For owners")
 ZONE_FILES = Steps(PAGE, "Start from zone files")
-EXPORT = Steps("backup.md", "Move to a new cluster")
 CONFIRM_DS = Steps("dnssec.md", "The parent's DS records")
 
 # Introductions that lapse in less than 14 days. Each is withdrawn when it has only the zone's `validity` left.
@@ -44,12 +43,15 @@ def assert_no_outage(site: Site) -> None:
     """Asks for names that no cache has. Unlike `await_validation`, it accepts no SERVFAIL first.
 
     It retransmits as a stub resolver does, because Unbound discards a reply that a lost server has delayed.
+    Meanwhile, a member must answer directly.
     """
     for zone in [*ZONES] * 4:
         name = f"probe-{next(_probes)}.{zone}"
-        for _ in range(5):
+        for _ in range(20):
             if (answer := site.resolver.query(name, "A")).status != "TIMEOUT":
                 break
+            direct = (site.lab.dig(member.address, "+norecurse", "+dnssec", name) for member in site.members)
+            assert any("status: NXDOMAIN" in reply for reply in direct), f"no member answers for {zone}"
         equal((answer.status, answer.validated), ("NXDOMAIN", True), f"the answer from {zone} and its validation")
 
 
@@ -79,6 +81,7 @@ def start_standby(site: Site, survivors: Sequence[Host]) -> dict[str, str]:
     trust = {EXAMPLE_HOST: author.host_name, EXAMPLE_FINGERPRINT: site.fingerprint(NEW_DIRECTORY)}
     for member in survivors:
         member.follow(INTRODUCE.only("trust add"), trust)
+    site.await_fault("is in standby on port 5300", "torrens zone introduce", author, "--cluster new.toml")
     assert_no_outage(site)
     return trust
 
@@ -106,9 +109,6 @@ def introduce(
 
 def switch(site: Site, survivors: Sequence[Host], trust: dict[str, str]) -> None:
     site.owner.follow(OWNERS.only("trust add"), trust)
-    for member in site.members:
-        site.client(f"title set {member.host_name} --key plan.registry.key --delete _validation-persist TXT")
-    site.client("network allow-https --key plan.registry.key")
     time.sleep(CACHE_SECONDS)
     for member in site.members:
         member.follow(SWITCH if member in survivors else SWITCH.without("stop torrens-replica", "torrens.old"))
@@ -136,7 +136,7 @@ def two_members_lost(site: Site) -> None:
     # A survivor confirms this write, or has a block with it. It usually has no signed state root yet.
     last = json.loads(site.client(f"title set alice.{ZONE} --key alice.key 'last TXT last' --json").stdout)
     concurrently(wipe, site.members[1::2])
-    site.await_problem("quorum")
+    contains(site.recover(author, "no quorum", "wait").text, "found a successor")
 
     create_cards(site)
     second.follow(MAKE_BACKUP)
@@ -185,30 +185,32 @@ def earlier_root(site: Site) -> None:
         introduce(site, zone, INTRODUCE.only("zone introduce"), signers, site.members, f"--days {SHORT_DAYS[zone]}")
     switch(site, site.members, trust)
     site.await_alerts("DelegationAtRisk")
-    site.await_problem("lapses", "confirm-ds")
+    site.await_fault("lapses", "torrens proposal new confirm-ds")
     change_ds(site)
     for zone in ZONES:
         values = {"names.example": zone, "@ns.example": f"@{site.parent.address}"}
         author.follow(CONFIRM_DS.only("dig"), values)
-        proposed = author.follow(CONFIRM_DS.only("confirm-ds"), {"names.example": zone}, options="--keys /etc/torrens")
+        proposed = author.follow(CONFIRM_DS.only("confirm-ds"), {"names.example": zone})
         site.approve(proposed, site.members[1:3])
     site.owner.follow(OWNERS.without("trust add"))
     site.verify()
     site.await_validation(f"forged.alice.{ZONE}", "TXT", [])
 
 
-@drill(EXPORT, ZONE_FILES, ZONE_FILES.inline("network plan"))
+@drill(ZONE_FILES, ZONE_FILES.inline("network plan"))
 def from_zone_files(site: Site) -> None:
     """No replica answers meanwhile, so the members' host names do not resolve."""
     site.boot()
     author, other = site.members[:2]
     site.write()
     site.await_records()
-    author.follow(EXPORT)
+    author.stop()
+    author.follow(ZONE_FILES)
     other.follow(ZONE_FILES)
     equal(other.run("ls zones").stdout, author.run("ls zones").stdout, "the zones that a running replica exports")
     for member in site.members:
         wipe(member)
+    site.await_fault("no quorum", "found a successor")
     eventually(lambda: equal(site.resolver.query(author.host_name, "A", 1).validated, False, "a validated host name"))
 
     founding.create_cards(site.members)
