@@ -129,10 +129,6 @@ impl Network {
 
     fn systemctl(&mut self, host: usize, arguments: &[&str]) {
         match *arguments {
-            ["set-environment", setting] => {
-                self.options[host] = setting.strip_prefix("TORRENS_OPTIONS=").unwrap().into()
-            }
-            ["unset-environment", "TORRENS_OPTIONS"] => self.options[host].clear(),
             ["status", "torrens-replica"] => assert!(self.replicas[host].as_mut().unwrap().ended().is_none()),
             ["enable", "--now", "torrens-replica"] => self.start(host),
             ["stop", "torrens-replica"] => assert!(self.replicas[host].take().unwrap().stop().success()),
@@ -287,7 +283,9 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
 
     // The restored replica must still find its certificate, and so must the renewal unit.
     let backup = guide("backup");
-    network.follow(0, &backup.section("Make a backup").commands());
+    // The default paths are outside the host's folder. `tests/hosts` covers them.
+    let (make, dir) = (backup.section("Make a backup"), " --dir /var/lib/torrens");
+    network.follow(0, &[make.command("torrens backup --out") + dir, make.command("torrens backup --verify")]);
     network.follow(0, &backup.section("Restore a backup").commands());
     network.follow(
         0,
@@ -296,8 +294,11 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
 
     network.systemctl(1, &["stop", "torrens-replica"]);
     fs::remove_dir_all(network.file(1, "var/lib/torrens/data")).unwrap();
-    network.follow(1, &backup.section("Replace a lost database").commands());
-    network.follow(1, &backup.section("Move to a new cluster").commands());
+    let recover = backup.section("Recover a member").command("torrens operator recover");
+    let recovered = network.run(1, &format!("{recover}{dir} --keys /etc/torrens --yes --json")).ok();
+    assert!(recovered.contains("\"lost-disk\""), "{recovered}");
+    network.systemctl(1, &["start", "torrens-replica"]);
+    network.follow(1, &guide("successor").section("Start from zone files").commands());
     let exported = fs::read_to_string(network.file(1, "zones/names.example.zone")).unwrap();
     assert!(exported.contains("dns0.names.example"), "{exported}");
 }
