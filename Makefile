@@ -29,7 +29,7 @@
 #   make compat          upgrade clusters from earlier releases under load (needs the git history; options: RELEASES=COMMIT, BINARY=FILE)
 #   make chaos           inject seeded faults into real replicas, as root (options: SEED=N, SEEDS=N, REPLICAS=N, JOBS=N, BINARY=FILE)
 #   make drills          run the manual's recovery procedures on real replicas, as root (options: FILTER=REGEX, JOBS=N, BINARY=FILE)
-#   make hosts           test `trust install` in Debian 12 containers with systemd, as root (options: BINARY=FILE)
+#   make hosts           test founding and `trust install` in Debian 12 containers with systemd, as root (options: BINARY=FILE)
 #
 # Measure:
 #   make bench           run the microbenchmarks
@@ -88,7 +88,7 @@ WANTED = $(PACKAGES) $(call for,test test-long compat compat-fixture,$(TEST_PACK
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
   $(call for,drills drills-short,python3 iproute2 faketime mount ldnsutils) \
-  $(call for,hosts,python3 iproute2 mount systemd debootstrap) \
+  $(call for,hosts,python3 iproute2 mount systemd debootstrap dpkg-dev) \
   $(call for,lint-scripts,python3-venv $(shell command -v npm >/dev/null || echo npm)) \
   $(call for,compare,dnsperf pebble python3-acme)
 SERVERS = $(call for,demo chaos chaos-short,unbound) $(call for,test test-long compat compat-fixture,$(TEST_SERVERS)) \
@@ -203,6 +203,7 @@ drills-coverage:
 
 HOSTS = PYTHONPATH=tests python3 -B -m hosts --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --cache $(TARGET_DIR)/tmp/hosts
 hosts: $(if $(BINARY),setup,debug-binary)
+	$(HOSTS) --scenario founding --algorithm ecdsap256sha256
 	$(HOSTS) --algorithm ed25519
 	$(HOSTS) --algorithm ecdsap256sha256
 

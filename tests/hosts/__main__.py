@@ -1,4 +1,4 @@
-"""Tests `torrens trust install` in containers. Nothing is installed on this machine."""
+"""Tests founding and `torrens trust install` in containers. Nothing is installed on this machine."""
 
 import argparse
 import contextlib
@@ -8,8 +8,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from hosts import image
-from hosts.trust import Scenario
+from hosts import founding, image, trust
 from lab import sandbox
 from lab.cluster import ALGORITHMS
 from lab.lab import Lab
@@ -20,6 +19,7 @@ def main() -> None:
     parser.add_argument("--binary", type=Path, required=True, help="a build of torrens that runs on Debian 12")
     parser.add_argument("--cache", type=Path, required=True, help="where to keep the containers' image")
     parser.add_argument("--algorithm", choices=ALGORITHMS, default=ALGORITHMS[0], help="the zone's DNSSEC algorithm")
+    parser.add_argument("--scenario", choices=("trust", "founding"), default="trust", help="what to test")
     options = parser.parse_args()
     if os.geteuid() != 0:
         parser.error("containers need root")
@@ -30,7 +30,8 @@ def main() -> None:
     directory = Path(tempfile.mkdtemp(prefix="torrens-hosts-"))
     print(f"{options.algorithm}: a failure leaves its logs in {directory}/logs", flush=True)
     with Lab(directory, Path(shutil.copy(options.binary, directory))) as lab, contextlib.ExitStack() as containers:
-        for step in Scenario(lab, root, options.algorithm, containers).steps():
+        scenario = founding.Scenario if options.scenario == "founding" else trust.Scenario
+        for step in scenario(lab, root, options.algorithm, containers).steps():
             started = time.monotonic()
             step()
             print(f"ok {step.__name__} ({time.monotonic() - started:.0f} s)", flush=True)
