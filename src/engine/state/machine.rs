@@ -20,6 +20,7 @@ use torrens_core::crypto::bls::HeadKey;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::dealing::Suite;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::crypto::frost::Aggregation;
 use torrens_core::label::Label;
 use torrens_core::rows::{Row, Table, TableRows};
@@ -50,6 +51,12 @@ pub trait Machine: Sized + 'static {
     fn core_mut(&mut self) -> &mut Core<Self>;
 
     fn membership(&self) -> &Membership;
+
+    /// Unstable: whether no member can announce `key`, because a peer has it.
+    #[doc(hidden)]
+    fn is_key_taken(&self, key: &PublicKey) -> bool {
+        self.membership().is_member_key(key)
+    }
 
     /// Changes the membership, increases its revision, and stores it at the start of
     /// [`CONFIGURATION_ROW`](crate::membership::CONFIGURATION_ROW).

@@ -43,9 +43,7 @@ fn check_new_keys<M: Machine>(
         return Err(format!("{speaker} has already announced its keys"));
     }
     let announced = || transition.members.iter().filter_map(|member| member.new_keys);
-    let is_used = |key| {
-        machine.membership().is_member_key(&key) || announced().any(|it| [it.block_key, it.link_key].contains(&key))
-    };
+    let is_used = |key| machine.is_key_taken(&key) || announced().any(|it| [it.block_key, it.link_key].contains(&key));
     if is_used(keys.block_key) || is_used(keys.link_key) {
         return Err("these keys are already in use".into());
     }

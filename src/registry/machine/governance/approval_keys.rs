@@ -17,6 +17,18 @@ impl Machine {
         self.governance.previous_key(seat).is_some_and(|previous| previous != key)
     }
 
+    /// Returns any member whose pending key is `key` to its previous key, because a quorum has assigned `key`.
+    pub(super) fn cancel_pending_key(&mut self, key: PublicKey, executed: &mut Executed) {
+        for seat in self.core.committee.ids() {
+            if let Some(previous) = self.governance.previous_key(seat)
+                && self.configuration().members[seat.index()].approval_key == key
+            {
+                executed.rows.extend(self.governance.set_key_use(seat, None));
+                self.configure(executed, |configuration| configuration.members[seat.index()].approval_key = previous);
+            }
+        }
+    }
+
     /// Notes that `key` has signed an accepted request for the member in this seat.
     pub(super) fn record_signature(&mut self, seat: ReplicaId, key: PublicKey, at: Timestamp, executed: &mut Executed) {
         let previous = self.governance.previous_key(seat);

@@ -11,6 +11,7 @@ use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::dealing::Suite;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::crypto::frost::Aggregation;
 use torrens_core::internal::FixedBug;
 use torrens_core::rows::{Row, Table};
@@ -47,6 +48,10 @@ impl torrens_state::Machine for Machine {
 
     fn membership(&self) -> &Membership {
         self.configuration()
+    }
+
+    fn is_key_taken(&self, key: &PublicKey) -> bool {
+        self.governance.without_pending_keys().is_member_key(key)
     }
 
     fn change_membership(&mut self, executed: &mut Executed, change: impl FnOnce(&mut Membership)) {

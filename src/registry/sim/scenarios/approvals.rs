@@ -1,5 +1,8 @@
 //! Pending approval keys, notes, objections and quota proposals.
 
+use rand_chacha::ChaCha20Rng;
+use rand_core::SeedableRng;
+
 use super::proposals::{apex, approval_key, assert_restarts_change_nothing, code, key, upgraded, zone};
 use super::world::World;
 use torrens_core::committee::ReplicaId;
@@ -7,7 +10,10 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::quota::change::{SignedChange, ZoneChange};
-use torrens_registry::governance::epochs::EpochChange;
+use torrens_registry::governance::approval_key::ApprovalKeyChange;
+use torrens_registry::governance::card::{Card, Facts, MemberKeys};
+use torrens_registry::governance::epochs::{EpochChange, EpochStatement, EpochStep, NewKeys};
+use torrens_registry::governance::member::{EndorsedKey, MemberChange};
 use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
 use torrens_registry::governance::{Action, Change, Origin, Statement, Status};
 use torrens_registry::internal::{Note, Objection, QuotaChange};
@@ -27,6 +33,11 @@ fn note(world: &mut World, key: &SecretKey, note: Note) -> Verdict {
 fn prove(world: &mut World, key: &SecretKey, ahead: u64) -> Verdict {
     let made = world.now().later_by(ahead);
     note(world, key, Note::KeyProof { made })
+}
+
+fn register(world: &mut World, member: u8, key: PublicKey) -> Verdict {
+    let change = ApprovalKeyChange { member: ReplicaId(member), key, is_recovery: false };
+    code(world.propose(member, Change::ApprovalKey(change)))
 }
 
 fn previous_key(world: &World, member: u8) -> Option<PublicKey> {
@@ -50,11 +61,55 @@ fn mistyped_keys_lock_nobody_out_and_a_recovery_voids_both_keys() {
         assert_eq!(code(world.act_with(3, &signer, Action::Approve(open))), expected);
     }
 
-    let Change::ApprovalKey(mut back) = approval_key(2, 0, false) else { unreachable!() };
-    back.key = second.public();
-    world.propose(2, Change::ApprovalKey(back)).unwrap();
+    register(&mut world, 2, second.public()).unwrap();
     assert_eq!(previous_key(&world, 2), None);
     assert_eq!(prove(&mut world, &key(51), 0), Err("bad-approval"));
+    assert_restarts_change_nothing(&world);
+}
+
+#[test]
+fn a_member_blocks_no_change_by_registering_its_key() {
+    let mut world = upgraded(5);
+    let (network, victim) =
+        (world.fixture().genesis.network(), world.replica(0).machine().configuration().members[2].clone());
+    let (member, secret) = (victim.peer_id, identity(&world, 2));
+    let requests = vec![RejoinRequest::new(&network, (&victim, 0), &secret, &key(60), &key(61))];
+    let link_key = Some(EndorsedKey::new(&network, &secret, &victim.link_key, key(62).public()));
+    let newcomer = MemberKeys::generate(&mut ChaCha20Rng::seed_from_u64(99));
+    let (http, peers) = ("new.example:5304".into(), "new.example:5305".into());
+    let card =
+        Card::new(Facts { name: "New".into(), dns: ([192, 0, 2, 9], 53).into(), http, peers }, &newcomer).unwrap();
+    let (remove, add) = (vec![ReplicaId(3)], vec![card.to_string()]);
+    let replacement = Change::Epoch(EpochChange { remove, add, within: 3600, ..EpochChange::default() });
+    for (taken, change) in [
+        (key(60).public(), Change::Rejoin(Rejoin { requests, shares_destroyed: false, within: 3600 })),
+        (key(62).public(), Change::Member(MemberChange { link_key, ..MemberChange::of(member) })),
+        (card.link, replacement.clone()),
+        (card.identity, replacement.clone()),
+    ] {
+        register(&mut world, 3, taken).unwrap();
+        world.propose(0, change).unwrap();
+    }
+    let id = world.propose(0, replacement).unwrap();
+    for approver in [1, 2] {
+        world.act(approver, Action::Approve(id)).unwrap();
+    }
+    assert_eq!(previous_key(&world, 3), None);
+
+    register(&mut world, 3, key(63).public()).unwrap();
+    let machine = world.replica(0).machine();
+    let (transition, peer_id) =
+        (machine.epochs().transition.as_ref().unwrap().key_entry, machine.configuration().joining[0].peer_id);
+    let step = EpochStep::NewKeys(NewKeys::new(&network, transition, peer_id, &key(63), &key(64)));
+    assert_eq!(EpochStatement { transition, step }.check(machine, ReplicaId(4)), Ok(()));
+
+    assert_eq!(register(&mut world, 2, key(63).public()), Err("bad-proposal"));
+    let recovery = world.propose(0, approval_key(2, 63, true)).unwrap();
+    for approver in [1, 3] {
+        world.act(approver, Action::Approve(recovery)).unwrap();
+    }
+    let members = &world.replica(0).machine().configuration().members;
+    assert_eq!([2, 3].map(|seat| members[seat].approval_key), [key(63).public(), identity(&world, 3).public()]);
     assert_restarts_change_nothing(&world);
 }
 

@@ -8,19 +8,16 @@ use torrens_registry::internal::KeyUse;
 
 impl Kind for ApprovalKeyChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
-        let (configuration, previous) = (machine.configuration(), |seat| machine.governance.previous_key(seat));
-        let is_listed = configuration.member(self.member).is_some_and(|member| member.approval_key == self.key);
-        // The member can return to its previous key, and a quorum can settle on either key.
-        if previous(self.member).is_some_and(|previous| previous == self.key || self.is_recovery && is_listed) {
+        if machine.governance.previous_key(self.member) == Some(self.key) {
             return Ok(());
         }
-        if machine.core.committee.ids().any(|seat| previous(seat) == Some(self.key)) {
-            return Err(format!("a member still uses {}: create a new key with `torrens key generate`", self.key));
-        }
-        ApprovalKeyChange::check(self, configuration)
+        ApprovalKeyChange::check(self, &machine.governance.without_pending_keys())?;
+        // Only a quorum can assign a key that is pending.
+        if self.is_recovery { Ok(()) } else { ApprovalKeyChange::check(self, machine.configuration()) }
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
+        machine.cancel_pending_key(self.key, executed);
         let is_immediate = self.is_recovery || machine.rules.in_force() < WITH_APPROVAL_KEY_PROOFS;
         let listed = machine.configuration().members[self.member.index()].approval_key;
         let state = match machine.governance.previous_key(self.member).unwrap_or(listed) {

@@ -21,6 +21,11 @@ fn founders(roster: &Roster) -> usize {
     roster.members.iter().filter(|member| member.founding_seat().is_some()).count()
 }
 
+fn next_roster(change: &EpochChange, machine: &Machine) -> Result<Roster, String> {
+    let configuration = machine.governance.without_pending_keys();
+    roster(change, &configuration, &machine.core.committee, machine.core.epochs.last_peer_id)
+}
+
 impl Kind for EpochChange {
     fn check(&self, machine: &Machine, _: Timestamp) -> Result<(), String> {
         if let Some(transition) = &machine.core.epochs.transition {
@@ -34,7 +39,7 @@ impl Kind for EpochChange {
         if machine.configuration().revision == 0 {
             return Err("the cluster has not stored its configuration yet: try again".into());
         }
-        let roster = roster(self, machine.configuration(), &machine.core.committee, machine.core.epochs.last_peer_id)?;
+        let roster = next_roster(self, machine)?;
         Keys::check_structure(&roster.committee)?;
         let mut algorithms = machine.zones.values().map(|zone| zone.key_ring().algorithm());
         let needs_ecdsa = machine.core.keys.has_p256_keys() || algorithms.any(|it| it == Algorithm::EcdsaP256Sha256);
@@ -54,11 +59,15 @@ impl Kind for EpochChange {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
+        let newcomers = next_roster(self, machine).map(|roster| roster.newcomers).unwrap_or_default();
+        for key in newcomers.iter().flat_map(|newcomer| [newcomer.block_key, newcomer.link_key]) {
+            machine.cancel_pending_key(key, executed);
+        }
         machine.start_transition(self, executed);
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
-        let (configuration, committee) = (snapshot.configuration(), snapshot.rules.committee());
+        let (configuration, committee) = (&*snapshot.governance().without_pending_keys(), snapshot.rules.committee());
         let roster = match roster(self, configuration, committee, snapshot.epochs().last_peer_id) {
             Ok(roster) => roster,
             Err(reason) => return invalid(&reason),

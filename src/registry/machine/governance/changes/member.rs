@@ -6,7 +6,7 @@ use torrens_registry::governance::{Member, Preview};
 
 impl Kind for MemberChange {
     fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
-        MemberChange::check(self, &machine.core.network, machine.configuration())?;
+        MemberChange::check(self, &machine.core.network, &machine.governance.without_pending_keys())?;
         self.link_key.map_or(Ok(()), |endorsed| machine.check_link_key(&endorsed.key, now))
     }
 

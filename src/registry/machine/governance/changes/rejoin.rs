@@ -30,7 +30,7 @@ fn refresh(rejoin: &Rejoin) -> EpochChange {
 
 impl Kind for Rejoin {
     fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
-        let configuration = machine.configuration();
+        let configuration = &*machine.governance.without_pending_keys();
         Kind::check(&refresh(self), machine, now)?;
         Rejoin::check(self, &machine.core.network, configuration, &machine.core.committee)?;
         for request in &self.requests {
@@ -58,7 +58,7 @@ impl Kind for Rejoin {
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
-        let (configuration, mut preview) = (snapshot.configuration(), Preview::default());
+        let (configuration, mut preview) = (&*snapshot.governance().without_pending_keys(), Preview::default());
         preview.replace("epoch", configuration.epoch, configuration.epoch + 1);
         for request in &self.requests {
             let Some(member) = configuration.members.iter().find(|member| request.applies_to(member)) else {

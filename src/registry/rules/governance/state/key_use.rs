@@ -2,11 +2,12 @@
 //!
 //! The configuration lists a new key at once, because clients find a signer's seat by it.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Governance;
+use super::{Configuration, Governance};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -35,6 +36,21 @@ impl Governance {
     #[doc(hidden)]
     pub fn previous_key(&self, seat: ReplicaId) -> Option<PublicKey> {
         if let KeyUse::Pending { previous } = self.key_use(seat)? { Some(previous) } else { None }
+    }
+
+    /// Unstable: the configuration with the previous approval keys in place of the pending ones.
+    ///
+    /// A member can register anybody's key as pending at no cost. If that counted as a use of the key, the member could
+    /// block every change that introduces one, including its own replacement.
+    #[doc(hidden)]
+    pub fn without_pending_keys(&self) -> Cow<'_, Configuration> {
+        let mut configuration = Cow::Borrowed(self.configuration());
+        for (peer_id, key_use) in self.key_uses.iter() {
+            if let (KeyUse::Pending { previous }, Some(seat)) = (key_use, self.configuration.seat_of(*peer_id)) {
+                configuration.to_mut().members[seat.index()].approval_key = *previous;
+            }
+        }
+        configuration
     }
 
     /// Unstable: when the member's approval key last signed.

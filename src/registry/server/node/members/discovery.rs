@@ -68,7 +68,7 @@ pub(crate) async fn peer_hints(
     query: Result<Query<MemberQuery>, QueryRejection>,
 ) -> Json<Vec<PeerHint>> {
     let snapshot = api.snapshot();
-    let configuration = snapshot.configuration();
+    let configuration = &*snapshot.governance().without_pending_keys();
     let is_open = !configuration.joining.is_empty() || query.is_ok_and(|query| query.is_valid(&api, configuration));
     let hint = |peer: &Member| {
         let own = || (peer.peer_id == api.me).then(|| api.mesh.address().to_string());

@@ -3,6 +3,7 @@
 use super::{MINUTE, TITLES, Writer, alice, apex, bob};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation;
 use torrens_registry::governance::apex::{ApexChange, Edit};
@@ -38,6 +39,11 @@ pub(super) fn pass(log: &mut Writer, change: Change) -> Digest {
     id
 }
 
+pub(super) fn register_key(log: &mut Writer, member: u8, key: &SecretKey) {
+    let change = ApprovalKeyChange { member: ReplicaId(member), key: key.public(), is_recovery: false };
+    propose(log, member, Change::ApprovalKey(change));
+}
+
 fn records(lines: &[&str]) -> Change {
     let (zone, lines): (_, Vec<String>) = (apex(TITLES), lines.iter().map(|line| (*line).into()).collect());
     let rrsets = parse_records(&lines, &zone, 300).unwrap().into_iter();
@@ -69,14 +75,16 @@ pub(super) fn proposals(log: &mut Writer) {
     pass(log, Change::CrlUrls(CrlUrlsChange { urls: vec!["http://c.example/ca.crl".into()] }));
     let network = log.fixture.genesis.network();
     pass(log, Change::RegistryKey(RegistryKeyChange::new(&network, &bob())));
-    let (member, key) = (ReplicaId(3), alice().public());
-    propose(log, 3, Change::ApprovalKey(ApprovalKeyChange { member, key, is_recovery: false }));
+    let member = ReplicaId(3);
+    register_key(log, 3, &alice());
     propose(log, 3, records(&["@ TXT pending"]));
     let (previous, now) = (log.fixture.identity(member), log.time);
     for (signer, made) in [(previous, now), (alice(), now + 48 * 60 * MINUTE), (alice(), now), (alice(), now - 1)] {
         log.order_bytes(vec![Note::KeyProof { made: Timestamp(made) }.sign(&signer).to_bytes()]);
     }
     propose(log, 3, records(&["@ TXT unsigned"]));
+    register_key(log, 2, &bob());
     pass(log, Change::ApprovalKey(ApprovalKeyChange { member, key: bob().public(), is_recovery: true }));
+    assert_eq!(log.reader.machine.governance().previous_key(ReplicaId(2)), None);
     log.settle();
 }

@@ -1,7 +1,7 @@
 //! A rejoin request starts a transition, in which a member announces, confirms and disputes its keys.
 
 use super::Writer;
-use super::proposals::{act, pass, propose};
+use super::proposals::{act, pass, propose, register_key};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
@@ -26,8 +26,11 @@ pub(super) fn rejoining(log: &mut Writer) {
         log.order_bytes(vec![signed.to_bytes()]);
     }
     assert_eq!(log.reader.machine.governance().objector(&proposal), Some(lost.peer_id));
+    // Another member's pending approval key blocks neither the request nor the announcement.
+    register_key(log, 2, &key(201));
     let id = propose(log, 0, own);
     act(log, &[3, 1, 2], &Action::Approve(id));
+    register_key(log, 2, &key(203));
 
     let (member, transition) = (ReplicaId(1), log.reader.machine.epochs().transition.as_ref().unwrap().key_entry);
     let step = EpochStep::NewKeys(NewKeys::new(&network, transition, member, &key(203), &key(204)));
@@ -49,4 +52,6 @@ pub(super) fn rejoining(log: &mut Writer) {
     }
     assert_eq!(log.reader.machine.epochs().claim(member), Some(Claim::Final));
     pass(log, Change::CancelEpoch(CancelEpoch { transition }));
+    let previous = log.fixture.identity(ReplicaId(2));
+    register_key(log, 2, &previous);
 }
