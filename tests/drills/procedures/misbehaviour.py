@@ -23,30 +23,31 @@ def assert_idle(site: Site) -> None:
 
 @drill(entry("Misbehaviour"))
 def second_instance(site: Site) -> None:
-    """A member moves to a new machine, but its old one is only cut off. Each instance signs a block for one round."""
+    """A member moves to a new machine during a partition. Each instance signs a block for one round."""
     site.boot()
-    *others, accused = site.members
-    witness, second, absent = others
-    peers = [other.interface for other in others]
+    witness, *others, accused = site.members
     copy = site.add_host("copy")
+    far_side = [host.interface for host in (*others, copy)]
     before = alerts.scrape(site.members)
     eventually(lambda: assert_idle(site))
-    site.lab.network.drop(accused.interface, peers)
-    # The quorum now needs the member, so its new instance cannot skip the round.
-    absent.stop()
+    # A replica compares a block only with those in memory. On this side, the old instance's block stays unordered, and
+    # so in memory. The far side needs the new instance for a quorum, so that cannot skip the round.
+    for member in (witness, accused):
+        site.lab.network.drop(member.interface, far_side)
     accused.follow(MAKE_BACKUP)
     accused.send(BACKUP, copy, DIRECTORY)
     accused.send("/etc/torrens/secrets.key", copy)
     copy.run(f"sed -i s/{accused.address}/{copy.address}/ {DIRECTORY}/replica.toml")
     stalled = site.client(f"title set alice.{ZONE} --key alice.key --timeout 10 'split TXT split'", check=False)
-    contains(stalled.text, "3 of 4 replicas queued")
+    contains(stalled.text, "4 of 4 replicas queued")
 
     copy.start()
-    for member in (witness, second):
+    for member in others:
         member.set_hosts({accused.host_name: copy.address})
         member.run(f"systemctl restart {REPLICA}")
-    site.await_ready([witness, second, copy])
-    site.lab.network.restore(accused.interface, peers)
+    site.await_ready([*others, copy])
+    for member in (witness, accused):
+        site.lab.network.restore(member.interface, far_side)
     site.await_alerts("Misbehaviour", since=before)
 
     def reported_round() -> str:
@@ -58,7 +59,7 @@ def second_instance(site: Site) -> None:
     witness.follow(entry("Misbehaviour").without("torrens status"), {"ID": "3", "ROUND": eventually(reported_round)})
     evidence = json.loads(witness.path("evidence.json").read_text())
     equal(len({it["block_base64"] for it in evidence}), 2, "the number of different blocks in the evidence")
-    for member in (witness, second):
+    for member in others:
         member.set_hosts({})
     accused.stop()
     copy.stop()
@@ -66,7 +67,6 @@ def second_instance(site: Site) -> None:
     copy.send(DIRECTORY, accused, BACKUP)
     accused.run(f"sed -i s/{copy.address}/{accused.address}/ {BACKUP}/replica.toml")
     accused.follow(RESTORE)
-    absent.start()
     site.await_ready()
     site.write()
     site.await_fault("signed messages that violate the protocol", "torrens status --acknowledge-violations")
