@@ -4,6 +4,8 @@ use std::fs;
 use std::process::Command;
 
 use serde_json::Value;
+use torrens_registry::signing::keyring::TrustAnchor;
+use torrens_zone::name::Name;
 
 use crate::cluster::input_files::{plan_command, run};
 use crate::support::dns::Unbound;
@@ -38,11 +40,26 @@ fn permitted(bed: &Testbed, directory: &str) -> Vec<String> {
 }
 
 #[test]
+fn bind_reads_the_trust_anchor_of_any_zone() {
+    let dnskey = [&[1, 1, 3, 15][..], &[7; 32]].concat();
+    let zones = (0..=u8::MAX).map(|byte| Name::root().child(&[byte, byte, b'a', byte]).unwrap());
+    let anchors: Vec<_> = zones.map(|zone| TrustAnchor::new(&zone, &dnskey).unwrap()).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, TrustAnchor::delv_conf(&anchors)).unwrap();
+    let parsed = Run::of(Command::new("named-checkconf").arg("-p").arg(file.path())).ok();
+    assert_eq!(parsed.matches("static-key").count(), anchors.len());
+}
+
+#[test]
 fn a_classless_zone_is_founded_resolved_updated_and_exported() {
     let bed = start(&[(PARENT, "65 CNAME 65.64/26"), (BLOCK, "65 PTR a.example.")], &["--no-https"]);
     let folder = bed.folder.path();
     assert_eq!(permitted(&bed, "bed"), [PARENT]);
     assert_eq!(Unbound::start(&bed).validated(&format!("65.{PARENT}"), "PTR").data("PTR"), ["a.example."]);
+    for zone in [PARENT, BLOCK] {
+        let delv = format!("delv @127.0.0.1 -p {} -a bed/trust/delv.conf +root={zone} {zone} SOA", bed.dns(0));
+        assert!(shell(&bed, &delv).contains("; fully validated"), "{zone}");
+    }
 
     bed.key("alice");
     let host = format!("66.{BLOCK}");

@@ -43,6 +43,9 @@ impl TrustAnchor {
     /// A file for `delv -a FILE +root=ZONE`, or to include in named.conf.
     pub fn delv_conf(anchors: &[Self]) -> String {
         let line = |Self { zone, algorithm, public_key }: &Self| {
+            // Several characters end an unquoted name, such as the slash of an RFC 2317 zone.
+            let is_plain = zone.labels().flatten().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(byte));
+            let zone = if is_plain { zone.to_string() } else { format!("\"{zone}\"") };
             format!("  {zone} static-key 257 3 {} \"{}\";\n", algorithm.number(), BASE64.encode(public_key))
         };
         format!("trust-anchors {{\n{}}};\n", anchors.iter().map(line).collect::<String>())
