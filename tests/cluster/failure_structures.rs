@@ -40,3 +40,36 @@ fn registration_and_resolution_survive_the_loss_of_all_four_servers_of_one_class
     bed.stop();
     steps.next("end");
 }
+
+#[test]
+fn unicode_spellings_of_one_site_are_refused_except_in_an_existing_plan() {
+    use torrens_server::config::structure;
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let read = |first, second| {
+        let sites = [first, second, "Oslo", "Paris"].map(|site| format!("[[replica]]\nsite = \"{site}\"\n"));
+        let text = format!("fail-prone = \"any one site\"\n{}", sites.concat());
+        structure::parse(&text).unwrap();
+        std::fs::write(&file, text).unwrap();
+        structure::read(file.path()).map_err(|error| error.to_string())
+    };
+    for (first, second) in [
+        ("Zürich", "Zu\u{308}rich"),
+        ("Zürich", "ZU\u{308}RICH"),
+        ("서울", "\u{1109}\u{1165}\u{110b}\u{116e}\u{11af}"),
+        ("Hà Nội", "Ha\u{300} No\u{302}\u{323}i"),
+        ("DC1", "ＤＣ１"),
+        ("Sheffield", "She\u{fb03}eld"),
+        ("Gießen", "GIESSEN"),
+        ("Βόλος", "ΒΌΛΟΣ"),
+        ("Bern", "\u{feff}B\u{ad}e\u{200b}r\u{200d}n\u{200e}"),
+        ("eu-west", "eu\u{2013}west"),
+        ("St John's", "St John\u{2019}s"),
+    ] {
+        let error = read(first, second).expect_err(second);
+        assert!(error.contains(":4: site ") && error.contains("Unicode form"), "{error}");
+    }
+    for (first, second) in [("Münster", "Munster"), ("東京", "京都"), ("rack 1-11", "rack 11-1")] {
+        read(first, second).unwrap();
+    }
+}

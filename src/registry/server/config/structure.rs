@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 
+use icu_normalizer::uts46::Uts46MapperBorrowed;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -36,7 +37,7 @@ pub fn read(path: &Path) -> Result<Committee, ConfigError> {
     parse_located(&text).map_err(|(line, what)| ConfigError::new(path, line, what))
 }
 
-/// Refuses attribute values that differ only in case or spacing. They would split one class in two, and the cluster would
+/// Refuses attribute values that are spellings of one name. They would split one class in two, and the cluster would
 /// not tolerate its failure. This is for new input only, because existing plans must stay readable.
 #[doc(hidden)]
 pub fn check_spelling(path: &Path, text: &str) -> Result<(), ConfigError> {
@@ -45,18 +46,31 @@ pub fn check_spelling(path: &Path, text: &str) -> Result<(), ConfigError> {
     let mut spellings = BTreeMap::new();
     for replica in &written.replica {
         for (attribute, value) in replica.get_ref() {
-            let folded = value.split_whitespace().collect::<String>().to_lowercase();
-            let first = *spellings.entry((attribute, folded)).or_insert(value);
+            let first = *spellings.entry((attribute, fold(value))).or_insert(value);
             if first != value {
                 let what = format!(
-                    "{attribute} {value:?} differs from {first:?} only in case or spacing: spell them alike, or give them \
-                     distinct names"
+                    "{attribute} {value:?} differs from {first:?} only in case, spacing or Unicode form: spell them \
+                     alike, or give them distinct names"
                 );
                 return Err(ConfigError::new(path, Some(file::line_of(text, &replica.span())), what));
             }
         }
     }
     Ok(())
+}
+
+/// Removes differences in case, spacing, normalization form, invisible characters and typographic punctuation.
+fn fold(value: &str) -> String {
+    let mapper = Uts46MapperBorrowed::new();
+    // UTS 46 keeps ß, the final sigma and the joiners. It maps directional marks to U+FFFD.
+    let mapped = mapper.map_normalize(value.chars().flat_map(char::to_lowercase).flat_map(char::to_uppercase));
+    let simplify = |c: char| match c {
+        '\u{200c}' | '\u{200d}' | char::REPLACEMENT_CHARACTER => None,
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => Some('-'),
+        '\u{2018}' | '\u{2019}' | '\u{2bc}' => Some('\''),
+        _ => (!c.is_whitespace() && !c.is_control()).then_some(c),
+    };
+    mapped.filter_map(simplify).collect()
 }
 
 /// The same of text that stands in another file.
