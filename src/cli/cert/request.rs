@@ -8,10 +8,11 @@ use x509_cert::der::Decode;
 use x509_cert::der::oid::AssociatedOid;
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::request::{CertReq, ExtensionReq};
+use x509_cert::request::ExtensionReq;
 
 use torrens_client::input::{self, InputError};
 use torrens_registry::ca::diagnosis::check_csr;
+use torrens_registry::internal::csr_info;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
 
@@ -41,7 +42,7 @@ fn omitted(der: &[u8], title: &Name, names: &[Name]) -> x509_cert::der::Result<B
         Ok(name) if name.is_within(title) => Some(format!("{0}: add --san '{0}' to include it", name.to_host())),
         _ => Some(format!("{}: it is not a name within {title}", text.escape_debug())),
     };
-    let CertReq { info, .. } = CertReq::from_der(der)?;
+    let info = csr_info(der)?;
     let mut omitted = BTreeSet::new();
     // A common name may also describe a person or a device.
     if let Some(name) = info.subject.common_name()?

@@ -1,5 +1,6 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::ca::csr_version::{csr_info, nonstandard_csr_version};
 pub use crate::ca::lost::{LostCertificate, crl_entries};
 pub use crate::ca::serial_seed::serial_seed;
 pub use crate::directory::passkey_origin::{PASSKEY_HOST, PASSKEY_PORTS};

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use torrens::ca::acme::Account;
 use torrens::ca::diagnosis::{check_csr, check_csr_for};
+use x509_cert::der::{Any, Decode, Encode, Tag};
 
 use super::name;
 use crate::support::verifiers::openssl;
@@ -103,4 +104,30 @@ fn a_csr_is_refused_for_its_signature_format_or_names() {
         assert_cause(check(options), cause);
     }
     assert_cause(check_csr(&run(dir.path(), "pkcs8 -topk8 -nocrypt -in rsa -outform DER")), "a private key");
+}
+
+#[test]
+fn a_csr_version_is_tolerated_or_named_as_the_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    run(dir.path(), P256);
+    let standard = run(dir.path(), "req -new -key p256 -sha256 -subj /CN=a.example -outform DER");
+    let check = |version: &[u8], is_signed: bool| {
+        let mut parts = Vec::<Any>::from_der(&standard).unwrap();
+        let mut info: Vec<Any> = parts[0].decode_as().unwrap();
+        info[0] = Any::new(Tag::Integer, version).unwrap();
+        parts[0] = Any::encode_from(&info).unwrap();
+        if is_signed {
+            std::fs::write(dir.path().join("info"), info.to_der().unwrap()).unwrap();
+            let signature = run(dir.path(), "dgst -sha256 -sign p256 info");
+            parts[2] = Any::new(Tag::BitString, [vec![0], signature].concat()).unwrap();
+        }
+        check_csr_for(&parts.to_der().unwrap(), &[name("a.example.")])
+    };
+    for version in [0, 1, 2, 3, 127] {
+        check(&[version], true).unwrap();
+    }
+    for version in [&[][..], &[0xff], &[0, 0], &[0, 128], &[1, 0]] {
+        assert_cause(check(version, true), "version field");
+    }
+    assert_cause(check(&[2], false), "signature does not match");
 }

@@ -87,6 +87,13 @@ fn acme_clients_renew_in_a_pool_and_follow_new_crl_urls() {
         }
     });
 
+    steps.next("a CSR with the version of old clients");
+    let hex: String = include_str!("../../golden/ca/csr-version-2.hex").split_whitespace().collect();
+    let old = json!({ "csr": encode(data_encoding::HEXLOWER.decode(hex.as_bytes()).unwrap()) }).to_string();
+    for client in clients {
+        assert_eq!(client.finalize(&client.order(NAME), &old)["status"], "valid");
+    }
+
     steps.next("causes of refusals");
     let pss = "-newkey rsa:2048 -passout pass:example -keyout pss.key -sigopt rsa_padding_mode:pss";
     site.openssl(&format!("req -new {pss} -subj /CN={NAME} -outform DER -out pss.csr")).ok();

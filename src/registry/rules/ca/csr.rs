@@ -18,10 +18,11 @@ use x509_cert::der::oid::AssociatedOid;
 use x509_cert::der::{Decode, Reader, SliceReader};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::request::{CertReq, ExtensionReq};
+use x509_cert::request::ExtensionReq;
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use super::certificate::{addresses_in, from_pem, signed_parts};
+use super::csr_version::csr_info;
 use super::public_key::{BadKey, KeyType, check_public_key};
 use crate::limits::MAX_CSR;
 use torrens_zone::name::Name;
@@ -128,7 +129,7 @@ pub fn reverse_names(bytes: &[u8]) -> Option<BTreeSet<Name>> {
 
 /// The common name in lower case, and the subject alternative names.
 fn requested(bytes: &[u8]) -> Option<(Option<String>, Vec<GeneralName>)> {
-    let CertReq { info, .. } = CertReq::from_der(bytes).ok()?;
+    let info = csr_info(bytes).ok()?;
     let common_name = info.subject.common_name().ok()?.map(|name| name.value().to_ascii_lowercase());
     let mut alternatives = Vec::new();
     for attribute in info.attributes.iter().filter(|attribute| attribute.oid == ExtensionReq::OID) {

@@ -20,8 +20,8 @@ use torrens_registry::directory::decide::check_certificate;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::{
-    WITH_ACME, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES,
-    WITH_PREFIX_TITLES, WITH_SHA512_REQUESTS,
+    WITH_ACME, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CSR_VERSIONS, WITH_LONG_LIVES,
+    WITH_ONE_SIDED_CERTIFICATES, WITH_PREFIX_TITLES, WITH_SHA512_REQUESTS,
 };
 use torrens_registry::directory::title::Title;
 use torrens_registry::governance::addresses;
@@ -151,6 +151,7 @@ impl Machine {
 #[doc(hidden)]
 pub fn since_rules(finalization: &Finalization) -> u16 {
     match (finalization.key(), finalization.order().days) {
+        _ if finalization.has_nonstandard_version() => WITH_CSR_VERSIONS,
         _ if finalization.is_for_addresses() => WITH_PREFIX_TITLES,
         _ if finalization.is_ecdsa_sha512() => WITH_SHA512_REQUESTS,
         _ if finalization.order().uses.is_some() => WITH_ONE_SIDED_CERTIFICATES,

@@ -7,6 +7,7 @@ use super::json::strings;
 pub use super::jws::{NotSigned, SignedRequest};
 use super::order::Order;
 use crate::ca::csr::{CertificateRequest, CsrError, is_ecdsa_sha512, names, reverse_names};
+use crate::ca::csr_version::nonstandard_csr_version;
 use crate::limits::MAX_FINALIZATION;
 
 /// What a finalized order begins with, where other operations have the digest of a network.
@@ -23,6 +24,7 @@ pub struct Finalization {
     public_key: Vec<u8>,
     is_ecdsa_sha512: bool,
     is_for_addresses: bool,
+    has_nonstandard_version: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -76,7 +78,15 @@ impl Finalization {
         }
         let CertificateRequest { spki_der } = CertificateRequest::from_der(&csr)?;
         let is_ecdsa_sha512 = is_ecdsa_sha512(&csr);
-        Ok(Self { account, key: request.key, order, public_key: spki_der, is_ecdsa_sha512, is_for_addresses })
+        Ok(Self {
+            account,
+            key: request.key,
+            order,
+            public_key: spki_der,
+            is_ecdsa_sha512,
+            is_for_addresses,
+            has_nonstandard_version: nonstandard_csr_version(&csr).is_some(),
+        })
     }
 
     pub fn account(&self) -> &Account {
@@ -100,6 +110,12 @@ impl Finalization {
     #[doc(hidden)]
     pub fn is_for_addresses(&self) -> bool {
         self.is_for_addresses
+    }
+
+    /// Unstable: whether the CSR's version field is not 0.
+    #[doc(hidden)]
+    pub fn has_nonstandard_version(&self) -> bool {
+        self.has_nonstandard_version
     }
 
     /// Whether the CSR is signed with ECDSA and SHA-512.

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use pkcs8::PrivateKeyInfoRef;
 use x509_cert::der::Decode;
-use x509_cert::request::CertReq;
 
 use super::keys::{self, RSA_PSS, name_of};
 use crate::ca::certificate::signed_parts;
 use crate::ca::csr::{self, CertificateRequest, CsrError};
+use crate::ca::csr_version::{self, csr_info};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
@@ -16,7 +16,7 @@ use torrens_zone::prefix::Prefix;
 pub fn check_csr(der: &[u8]) -> Result<Vec<u8>, String> {
     CertificateRequest::from_der(der).map(|request| request.spki_der).map_err(|error| {
         let cause = match error {
-            CsrError::Malformed => other_content(der).map(String::from),
+            CsrError::Malformed => other_content(der).map(String::from).or_else(|| invalid_version(der)),
             CsrError::Key(_) => {
                 other_content(der).map(String::from).or_else(|| keys::public_key(csr::unverified_key(der)?))
             }
@@ -31,7 +31,7 @@ pub fn check_csr(der: &[u8]) -> Result<Vec<u8>, String> {
 pub fn check_csr_for(der: &[u8], ordered: &[Name]) -> Result<Vec<u8>, String> {
     let public_key = check_csr(der)?;
     let unreadable = |error| format!("the CSR's subject or attributes are not valid DER: {error}");
-    let CertReq { info, .. } = CertReq::from_der(der).map_err(unreadable)?;
+    let info = csr_info(der).map_err(|error| invalid_version(der).unwrap_or_else(|| unreadable(error)))?;
     let common_name = info.subject.common_name().map_err(unreadable)?.map(|name| name.value().to_ascii_lowercase());
     if csr::reverse_names(der) == Some(ordered.iter().cloned().collect()) {
         return Ok(public_key);
@@ -67,6 +67,11 @@ fn other_content(bytes: &[u8]) -> Option<&'static str> {
     } else {
         None
     }
+}
+
+fn invalid_version(der: &[u8]) -> Option<String> {
+    let cause = "the CSR's version field is invalid: it must be 0 (RFC 2986 §4.1), so upgrade the program that made it";
+    csr_version::is_invalid(der).then(|| cause.into())
 }
 
 fn signature_algorithm(der: &[u8]) -> Option<String> {

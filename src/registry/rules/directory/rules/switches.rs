@@ -94,6 +94,7 @@ switches! {
     17 WITH_ROOT_SHARINGS                "the record of a resharing identifies the new shares of the root";
     17 WITH_CONTENT_SERIALS              "a certificate's serial number also depends on its names and public key";
     17 WITH_DATED_CRL_NUMBERS            "an issuer's CRL number is at least the consensus time in seconds";
+    17 WITH_CSR_VERSIONS                 "the CSR of an ACME order can have a version other than 0";
     17 WITH_PORTABLE_RECORDS             "records that a stock secondary rejects are refused";
     17 WITH_ZONE_SAFEGUARDS              "a zone's policy can restrict record types and the growth of history";
     17 WITH_ROAST_RETRIES                "FROST attempts stay open, and a signer that owes a share is not drawn again";

@@ -27,7 +27,8 @@ use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::ca::csr;
 use torrens_registry::ca::diagnosis::check_csr_for;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::WITH_CHALLENGES;
+use torrens_registry::directory::rules::{WITH_CHALLENGES, WITH_CSR_VERSIONS};
+use torrens_registry::internal::nonstandard_csr_version;
 use torrens_zone::name::Name;
 
 #[derive(Deserialize)]
@@ -214,6 +215,13 @@ impl<B: Issuer> Server<B> {
         }
         let der = BASE64URL_NOPAD.decode(signed.payload::<Finalize>()?.csr.as_bytes());
         let der = der.map_err(|_| Problem::malformed("the CSR must be in base64url without padding"))?;
+        // Admission would refuse it too, but with an error that asks the client to retry.
+        if let Some(version) = nonstandard_csr_version(&der).filter(|_| self.backend.state().0 < WITH_CSR_VERSIONS) {
+            return Err(bad_csr(format!(
+                "the CSR's version field is {version} instead of 0 (RFC 2986 §4.1): upgrade the ACME client, or ask the \
+                 operators to activate protocol version {WITH_CSR_VERSIONS}"
+            )));
+        }
         self.check_certificate_key(signed, &der).await?;
         match self.submit(Finalization::to_bytes(&signed.request), &order.names).await {
             Ok(Submitted::Accepted) => {}

@@ -5,6 +5,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
+use torrens_machine::machine::since_rules;
 use torrens_registry::ca::acme::authorization::ChallengeRecord;
 use torrens_registry::ca::acme::deactivation::Deactivation;
 use torrens_registry::ca::acme::deactivation::tests::{deactivate_account, deactivate_authorization};
@@ -97,6 +98,7 @@ pub(super) fn accounts(log: &mut Writer) {
     log.order_bytes(requests.iter().map(Finalization::to_bytes).collect());
     let on = by_new_key(&second, &second.change_key_of(&client.account, &third, &second, place));
     log.order_bytes(vec![KeyChange::to_bytes(&on)]);
+    nonstandard_csr_version(log, &bob());
     since_version_15(log, &bob());
     // What is left is over in an hour.
     log.time += 61 * MINUTE;
@@ -117,6 +119,17 @@ fn results<const N: usize>(log: &mut Writer, requests: [Vec<u8>; N]) -> [&'stati
 fn set(log: &mut Writer, title: &str, owner: &SecretKey, lines: &[&str]) {
     let operation = log.next(title, records(title, lines)).sign(owner);
     assert_eq!(results(log, [operation.to_bytes()]), ["accepted"]);
+}
+
+/// `owner` owns alice.
+fn nonstandard_csr_version(log: &mut Writer, owner: &SecretKey) {
+    let (client, order) = (Client::new(27), Order { number: [13; 16], ..order_for(log, "alice") });
+    let response = response(log, &client, &order, "dns-01");
+    meet(log, owner, &response);
+    let request = Finalization::to_bytes(&client.finalize_with(&order, "1", "csr-version-2"));
+    assert_eq!(since_rules(&Finalization::read(&request).unwrap()), 17);
+    assert_eq!(results(log, [request]), ["accepted"]);
+    log.settle();
 }
 
 /// Challenge aliases, CSRs signed with SHA-512, and deactivations. `owner` owns alice.
