@@ -258,3 +258,22 @@ fn certificate_requests(bed: &Testbed) {
         assert_copies_match(bed.folder.path(), file, &format!("{issue} --cluster bed/cluster.toml --state state"));
     }
 }
+
+#[test]
+fn a_buffer_follows_the_size_of_the_file_or_pipe() {
+    use std::io::Write;
+    use std::os::fd::AsRawFd;
+
+    for (size, limit) in [(0, 0), (1, 0), (1000, 999), (1000, 1000), (1024, 1 << 28)] {
+        let contents: Vec<u8> = (0..=u8::MAX).cycle().take(size).collect();
+        let (mut file, (pipe, mut writer)) = (tempfile::NamedTempFile::new().unwrap(), std::io::pipe().unwrap());
+        file.write_all(&contents).and(writer.write_all(&contents)).unwrap();
+        drop(writer);
+        for path in [file.path().to_owned(), format!("/dev/fd/{}", pipe.as_raw_fd()).into()] {
+            match torrens_client::input::read_up_to(&path, limit as u64) {
+                Ok(read) => assert!(size <= limit && *read == contents && read.capacity() <= 2 * size + 1),
+                Err(error) => assert!(size > limit && error.what.contains("larger than"), "{error}"),
+            }
+        }
+    }
+}

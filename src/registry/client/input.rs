@@ -53,17 +53,22 @@ pub fn read_up_to(path: &Path, limit: u64) -> Result<Zeroizing<Vec<u8>>, InputEr
     let unreadable = |error: std::io::Error| InputError::new(path, None, format!("cannot be read: {error}"));
     let file = std::fs::File::open(path).map_err(unreadable)?;
     let too_large = || InputError::new(path, None, format!("is larger than {limit} bytes"));
-    if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > limit) {
-        return Err(too_large());
+    // A pipe has no size, and a file can grow.
+    let mut expected = file.metadata().ok().filter(|metadata| metadata.is_file()).map_or(0, |metadata| metadata.len());
+    let mut bytes = Zeroizing::new(Vec::new());
+    while expected <= limit {
+        // A buffer is replaced and wiped instead of growing, so that no copy of a key is left in freed memory.
+        let capacity = usize::try_from(expected.saturating_add(1)).map_err(|_| too_large())?;
+        let mut larger = Zeroizing::new(Vec::with_capacity(capacity));
+        larger.extend_from_slice(&bytes);
+        bytes = larger;
+        (&file).take((capacity - bytes.len()) as u64).read_to_end(&mut bytes).map_err(unreadable)?;
+        if bytes.len() < capacity {
+            return Ok(bytes);
+        }
+        expected = expected.saturating_mul(2).min(limit).max(capacity as u64);
     }
-    let size = usize::try_from(limit + 1).expect("some megabytes at most");
-    // Never grows, so that no copy of a key is left behind in freed memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(size));
-    file.take(limit + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-    if bytes.len() as u64 > limit {
-        return Err(too_large());
-    }
-    Ok(bytes)
+    Err(too_large())
 }
 
 /// As [`read`], for files that are text.
