@@ -7,10 +7,12 @@ use torrens::ca::crl::edition;
 use torrens::ca::outside::Chain;
 use torrens::client::internal::keys::{Key, KeyRecord, Pin, Purpose, Slot};
 use torrens::client::internal::public_key;
+use torrens::client::internal::sheet::{Codes, Owners};
 use torrens::client::passkey::Passkey;
 use torrens::client::report::lines;
 use torrens::client::{Cluster, input};
 use torrens::config::member::read_card;
+use torrens::crypto::digest::Digest;
 use torrens::directory::claim::ClaimCode;
 use torrens::zone::name::Name;
 use torrens::zone::prefix::Prefix;
@@ -24,6 +26,7 @@ pub fn text_file(bytes: &[u8]) {
     let _ = (edition(bytes), crl_entries(bytes));
     let path = Path::new("input");
     published_keys(path, bytes);
+    sheets(bytes);
     let Ok(text) = input::text(path, bytes.to_vec().into()) else { return };
     assert!(!text.contains('\r'));
     if let Some(der) = from_pem(&text, &["CERTIFICATE", "CERTIFICATE REQUEST", "PUBLIC KEY"]) {
@@ -78,5 +81,16 @@ fn published_keys(path: &Path, bytes: &[u8]) {
                 assert!(key.fingerprints().contains(&record.fingerprint().unwrap().to_string().parse().unwrap()));
             }
         }
+    }
+}
+
+/// A claim code can be read back, whichever title it is for and whichever valid file it is added to.
+pub fn sheets(bytes: &[u8]) {
+    for (owners, file) in [(bytes, &b""[..]), (&b"a.example"[..], bytes)] {
+        let Ok(mut codes) = Codes::parse(file.to_vec().into()) else { continue };
+        let rows = Owners::parse(owners).rows;
+        let keys: Vec<_> = rows.iter().map(|row| codes.key_for_offer(row, Digest::ZERO, Digest::ZERO)).collect();
+        let saved = Codes::parse(codes.to_bytes()).unwrap();
+        assert!(rows.iter().zip(keys).all(|(row, key)| saved.key_of(&row.title) == Some(key)));
     }
 }

@@ -1,39 +1,35 @@
 //! `torrens registry assign`
 
-mod sheet;
+mod progress;
+mod registration;
+mod summary;
 
-use std::collections::BTreeMap;
-use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use futures_util::{StreamExt, stream};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use rand_core::OsRng;
-use serde::Serialize;
-use serde_json::json;
+use futures_util::TryStreamExt;
 
-use self::sheet::{Codes, Row};
+use self::progress::concurrently;
+use self::registration::{Registration, check_overlaps};
+use self::summary::Summary;
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::operation::{Done, submit};
-use crate::cli::output::{Exit, Failure, Report};
+use crate::cli::output::{Failure, Report};
+use torrens_client::Client;
+use torrens_client::internal::sheet::{Codes, Owners, Row};
 use torrens_client::report::TitleReport;
+use torrens_client::report::proposals::ConfigurationReport;
 use torrens_client::signer::{Signer, sign_by_all};
-use torrens_client::{Agreed, Client};
+use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_registry::directory::claim::ClaimCode;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::rules::WITH_CLAIM_CODES;
 use torrens_zone::name::Name;
-
-/// Titles that are read or offered at once.
-const CONCURRENCY: usize = 64;
-/// Problems that the text lists. The JSON output has all.
-const MAX_LISTED: usize = 20;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 FILE has one row per title: its name or prefix, then the owner's public key. Where the key is empty, the command makes a
 one-time claim code. With a header row, the columns `title` and `owner` may stand anywhere, and others are ignored.
+A key is what `torrens key show` prints, or an SSH public key.
 
   title,owner
   alice.names.example,ed25519:Dq0FmxQXvKQQzrKHwFKg9cp0mCm6SdmZfKQbH9mC9Jk=
@@ -44,6 +40,7 @@ runs `torrens title accept`. Run the command again after an interruption, or to 
 
 Examples:
   torrens registry assign owners.csv --key registry.key --codes codes.csv
+  torrens registry assign owners.csv --key registry.key --codes codes.csv --register --dry-run
   torrens title accept alice.names.example --key alice.key
   torrens title accept 192.0.2.64/27 --key alice.key --code torrens-claim:…")]
 pub struct Args {
@@ -56,6 +53,9 @@ pub struct Args {
     /// Secret CSV file of claim codes; those of standing offers are kept, and new ones are added
     #[arg(long, value_name = "FILE")]
     codes: Option<PathBuf>,
+    /// Register the rows that have no title yet, and offer them too; needs the registry key
+    #[arg(long)]
+    register: bool,
     /// Replace offers to other keys, which voids the claim codes for those titles
     #[arg(long)]
     replace_offers: bool,
@@ -66,74 +66,158 @@ pub struct Args {
     cluster: ClusterArgs,
 }
 
-#[derive(Serialize)]
-struct Problem {
-    line: u64,
-    message: String,
+/// An offer that has yet to be made.
+struct Offer<'a> {
+    row: &'a Row,
+    zone: Name,
+    name: Name,
+    sequence: u64,
+    head: Digest,
+}
+
+impl<'a> Offer<'a> {
+    fn new(row: &'a Row, title: TitleReport) -> Self {
+        Self { row, zone: title.zone, name: title.name, sequence: title.sequence.saturating_add(1), head: title.head }
+    }
 }
 
 /// Where a row stands.
-enum Standing {
-    /// The offer has yet to be made.
-    Open,
+enum Standing<'a> {
+    Unregistered(Registration<'a>),
+    Open(Offer<'a>),
     Offered,
     Claimed,
     /// It belongs to a key other than the row's, to which the owner may have transferred it.
     Other(PublicKey),
 }
 
+#[derive(Default)]
+struct Plan<'a> {
+    registrations: Vec<Registration<'a>>,
+    offers: Vec<Offer<'a>>,
+}
+
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let (registry, client) = (Signer::load(&self.key)?, self.cluster.client()?);
-        let (rows, mut problems) = sheet::read(&self.file)?;
-        let mut codes = self.codes.as_deref().map(Codes::read).transpose()?.unwrap_or_default();
+        let Owners { rows, problems, ignored } = Owners::read(&self.file)?;
+        let codes = self.codes.as_deref().map(Codes::read).transpose()?.unwrap_or_default();
         if let Some(row) = rows.iter().find(|row| row.owner.is_none()) {
             self.check_codes(&client, row).await?;
         }
-        let (mut open, mut counts, mut warnings) = (Vec::new(), BTreeMap::<&str, usize>::new(), Vec::new());
-        for (row, title) in rows.iter().zip(read_titles(&client, &rows).await?) {
-            let to = row.owner.or_else(|| codes.key_of(&row.title));
-            let Some(title) = title.body else {
-                problems.push(row.problem(unregistered(&client, row, problems.len()).await?));
-                continue;
+        let mut summary = Summary { rows: rows.len(), problems, ignored_lines: ignored, ..Summary::default() };
+        let plan = self.plan(&client, registry.public(), &rows, &codes, &mut summary).await?;
+        if summary.problems.count() > 0 {
+            return Ok(summary.refusal(&self.file));
+        }
+        summary.warn(&self.file);
+        if self.dry_run {
+            summary.registered = plan.registrations.len();
+            summary.offered = plan.registrations.len() + plan.offers.len();
+        } else {
+            let result = self.apply(&client, &registry, plan, codes, &mut summary).await;
+            result.inspect_err(|_| tracing::warn!("run the same command again to offer the remaining titles"))?;
+        }
+        Ok(summary.report(&self))
+    }
+
+    /// Compares each row with the cluster's state. Rows that need no operation go to `summary`.
+    async fn plan<'a>(
+        &self,
+        client: &Client,
+        registry: PublicKey,
+        rows: &'a [Row],
+        codes: &Codes,
+        summary: &mut Summary,
+    ) -> Result<Plan<'a>, Failure> {
+        // A row may be in a zone that was added after the cluster file was written.
+        client.refresh_after_miss().await;
+        let settings = &self.registration_settings(client, registry).await?;
+        let check = |row: &'a Row| async move {
+            let standing = match client.title_at(&row.title, &[]).await?.body {
+                _ if row.owner == Some(registry) => Err("has the registry's own key as its owner".into()),
+                Some(title) => self.standing(row, title, row.owner.or_else(|| codes.key_of(&row.title)), registry),
+                None => Registration::check(client, settings.as_ref(), row).await?.map(Standing::Unregistered),
             };
-            let word = match self.standing(row, &title, to, registry.public()) {
-                Err(cause) => {
-                    problems.push(row.problem(cause));
-                    continue;
+            Ok::<_, Failure>((row, standing))
+        };
+        let (mut plan, mut results) = (Plan::default(), concurrently("checking", rows.iter().map(check)));
+        while let Some((row, standing)) = results.try_next().await? {
+            match standing {
+                Ok(Standing::Unregistered(registration)) if self.register => plan.registrations.push(registration),
+                Ok(Standing::Unregistered(_)) => {
+                    summary.problems.push(row.problem("is not a registered title: correct it, or pass --register"));
                 }
-                Ok(Standing::Open) => {
-                    open.push((row, title));
-                    continue;
-                }
-                Ok(Standing::Offered) => "waiting",
-                Ok(Standing::Claimed) => "claimed",
+                Ok(Standing::Open(offer)) => plan.offers.push(offer),
+                Ok(Standing::Offered) => summary.waiting += 1,
+                Ok(Standing::Claimed) => summary.claimed += 1,
                 Ok(Standing::Other(owner)) => {
-                    warnings.push(row.problem(format!("is skipped, because it now belongs to {owner}")));
-                    "skipped"
+                    summary.skipped.push(row.problem(&format!("is skipped, because it now belongs to {owner}")));
                 }
-            };
-            *counts.entry(word).or_default() += 1;
+                Err(cause) => summary.problems.push(row.problem(&cause)),
+            }
         }
-        if !problems.is_empty() {
-            problems.sort_by_key(|problem| problem.line);
-            let message = format!("nothing was changed, because of these rows:\n{}", list(&self.file, &problems));
-            let mut report = Report::refused("bad-record", message.trim_end());
-            report.json["problems"] = json!(problems);
-            return Ok(report);
+        check_overlaps(&plan.registrations, &mut summary.problems);
+        Ok(plan)
+    }
+
+    async fn apply(
+        &self,
+        client: &Client,
+        registry: &Signer,
+        plan: Plan<'_>,
+        mut codes: Codes,
+        summary: &mut Summary,
+    ) -> Result<(), Failure> {
+        let Plan { registrations, mut offers } = plan;
+        let (network, time) = (client.cluster().network, client.status().await?.cluster.agreed_time);
+        let tasks = registrations.into_iter().map(|registration| async move {
+            registration.submit(client, registry, time).await.map(|result| (registration.row, result))
+        });
+        let mut results = concurrently("registering", tasks);
+        while let Some((row, result)) = results.try_next().await? {
+            summary.registered += usize::from(result.is_ok());
+            match result {
+                Ok(offer) => offers.push(offer),
+                Err(cause) => summary.problems.push(row.problem(cause.trim_end())),
+            }
         }
-        list(&self.file, &warnings).lines().for_each(|warning| tracing::warn!("{}", warning.trim_start()));
-        let (total, mut refused) = (open.len(), Vec::new());
-        if !self.dry_run {
-            let (network, new) = (client.cluster().network, || ClaimCode::generate(&mut OsRng));
-            let mut key_for =
-                |row: &Row, head| row.owner.unwrap_or_else(|| codes.key_for_offer(row, network, head, new));
-            let offers: Vec<_> = open.into_iter().map(|(row, title)| (key_for(row, title.head), row, title)).collect();
-            // An offer whose code was lost would be useless.
-            self.codes.iter().try_for_each(|path| codes.save(path))?;
-            refused = offer(&client, &registry, offers).await?;
+        drop(results);
+
+        offers.sort_by_key(|offer| offer.row.line);
+        let key_for = |it: &Offer<'_>| it.row.owner.unwrap_or_else(|| codes.key_for_offer(it.row, network, it.head));
+        let keys: Vec<_> = offers.iter().map(key_for).collect();
+        // An offer whose code was lost would be useless.
+        self.codes.iter().try_for_each(|path| codes.save(path))?;
+
+        let tasks = offers.into_iter().zip(keys).map(|(Offer { row, zone, name, sequence, head }, to)| async move {
+            let operation = client.operation(&zone, &name, (sequence, head), time, Action::Transfer { to });
+            let signed = sign_by_all(operation, &[registry])?.expect("there is a signer");
+            Ok::<_, Failure>((row, submit(client, signed, false, None).await?))
+        });
+        let mut results = concurrently("offering", tasks);
+        while let Some((row, done)) = results.try_next().await? {
+            match done {
+                Done::Accepted(_) => summary.offered += 1,
+                Done::Told(report) => summary.problems.push(row.problem(report.text.trim_end())),
+            }
         }
-        Ok(self.report(&counts, total, &refused, &warnings))
+        Ok(())
+    }
+
+    /// `None` without `--register`, and for a cluster that is too old to report them.
+    async fn registration_settings(
+        &self,
+        client: &Client,
+        key: PublicKey,
+    ) -> Result<Option<ConfigurationReport>, Failure> {
+        let settings = if self.register { client.settings().await? } else { None };
+        match settings {
+            Some(settings) if settings.registry != key => {
+                Err(Failure::Usage(format!("--register needs the registry key, which is {}", settings.registry)))
+            }
+            settings => Ok(settings),
+        }
     }
 
     async fn check_codes(&self, client: &Client, row: &Row) -> Result<(), Failure> {
@@ -146,15 +230,14 @@ impl Args {
     }
 
     /// `to` is the row's key, or that of its existing code.
-    fn standing(
+    fn standing<'a>(
         &self,
-        row: &Row,
-        title: &TitleReport,
+        row: &'a Row,
+        title: TitleReport,
         to: Option<PublicKey>,
         registry: PublicKey,
-    ) -> Result<Standing, String> {
+    ) -> Result<Standing<'a>, String> {
         match (title.owner, title.offered_to) {
-            _ if row.owner == Some(registry) => Err("has the registry's own key as its owner".into()),
             (owner, _) if Some(owner) == row.owner => Ok(Standing::Claimed),
             (owner, offered) if owner != registry && (title.sequence == 0 || offered.is_some() && offered == to) => {
                 Err(format!("belongs to {owner}, and not to the key in {}", self.key.display()))
@@ -166,122 +249,7 @@ impl Args {
                 "is already offered to {offered}: pass the --codes file that has its code, or --replace-offers"
             )),
             _ if !title.is_published() => Err("has expired: renew it with `torrens title renew`".into()),
-            _ => Ok(Standing::Open),
+            _ => Ok(Standing::Open(Offer::new(row, title))),
         }
     }
-
-    fn report(&self, counts: &BTreeMap<&str, usize>, open: usize, refused: &[Problem], warnings: &[Problem]) -> Report {
-        let count = |word| counts.get(word).copied().unwrap_or(0);
-        let (offered, waiting, claimed, skipped) =
-            (open - refused.len(), count("waiting"), count("claimed"), count("skipped"));
-        let verb = if self.dry_run { "To offer" } else { "Offered" };
-        let mut text =
-            format!("{verb}: {offered}. Offered earlier: {waiting}. Claimed: {claimed}. Skipped: {skipped}.\n");
-        if !refused.is_empty() {
-            let _ = write!(text, "Refused: {}.\n{}", refused.len(), list(&self.file, refused));
-        }
-        if offered + waiting > 0 && !self.dry_run {
-            let _ = writeln!(
-                text,
-                "Each owner runs:\n  torrens title accept TITLE --key OWNER.key{}",
-                self.cluster.option()
-            );
-            if let Some(path) = self.codes.as_ref().filter(|path| path.exists()) {
-                let _ = writeln!(
-                    text,
-                    "Those with a code from {} add --code CODE. Send each code privately.",
-                    path.display()
-                );
-            }
-        }
-        let json = json!({
-            "result": if refused.is_empty() { "accepted" } else { "refused" },
-            "dry_run": self.dry_run,
-            "offered": offered,
-            "waiting": waiting,
-            "claimed": claimed,
-            "skipped": skipped,
-            "problems": refused,
-            "warnings": warnings,
-        });
-        Report { exit: if refused.is_empty() { Exit::Accepted } else { Exit::Refused }, text, json }
-    }
-}
-
-/// Only the problems that will be listed are worth a request.
-async fn unregistered(client: &Client, row: &Row, earlier: usize) -> Result<String, Failure> {
-    let placement = if earlier < MAX_LISTED { client.prefix_of(&row.title).await? } else { None };
-    Ok(match placement.and_then(|placement| placement.overlaps) {
-        Some(held) => format!("is not a title, and overlaps the title {held}"),
-        None => "is not a registered title".into(),
-    })
-}
-
-fn list(file: &Path, problems: &[Problem]) -> String {
-    let line = |Problem { line, message }: &Problem| format!("  {}:{line}: {message}\n", file.display());
-    let more = problems.len().checked_sub(MAX_LISTED + 1).map(|more| format!("  and {} more\n", more + 1));
-    problems.iter().take(MAX_LISTED).map(line).chain(more).collect()
-}
-
-/// A progress bar, or a line for every tenth of the work where there is no terminal.
-struct Progress(ProgressBar, &'static str);
-
-impl Progress {
-    fn new(what: &'static str, total: usize) -> Self {
-        let style = ProgressStyle::with_template("{prefix} {pos}/{len} [{bar:30}] {eta}").expect("a valid template");
-        Self(
-            ProgressBar::new(total as u64).with_style(style).with_prefix(what).with_finish(ProgressFinish::AndClear),
-            what,
-        )
-    }
-
-    fn advance(&self) {
-        let Self(bar, what) = self;
-        bar.inc(1);
-        let (done, total) = (bar.position(), bar.length().unwrap_or(0));
-        if bar.is_hidden() && done.is_multiple_of((total / 10).max(100)) {
-            eprintln!("{what} {done}/{total}");
-        }
-    }
-}
-
-async fn read_titles(client: &Client, rows: &[Row]) -> Result<Vec<Agreed<Option<TitleReport>>>, Failure> {
-    let progress = Progress::new("checking", rows.len());
-    let names: Vec<Name> = rows.iter().map(|row| row.title.clone()).collect();
-    let mut reads =
-        stream::iter(names).map(|name| async move { client.title_at(&name, &[]).await }).buffered(CONCURRENCY);
-    let mut titles = Vec::new();
-    while let Some(title) = reads.next().await {
-        titles.push(title?);
-        progress.advance();
-    }
-    Ok(titles)
-}
-
-/// Returns the offers that the cluster refused.
-async fn offer(
-    client: &Client,
-    registry: &Signer,
-    offers: Vec<(PublicKey, &Row, TitleReport)>,
-) -> Result<Vec<Problem>, Failure> {
-    let (progress, time) = (Progress::new("offering", offers.len()), client.status().await?.cluster.agreed_time);
-    let mut results = stream::iter(offers)
-        .map(|(to, row, title)| async move {
-            let next = (title.sequence.saturating_add(1), title.head);
-            let operation = client.operation(&title.zone, &title.name, next, time, Action::Transfer { to });
-            let signed = sign_by_all(operation, &[registry])?.expect("there is a signer");
-            Ok::<_, Failure>((row, submit(client, signed, false, None).await?))
-        })
-        .buffer_unordered(CONCURRENCY);
-    let mut refused = Vec::new();
-    while let Some(result) = results.next().await {
-        let (row, done) =
-            result.inspect_err(|_| tracing::warn!("run the same command again to offer the other titles"))?;
-        if let Done::Told(report) = done {
-            refused.push(row.problem(report.text.trim_end().to_owned()));
-        }
-        progress.advance();
-    }
-    refused.sort_by_key(|problem| problem.line);
-    Ok(refused)
 }

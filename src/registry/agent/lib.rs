@@ -34,6 +34,8 @@ mod batch;
 mod excerpt;
 mod handler;
 #[doc(hidden)]
+pub mod internal;
+#[doc(hidden)]
 pub mod limits;
 mod managed;
 mod owner;

@@ -23,7 +23,7 @@ fn first_label(name: &Name) -> &str {
 
 /// Whether only a person may register the title. A zone from an early release reserves nothing, so the default list
 /// always applies.
-pub(crate) fn is_reserved(title: &Name, settings: &ConfigurationReport) -> bool {
+pub fn is_reserved(title: &Name, settings: &ConfigurationReport) -> bool {
     let above = settings.zones.iter().filter(|it| it.zone != *title && title.is_within(&it.zone));
     let Some(zone) = above.max_by_key(|it| it.zone.label_count()) else { return true };
     let Ok(records) = parse_records(&zone.records, &zone.zone, 0) else { return true };

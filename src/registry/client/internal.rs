@@ -1,6 +1,7 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
 pub mod public_key;
+pub mod sheet;
 
 pub use crate::description::{describe, new_owner};
 pub use crate::health::condition::{Condition, Outage};

@@ -100,6 +100,21 @@ pub(crate) const MAX_SSH_KEY: usize = 4096;
 /// Bits of an RSA modulus: the least that is considered secure, and the most that OpenSSH accepts.
 pub(crate) const SSH_RSA_BITS: (usize, usize) = (2048, 16_384);
 
+// --- CSV files of `registry assign` ---
+
+/// Bytes of a file: about a million claim codes.
+pub(crate) const MAX_SHEET_BYTES: u64 = 256 * 1024 * 1024;
+/// Rows that are not blank: as many as a spreadsheet has.
+pub(crate) const MAX_SHEET_ROWS: usize = 1_048_576;
+/// Cells in a row: as many as a spreadsheet has.
+pub(crate) const MAX_SHEET_COLUMNS: usize = 16_384;
+/// Bytes of a title's cell: the longest name, with every byte escaped.
+pub(crate) const MAX_SHEET_TITLE: usize = 1024;
+/// Rows among which the header is searched, not counting comments.
+pub(crate) const MAX_SHEET_HEADER_ROW: usize = 100;
+/// Problems that are kept for the JSON output. Further ones are counted.
+pub(crate) const MAX_SHEET_PROBLEMS: usize = 10_000;
+
 // --- Alerts ---
 
 /// Milliseconds that a finished command waits for its title's alerts.

@@ -3,6 +3,7 @@
 pub use crate::ca::csr_version::{csr_info, nonstandard_csr_version};
 pub use crate::ca::lost::{LostCertificate, crl_entries};
 pub use crate::ca::serial_seed::serial_seed;
+pub use crate::directory::decide::label_fault;
 pub use crate::directory::passkey_origin::{PASSKEY_HOST, PASSKEY_PORTS};
 pub use crate::directory::portability::UnportableRrset;
 pub use crate::directory::safeguards::{HistoryLimit, InvalidHistoryLimit, RecordTypes, SAFEGUARDS_ROWS, Safeguards};

@@ -432,7 +432,10 @@ fn is_classless_block(name: &Name) -> bool {
 }
 
 /// Letters, digits and hyphens (RFC 5890 §2.3.1), and none of the labels that mean something else.
-pub(crate) fn label_fault(label: &[u8]) -> Option<LabelFault> {
+///
+/// Unstable: other crates use it through the `internal` module.
+#[doc(hidden)]
+pub fn label_fault(label: &[u8]) -> Option<LabelFault> {
     if label == b"*" {
         Some(LabelFault::Wildcard)
     } else if label.starts_with(b"_") {

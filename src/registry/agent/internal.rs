@@ -1,0 +1,3 @@
+//! Items that only other crates of this workspace use. They are unstable: any release may change them.
+
+pub use crate::registrar::is_reserved;
