@@ -11,8 +11,9 @@ use rand_core::OsRng;
 
 use self::site::{FOUND, Job, PASSPHRASE, Site};
 use crate::support::dns::try_dig;
+use crate::support::invitation_input::invitation;
 use crate::support::process::Run;
-use crate::support::{SOON, eventually, eventually_within};
+use crate::support::{SOON, corpus, eventually, eventually_within};
 use torrens::config::root_share::AnyRootShare;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys};
@@ -269,4 +270,12 @@ fn a_changed_or_truncated_invitation_is_refused() {
         prop_assert_eq!(Invitation::parse(&changed).is_some(), changed == text);
         prop_assert!(Invitation::parse(&text[..at]).is_none());
     });
+}
+
+#[test]
+fn the_corpus_of_messages_causes_no_panic_and_gives_no_seat_away() {
+    for (name, accepted) in [("probe", 1), ("wrong-secret", 0), ("all-seats", 4), ("theft", 2), ("two-seats", 1)] {
+        assert_eq!(invitation(&corpus::file("invitation", name)), accepted, "{name}");
+    }
+    corpus::replay("invitation", 30, |bytes| _ = invitation(bytes));
 }

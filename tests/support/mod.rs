@@ -14,6 +14,7 @@ pub mod evidence_input;
 pub mod example_zone;
 pub mod hosts;
 pub mod inherited_input;
+pub mod invitation_input;
 pub mod manual;
 pub mod namespace;
 pub mod nsupdate;

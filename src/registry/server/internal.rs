@@ -4,6 +4,8 @@ pub use crate::config::plan::succession::{StreamedSuccession, build_succession, 
 pub use crate::config::policy::defaults::{SAFE_POLICY, with_safe_defaults};
 pub use crate::config::policy::safeguards::changed_safeguards;
 pub use crate::config::state_file::StateFile;
+#[cfg(any(test, debug_assertions))]
+pub use crate::node::founding::invitation::fuzz_invitation;
 pub use crate::node::founding::invitation::{Invitation, Invitee, Inviter, Roster, Seat};
 pub use crate::node::founding::ports::check_ports;
 pub use crate::node::founding::progress::{Progress, ceremony_progress};

@@ -4,12 +4,16 @@
 //!
 //! Specification: `docs/cryptography.md#invitations`.
 
+#[cfg(any(test, debug_assertions))]
+mod fuzz;
 mod invitee;
 mod inviter;
 mod message;
 mod roster;
 mod token;
 
+#[cfg(any(test, debug_assertions))]
+pub use self::fuzz::fuzz_invitation;
 pub use self::invitee::Invitee;
 pub use self::inviter::Inviter;
 pub use self::roster::{Roster, Seat};

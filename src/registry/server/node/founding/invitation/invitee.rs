@@ -97,23 +97,7 @@ impl<'a> Invitee<'a> {
                 return Ok(None);
             }
         };
-        match response.answer {
-            Answer::Unknown => bail!("the inviter has revoked this invitation: ask for a new one"),
-            Answer::Used(card) => {
-                let facts = Card::parse(&card).context("the inviter sent an invalid card")?.facts;
-                bail!(
-                    "this invitation was already used by \"{}\" at {}, so it may have been stolen. Tell all the other \
-                     operators not to confirm the plan, and ask the inviter for a new invitation",
-                    facts.name,
-                    facts.peers
-                )
-            }
-            Answer::Rejected(reason) => {
-                let reason: String = reason.chars().take(MAX_INVITATION_REQUEST).collect();
-                bail!("the inviter refused this member: {reason:?}")
-            }
-            answer => check_clock(sent, response.clock, clock::system().seconds()).map(|()| Some(answer)),
-        }
+        check_response(response, sent, clock::system().seconds()).map(Some)
     }
 
     async fn exchange(&self, request: &Request) -> io::Result<Response> {
@@ -137,6 +121,27 @@ impl<'a> Invitee<'a> {
             (self.report)(&message);
             self.last_report = message;
         }
+    }
+}
+
+/// Turns a refusal or a different clock into an error.
+pub(super) fn check_response(response: Response, sent: u64, received: u64) -> anyhow::Result<Answer> {
+    match response.answer {
+        Answer::Unknown => bail!("the inviter has revoked this invitation: ask for a new one"),
+        Answer::Used(card) => {
+            let facts = Card::parse(&card).context("the inviter sent an invalid card")?.facts;
+            bail!(
+                "this invitation was already used by \"{}\" at {}, so it may have been stolen. Tell all the other \
+                     operators not to confirm the plan, and ask the inviter for a new invitation",
+                facts.name,
+                facts.peers
+            )
+        }
+        Answer::Rejected(reason) => {
+            let reason: String = reason.chars().take(MAX_INVITATION_REQUEST).collect();
+            bail!("the inviter refused this member: {reason:?}")
+        }
+        answer => check_clock(sent, response.clock, received).map(|()| answer),
     }
 }
 

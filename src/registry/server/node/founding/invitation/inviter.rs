@@ -33,7 +33,7 @@ pub struct Inviter {
     server: JoinSet<()>,
 }
 
-struct State {
+pub(super) struct State {
     roster: Roster,
     plan: Option<(Digest, String)>,
     report: fn(&str),
@@ -45,7 +45,7 @@ impl Inviter {
         let bind = |binding: net::Binding| net::listen(binding.bind_tcp()?, MAX_INVITATION_CONNECTIONS as u32);
         let listeners: std::io::Result<TcpListeners> = listen.bindings().map(bind).collect();
         let listeners = listeners.with_context(|| format!("cannot listen on {listen}"))?;
-        let state = watch::Sender::new(State { roster, plan: None, report });
+        let state = watch::Sender::new(State::new(roster, report));
         let mut server = JoinSet::new();
         server.spawn(accept(listeners, Arc::new(tls::server_config_for_owners(link)).into(), state.clone()));
         Ok(Self { state, server })
@@ -97,7 +97,11 @@ async fn serve(
 }
 
 impl State {
-    fn answer(&mut self, request: &Request, source: IpAddr) -> Result<Answer, String> {
+    pub fn new(roster: Roster, report: fn(&str)) -> Self {
+        Self { roster, plan: None, report }
+    }
+
+    pub fn answer(&mut self, request: &Request, source: IpAddr) -> Result<Answer, String> {
         let Some(index) = self.roster.seats.iter().position(|seat| seat.secret == request.secret) else {
             return Ok(Answer::Unknown);
         };
