@@ -31,10 +31,8 @@ class Container:
         self.lab, self.name = lab, name
         self.machine = lab.network.add_machine()
         self.address = self.machine.address
-        self.root, upper, work = (lab.directory / name / part for part in ("root", "upper", "work"))
-        for directory in (self.root, upper, work):
-            directory.mkdir(parents=True)
-        sandbox.mount("-t", "overlay", "overlay", "-o", f"lowerdir={image},upperdir={upper},workdir={work}", self.root)
+        self.root = lab.directory / name / "root"
+        self._mount_overlay(image, self.root)
         self.write("/etc/hostname", f"{name}\n")
         self._nspawn: Process | None = None
         self._cgroup: Path | None = None
@@ -45,7 +43,7 @@ class Container:
 
     def __exit__(self, *_: object) -> None:
         self.shut_down()
-        subprocess.run(["umount", self.root], check=True)
+        subprocess.run(["umount", "--recursive", self.root], check=True)
 
     def path(self, name: str) -> Path:
         """A file on the container's disk. Do not follow absolute symbolic links from it."""
@@ -60,6 +58,10 @@ class Container:
 
     def copy(self, source: Path, name: str) -> None:
         shutil.copy(source, self.path(name))
+
+    def add_disk(self, name: str) -> None:
+        """Mounts an empty file system with its own device number. Call it before `boot`."""
+        self._mount_overlay(self.path(name), self.path(name))
 
     def boot(self) -> None:
         self._cgroup = Path(tempfile.mkdtemp(prefix="torrens-hosts-", dir=_own_cgroup()))
@@ -93,6 +95,12 @@ class Container:
 
     def run(self, script: str, check: bool = True) -> Result:
         return self.lab.run(*self.wrap(script), check=check)
+
+    def _mount_overlay(self, lower: Path, target: Path) -> None:
+        upper, work = (self.root.with_name(f"{target.name}-{part}") for part in ("upper", "work"))
+        for directory in (target, upper, work):
+            directory.mkdir(parents=True)
+        sandbox.mount("-t", "overlay", "overlay", "-o", f"lowerdir={lower},upperdir={upper},workdir={work}", target)
 
     def _find_init(self) -> int | None:
         if not self._nspawn or not self._cgroup or self._nspawn.poll() is not None:

@@ -1,4 +1,4 @@
-"""Four operators install the package and follow docs/deployment.md at their terminals. A fifth joins later."""
+"""Four operators install the package, and found, govern and repair a cluster at their terminals. A fifth joins."""
 
 import contextlib
 import re
@@ -16,6 +16,10 @@ ZONE = "names.example"
 FOUND = Steps("deployment.md", "1. Invite the others").commands()[0].text
 JOIN = Steps("deployment.md", "2. Join").commands()[0].text
 JOIN_LATER = Steps("membership.md", "Add a member").only("network join").commands()[0].text
+COPY_KEYS, LOCK_COPY = (it.text for it in Steps("deployment.md", "3. Confirm the plan").commands())
+PROPOSE, REVIEW = (it.text for it in Steps("proposals.md", "Propose and approve").commands()[:2])
+PROVE_SECRETS, PROVE_BACKUP, CHECK = (it.text for it in Steps("backup.md", "Check your secrets").commands())
+RECOVER = Steps("backup.md", "Recover a member").commands()[0].text
 BACKUPS = "/mnt/backup/torrens"
 
 
@@ -24,7 +28,8 @@ class Server(Container):
 
     def install(self, package: Path) -> None:
         self.write("/etc/systemd/resolved.conf", "[Resolve]\nFallbackDNS=\nLLMNR=no\n")
-        self.write("/etc/fstab", "tmpfs /media/usb tmpfs mode=700\ntmpfs /mnt/backup tmpfs mode=755\n")
+        self.add_disk("/media/usb")
+        self.add_disk("/mnt/backup")
         self.path("/etc/resolv.conf").symlink_to("../run/systemd/resolve/stub-resolv.conf")
         self.copy(package, "/root/torrens.deb")
         self.boot()
@@ -46,6 +51,29 @@ class Server(Container):
         equal(self.run(f"find /var/lib/torrens -maxdepth 1 {secrets}").stdout, "", "secrets that were left behind")
         self.run(f"torrens backup --verify $(ls -d {backups}/backup-* | tail -n 1)")
 
+    def await_output(self, command: str, *expected: str) -> None:
+        eventually(lambda: contains(self.run(command, check=False).stdout, *expected), 300)
+
+    def run_with_passphrase(self, command: str, prompts: int) -> None:
+        dialogue = Dialogue(self, command)
+        for _ in range(prompts):
+            dialogue.answer("Passphrase: ", PASSPHRASE)
+        assert PASSPHRASE not in dialogue.finish(), "the terminal shows the passphrase"
+
+    def review(self, *expected: str, fingerprint: str = "") -> None:
+        dialogue = Dialogue(self, REVIEW)
+        dialogue.answer("[y/N/q] ", "y")
+        if fingerprint:
+            dialogue.answer("told you: ", fingerprint)
+        contains(dialogue.finish(), "Approved 1 of 1", *expected)
+
+    def recover(self, procedure: str) -> str:
+        dialogue = Dialogue(self, RECOVER)
+        dialogue.expect("This loses")
+        contains(dialogue.output(), f"Procedure: {procedure}\n")
+        dialogue.answer("[y/N] ", "y")
+        return dialogue.finish()
+
 
 def store_root_share(dialogue: Dialogue, prompts: int = 2) -> Dialogue:
     dialogue.answer("Removable storage", "/media/usb")
@@ -62,7 +90,19 @@ class Scenario:
         self.ds = self.trust = ""
 
     def steps(self) -> list[Callable[[], None]]:
-        return [self.install, self.refusals, self.found, self.printed_anchors_work, self.reboot, self.later_member]
+        return [
+            self.install,
+            self.refusals,
+            self.found,
+            self.printed_anchors_work,
+            self.reboot,
+            self.approve,
+            self.check_secrets,
+            self.recover,
+            self.later_member,
+            self.rejoin,
+            self.emergency_rollover,
+        ]
 
     def install(self) -> None:
         binary, package = self.lab.directory / "bin/torrens", self.lab.directory / "torrens.deb"
@@ -135,6 +175,47 @@ class Scenario:
         self.check_validates(host)
         host.check_installation("/var/backups/torrens")
 
+    def approve(self) -> None:
+        proposal = self.founders[0].run(PROPOSE).stdout[:8]
+        for host in self.founders[1:3]:
+            host.await_output("journalctl -u torrens-replica", proposal, REVIEW)
+            host.await_output("torrens status", proposal, REVIEW)
+            host.review("New mail server", f"mail.{ZONE}")
+        last = self.founders[3]
+        last.await_output(f"dig +short @{last.address} {ZONE} MX", f"10 mail.{ZONE}.")
+        contains(Dialogue(last, REVIEW).finish(), "No proposal awaits")
+
+    def check_secrets(self) -> None:
+        careless, host = self.founders[0], self.founders[3]
+        careless.await_output("torrens status", "on the replica's own disk")
+        contains(Dialogue(careless, "torrens operator check --backup /var/backups/torrens").finish(1), "own disk")
+
+        host.await_output("torrens status", "is due for a check")
+        host.run(COPY_KEYS)
+        host.run_with_passphrase(LOCK_COPY, prompts=2)
+        offline = f"unshare --net {PROVE_SECRETS.replace('--approval-key approval.key ', '')}"
+        host.run_with_passphrase(offline, prompts=2)
+        Dialogue(host, PROVE_BACKUP.replace("mirror", BACKUPS)).finish()
+        equal(re.findall(r"(?m)^ *(ok|due|failed) ", Dialogue(host, CHECK).finish()), ["ok"] * 4, "the checks")
+        host.await_output("torrens status", "All is well")
+
+    def recover(self) -> None:
+        host = self.founders[3]
+        contains(Dialogue(host, RECOVER).finish(), "Procedure: none")
+        for damage, procedure in [("", "restart"), ("rm -r /var/lib/torrens/data", "lost-disk")]:
+            host.run(f"systemctl stop torrens-replica; {damage}")
+            self.founders[1].await_output("torrens status", "Problem: ", RECOVER)
+            contains(host.recover(procedure), "The replica is ready")
+            host.await_output("torrens status", "All is well")
+
+        # Only the backups and the removable storage survive.
+        host.run("systemctl stop torrens-replica; rm -r /var/lib/torrens /etc/torrens/secrets.key")
+        contains(Dialogue(host, RECOVER).finish(2), "Put any copy of it, however old, in /etc/torrens")
+        host.run("cp /media/usb/keys/secrets.key /etc/torrens")
+        host.run_with_passphrase("torrens operator unlock", prompts=1)
+        contains(host.recover("restore"), BACKUPS, "The replica is ready")
+        self.check_recovered(host)
+
     def later_member(self) -> None:
         command = JOIN_LATER.replace("torrens.example.org", self.founders[2].address)
         command = re.sub(r'".*"', self.trust[self.trust.index('"') :], command)
@@ -144,12 +225,38 @@ class Scenario:
         dialogue.kill()
         dialogue = Dialogue(self.newcomer, f"{command} --backups {BACKUPS}")
         for host in self.founders[1:3]:
-            contains(host.run(f"torrens proposal show {proposal}").stdout, fingerprint)
-            host.run(f"torrens proposal approve {proposal} --yes")
+            host.review(proposal[:8], fingerprint)
         contains(dialogue.finish(), "This machine is a member")
         contains(Dialogue(self.newcomer, command).finish(), "This machine is a member")
         self.newcomer.check_installation()
         self.check_validates(self.newcomer)
+
+    def rejoin(self) -> None:
+        *others, host = self.newcomer, *self.founders
+        for member in (*others, host):
+            member.await_output(f"curl -s http://{member.address}:5304/readyz", "ok\n")
+        host.run(f"systemctl stop torrens-replica torrens-backup; rm -r /var/lib/torrens/shares {BACKUPS}/*")
+        ((request, fingerprint),) = re.findall(r"(torrens-\S+)\nfingerprint (.*)\n", host.recover("rejoin"))
+        others[0].run(f"torrens proposal new rejoin {request}")
+        for member in others[1:]:
+            member.review("(not shown)", fingerprint=fingerprint)
+        self.check_recovered(host)
+
+    def emergency_rollover(self) -> None:
+        host, old = self.founders[0], self.ds
+        host.run(f"torrens proposal new roll-key {ZONE} --emergency")
+        for member in self.founders[1:]:
+            member.review(ZONE)
+        host.await_output(f"torrens ds | grep -v {old.split()[-1]}", " IN DS ")
+        (self.ds,) = set(re.findall(r".* IN DS .*", host.run("torrens ds").stdout)) - {old}
+        self.check_validates(self.founders[3])
+
+    def check_recovered(self, host: Server) -> None:
+        self.check_https(host)
+        self.check_validates(host)
+        host.run("systemctl start torrens-backup")
+        host.check_installation()
+        equal(host.run("find /var/lib/torrens ! -user torrens").stdout, "", "files that the service does not own")
 
     def check_validates(self, host: Server) -> None:
         *_, tag, algorithm, digest_type, digest = self.ds.split()
@@ -157,7 +264,7 @@ class Scenario:
             "/root/anchor", f'trust-anchors {{ {ZONE}. static-ds {tag} {algorithm} {digest_type} "{digest}"; }};'
         )
         delv = f"delv @{host.address} -a /root/anchor +root={ZONE} archive.{ZONE}"
-        eventually(lambda: contains(host.run(delv, check=False).stdout, "; fully validated"), 300)
+        host.await_output(delv, "; fully validated")
 
     def check_https(self, host: Server) -> None:
         api = f"{host.name}.{ZONE}:5304"
