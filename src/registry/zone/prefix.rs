@@ -12,7 +12,7 @@
 //! A classless label such as `64/27` or `64-95` can belong only to the prefix of the block that it starts with. Every name
 //! therefore belongs to at most one of a set of disjoint prefixes.
 
-mod import;
+mod partition;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +22,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::import::{HELD_BY_REGISTRY, Partition};
+pub use self::partition::{HELD_BY_REGISTRY, Partition};
 use crate::master::ZoneFile;
 use crate::name::Name;
 use crate::rrset::{Rrset, Rtype};
