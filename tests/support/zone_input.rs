@@ -3,8 +3,10 @@
 
 use torrens::zone::master::{check_zone, parse_records, text_from_bytes};
 use torrens::zone::name::Name;
+use torrens::zone::prefix::{Partition, Titles};
 use torrens::zone::rdata::{check_rdata, rdata_to_text};
 use torrens::zone::rrset::Rtype;
+use torrens_zone::internal::Import;
 
 /// Two bytes of type, and RDATA. If it is valid, its canonical form is so too, and its text is read back.
 pub fn rdata(bytes: &[u8]) {
@@ -30,6 +32,12 @@ pub fn zone_file(bytes: &[u8]) {
     let checked = check_zone(&text, "zone", None, &mut loader);
     assert_eq!(checked.zone.is_some(), checked.errors.is_empty());
     let Some(zone) = checked.zone else { return };
+    if let Ok(Import { partition, .. }) = Import::of(&zone) {
+        Partition::of(&zone).unwrap();
+        for (name, _) in zone.records.keys().filter(|(name, _)| *name != zone.apex) {
+            assert!(Titles::Prefixes.covers(&partition.title_of(name).unwrap(), name), "{name}");
+        }
+    }
     let mut printed = String::new();
     for ((name, rtype), rrset) in &zone.records {
         for rdata in rrset.rdatas() {

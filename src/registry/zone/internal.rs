@@ -1,3 +1,6 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::prefix::classless::{addresses_named, alias_target, fills, is_classless, prefix_named, spellings};
+pub use crate::prefix::import::{Import, ImportedTitle, declaration_name};
+pub use crate::prefix::set::AddressSet;
 pub use crate::rdata::portability::{check_portable, check_portable_zone, is_validated_or_private};

@@ -12,7 +12,10 @@
 //! A classless label such as `64/27` or `64-95` can belong only to the prefix of the block that it starts with. Every name
 //! therefore belongs to at most one of a set of disjoint prefixes.
 
+pub(crate) mod classless;
+pub(crate) mod import;
 mod partition;
+pub(crate) mod set;
 #[cfg(test)]
 mod tests;
 
@@ -247,6 +250,12 @@ impl Prefix {
     /// This prefix and each shorter one that contains it.
     pub fn ancestors(self) -> impl Iterator<Item = Self> {
         (0..=self.length).rev().map(move |length| self.truncated(length))
+    }
+
+    /// `None` for a single address.
+    fn halves(self) -> Option<[Self; 2]> {
+        let length = (!self.is_address()).then_some(self.length + 1)?;
+        Some([self.bits, self.bits | 1 << (128 - length)].map(|bits| Self { bits, length, ..self }))
     }
 
     fn truncated(self, length: u8) -> Self {

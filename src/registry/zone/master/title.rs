@@ -5,12 +5,14 @@ use super::{Findings, dnssec, finish_records, read_record_file, refuse_includes}
 use crate::case::Case;
 use crate::delegation::hidden;
 use crate::name::Name;
+use crate::prefix::Titles;
 use crate::rrset::{Rrset, Rtype};
 
 /// Returns the RRsets and the warnings, or the errors.
 ///
 /// A title is part of its parent zone, where NS records at its name delegate it. They are skipped if that would hide
 /// other records of the file, or if an SOA record, which is skipped too, shows that the file is the zone itself.
+/// For a prefix, that zone can also be one of its blocks, or have a name such as `64-95`.
 /// A large `$GENERATE` range of more RRsets than `quota` is refused without expanding it.
 pub fn check_title_file(
     text: &str,
@@ -25,6 +27,9 @@ pub fn check_title_file(
     reader.budget.max_rrsets = quota.unwrap_or(usize::MAX);
     read_record_file(&mut reader, text, file_name, title, default_ttl);
     dnssec::drop_signer_state(&mut reader);
+    let is_prefix_zone = |name: &Name| name.parent() == title.parent() && Titles::Prefixes.covers(title, name);
+    let apex = reader.rrsets.keys().find(|(name, rtype)| *rtype == Rtype::SOA && is_prefix_zone(name));
+    let title = &apex.map_or(title, |(name, _)| name).clone();
     let is_zone = reader.rrsets.contains_key(&(title.clone(), Rtype::SOA));
     reader.skip(title, Rtype::SOA, "the cluster maintains the zone's SOA record");
     if reader.rrsets.contains_key(&(title.clone(), Rtype::NS)) {

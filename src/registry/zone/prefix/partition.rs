@@ -1,4 +1,4 @@
-//! Divides the records of a reverse zone among prefixes, without giving two holders the same title.
+//! The division of a reverse zone among prefixes, and how protocol version 16 derives it from the labels.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ pub const HELD_BY_REGISTRY: &[u8] = b"held by the registry";
 /// gets the longest prefix that contains it, so each PTR record becomes a title of one address.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Partition {
-    apex: Name,
-    space: Prefix,
+    pub(super) apex: Name,
+    pub(super) space: Prefix,
     /// In ascending order.
-    prefixes: Vec<Prefix>,
+    pub(super) prefixes: Vec<Prefix>,
 }
 
 /// What an RRset says about the holder of its prefix. Of several for one prefix, the first decides.
@@ -49,6 +49,7 @@ impl Claim {
 }
 
 impl Partition {
+    /// The partition in protocol version 16. Later versions also read the aliases, and refuse more files.
     pub fn of(file: &ZoneFile) -> Result<Self, String> {
         let (apex, space) = (file.apex.clone(), Self::space_of(&file.apex)?);
         let mut claims = Vec::new();
