@@ -3,6 +3,11 @@
 pub use torrens_driver::limits::*;
 pub use torrens_registry::limits::*;
 
+// --- Imports ---
+
+/// Titles, and warnings, that the preview of a zone of prefixes lists: enough for every address of a /24.
+pub(crate) const MAX_PREVIEWED_IMPORT_LINES: usize = 256;
+
 // --- Re-signing with a new key ---
 
 /// RRsets that a version re-signs while owners are changing the zone: about a tenth of a second of work.

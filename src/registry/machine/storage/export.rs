@@ -28,6 +28,7 @@ use torrens_registry::directory::rrsets::Rrsets;
 use torrens_registry::directory::state::{ZONES_ROW, ZoneRegistry, can_be_title};
 use torrens_registry::directory::title::Title;
 use torrens_store::{Read, StoreError};
+use torrens_zone::internal::{Import, declaration_name};
 use torrens_zone::master::ZoneFile;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{HELD_BY_REGISTRY, Prefix, Titles};
@@ -76,6 +77,7 @@ pub fn export<R: Read>(store: &R) -> Result<Vec<Exported>, ExportError> {
     let hardware: BTreeMap<_, _> = store.scan(Table::HardwareKey, &[])?.into_iter().collect();
     // The registry's titles that need a marker, with their zones.
     let (prefix_zones, mut marked) = (prefix_zones(store)?, Vec::new());
+    let mut registry_prefixes = BTreeMap::<Name, Vec<Prefix>>::new();
     let mut unreadable = None;
     // The latest title whose records follow in rows of their own.
     let mut split: Option<Title> = None;
@@ -128,7 +130,11 @@ pub fn export<R: Read>(store: &R) -> Result<Vec<Exported>, ExportError> {
         }
         // Without a record, anyone could register the name in the new cluster. That does not apply to a wildcard.
         // A prefix also needs it to stay one title.
-        let is_prefix = titles == Titles::Prefixes && Prefix::of_title(&name).is_some_and(|it| !it.is_address());
+        let prefix = Prefix::of_title(&name).filter(|_| titles == Titles::Prefixes);
+        if let Some(prefix) = prefix {
+            registry_prefixes.entry(title.zone.clone()).or_default().push(prefix);
+        }
+        let is_prefix = prefix.is_some_and(|prefix| !prefix.is_address());
         if title.records.is_empty() && !name.is_wildcard() || is_prefix {
             marked.push((title.zone, name));
         }
@@ -136,6 +142,9 @@ pub fn export<R: Read>(store: &R) -> Result<Vec<Exported>, ExportError> {
     })?;
     for (zone, title) in marked {
         zones.entry(zone).and_modify(|(_, zone)| mark_held(&mut zone.file, title));
+    }
+    for (zone, prefixes) in registry_prefixes {
+        zones.entry(zone).and_modify(|(_, zone)| declare_if_unclear(&mut zone.file, &prefixes));
     }
     match unreadable {
         Some(what) => Err(ExportError::Unreadable(what)),
@@ -157,6 +166,15 @@ fn mark_held(file: &mut ZoneFile, title: Name) {
         let others = file.records.get(&key).map_or(&[][..], Rrset::rdatas);
         let held = Rrset::new(Rtype::TXT, KEY_TTL, others.iter().cloned().chain([text]).collect());
         file.records.insert(key, held);
+    }
+}
+
+/// Declares all of the registry's `prefixes`, if an import would not derive the same titles from their records.
+fn declare_if_unclear(file: &mut ZoneFile, prefixes: &[Prefix]) {
+    let has_all = |import: Import| prefixes.iter().all(|it| import.partition.prefixes().binary_search(it).is_ok());
+    if !Import::of(file).is_ok_and(has_all) {
+        let names: Vec<Name> = prefixes.iter().filter_map(|prefix| declaration_name(file, *prefix)).collect();
+        names.into_iter().for_each(|name| mark_held(file, name));
     }
 }
 

@@ -277,7 +277,7 @@ fn set_records(
     if titles == Titles::Prefixes
         && let Some(prefix) = Prefix::of_title(&next.name)
     {
-        aliases::complete(next, prefix, &mut edits)?;
+        aliases::complete(&next.records, prefix, &mut edits, rules)?;
     }
     *edited = edited_names(&edits);
     let records = next.records.edited(&edits);

@@ -7,7 +7,7 @@ use super::policy::Policy;
 use super::prefixes::aliases;
 use super::primary::ZoneSource;
 use super::rrsets::{Entry, Rrsets};
-use super::rules::WITH_LARGE_TITLES;
+use super::rules::{WITH_EXACT_IMPORTS, WITH_LARGE_TITLES};
 use super::safeguards::Safeguards;
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, NOBODY, Title};
@@ -16,6 +16,7 @@ use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::Row;
 use torrens_core::time::Timestamp;
+use torrens_zone::internal::Import;
 use torrens_zone::master::ZoneFile;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Partition, Titles};
@@ -66,7 +67,7 @@ impl Directory {
         let apexes: Vec<Name> = files.iter().map(|file| file.apex.clone()).collect();
         for file in files {
             options.push((file.apex.clone(), Titles::of_file(&file)));
-            let zone = split(file, &apexes, registry, time, &mut titles)?;
+            let zone = split(file, &apexes, registry, time, rules, &mut titles)?;
             if let Some(zone) = zones.insert(zone.apex.clone(), zone) {
                 return Err(GenesisError::ZoneTwice(zone.apex));
             }
@@ -90,7 +91,7 @@ impl Directory {
     ) -> Result<Vec<Row>, GenesisError> {
         let safeguards = Safeguards::unmark(&mut file).as_ref().and_then(Safeguards::from_rrset);
         let (apex, option, mut titles) = (file.apex.clone(), Titles::of_file(&file), BTreeMap::new());
-        let zone = split(file, &Vec::from_iter(self.zones().keys().cloned()), registry, now, &mut titles)?;
+        let zone = split(file, &Vec::from_iter(self.zones().keys().cloned()), registry, now, rules, &mut titles)?;
         let titles = with_owners(titles)?;
         self.put_zone(ZoneRegistry { source: policy.source, ..zone });
         let mut rows = vec![self.zones_row()];
@@ -104,8 +105,9 @@ impl Directory {
 
     fn import(&mut self, titles: Imported, position: u64, rules: u16, rows: &mut Vec<Row>) {
         for (mut title, mut records, _) in titles.into_values() {
-            if let Some(prefix) = self.prefix_of(&title) {
-                aliases::add_missing(prefix, &mut records);
+            if let Some(prefix) = self.prefix_of(&title).filter(|prefix| prefix.needs_aliases()) {
+                let missing = aliases::missing(&records.clone().into(), prefix, rules);
+                records.extend(missing.into_iter().filter_map(|(key, alias)| Some((key, alias?))));
             }
             title.records = Rrsets::from(records).fitted(rules);
             title.places = title.places_needed();
@@ -131,13 +133,14 @@ fn split(
     other_zones: &[Name],
     registry: PublicKey,
     time: Timestamp,
+    rules: u16,
     titles: &mut Imported,
 ) -> Result<ZoneRegistry, GenesisError> {
     let option = Titles::of_file(&file);
     Titles::Names.mark(&mut file);
     // The checks of a plan or a proposal have named the cause, for which the released error has no variant.
     let around = |it: Partition| other_zones.iter().try_for_each(|inner| it.check_around(inner)).map(|()| it);
-    let partition = (option == Titles::Prefixes).then(|| Partition::of(&file).and_then(around)).transpose();
+    let partition = (option == Titles::Prefixes).then(|| partition(&file, rules).and_then(around)).transpose();
     let partition = partition.map_err(|_| GenesisError::BadOwnerKey(file.apex.clone()))?;
     let (ZoneFile { apex, records }, mut at_apex) = (file, BTreeMap::new());
     for ((name, rtype), rrset) in records {
@@ -153,6 +156,12 @@ fn split(
         }
     }
     Ok(ZoneRegistry { apex, registry, records: at_apex, source: ZoneSource::Titles })
+}
+
+/// A zone that was approved just before [`WITH_EXACT_IMPORTS`] was activated is imported even if that version refuses it.
+fn partition(file: &ZoneFile, rules: u16) -> Result<Partition, String> {
+    let import = if rules >= WITH_EXACT_IMPORTS { Import::of(file).ok() } else { None };
+    import.map_or_else(|| Partition::of(file), |import| Ok(import.partition))
 }
 
 /// Whether the KEY RRset at a title's name in a zone file describes valid owners.

@@ -7,20 +7,27 @@
 //!
 //! Each such zone has a row with the ranges in which the CA may certify addresses. The index is rebuilt on loading.
 
-pub(super) mod aliases;
+pub(crate) mod aliases;
+pub(crate) mod delegation;
+pub(crate) mod reservation;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use super::apply::{Applied, Change};
+use super::changed_rrsets;
 use super::primary::ZoneSource;
 use super::refusal::Refusal;
 use super::rejection::Rejection;
+use super::rrsets::edited_names;
 use super::state::Directory;
-use super::title::Title;
+use super::title::{HistoryEntry, NOBODY, Title};
 use torrens_core::codec;
+use torrens_core::crypto::digest::hash;
 use torrens_core::rows::{Row, Table};
+use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Partition, Prefix, Titles};
 
@@ -160,6 +167,26 @@ impl Directory {
                 Some(Row::put(Table::Meta, row_key(zone), codec::encode(&Vec::<Prefix>::new())))
             }
         }
+    }
+
+    /// Unstable: gives each delegated prefix of `zone` the aliases that it lacks, in a history entry without a signer.
+    #[doc(hidden)]
+    pub fn add_aliases(&mut self, zone: &Name, (now, position): (Timestamp, u64), rules: u16) -> Vec<Applied> {
+        let change = |title: &Arc<Title>| {
+            let edits =
+                Some(aliases::missing(&title.records, self.prefix_of(title)?, rules)).filter(|it| !it.is_empty())?;
+            let (sequence, records) = (title.sequence.saturating_add(1), title.records.edited(&edits).fitted(rules));
+            let event = changed_rrsets::event(&Vec::from_iter(edits.keys()), &records, rules);
+            let head = hash("torrens v1 added aliases", &[&title.head.0, &codec::encode(&(sequence, now, &event))]);
+            let mut next = Title { sequence, head, records, ..Title::clone(title) };
+            next.places = next.places.max(next.places_needed());
+            let entry = HistoryEntry { sequence, position, time: now, digest: head, signer: NOBODY, event };
+            Some(
+                Change::new(next, entry, None, None).editing(edited_names(&edits), self.quota(&title.name, now, rules)),
+            )
+        };
+        let changes: Vec<Change> = self.titles(zone).filter_map(change).collect();
+        changes.into_iter().map(|change| self.apply(change)).collect()
     }
 
     /// Reads the rows from all of [`Table::Meta`]. Returns `None` if one is damaged.

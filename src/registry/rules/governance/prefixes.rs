@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Describe, Subject};
 use crate::directory::Directory;
+use crate::directory::rules::WITH_ADDRESS_SETS;
 use crate::limits::MAX_CONSTRAINED_ZONES;
+use torrens_zone::internal::AddressSet;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
 
@@ -50,6 +52,23 @@ impl Describe for CertifiedAddresses {
 }
 
 impl CertifiedAddresses {
+    /// Unstable: the same addresses, with each range that consists of several zones replaced by theirs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by_zone(&self, directory: &Directory, rules: u16) -> Self {
+        if rules < WITH_ADDRESS_SETS || self.ranges.len() > MAX_CONSTRAINED_ZONES {
+            return self.clone();
+        }
+        let mut spaces: Vec<Prefix> = directory.prefix_zones().map(|(_, space, _)| space).collect();
+        spaces.sort_unstable();
+        spaces.dedup_by(|inner, outer| outer.contains(*inner));
+        let parts = |range: &Prefix| {
+            let inside: Vec<Prefix> = spaces.iter().copied().filter(|space| range.contains(*space)).collect();
+            if AddressSet::from_iter(&inside).contains(*range) { inside } else { vec![*range] }
+        };
+        Self { ranges: self.ranges.iter().flat_map(parts).collect() }
+    }
+
     pub fn check(&self, directory: &Directory) -> Result<(), String> {
         let ranges = &self.ranges;
         if ranges.len() > MAX_CONSTRAINED_ZONES {

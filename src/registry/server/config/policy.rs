@@ -115,6 +115,14 @@ impl Policies {
         Self { automatic_quota: Some(quota), ..self }
     }
 
+    /// Unstable: drops the tables of all other zones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only_for(mut self, zone: &Name) -> Self {
+        self.zones.retain(|apex, _| apex == zone);
+        self
+    }
+
     /// Pairs each zone with its policy. If the policy sets a quota, the zone gains a pseudo-record that carries it into
     /// the genesis; [`initial_quota`] reads it.
     pub fn assign(mut self, zones: Vec<ZoneFile>) -> Result<Vec<(ZoneFile, Policy)>, AssignError> {

@@ -22,6 +22,13 @@ fn summary(change: &AddZone, zone_set: &ZoneSet) -> Result<Summary, String> {
     }
 }
 
+fn requirements(change: &AddZone, zone_set: &ZoneSet) -> Requirements {
+    match &change.content {
+        Content::Inline(bytes) => Requirements::of(bytes),
+        Content::Uploaded(id) => zone_set.uploads.requirements(*id),
+    }
+}
+
 fn name_servers(summary: &Summary) -> Option<&Rrset> {
     summary.at_apex.iter().find(|rrset| rrset.rtype == Rtype::NS)
 }
@@ -44,11 +51,7 @@ impl Kind for AddZone {
             return Err(format!("the cluster has reached the limit of {MAX_ZONES} zones, which cannot be raised"));
         }
         let summary = summary(self, zone_set)?;
-        let requirements = match &self.content {
-            Content::Inline(bytes) => Requirements::of(bytes),
-            Content::Uploaded(id) => zone_set.uploads.requirements(*id),
-        };
-        requirements.check(machine.rules.in_force())?;
+        requirements(self, zone_set).check(machine.rules.in_force())?;
         if machine.rules.in_force() < WITH_ZONE_SAFEGUARDS && summary.has_safeguards() {
             return Err(format!("`record-types` and `history-per-day` need protocol version {WITH_ZONE_SAFEGUARDS}"));
         }
@@ -92,6 +95,13 @@ impl Kind for AddZone {
                     preview
                         .note(format!("KEY records give {owned} of its titles to owners. The registry gets the rest."));
                 }
+            }
+            Err(reason) => return super::invalid(&reason),
+        }
+        match requirements(self, snapshot.zone_set()).titles(snapshot.rules.in_force()) {
+            Ok(titles) => {
+                preview.diff.extend(titles.diff);
+                preview.consequences.extend(titles.consequences);
             }
             Err(reason) => return super::invalid(&reason),
         }

@@ -12,11 +12,13 @@
 use super::{Action, Directory, Operation, PublicKey, Refusal, Timestamp, ZoneRegistry};
 use crate::directory::invitation::Invitation;
 use crate::directory::operation::Pass;
+use crate::directory::prefixes::reservation;
 use crate::directory::rejection::Rejection;
-use crate::directory::rules::{WITH_BEACONS, WITH_PROPOSALS};
+use crate::directory::rules::{WITH_ADDRESS_SETS, WITH_BEACONS, WITH_PROPOSALS};
 use crate::directory::terms::OpenTo;
 use crate::directory::work::Puzzle;
 use torrens_zone::name::Name;
+use torrens_zone::prefix::{Prefix, Titles};
 use torrens_zone::rrset::Rtype;
 
 /// What a registration uses up.
@@ -80,7 +82,12 @@ pub fn check(
 /// Whether registering `title` needs the registry's signature under any policy.
 #[doc(hidden)]
 pub fn is_reserved(directory: &Directory, zone: &ZoneRegistry, title: &Name, rules: u16) -> bool {
-    directory.operator_names(&zone.apex).reserves(title) || rules >= WITH_PROPOSALS && has_mail_host(zone, title)
+    let has_prefixes = rules >= WITH_ADDRESS_SETS && directory.titles_of(&zone.apex) == Titles::Prefixes;
+    let is_listed = match Prefix::of_title(title).filter(|_| has_prefixes) {
+        Some(prefix) => reservation::is_reserved(directory, &zone.apex, prefix),
+        None => directory.operator_names(&zone.apex).reserves(title),
+    };
+    is_listed || rules >= WITH_PROPOSALS && has_mail_host(zone, title)
 }
 
 /// Whether an MX record of the apex names a host in `title`.

@@ -99,6 +99,9 @@ switches! {
     17 WITH_ZONE_SAFEGUARDS              "a zone's policy can restrict record types and the growth of history";
     17 WITH_ROAST_RETRIES                "FROST attempts stay open, and a signer that owes a share is not drawn again";
     17 WITH_ECDSA_SESSIONS_V2            "founders and offline signers draw the randomizer of an ECDSA signature jointly";
+    17 WITH_ADDRESS_SETS                 "reserved labels and certified ranges are compared as sets of addresses";
+    17 WITH_EXACT_IMPORTS                "aliases decide the prefix of an imported delegation, and unclear holders are refused";
+    17 WITH_KEPT_DELEGATIONS             "a delegated prefix keeps the name of its zone, and has aliases under any name";
     17 WITH_QUOTA_PROPOSALS              "a proposal can change a zone's quota";
     17 WITH_APPROVAL_KEY_PROOFS          "an approval key stays valid until its replacement has signed something";
     17 WITH_NOTES                        "an approval key can sign the reason for a proposal, or a proof of possession";

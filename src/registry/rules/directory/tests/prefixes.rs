@@ -9,7 +9,7 @@ use crate::directory::decide::{Context, decide};
 use crate::directory::operation::{Action, Operation, RecordChange};
 use crate::directory::primary::ZoneSource;
 use crate::directory::protection::{Delegate, Protection};
-use crate::directory::rules::{NEWEST, WITH_CLAIM_CODES};
+use crate::directory::rules::{NEWEST, WITH_ADDRESS_SETS, WITH_CLAIM_CODES, WITH_EXACT_IMPORTS, WITH_KEPT_DELEGATIONS};
 use crate::directory::state::ZONES_ROW;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
@@ -42,13 +42,17 @@ struct Registry {
 
 impl Registry {
     fn new(space: &str, titles: Titles, records: &str) -> Self {
+        Self::under(NEWEST, space, titles, records)
+    }
+
+    fn under(rules: u16, space: &str, titles: Titles, records: &str) -> Self {
         let (apex, text) =
             (name(space), format!("$TTL 300\n@ SOA ns.test. h.test. 1 2 3 4 5\n NS ns.test.\n{records}"));
         let mut file = parse_zone(&text, "test", Some(apex.clone()), &mut |_: &str| Err(String::new())).unwrap();
         titles.mark(&mut file);
         let (directory, rows) =
-            Directory::genesis_under(vec![file], key(REGISTRY).public(), Timestamp(0), NEWEST).unwrap();
-        let mut registry = Self { directory, apex, rules: NEWEST, rows: BTreeMap::new(), published: BTreeMap::new() };
+            Directory::genesis_under(vec![file], key(REGISTRY).public(), Timestamp(0), rules).unwrap();
+        let mut registry = Self { directory, apex, rules, rows: BTreeMap::new(), published: BTreeMap::new() };
         registry.published = registry.everything();
         registry.store(rows, BTreeMap::new());
         registry
@@ -87,6 +91,7 @@ impl Registry {
         let mut loaded = Directory::load(&meta[ZONES_ROW], &table(Table::Title).collect()).unwrap();
         loaded.load_protections(&table(Table::Protection).collect()).unwrap();
         loaded.load_prefix_zones(&meta).unwrap();
+        loaded.load_operator_names(&meta).unwrap();
         assert_eq!(loaded, self.directory);
     }
 
@@ -175,16 +180,86 @@ fn a_delegation_has_an_alias_for_each_address_without_records() {
 }
 
 #[test]
-fn a_change_of_the_servers_replaces_an_imported_delegation_under_another_name() {
+fn in_version_16_a_change_of_the_servers_replaces_an_imported_delegation_under_another_name() {
     let imported = "64-95.2 NS old.test.\n$GENERATE 64-94 $.2 CNAME $.64-95.2\n95.2 CNAME own.test.\n";
     for (lines, expected) in [
         (&["-@ NS", "192.0.2.70 PTR a.test."][..], ["", "300 PTR a.test."]),
         (&["@ NS ns.test."], ["300 CNAME 64.64/27.2.0.192.in-addr.arpa.", "300 CNAME 70.64/27.2.0.192.in-addr.arpa."]),
     ] {
-        let mut registry = Registry::new("192.0.0.0/16", Titles::Prefixes, imported);
+        let mut registry = Registry::under(WITH_KEPT_DELEGATIONS - 1, "192.0.0.0/16", Titles::Prefixes, imported);
         registry.set(BLOCK, lines, REGISTRY).unwrap();
         assert_eq!(["192.0.2.64", "192.0.2.70"].map(|it| registry.at(it)), expected);
         assert_eq!(["64-95.2.0.192.in-addr.arpa", "192.0.2.95"].map(|it| registry.at(it)), ["", "300 CNAME own.test."]);
+    }
+}
+
+#[test]
+fn an_imported_delegation_keeps_its_name_and_ds_until_the_owner_deletes_it() {
+    let released = WITH_KEPT_DELEGATIONS - 1;
+    for (rules, label, aliases) in [
+        (NEWEST, "64", "65-95"),
+        (NEWEST, "65-94", "65-94"),
+        (released, "64-27", "64-95"),
+        (released, "64-95", "65-65"),
+    ] {
+        let records = format!("{label} NS old.test.\n DS 1 13 99 00\n$GENERATE {aliases} $ CNAME $.{label}\n");
+        let registry =
+            || Registry { rules: NEWEST, ..Registry::under(rules, "192.0.2.0/24", Titles::Prefixes, &records) };
+        let (zone, mut kept, mut renamed) = (format!("{label}.2.0.192.in-addr.arpa."), registry(), registry());
+        kept.set(BLOCK, &["@ NS new.test.", "192.0.2.70 PTR a.test."], REGISTRY).unwrap();
+        assert_eq!([kept.at(&zone), kept.at("192.0.2.70")], ["300 NS new.test.300 DS 1 13 99 00", "300 PTR a.test."]);
+        kept.set(BLOCK, &["@ DS 2 13 99 00", "-192.0.2.70 PTR"], REGISTRY).unwrap();
+        assert_eq!(kept.at(&zone), "300 NS new.test.300 DS 2 13 99 00");
+        assert_eq!(kept.at("192.0.2.70"), format!("300 CNAME 70.{zone}"));
+        kept.set(BLOCK, &["-@ NS"], REGISTRY).unwrap();
+        assert!(kept.directory.title(&name(BLOCK)).unwrap().records.is_empty(), "{label}");
+
+        renamed.set(BLOCK, &[&format!("-{zone} NS"), "@ NS new.test."], REGISTRY).unwrap();
+        assert_eq!(renamed.at("192.0.2.65"), "300 CNAME 65.64/27.2.0.192.in-addr.arpa.");
+        assert_eq!(renamed.directory.title(&name(BLOCK)).unwrap().records.len(), 33);
+    }
+}
+
+#[test]
+fn a_delegation_of_a_part_gains_no_addresses() {
+    for (label, aliases) in [("70-90", "70-90"), ("64/28", "64-79")] {
+        let records =
+            format!("64/27 TXT \"held by the registry\"\n{label} NS a.test.\n$GENERATE {aliases} $ CNAME $.{label}\n");
+        let mut registry = Registry::new("192.0.2.0/24", Titles::Prefixes, &records);
+        registry.set(BLOCK, &["192.0.2.92 PTR a.test."], REGISTRY).unwrap();
+        assert_eq!(registry.at("192.0.2.93"), "");
+    }
+}
+
+#[test]
+fn a_genesis_is_imported_under_its_own_version() {
+    let records = "0 NS a.test.\n$GENERATE 1-3 $ CNAME $.0\n64-95 NS b.test.\n";
+    for (rules, titles, alias) in
+        [(WITH_EXACT_IMPORTS - 1, 5, ""), (WITH_EXACT_IMPORTS, 2, "300 CNAME 70.64-95.2.0.192.in-addr.arpa.")]
+    {
+        let registry = Registry::under(rules, "192.0.2.0/24", Titles::Prefixes, records);
+        assert_eq!((registry.directory.title_count(), &*registry.at("192.0.2.70")), (titles, alias));
+    }
+}
+
+#[test]
+fn a_reserved_label_reserves_its_addresses_and_no_others() {
+    for (title, was_reserved, is_reserved) in [
+        ("10.5.0.0/16", true, true),
+        ("10.5.128.0/17", false, true),
+        ("10.4.0.0/15", false, true),
+        ("10.42.0.1", false, true),
+        ("10.43.0.0/16", false, false),
+        ("10.9.5.0/24", true, false),
+    ] {
+        for (rules, is_refused) in [(WITH_ADDRESS_SETS - 1, was_reserved), (WITH_ADDRESS_SETS, is_reserved)] {
+            let mut registry = Registry::under(rules, "10.0.0.0/8", Titles::Prefixes, "");
+            let row = registry.directory.set_reserved(&registry.apex, ["5", "40-42", "wpad"].map(String::from).into());
+            registry.store(vec![row], BTreeMap::new());
+            let refusal = registry.act(title, Action::Register, &[1]).err();
+            assert_eq!(refusal.as_deref(), is_refused.then_some("name-reserved"), "{title} in version {rules}");
+            assert_eq!(registry.act(title, Action::Register, &[REGISTRY]).is_ok(), is_refused);
+        }
     }
 }
 
@@ -229,6 +304,10 @@ fn a_switch_keeps_every_title_or_is_refused() {
     registry.directory.check_switch(&apex, Titles::Prefixes).unwrap();
     let row = registry.directory.switch_titles(&apex, Titles::Prefixes);
     registry.store(Vec::from_iter(row), BTreeMap::new());
+    for applied in registry.directory.add_aliases(&apex, (Timestamp(1), 1), NEWEST) {
+        registry.store(applied.rows, applied.dirty);
+    }
+    assert_eq!(registry.at("192.0.2.127"), "300 CNAME 127.64/26.2.0.192.in-addr.arpa.");
     registry.check();
     registry.set("192.0.2.64/26", &["192.0.2.70 PTR a.test."], REGISTRY).unwrap();
     assert!(

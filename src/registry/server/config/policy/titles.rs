@@ -4,8 +4,10 @@ use serde::Deserialize;
 
 use torrens_client::files::file;
 use torrens_registry::directory::primary::ZoneSource;
-use torrens_registry::directory::rules::WITH_PREFIX_TITLES;
+use torrens_registry::directory::quota::Quota;
+use torrens_registry::directory::rules::{WITH_EXACT_IMPORTS, WITH_PREFIX_TITLES};
 use torrens_registry::signing::policy::Policy;
+use torrens_zone::internal::Import;
 use torrens_zone::master::ZoneFile;
 use torrens_zone::prefix::{Partition, Titles};
 use torrens_zone::rrset::Rtype;
@@ -26,10 +28,18 @@ pub fn check_titles(zones: &[(ZoneFile, Policy)], rules: u16) -> Result<(), Stri
             Err(format!("{} comes from a primary, so it has no titles", zone.apex))
         }
         (Titles::Prefixes, ZoneSource::Titles) => {
-            let partition = Partition::of(zone)?;
+            let partition = if rules >= WITH_EXACT_IMPORTS { import(zone, policy)? } else { Partition::of(zone)? };
             zones.iter().try_for_each(|(inner, _)| partition.check_around(&inner.apex))
         }
     })
+}
+
+/// Its titles can be larger than those whose sizes [`Policies::assign`](super::Policies::assign) has checked.
+fn import(zone: &ZoneFile, policy: &Policy) -> Result<Partition, String> {
+    let partition = Import::of(zone).map_err(|errors| errors.join("\n"))?.partition;
+    let quota = super::initial_quota(zone).unwrap_or_else(|| Quota::default_for(policy.terms.open_to));
+    let sizes = partition.check_sizes(zone, quota.rrsets as usize, quota.bytes());
+    sizes.map(|()| partition).map_err(|error| format!("zone {}: {error}", zone.apex))
 }
 
 /// The value that `options` give to `titles` in a running zone, if that is their only option.

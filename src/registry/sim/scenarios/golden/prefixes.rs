@@ -4,12 +4,17 @@ use super::proposals::{pass, propose};
 use super::{Writer, alice, apex, bob, records};
 use crate::operation::Act;
 use crate::outside_ca::{Order, OutsideCa};
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::policy::Policy;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{IssuerCsr, RootCrlLifetime};
 use torrens_registry::governance::prefixes::{CertifiedAddresses, TitlesChange};
+use torrens_registry::governance::reserved_names::ReservedNamesChange;
+use torrens_registry::governance::zones::AddZone;
+use torrens_zone::master::parse_zone;
 use torrens_zone::prefix::{Titles, parse_title};
 
 pub(super) const REVERSE: &str = "$ORIGIN 0.192.in-addr.arpa.\n$TTL 300\n@ SOA ns.example. h.example. 1 3h 1h 2w 5m\n NS ns.example.\n1 NS ns.example.\n";
@@ -36,6 +41,7 @@ pub(super) fn prefixes(log: &mut Writer) {
     log.order(vec![log.next(&wide, Action::Release).sign(&alice())]);
     register(log, &["192.0.5.0/24"]);
     log.set(&name("192.0.5.0/24"), &["@ NS other.example."]);
+    classless(log);
     log.settle();
 
     let code = SecretKey::from_seed(&[3; 32]);
@@ -64,4 +70,20 @@ pub(super) fn prefixes(log: &mut Writer) {
     pass(log, OutsideCa::new("Other", None, now).chain(Order { renamed: Some("Renamed"), ..order }));
     log.settle();
     certify(log, &["192.0.2.66"]);
+}
+
+/// Reserved addresses, a delegation under another name, and an import with an unclear holder.
+fn classless(log: &mut Writer) {
+    let (zone, add) = (apex(REVERSE), ["8".into()].into());
+    pass(log, Change::ReservedNames(ReservedNamesChange { zone, add, remove: [].into() }));
+    for title in ["192.0.8.0/25", "192.0.9.8", "192.0.9.64/31"] {
+        log.order(vec![log.next(&name(title), Action::Register).sign(&alice())]);
+    }
+    for line in ["64-65.9.0.192.in-addr.arpa. NS ns.example.", "@ NS other.example."] {
+        log.set(&name("192.0.9.64/31"), &[line]);
+    }
+    let text = REVERSE.replace("0.192", "51.198") + "10-20.100 NS ns.example.\n";
+    let mut file = parse_zone(&text, "reverse.zone", None, &mut |_| Err("no includes".into())).unwrap();
+    Titles::Prefixes.mark(&mut file);
+    propose(log, 0, Change::AddZone(Box::new(AddZone::new(file, Policy::default(), ReplicaId(0)).0)));
 }
