@@ -1,7 +1,7 @@
 //! RDAP (RFC 7480, 9082, 9083): what registries tell of names, as the usual clients ask for it.
 //!
 //! ```text
-//! GET /rdap/domain/{name}          a title or a zone; a name beneath a title leads to the title
+//! GET /rdap/domain/{name}          a title, a zone or a delegated reverse zone; other names lead to the one above
 //! GET /rdap/nameserver/{name}      a host that a title or zone here names as its server, with its addresses
 //! GET /rdap/entity/{handle}        an owner: the handle is the key, in hexadecimal
 //! GET /rdap/domains?name=al*       titles that begin so (RFC 9082 §3.2.1)
@@ -101,9 +101,12 @@ async fn domain<E: Explorer>(
 ) -> Response {
     let Some(name) = parse(&text) else { return bad_name(&text) };
     let backend = &*server.backend;
-    let Answer { agreed_time, body, .. } = with_name_servers(backend, &name);
+    let delegation = reverse_delegation(backend, &name);
+    let holder = delegation.as_ref().filter(|(_, cut)| *cut == name).map_or(&name, |(title, _)| title);
+    let Answer { agreed_time, body, .. } = with_name_servers_at(backend, holder, &name);
     if let Some(title) = body {
-        let history = match backend.history(client, &name, None).await {
+        let title = TitleReport { name: name.clone(), ..title };
+        let history = match backend.history(client, holder, None).await {
             Ok(history) => history.body,
             Err(why) => return unreadable(why),
         };
@@ -112,7 +115,7 @@ async fn domain<E: Explorer>(
     if let Some(zone) = backend.zone(&name).body {
         return found(Site::new(backend.address(), &headers).domain(&zone, None, agreed_time));
     }
-    match enclosing(backend, &name) {
+    match delegation.map(|(_, cut)| cut).or_else(|| enclosing(backend, &name)) {
         Some(title) => Redirect::to(&format!("/rdap/domain/{}", segment(&title))).into_response(),
         None => not_found(&format!("{} is not registered", ldh(&name))),
     }
@@ -375,6 +378,22 @@ fn enclosing<E: Explorer>(backend: &E, name: &Name) -> Option<Name> {
         .or_else(|| ancestors(name).find(|name| backend.title_at(name, &BTreeSet::new()).body.is_some()))
 }
 
+/// The title of a prefix, and its delegation that a DNS query for `name` is referred to, directly or through an alias.
+fn reverse_delegation<E: Explorer>(backend: &E, name: &Name) -> Option<(Name, Name)> {
+    let title = backend.prefix_containing(Prefix::of_name(name)?)?.title();
+    let above = |name: &Name| Some(backend.title_at(&title, &ancestors(name).collect()).body?.title);
+    let topmost = |report: &TitleReport, rtype: &str| {
+        let parse = |(owner, data)| Name::parse(owner, None).ok().zip(Name::parse(data, None).ok());
+        of_type(report, rtype).filter_map(parse).min()
+    };
+    let report = above(name)?;
+    let (cut, _) = topmost(&report, "NS").or_else(|| {
+        let (_, target) = topmost(&report, "DNAME").or_else(|| topmost(&report, "CNAME"))?;
+        topmost(&above(&target)?, "NS")
+    })?;
+    Some((title, cut))
+}
+
 /// `name` and the names above it, without the root.
 fn ancestors(name: &Name) -> impl Iterator<Item = Name> {
     (1..=name.label_count()).rev().filter_map(|labels| name.suffix(labels))
@@ -382,11 +401,16 @@ fn ancestors(name: &Name) -> impl Iterator<Item = Name> {
 
 /// A title with the records of a domain object: those at its own name and at its name servers.
 fn with_name_servers<E: Explorer>(backend: &E, name: &Name) -> Answer<Option<TitleReport>> {
+    with_name_servers_at(backend, name, name)
+}
+
+/// The same for the delegation `name` in `title`.
+fn with_name_servers_at<E: Explorer>(backend: &E, title: &Name, name: &Name) -> Answer<Option<TitleReport>> {
     let mut owners = BTreeSet::from([name.clone()]);
-    if let Some(slice) = backend.title_at(name, &owners).body {
+    if let Some(slice) = backend.title_at(title, &owners).body {
         owners.extend(of_type(&slice.title, "NS").filter_map(|(_, host)| Name::parse(host, None).ok()));
     }
-    let Answer { height, agreed_time, body } = backend.title_at(name, &owners);
+    let Answer { height, agreed_time, body } = backend.title_at(title, &owners);
     Answer { height, agreed_time, body: body.map(|slice| slice.title) }
 }
 

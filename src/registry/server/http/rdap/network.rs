@@ -18,6 +18,11 @@ pub(super) async fn query<E: Explorer>(
     Path(text): Path<String>,
     headers: HeaderMap,
 ) -> Response {
+    // An IPv6 zone identifier is ignored.
+    let text = match text.split_once('%').filter(|(address, _)| address.contains(':')) {
+        Some((address, rest)) => format!("{address}{}", rest.find('/').map_or("", |at| &rest[at..])),
+        None => text,
+    };
     let (backend, wanted) = match text.parse::<Prefix>() {
         Ok(wanted) => (&*server.backend, wanted),
         Err(cause) => return error(StatusCode::BAD_REQUEST, &cause.to_string()),
