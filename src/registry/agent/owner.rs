@@ -15,10 +15,12 @@ use tokio::time::timeout;
 
 use super::Agent;
 use crate::limits::{LONE_UPDATE_WAIT_MS, MAX_TTL};
+use crate::reader::{records_of, unavailable};
 use torrens_client::cluster::Zone;
 use torrens_registry::directory::rules::WITH_RDATA_CASE;
 use torrens_registry::directory::state::can_be_title;
 use torrens_registry::directory::update::{Scope, names};
+use torrens_zone::internal::is_classless;
 use torrens_zone::name::Name;
 use torrens_zone::records::{CHALLENGE_LABEL, CONSENT_LABEL};
 use torrens_zone::rrset::Rtype;
@@ -35,6 +37,7 @@ impl Agent {
         if lowercase != update && !self.queues.writer.has_version(WITH_RDATA_CASE).await? {
             update = lowercase;
         }
+        self.check_reachable(&update).await?;
         self.carry_out(&update).await?;
         self.managed.observe(&update.changes);
         let delegations = update.changes.iter().filter(|it| matches!(it, Change::Add { rtype: Rtype::NS, .. }));
@@ -47,6 +50,35 @@ impl Agent {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a PTR record below a classless label of a prefix, unless an alias leads reverse lookups to it.
+    async fn check_reachable(&self, update: &Update) -> Result<(), Refusal> {
+        let added = update.changes.iter().filter(|it| matches!(it, Change::Add { rtype: Rtype::PTR, .. }));
+        // A PTR record at the label itself describes the network (RFC 4183).
+        let names: Vec<&Name> =
+            added.map(Change::name).filter(|it| it.parent().is_some_and(|it| is_classless(&it))).collect();
+        let Some(first) = names.first() else { return Ok(()) };
+        let placement = self.client.prefix_of(first).await.map_err(unavailable)?;
+        let Some(prefix) = placement.filter(|it| it.is_registered).and_then(|it| it.prefix) else { return Ok(()) };
+        let Some(title) = self.client.title(&prefix.title()).await.map_err(unavailable)?.body else { return Ok(()) };
+        let records = records_of(&title)?;
+        let stored = records.values().flat_map(|rrset| rrset.rdatas().iter().map(|rdata| (rrset.rtype, rdata)));
+        let added = update.changes.iter().filter_map(|change| match change {
+            Change::Add { rtype, rdata, .. } => Some((*rtype, rdata)),
+            _ => None,
+        });
+        let aliases = stored.chain(added).filter(|(rtype, _)| [Rtype::CNAME, Rtype::DNAME].contains(rtype));
+        let targets: BTreeSet<Name> = aliases.filter_map(|(_, rdata)| Name::from_wire(rdata).ok()).collect();
+        let is_reached = |name: &Name| {
+            let ancestors = || (1..=name.label_count()).filter_map(|labels| name.suffix(labels));
+            ancestors().any(|it| targets.contains(&it)) && !ancestors().any(|it| records.contains_key(&(it, Rtype::NS)))
+        };
+        names.into_iter().find(|name| !is_reached(name)).map_or(Ok(()), |name| {
+            let why =
+                format!("no reverse lookup reaches {name}: use the address's own name, in the zone {}", title.zone);
+            Err(Refusal::new(Rcode::REFUSED, why))
+        })
     }
 
     pub(super) async fn carry_out(&self, update: &Update) -> Result<(), Refusal> {

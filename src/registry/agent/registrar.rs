@@ -4,8 +4,10 @@
 
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_registry::directory::operator_names::RESERVED_BY_DEFAULT;
+use torrens_registry::internal::reserved_addresses;
 use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Prefix;
 use torrens_zone::rdata::names_in;
 use torrens_zone::rrset::Rtype;
 
@@ -31,9 +33,13 @@ pub fn is_reserved(title: &Name, settings: &ConfigurationReport) -> bool {
     let rrsets = records.iter().map(|(_, rrset)| rrset).filter(|rrset| rrset.rtype != Rtype::SOA);
     let mut targets = rrsets.flat_map(|rrset| rrset.rdatas().iter().flat_map(|rdata| names_in(rrset.rtype, rdata)));
     let label = first_label(title);
+    let is_listed = match Prefix::of_title(title).filter(|_| Prefix::of_zone(&zone.zone).is_some()) {
+        Some(prefix) => reserved_addresses(&zone.zone, &zone.reserved_names).overlaps(prefix),
+        None => zone.reserved_names.iter().any(|reserved| reserved == label),
+    };
     label.starts_with(['_', '*'])
         || RESERVED_BY_DEFAULT.contains(&label)
-        || zone.reserved_names.iter().any(|reserved| reserved == label)
+        || is_listed
         || targets.any(|target| target.is_within(title))
 }
 
