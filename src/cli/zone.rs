@@ -2,6 +2,7 @@
 
 mod introduce;
 pub(super) mod keys;
+mod prefixes;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -12,10 +13,12 @@ use super::output::{Exit, Failure, Report};
 use torrens_client::files::rollback::Rollback;
 use torrens_client::internal::durable;
 use torrens_machine::storage::export::{Exported, export, prefix_zones};
+use torrens_registry::directory::rules::NEWEST;
+use torrens_server::config::policy;
 use torrens_server::config::zone::Source;
 use torrens_server::node::ceremony::zone_file_stem;
 use torrens_store::rocks::open_rows;
-use torrens_zone::master::{Checked, Findings};
+use torrens_zone::master::{Checked, Findings, ZoneFile};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 
@@ -54,26 +57,56 @@ pub struct ExportArgs {
 A warning describes data that would be dropped or changed on import. An error prevents the import and
 sets the exit code to 1.
 
+For a reverse zone, it also lists the titles that `titles = \"prefixes\"` makes, or the reasons to refuse the
+file. These reasons are errors if --policy sets that option.
+
 Examples:
   torrens zone check zones/names.example.zone
-  torrens zone check names.example=zones/names.example.zone")]
+  torrens zone check names.example=zones/names.example.zone
+  torrens zone check 2.0.192.in-addr.arpa=db.192.0.2 --policy policy.toml")]
 pub struct Args {
     /// Zone file; prefix it with NAME= if the file does not specify its origin
     #[arg(value_name = "[NAME=]FILE")]
     file: Source,
+    /// Also check the zone's titles against this policy, as an import does
+    #[arg(long, value_name = "FILE")]
+    policy: Option<PathBuf>,
 }
 
 impl Command {
     pub async fn run(self) -> Result<Report, Failure> {
         match self {
-            Self::Check(Args { file }) => {
-                let checked = file.check().map_err(|error| Failure::Usage(error.to_string()))?;
-                Ok(report(&checked))
-            }
+            Self::Check(args) => args.run(),
             Self::Export(args) => args.run(),
             Self::Keys(args) => args.run().await,
             Self::Introduce(args) => args.run(),
         }
+    }
+}
+
+impl Args {
+    fn run(self) -> Result<Report, Failure> {
+        let mut checked = self.file.check().map_err(|error| Failure::Usage(error.to_string()))?;
+        let policies = self.policy.as_deref().map(policy::read_with_warnings).transpose();
+        let policies = policies.map_err(|error| Failure::Usage(error.to_string()))?;
+        let titles = policies.zip(checked.zone.as_ref()).map(|((policies, _), zone)| {
+            let zones = policies.only_for(&zone.apex).assign(vec![zone.clone()]).map_err(|error| error.to_string())?;
+            policy::check_titles(&zones, NEWEST).map(|()| Titles::of_file(&zones[0].0))
+        });
+        if let Some(Err(errors)) = &titles {
+            checked.zone = None;
+            let (mut report, file) = (report(&checked), self.file.path.display().to_string());
+            report.text.extend(errors.lines().map(|error| format!("{file}: error: {error}\n")));
+            // These errors concern several lines.
+            report.json["errors"] =
+                errors.lines().map(|it| json!({ "file": file, "line": 0, "message": it })).collect();
+            return Ok(report);
+        }
+        let mut report = report(&checked);
+        if let Some(zone) = checked.zone.as_ref().filter(|_| titles != Some(Ok(Titles::Names))) {
+            prefixes::describe(zone, &mut report);
+        }
+        Ok(report)
     }
 }
 
@@ -138,9 +171,7 @@ fn report(checked: &Checked) -> Report {
             let _ = writeln!(text, "and {} more {kind}s", findings.omitted());
         }
     }
-    let records = |zone: &torrens_zone::master::ZoneFile| -> usize {
-        zone.records.values().map(|rrset| rrset.rdatas().len()).sum()
-    };
+    let records = |zone: &ZoneFile| -> usize { zone.records.values().map(|rrset| rrset.rdatas().len()).sum() };
     let mut json = json!({ "errors": listed(errors), "warnings": listed(warnings) });
     let exit = match zone {
         Some(zone) => {

@@ -16,6 +16,7 @@ mod public_keys;
 mod quotas;
 mod receipts;
 mod registration;
+mod reverse_imports;
 mod signing;
 mod truncated_updates;
 mod ui;

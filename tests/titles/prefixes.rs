@@ -37,7 +37,7 @@ fn set(bed: &Testbed, prefix: &str, key: &str, records: &[&str]) -> Run {
     bed.run_with(&format!("title set {prefix} --key {key}.key"), records)
 }
 
-fn get(bed: &Testbed, path: &str) -> Value {
+pub fn get(bed: &Testbed, path: &str) -> Value {
     let url = format!("http://127.0.0.1:{}{path}", bed.http(0));
     serde_json::from_str(&Run::of(Command::new("curl").args(["-sSL", "--noproxy", "*", &url])).ok()).unwrap()
 }
@@ -121,7 +121,8 @@ fn the_agent_updates_a_prefix_and_a_delegated_key_only_its_own_address() {
     assert_eq!(owner.dig("+short -x 192.0.2.70"), "host-70.example.\n");
     owner.update("nsupdate", "", &format!("prereq yxdomain 95.2.{V4}\nupdate delete 95.2.{V4} PTR")).ok();
     owner.bed.await_records(0, &format!("95.2.{V4}"), "PTR", &[]);
-    for refused in [add(96), add(10), format!("{}\n{}", add(71), add(97))] {
+    let unreachable = format!("update add 71.64/27.2.{V4} 60 PTR host-71.example.");
+    for refused in [unreachable, add(96), add(10), format!("{}\n{}", add(71), add(97))] {
         let run = owner.update("nsupdate", "", &refused);
         assert!(run.code != 0 && run.err.contains("REFUSED"), "{refused}: {run:?}");
     }

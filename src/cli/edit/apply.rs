@@ -12,7 +12,7 @@ use super::diff::{self, Diff, Effects};
 use super::journal::Journal;
 use super::plan::Plan;
 use super::reading::View;
-use super::{Edit, EditError, batches, check, overtaken, prefixes};
+use super::{Edit, EditError, batches, check, overtaken};
 use crate::cli::operation::{Accepted, Done, Owner};
 use crate::cli::output::{Exit, Failure, Report};
 use crate::limits::{MAX_OPERATION, MAX_UPDATE_TRIES};
@@ -263,9 +263,6 @@ impl Run<'_> {
         let puts: BTreeSet<(Name, Rtype)> = puts.map(RecordChange::place).collect();
         if !puts.is_empty() {
             warnings.extend(owner.client.occlusion_warnings(&owner.name, &puts).await);
-        }
-        if let Some(prefix) = plan.prefix.filter(|_| puts.contains(&(owner.name.clone(), Rtype::NS))) {
-            warnings.extend(prefixes::undelegated(&title.records, prefix));
         }
         let (outcome, effects) = match (draft, last) {
             (Some(draft), _) => (Outcome::Draft(draft), plan.effects),

@@ -7,9 +7,10 @@ use serde_json::json;
 use super::diff::{self, Diff, Effect, Effects};
 use super::journal::Journal;
 use super::parse::{bad_record, doubled_title};
+use super::prefixes::Classless;
 use super::reading::View;
 use super::records::{self, Place, Records, Stored};
-use super::{Edit, EditError, Verb, batches, check, prefixes};
+use super::{Edit, EditError, Verb, batches, check};
 use crate::cli::operation::Owner;
 use crate::cli::output::Report;
 use torrens_client::internal::keys::Confirmation;
@@ -54,8 +55,10 @@ impl Plan {
         let zone = owner.zone().await?;
         // Only a classless label needs any adaptation, and a request for it.
         let prefix = match Prefix::of_title(name).filter(|prefix| !prefix.is_aligned()) {
-            Some(prefix) => client.prefix_of(name).await?.map(|_| prefix),
-            None => None,
+            Some(prefix) if client.prefix_of(name).await?.is_some() => {
+                Some((prefix, client.status().await?.cluster.body.rules))
+            }
+            _ => None,
         };
         let mut edit = edit.clone();
         let rrsets = edit.items.iter_mut().filter_map(|(_, change)| match change {
@@ -87,11 +90,12 @@ impl Plan {
         plan
     }
 
+    /// `prefix` is set, with the protocol version, if the title has a classless label.
     pub(super) fn new(
         edit: &Edit,
         view: View,
         signers: &[PublicKey],
-        prefix: Option<Prefix>,
+        prefix: Option<(Prefix, u16)>,
         max_ttl: u32,
     ) -> Result<Self, EditError> {
         let (title, current) = (&view.title, &view.records);
@@ -103,7 +107,8 @@ impl Plan {
         } else if is_blind {
             warnings.push("the replicas are too old to list this title, so removed records may not be shown".into());
         }
-        let mut wanted = wanted(edit, current, prefix, &mut warnings)?;
+        let classless = prefix.map(|(prefix, rules)| Classless::new(prefix, rules, current));
+        let mut wanted = wanted(edit, current, classless.as_ref(), &mut warnings)?;
         if let Some(reversal) = &edit.reversal {
             reversal.check(current, &wanted)?;
         }
@@ -125,8 +130,8 @@ impl Plan {
         let mut edits: BTreeMap<Place, Option<Stored>> =
             wanted.into_iter().map(|(place, rrset)| (place, rrset.as_ref().map(Stored::from))).collect();
         edits.retain(|place, after| submits_all || current.get(place) != after.as_ref());
-        if let Some(prefix) = prefix {
-            prefixes::add_aliases(prefix, current, &mut edits);
+        if let Some(classless) = &classless {
+            classless.add_aliases(&mut edits);
         }
         let effects = edits.into_iter().map(|(place, after)| {
             let before = current.get(&place).cloned();
@@ -145,14 +150,19 @@ impl Plan {
             }
             (doubled, _) => warnings.extend(doubled),
         }
-        warnings.extend(prefix.and_then(|prefix| prefixes::misplaced(&changes, prefix)));
         if effects.values().any(|effect| effect.after.as_ref().is_some_and(|after| after.ttl > max_ttl)) {
             warnings.push(format!(
                 "{} serves TTLs of at most {max_ttl} seconds, so larger ones are shown as that",
                 title.zone
             ));
         }
-        Ok(Self { diff: Diff::new(&effects, max_ttl), warnings, view, changes, effects, large, prefix, max_ttl })
+        let (diff, prefix) = (Diff::new(&effects, max_ttl), prefix.map(|(prefix, _)| prefix));
+        let mut plan = Self { diff, warnings, view, changes, effects, large, prefix, max_ttl };
+        if let Some(classless) = classless {
+            let warnings = classless.warnings(&plan.changes, &plan.after());
+            plan.warnings.extend(warnings);
+        }
+        Ok(plan)
     }
 
     /// The records that were read, as the edit leaves them.
@@ -209,13 +219,17 @@ fn change((name, rtype): &Place, rrset: Option<Rrset>) -> RecordChange {
 fn wanted(
     edit: &Edit,
     current: &Records,
-    prefix: Option<Prefix>,
+    classless: Option<&Classless>,
     warnings: &mut Vec<String>,
 ) -> Result<BTreeMap<Place, Option<Rrset>>, EditError> {
     let mut wanted = BTreeMap::<Place, Option<Rrset>>::new();
+    let puts_or_servers =
+        |change: &&RecordChange| matches!(change, RecordChange::Put { .. }) || change.place().1 == Rtype::NS;
+    let changes = edit.items.iter().filter(|_| classless.is_some()).map(|(_, change)| change);
+    let written: BTreeSet<Place> = changes.filter(puts_or_servers).map(RecordChange::place).collect();
     for (verb, change) in &edit.items {
-        let changes = match prefix.filter(|_| edit.reversal.is_none()) {
-            Some(prefix) => prefixes::adapt(change, prefix, current),
+        let changes = match classless.filter(|_| edit.reversal.is_none()) {
+            Some(classless) => classless.adapt(change, &written, current),
             None => vec![change.clone()],
         };
         for change in changes {
