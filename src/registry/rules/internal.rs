@@ -2,6 +2,9 @@
 
 pub use crate::ca::csr_version::{csr_info, nonstandard_csr_version};
 pub use crate::ca::lost::{LostCertificate, crl_entries};
+pub use crate::ca::outside::bundle::{arrange_chain, unpack_certificates};
+pub use crate::ca::outside::certificate::CaCertificate;
+pub use crate::ca::outside::clients::{ClientWarning, client_warnings};
 pub use crate::ca::serial_seed::serial_seed;
 pub use crate::directory::decide::label_fault;
 pub use crate::directory::passkey_origin::{PASSKEY_HOST, PASSKEY_PORTS};
@@ -11,6 +14,7 @@ pub use crate::directory::prefixes::delegation::delegated_zone;
 pub use crate::directory::prefixes::reservation::reserved_addresses;
 pub use crate::directory::safeguards::{HistoryLimit, InvalidHistoryLimit, RecordTypes, SAFEGUARDS_ROWS, Safeguards};
 pub use crate::directory::strict_succession::strictly_after;
+pub use crate::governance::authorities::installation::{ChainContext, ChainInstallation, ChainOutcome};
 pub use crate::governance::note::{Note, SignedNote, VerifiedNote};
 pub use crate::governance::objection::Objection;
 pub use crate::governance::quota::QuotaChange;

@@ -242,6 +242,8 @@ pub const MAX_ROOT_DOCUMENTS: usize = 32;
 pub const MAX_AUTHORITY_SET: usize = 512 * 1024;
 /// Certificates in a chain from an outside root, including the issuer's and the root's. rustls accepts no more.
 pub const MAX_CHAIN_CERTIFICATES: usize = 7;
+/// Name constraints in a chain from an outside root. Comparing them takes quadratic time.
+pub const MAX_CHAIN_CONSTRAINTS: usize = 2048;
 /// Seconds by which an outside chain may start after consensus time. OpenSSL does not backdate, and consensus time lags.
 pub const OUTSIDE_CLOCK_SKEW_S: u64 = 60;
 /// Bytes of the subject that an outside CA gives to an issuer, in DER.

@@ -4,6 +4,7 @@ mod rollover;
 pub(crate) mod root_holders;
 mod schedule;
 mod signing_request;
+mod time_stamp_root;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use self::schedule::Schedule;
+pub(crate) use self::time_stamp_root::TimeStampRoot;
 use crate::genesis::Genesis;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -46,6 +48,7 @@ pub(crate) struct Issuers {
     certifying: BTreeMap<u32, Certifying>,
     signing_request: Option<signing_request::Signing>,
     pub schedule: Schedule,
+    pub time_stamp_root: TimeStampRoot,
 }
 
 /// A TSA certificate that its issuer is signing.
@@ -93,6 +96,7 @@ impl Issuers {
             certifying: BTreeMap::new(),
             signing_request: None,
             schedule: Schedule::default(),
+            time_stamp_root: TimeStampRoot::default(),
         };
         issuers.parse()?;
         Ok(issuers)
@@ -109,6 +113,7 @@ impl Issuers {
             self.certifying = codec::decode(row, usize::MAX).ok()?;
         }
         self.schedule = Schedule::load(meta)?;
+        self.time_stamp_root = TimeStampRoot::load(meta)?;
         self.signing_request = signing_request::Signing::load(meta)?;
         self.parse().ok()
     }

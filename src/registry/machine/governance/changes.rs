@@ -97,6 +97,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::CertifiedAddresses(change) => change,
         Change::IssuerCsr(change) => change,
         Change::IssuerChain(change) => change,
+        Change::ChainInstallation(change) => change,
         Change::RootCrlLifetime(change) => change,
         Change::RestoreRevocations(change) => change,
         Change::Safeguards(change) => change,

@@ -7,13 +7,14 @@ use x509_cert::TbsCertificate;
 use x509_cert::der::asn1::{AnyRef, BitString, BitStringRef};
 use x509_cert::der::{Decode, Encode, Reader, SliceReader, Tag, Tagged};
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::ext::pkix::{AuthorityKeyIdentifier, SubjectAltName, SubjectKeyIdentifier};
+use x509_cert::ext::pkix::{AuthorityKeyIdentifier, SubjectAltName};
 use x509_cert::spki::AlgorithmIdentifierOwned;
 
 use super::algorithm::Algorithm;
 use super::authority::Authority;
 use super::constraints::address_of;
 use super::encoding::{der, sequence};
+use super::outside::certificate::CaCertificate;
 use crate::limits::RSA_AUTHORITY_BYTES;
 use torrens_core::crypto::digest::{Digest, Domain};
 use torrens_core::text::pem;
@@ -181,7 +182,7 @@ pub fn host_names(der: &[u8]) -> Option<BTreeSet<String>> {
 
 /// The SubjectPublicKeyInfo in a certificate.
 pub fn public_key_of(certificate: &[u8]) -> Option<Vec<u8>> {
-    x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate().subject_public_key_info().to_der().ok()
+    Some(CaCertificate::parse(certificate)?.public_key.to_vec())
 }
 
 /// The CRL URLs in a DER certificate.
@@ -194,11 +195,11 @@ pub(crate) fn crl_urls_of(certificate: &[u8]) -> Option<Vec<String>> {
 pub(crate) fn issuer_matcher(leaf: &[u8]) -> Option<impl Fn(&[u8]) -> bool> {
     let leaf = x509_cert::Certificate::from_der(leaf).ok()?;
     let named = leaf.tbs_certificate().get_extension::<AuthorityKeyIdentifier>().ok()?;
-    let named = named.and_then(|(_, named)| named.key_identifier);
+    let named = named.and_then(|(_, named)| named.key_identifier).map(|it| it.as_bytes().to_vec());
+    let issuer = der(leaf.tbs_certificate().issuer());
     Some(move |ca: &[u8]| {
-        let Ok(ca) = x509_cert::Certificate::from_der(ca) else { return false };
-        let key = ca.tbs_certificate().get_extension::<SubjectKeyIdentifier>().ok().flatten().map(|(_, key)| key.0);
-        ca.tbs_certificate().subject() == leaf.tbs_certificate().issuer() && (named.is_none() || named == key)
+        CaCertificate::parse(ca)
+            .is_some_and(|ca| ca.subject.der == issuer && (named.is_none() || named == ca.key_identifier()))
     })
 }
 

@@ -8,6 +8,7 @@ use x509_cert::ext::pkix::constraints::name::GeneralSubtree;
 use x509_cert::ext::pkix::name::GeneralName;
 
 use super::encoding::octets;
+use torrens_zone::internal::AddressSet;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
@@ -130,6 +131,47 @@ impl Constraints {
             && !self.excluded.domains.iter().any(overlaps)
     }
 
+    /// Whether the names below `apex` are permitted, apart from those that a longer constraint covers.
+    pub(crate) fn permits_most_below(&self, apex: &Name) -> bool {
+        let covers = |domain: &Domain| apex.is_within(&domain.name);
+        (self.permitted.domains.is_empty() || self.permitted.domains.iter().any(covers))
+            && !self.excluded.domains.iter().any(covers)
+    }
+
+    /// The names at which the verdict can change.
+    pub(crate) fn boundaries(&self) -> impl Iterator<Item = &Name> {
+        self.permitted.domains.iter().chain(&self.excluded.domains).map(|domain| &domain.name)
+    }
+
+    pub(crate) fn excluded_domains(&self) -> impl Iterator<Item = &Name> {
+        self.excluded.domains.iter().map(|domain| &domain.name)
+    }
+
+    /// The number of domains and ranges.
+    pub(crate) fn count(&self) -> usize {
+        self.boundaries().count() + self.permitted.ranges.len() + self.excluded.ranges.len()
+    }
+
+    /// The addresses that every client permits.
+    pub(crate) fn addresses(&self) -> AddressSet {
+        let permitted = if self.permitted.ranges.is_empty() { &Prefix::ALL[..] } else { &self.permitted.ranges };
+        AddressSet::from_iter(permitted).difference(&self.excluded.ranges.iter().collect())
+    }
+
+    /// Like [`Self::excess`], but compares sets of addresses, and counts what only GnuTLS permits.
+    pub(crate) fn excess_over(&self, zones: &[Name], addresses: &AddressSet) -> Option<String> {
+        let permitted = AddressSet::from_iter(&self.permitted.ranges);
+        let unmentioned: AddressSet = Prefix::ALL.into_iter().filter(|family| !permitted.overlaps(*family)).collect();
+        let lax = unmentioned.intersection(&assigned()).difference(&self.excluded.ranges.iter().collect());
+        let describe = |set: AddressSet, note: &str| {
+            Some(set.difference(addresses)).filter(|it| !it.is_empty()).map(|it| format!("addresses in {it}{note}"))
+        };
+        self.excess(zones, &Prefix::ALL)
+            .or_else(|| describe(self.addresses(), ""))
+            .or_else(|| describe(lax, " with GnuTLS, which does not restrict a family that is not mentioned"))
+    }
+
+    /// Whether a single subtree permits all of `range`.
     pub fn permits_range(&self, range: Prefix) -> bool {
         (self.permitted.ranges.is_empty() || self.permitted.ranges.iter().any(|it| it.contains(range)))
             && !self.excluded.ranges.iter().any(|it| it.overlaps(range))
@@ -152,6 +194,27 @@ impl Constraints {
         let range =
             permitted.iter().find(|range| !ranges.iter().chain(&excluded.ranges).any(|it| it.contains(**range)));
         domain.or_else(|| range.map(|range| format!("addresses in {range}")))
+    }
+}
+
+/// The addresses that hosts can have: IPv4 except 252.0.0.0/7, which is reserved, and the parts of IPv6 that are in use.
+fn assigned() -> AddressSet {
+    let set = |texts: &[&str]| texts.iter().map(|it| it.parse::<Prefix>().expect("a prefix")).collect::<AddressSet>();
+    set(&["0.0.0.0/0", "::/8", "2000::/3", "fc00::/6"]).difference(&set(&["252.0.0.0/7"]))
+}
+
+/// Narrows the exclusion of a family to its assigned addresses.
+///
+/// Java 17 applies an exclusion to addresses of the other family that start with the same bits, so a whole family
+/// excludes everything. Only GnuTLS needs the exclusion. Permitting an unusable address instead does not restrict it
+/// below a CA that has address constraints of its own.
+pub(super) fn exclude_only_assigned(constraints: &mut NameConstraints) {
+    let Some(excluded) = &mut constraints.excluded_subtrees else { return };
+    for family in Prefix::ALL {
+        if let Some(index) = excluded.iter().position(|it| it.base == range_name(family)) {
+            let (whole, parts) = (excluded.remove(index), assigned().intersection(&family.into()));
+            excluded.extend(parts.prefixes().iter().map(|it| GeneralSubtree { base: range_name(*it), ..whole }));
+        }
     }
 }
 

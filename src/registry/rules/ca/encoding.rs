@@ -16,6 +16,14 @@ pub(super) fn key_identifier(public_key: &[u8]) -> [u8; KEY_IDENTIFIER_LENGTH] {
     digest[..KEY_IDENTIFIER_LENGTH].try_into().expect("20 of 32")
 }
 
+/// The identifiers that an issuing CA may have: [`key_identifier`], or the SHA-1 of RFC 5280 §4.2.1.2, on which some
+/// outside CAs insist. Empty if the key is malformed.
+pub(super) fn key_identifiers(public_key: &[u8]) -> Vec<[u8; KEY_IDENTIFIER_LENGTH]> {
+    let Ok(key) = SubjectPublicKeyInfoRef::from_der(public_key) else { return Vec::new() };
+    let sha1 = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, key.subject_public_key.raw_bytes());
+    vec![key_identifier(public_key), sha1.as_ref().try_into().expect("SHA-1 has 20 bytes")]
+}
+
 pub(super) fn extension<T: Encode + x509_cert::der::oid::AssociatedOid>(critical: bool, value: &T) -> Extension {
     Extension { extn_id: T::OID, critical, extn_value: octets(&der(value)) }
 }

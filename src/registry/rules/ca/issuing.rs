@@ -17,12 +17,11 @@ pub(super) mod lint;
 use x509_cert::der::Encode;
 use x509_cert::name::Name as DistinguishedName;
 
-use self::lint::lint;
+use self::lint::{key_identifier_in, lint};
 use super::algorithm::Algorithm;
 use super::authority::Authority;
 use super::certificate::{RsaSignature, assemble, signed_parts, verify_signature};
 use super::crl::{self, Edition};
-use super::encoding::key_identifier;
 use super::profile::Period;
 use super::root::{AuthorityError, AuthorityFacts, Profile, RootFacts, period, root_tbs, write_authority};
 use torrens_core::crypto::digest::hash;
@@ -58,7 +57,7 @@ impl Authority {
             serial: crl::serial_in(tbs).ok_or(AuthorityError::Profile)?,
             algorithm: Algorithm::of_key(&public_key).ok_or(AuthorityError::KeyType)?,
             name: parsed.subject().clone(),
-            key_identifier: key_identifier(&public_key),
+            key_identifier: key_identifier_in(&parsed).ok_or(AuthorityError::Profile)?,
             public_key,
             validity: period(&parsed)?,
             zones: root.zones.clone(),

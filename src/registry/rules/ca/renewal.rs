@@ -25,9 +25,12 @@ use x509_cert::name::Name as DistinguishedName;
 
 use super::authority::Authority;
 use super::certificate::with_placeholder;
+use super::encoding::{KEY_IDENTIFIER_LENGTH, key_identifier, key_identifiers};
 use super::issuing::{self, issuer_name};
 use super::period::{BadTime, Period};
-use super::root::{AuthorityError, AuthorityFacts, NOWHERE, Profile, check_authority_key, root_name, write_authority};
+use super::root::{
+    AuthorityError, AuthorityFacts, NOWHERE, Profile, check_authority_key, root_name, write_authority, write_identified,
+};
 use super::time_stamp;
 use super::uses::Uses;
 use crate::limits::{CERTIFICATE_BACKDATE_S, MAX_TBS};
@@ -94,7 +97,7 @@ pub fn issuer_tbs(
     now: Timestamp,
     root_crl_urls: &[String],
 ) -> Result<Vec<u8>, AuthorityError> {
-    write_issuer(root, &issuer_name(public_key), public_key, now, root_crl_urls)
+    write_issuer(root, &issuer_name(public_key), public_key, None, now, root_crl_urls)
 }
 
 /// Another TBSCertificate for the name and key of an existing CA, under the same root or another one. Whatever that CA
@@ -105,13 +108,14 @@ pub fn reissue_tbs(
     now: Timestamp,
     root_crl_urls: &[String],
 ) -> Result<Vec<u8>, AuthorityError> {
-    write_issuer(root, issuer.name(), issuer.public_key(), now, root_crl_urls)
+    write_issuer(root, issuer.name(), issuer.public_key(), Some(*issuer.key_identifier()), now, root_crl_urls)
 }
 
 fn write_issuer(
     root: &Authority,
     name: &DistinguishedName,
     public_key: &[u8],
+    identifier: Option<[u8; KEY_IDENTIFIER_LENGTH]>,
     now: Timestamp,
     crl_urls: &[String],
 ) -> Result<Vec<u8>, AuthorityError> {
@@ -120,7 +124,7 @@ fn write_issuer(
     if !crl_urls.iter().all(|url| url.is_ascii()) || crl_urls.iter().map(String::len).sum::<usize>() > MAX_TBS {
         return Err(AuthorityError::Issuing("has CRL URLs that are too long or not ASCII"));
     }
-    let tbs = write_authority(&AuthorityFacts {
+    let facts = AuthorityFacts {
         name,
         public_key,
         zones: root.zones(),
@@ -131,7 +135,9 @@ fn write_issuer(
         nowhere: root.nowhere(),
         root: Some(root),
         profile: Profile::Renewable { crl_urls },
-    })?;
+    };
+    let identifier = identifier.filter(|it| key_identifiers(public_key).contains(it));
+    let tbs = write_identified(&facts, &identifier.unwrap_or_else(|| key_identifier(public_key)))?;
     issuing::lint::lint(&tbs, root).map_err(AuthorityError::Issuing)?;
     Ok(tbs)
 }

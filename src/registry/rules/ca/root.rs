@@ -231,6 +231,13 @@ pub(super) fn check_authority_key(public_key: &[u8]) -> Result<Algorithm, Author
 
 /// TBSCertificate of an authority whose key was checked, DER.
 pub(super) fn write_authority(facts: &AuthorityFacts) -> Result<Vec<u8>, AuthorityError> {
+    write_identified(facts, &encoding::key_identifier(facts.public_key))
+}
+
+/// Like [`write_authority`], with this subject key identifier.
+pub(super) fn write_identified(facts: &AuthorityFacts, key_identifier: &[u8]) -> Result<Vec<u8>, AuthorityError> {
+    let identified =
+        |identifier: &[u8]| encoding::extension(false, &SubjectKeyIdentifier(encoding::octets(identifier)));
     let &AuthorityFacts { name, public_key, zones, ranges, validity, uses, path_length, nowhere, root, profile } =
         facts;
     let (purposes, crl_urls) = match profile {
@@ -241,8 +248,9 @@ pub(super) fn write_authority(facts: &AuthorityFacts) -> Result<Vec<u8>, Authori
         encoding::extension(true, &BasicConstraints { ca: true, path_len_constraint: Some(path_length) }),
         encoding::extension(true, &KeyUsage(KeyUsages::KeyCertSign | KeyUsages::CRLSign)),
         purposes,
-        encoding::extension(false, &SubjectKeyIdentifier(encoding::octets(&encoding::key_identifier(public_key)))),
+        identified(&encoding::key_identifier(public_key)),
     ];
+    let identifier_index = extensions.len() - 1;
     extensions.extend(root.map(|root| encoding::extension(false, &root.key_named())));
     extensions.push(encoding::extension(true, &name_constraints(zones, ranges, nowhere)?));
     if !crl_urls.is_empty() {
@@ -258,6 +266,8 @@ pub(super) fn write_authority(facts: &AuthorityFacts) -> Result<Vec<u8>, Authori
             hash(RENEWABLE_SERIAL_DOMAIN, &[&subject, public_key, &validity, &extensions])
         }
     });
+    // The serial number does not depend on it: root CRLs list requests that were withdrawn before it was chosen.
+    extensions[identifier_index] = identified(key_identifier);
     Ok(tbs::encode(&Fields {
         serial: serial.as_bytes(),
         algorithm,

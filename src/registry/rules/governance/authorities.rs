@@ -20,9 +20,11 @@
 //! An outside root is a [`Root`] too, but a quorum installs its certificates ([`IssuerChain`]).
 
 mod changes;
+mod coverage;
 mod crl_lifetime;
 mod documents;
 mod extension;
+pub(crate) mod installation;
 mod outside;
 mod urls;
 
@@ -36,11 +38,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 pub use self::changes::{ActivateIssuer, AddRoot, RetireRoot, RevokeIssuer, RollIssuer, RootSigned};
+pub use self::coverage::{Coverage, outermost};
 pub use self::crl_lifetime::RootCrlLifetime;
 pub use self::documents::{Document, DocumentSubject};
 use self::extension::Extension;
 pub use self::extension::{EXTENDED_AUTHORITIES_ROW, SigningRequest};
-pub use self::outside::{Coverage, Installed, IssuerChain, IssuerCsr, outermost};
+pub use self::outside::{Installed, IssuerChain, IssuerCsr};
 pub use self::urls::{CrlName, issuer_crl_url, root_crl_url};
 pub use crate::ca::certificate::public_key_of;
 use crate::ca::constraints::Subjects;
@@ -51,6 +54,7 @@ use crate::ca::{Algorithm, Authority, certificate, crl};
 use crate::signing::keys::KeyNumber;
 use torrens_core::codec;
 use torrens_core::time::Timestamp;
+use torrens_zone::internal::AddressSet;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
@@ -387,7 +391,7 @@ impl AuthoritySet {
     pub fn authority(&self, certified: &IssuerCertificate) -> Result<Authority, AuthorityError> {
         let root = self.root(certified.root).ok_or(AuthorityError::Signature)?;
         if self.is_outside(root.number) {
-            let chain = Chain::read(&[self.path(certified), vec![&root.certificate.der]].concat());
+            let chain = Chain::read_tolerantly(&[self.path(certified), vec![&root.certificate.der]].concat());
             let start = certified.certificate.lifetime.not_before;
             return chain.map(|chain| chain.issuer_from(start)).map_err(|_| AuthorityError::Signature);
         }
@@ -426,9 +430,31 @@ impl AuthoritySet {
         self.trusted_certificates(self.active()).any(|it| self.permits_all_below(it, apex))
     }
 
-    /// Whether one chain of the active issuer permits all of `range`.
+    /// Whether each address of `range` is permitted by a chain of the active issuer.
     pub fn permits_range(&self, range: Prefix) -> bool {
-        self.trusted_certificates(self.active()).any(|it| self.permits_prefix(it, range))
+        self.permitted_addresses().contains(range)
+    }
+
+    /// Unstable: the addresses that the chains of the active issuer permit.
+    #[doc(hidden)]
+    pub fn permitted_addresses(&self) -> AddressSet {
+        self.addresses_under(self.trusted_certificates(self.active()))
+    }
+
+    fn addresses_under<'a>(&self, certificates: impl Iterator<Item = &'a IssuerCertificate>) -> AddressSet {
+        let sets = certificates.map(|certified| match self.outside_chain(certified) {
+            Some(chain) => {
+                chain.constraints.iter().fold(AddressSet::all(), |set, it| set.intersection(&it.addresses()))
+            }
+            None => self.ranges_of(certified.root).iter().collect(),
+        });
+        sets.fold(AddressSet::default(), |all, set| all.union(&set))
+    }
+
+    /// Unstable: the root of the issuer's default chain.
+    #[doc(hidden)]
+    pub fn default_root(&self, issuer: &Issuer, now: Timestamp) -> Option<u32> {
+        Some(self.chains(issuer, &[], Lifetime { not_before: now, not_after: now }).first()?.root)
     }
 
     /// Whether one chain of the active issuer permits all these addresses.

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::rules::{
     WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_LOST_CERTIFICATES, WITH_OUTSIDE_ROOTS, WITH_PREFIX_TITLES,
-    WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_ZONE_SAFEGUARDS,
+    WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_TOLERANT_CHAINS,
+    WITH_ZONE_SAFEGUARDS,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
@@ -105,6 +106,7 @@ changes! {
     Safeguards(super::safeguards::SafeguardsChange) "policy";
     RootSharing(super::root_sharing::RootSharing) "root-reshared";
     Quota(super::quota::QuotaChange) "policy";
+    ChainInstallation(super::authorities::installation::ChainInstallation) "issuer-chain";
 }
 
 impl Change {
@@ -116,6 +118,7 @@ impl Change {
     pub fn since_version(&self) -> u16 {
         match self {
             Self::Quota(_) => WITH_QUOTA_PROPOSALS,
+            Self::ChainInstallation(_) => WITH_TOLERANT_CHAINS,
             Self::Rejoin(_) => WITH_REJOIN,
             Self::RootReshared(_) => WITH_ROOT_HOLDERS,
             Self::RootSharing(_) => WITH_ROOT_SHARINGS,

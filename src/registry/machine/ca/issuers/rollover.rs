@@ -83,7 +83,8 @@ impl Machine {
             }
             return;
         }
-        let status = if set.is_certified(pending, now) { IssuerStatus::Starting } else { IssuerStatus::Pending };
+        let is_certified = set.is_certified_in(self.rules.in_force(), pending, now);
+        let status = if is_certified { IssuerStatus::Starting } else { IssuerStatus::Pending };
         if status != pending.status {
             self.change_issuer(number, executed, |issuer| issuer.status = status);
         }

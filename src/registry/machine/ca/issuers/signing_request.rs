@@ -61,7 +61,7 @@ impl Machine {
         if is_current && (request.csr.is_some() || self.issuers.signing_request.is_some()) {
             return;
         }
-        match set.request_info(issuer, &Coverage::of(&self.directory)) {
+        match set.request_info_in(self.rules.in_force(), issuer, &Coverage::of(&self.directory)) {
             None if is_current => {}
             Some(Ok(info)) if is_current => {
                 let task = open(&mut self.core.scheduler, issuer.key, info.clone());

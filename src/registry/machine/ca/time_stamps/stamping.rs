@@ -1,12 +1,12 @@
 //! Executes time-stamp queries ([`crate::ca::time_stamps`]). A query gets a position, and its token is its only
 //! outcome.
 
+use crate::ca::issuers::TimeStampRoot;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Row;
 use torrens_core::time::Timestamp;
-use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::ca::time_stamp::Request;
 use torrens_registry::governance::authorities::IssuerKey;
 use torrens_registry::protocol::outcome;
@@ -81,13 +81,11 @@ impl Snapshot {
         Some([vec![tsa.to_vec()], self.above_tsa(tsa, self.progress.agreed_time)].concat())
     }
 
-    /// The default chain at `time`. There is only one, because OpenSSL does not try a second. A chain to one of
-    /// the cluster's own roots comes first, because it has the purpose timeStamping.
+    /// The chain that timestamps carry at `time`.
     fn above_tsa(&self, tsa: &[u8], time: Timestamp) -> Vec<Vec<u8>> {
         let set = self.authorities();
-        let chains = set.chains(set.issuer_of_tsa(tsa), &[], Lifetime { not_before: time, not_after: time });
-        let default = chains.iter().find(|it| !set.is_outside(it.root)).or(chains.first());
-        let path = default.map(|it| set.path(it)).unwrap_or_default();
+        let chain = self.attachment::<TimeStampRoot>().chain(set, set.issuer_of_tsa(tsa), time);
+        let path = chain.map(|it| set.path(it)).unwrap_or_default();
         path.into_iter().filter(|der| set.root_of(der).is_none()).map(<[u8]>::to_vec).collect()
     }
 }

@@ -3,6 +3,7 @@
 //! None has a notice period: they take no right from an owner, and a compromised issuer must be revocable at once.
 
 use super::{Kind, invalid};
+use crate::ca::issuers::TimeStampRoot;
 use crate::limits::{CRL_PREPUBLICATION_S, MAX_CERTIFICATE_DAYS};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
@@ -15,6 +16,7 @@ use torrens_registry::governance::Preview;
 use torrens_registry::governance::authorities::{
     ActivateIssuer, AddRoot, AuthoritySet, IssuerKey, RetireRoot, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
 };
+use torrens_registry::internal::CaCertificate;
 use torrens_registry::signing::keys::{KeyAlgorithm, KeyNumber};
 use torrens_zone::prefix::Titles;
 
@@ -46,7 +48,9 @@ impl Machine {
 
 /// `now`, or the start of the latest document if that is later.
 pub(super) fn not_before_any<'a>(now: Timestamp, documents: impl IntoIterator<Item = &'a Vec<u8>>) -> Timestamp {
-    let lifetimes = documents.into_iter().filter_map(|it| Lifetime::of_crl(it).or(Lifetime::of_certificate(it)));
+    let lifetimes = documents
+        .into_iter()
+        .filter_map(|it| Lifetime::of_crl(it).or_else(|| Some(CaCertificate::parse(it)?.lifetime)));
     lifetimes.map(|lifetime| lifetime.not_before).fold(now, Timestamp::max)
 }
 
@@ -252,9 +256,18 @@ impl Kind for RetireRoot {
         for zone in zones.filter(|zone| before.permits_zone(zone) && !after.permits_zone(zone)) {
             preview.note(format!("Names in {zone} can no longer get certificates."));
         }
-        let ranges = snapshot.directory.certified_ranges();
-        for range in ranges.iter().filter(|range| before.permits_range(**range) && !after.permits_range(**range)) {
-            preview.note(format!("Addresses in {range} can no longer get certificates."));
+        let lost = before.permitted_addresses().difference(&after.permitted_addresses());
+        let lost = lost.intersection(&snapshot.directory.certified_ranges().iter().collect());
+        if !lost.is_empty() {
+            preview.note(format!("Addresses in {lost} can no longer get certificates."));
+        }
+        let (now, chosen) = (snapshot.progress.agreed_time, *snapshot.attachment::<TimeStampRoot>());
+        let defaults = [before, &after].map(|set| set.default_root(set.active(), now));
+        let time_stamps = [before, &after].map(|set| chosen.chain(set, set.active(), now).map(|it| it.root));
+        for (what, roots) in [("the default chain leads to root", defaults), ("timestamps lead to root", time_stamps)] {
+            if let [Some(old), Some(new)] = roots {
+                preview.replace(what, old, new);
+            }
         }
         preview
     }

@@ -1,14 +1,14 @@
 //! The last look before a root signs, as [`crate::ca::lint`] is for what servers get: bytes are parsed again, and fixed
 //! values written here as DER.
 
-use sha2::{Digest as _, Sha256};
 use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::der::{Decode, Encode};
-use x509_cert::ext::pkix::CrlDistributionPoints;
 use x509_cert::ext::pkix::name::{DistributionPointName, GeneralName};
+use x509_cert::ext::pkix::{CrlDistributionPoints, SubjectKeyIdentifier};
 use x509_cert::{Certificate, TbsCertificate};
 
 use crate::ca::authority::Authority;
+use crate::ca::encoding::{KEY_IDENTIFIER_LENGTH, key_identifiers};
 use crate::ca::lint::{
     AUTHORITY_KEY_IDENTIFIER, BASIC_CONSTRAINTS, CRL_DISTRIBUTION_POINTS, EXTENDED_KEY_USAGE, KEY_USAGE,
     SUBJECT_KEY_IDENTIFIER, distribution_points, extended_key_usage, has_extensions, key_named, read_issued,
@@ -35,8 +35,8 @@ pub fn lint(tbs: &[u8], root: &Authority) -> Result<(TbsCertificate, bool), &'st
     if first < root.validity().not_before() || last <= first || last > root.validity().not_after() {
         return Err("has a validity period outside that of the root");
     }
-    let key_bits = parsed.subject_public_key_info().subject_public_key.raw_bytes();
-    let subject_key = [&[4, 20], &Sha256::digest(key_bits)[..20]].concat();
+    let identifier = key_identifier_in(&parsed).ok_or("has extensions that do not match the profile")?;
+    let subject_key = [&[4, 20], &identifier[..]].concat();
     let constraints = constraints(root).ok_or("was issued by a CA without name constraints")?;
     let root_key = key_named(root);
     let matches = |purposes: &[u8], root_crl: Option<&[u8]>| {
@@ -64,6 +64,12 @@ pub fn lint(tbs: &[u8], root: &Authority) -> Result<(TbsCertificate, bool), &'st
         return Err("must have a P-256 or 2048-bit RSA key that differs from the root's");
     }
     Ok((parsed, allows_time_stamping))
+}
+
+/// The subject key identifier, if it is derived from the key.
+pub(super) fn key_identifier_in(parsed: &TbsCertificate) -> Option<[u8; KEY_IDENTIFIER_LENGTH]> {
+    let (_, SubjectKeyIdentifier(stated)) = parsed.get_extension().ok()??;
+    key_identifiers(&parsed.subject_public_key_info().to_der().ok()?).into_iter().find(|it| it == stated.as_bytes())
 }
 
 /// The URLs of the first CRL distribution point, if there are any.

@@ -91,6 +91,7 @@ switches! {
 
     17 WITH_ABRIDGED_REFUSALS            "a stored refusal lists only the first zones of the cluster";
     17 WITH_LOST_CERTIFICATES            "a certificate can be revoked although the state has no record of it";
+    17 WITH_TOLERANT_CHAINS              "outside chains are read as clients read them, and an issuer has one default";
     17 WITH_ROOT_SHARINGS                "the record of a resharing identifies the new shares of the root";
     17 WITH_CONTENT_SERIALS              "a certificate's serial number also depends on its names and public key";
     17 WITH_DATED_CRL_NUMBERS            "an issuer's CRL number is at least the consensus time in seconds";

@@ -10,6 +10,7 @@ use super::{
 use crate::ca::Authority;
 use crate::ca::certificate::crl_urls_of;
 use crate::ca::lifetime::Lifetime;
+use crate::directory::rules::WITH_OUTSIDE_ROOTS;
 use crate::governance::{Describe, Subject};
 use crate::limits::MAX_AUTHORITY_SET;
 use torrens_core::codec;
@@ -281,7 +282,7 @@ impl RetireRoot {
 }
 
 impl Root {
-    fn request(&self, crl_urls: &[String], approved: Timestamp) -> CertificateRequest {
+    pub(super) fn request(&self, crl_urls: &[String], approved: Timestamp) -> CertificateRequest {
         let crl_urls = crl_urls.iter().map(|url| root_crl_url(url, self.number)).collect();
         CertificateRequest { root: self.number, approved, crl_urls }
     }
@@ -314,11 +315,18 @@ impl Issuer {
 impl AuthoritySet {
     /// Whether the pending issuer has the certificates that it needs to take over.
     pub fn is_certified(&self, pending: &Issuer, now: Timestamp) -> bool {
+        self.is_certified_in(WITH_OUTSIDE_ROOTS, pending, now)
+    }
+
+    /// Unstable: [`Self::is_certified`] in this protocol version.
+    #[doc(hidden)]
+    pub fn is_certified_in(&self, version: u16, pending: &Issuer, now: Timestamp) -> bool {
         let is_awaited = |it: &CertificateRequest| {
             self.root(it.root).is_some_and(|root| root.can_certify(now))
                 && pending.certificates.iter().all(|certified| certified.root != it.root)
         };
-        let waits = pending.requests.iter().any(is_awaited) || !self.awaited_outside_roots(pending, now).is_empty();
+        let waits =
+            pending.requests.iter().any(is_awaited) || !self.awaited_outside_roots_in(version, pending, now).is_empty();
         self.is_usable(pending, now) && !(waits && self.is_usable(self.active(), now))
     }
 

@@ -10,7 +10,7 @@ use torrens_registry::ca::outside::Chain;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{
-    AuthoritySet, IssuerChain, IssuerCsr, IssuerRevocationReason, IssuerStatus, RetireRoot, RevokeIssuer,
+    AuthoritySet, Coverage, IssuerChain, IssuerCsr, IssuerRevocationReason, IssuerStatus, RetireRoot, RevokeIssuer,
     RootCrlLifetime,
 };
 
@@ -74,7 +74,9 @@ fn an_outside_chain_is_the_default_unless_it_is_an_alternate_or_has_expired() {
 fn a_renamed_issuer_takes_over_with_the_same_key() {
     let (mut ca, outside, first) = with_csr(2);
     let (kept, earlier, renamed) = (ca.issue(7), ca.issue(7), Order { renamed: Some("Renamed"), ..order(&ca, &first) });
-    ca.assert_refused(alternate(outside.certify(renamed)), "has changed the issuer's subject");
+    let Change::IssuerChain(chain) = alternate(outside.certify(renamed)) else { unreachable!() };
+    let in_version_16 = chain.apply(&mut ca.set(), &Coverage::of(&ca.snapshot().directory), ca.now());
+    assert!(in_version_16.unwrap_err().contains("has changed the issuer's subject"));
     ca.pass(outside.chain(renamed));
     let serial = serial_of(&earlier).unwrap();
     let revocation = ca.operation(|_| Action::RevokeCertificate { serial, reason: 1 });

@@ -8,7 +8,7 @@ use torrens_registry::directory::rules::{
     WITH_BACKGROUND_BULKS, WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET,
     WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_NOTES,
     WITH_OUTSIDE_ROOTS, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS, WITH_TIME_STAMPS,
-    WITH_ZONE_SAFEGUARDS,
+    WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -138,6 +138,8 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_bulks = of_bulks.iter().filter(|_| rules >= WITH_BACKGROUND_BULKS);
     let of_chains = values![MAX_CHAIN_CERTIFICATES OUTSIDE_CLOCK_SKEW_S MAX_ISSUER_NAME];
     let of_chains = of_chains.iter().filter(|_| rules >= WITH_OUTSIDE_ROOTS);
+    let of_constraints = values![MAX_CHAIN_CONSTRAINTS];
+    let of_constraints = of_constraints.iter().filter(|_| rules >= WITH_TOLERANT_CHAINS);
     let of_approvals = values![MAX_PROPOSAL_REASON KEY_PROOF_SKEW_S MAX_CARRIED_CONSENTS MAX_EARLIER_ACCOUNTS];
     let of_approvals = of_approvals.iter().filter(|_| rules >= WITH_NOTES);
     let of_lost = values![MAX_RESTORED_REVOCATIONS];
@@ -163,6 +165,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_tools)
         .chain(of_bulks)
         .chain(of_chains)
+        .chain(of_constraints)
         .chain(of_lost)
         .chain(of_approvals)
         .chain(of_safeguards)

@@ -10,10 +10,11 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::policy::Policy;
 use torrens_registry::governance::Change;
-use torrens_registry::governance::authorities::{IssuerCsr, RootCrlLifetime};
+use torrens_registry::governance::authorities::{IssuerChain, IssuerCsr, RootCrlLifetime};
 use torrens_registry::governance::prefixes::{CertifiedAddresses, TitlesChange};
 use torrens_registry::governance::reserved_names::ReservedNamesChange;
 use torrens_registry::governance::zones::AddZone;
+use torrens_registry::internal::ChainInstallation;
 use torrens_zone::master::parse_zone;
 use torrens_zone::prefix::{Titles, parse_title};
 
@@ -70,6 +71,10 @@ pub(super) fn prefixes(log: &mut Writer) {
     pass(log, OutsideCa::new("Other", None, now).chain(Order { renamed: Some("Renamed"), ..order }));
     log.settle();
     certify(log, &["192.0.2.66"]);
+    // A second default, which also serves timestamps.
+    let certificates = root.certify(Order { renamed: Some("Renamed"), ..order });
+    let chain = IssuerChain { certificates, is_alternate: false, allows_unconstrained: false };
+    pass(log, Change::ChainInstallation(ChainInstallation { is_for_time_stamps: true, ..chain.into() }));
 }
 
 /// Reserved addresses, a delegation under another name, and an import with an unclear holder.
