@@ -1,16 +1,18 @@
 //! Validates an issued certificate as a TLS client would.
 
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{self, CertificateDer, ServerName, UnixTime};
 use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
+use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode, Encode};
 
 use crate::cli::output::Failure;
 use torrens_client::{Client, Cluster, NotConfirmed};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Uses;
-use torrens_registry::ca::certificate::{addresses, to_pem};
-use torrens_registry::ca::lifetime::Lifetime;
+use torrens_registry::ca::certificate::{addresses, subject, to_pem};
+use torrens_registry::ca::constraints::Subjects;
 use torrens_registry::governance::authorities::AuthoritySet;
+use torrens_registry::internal::CaCertificate;
 use torrens_registry::limits::OUTSIDE_CLOCK_SKEW_S;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
@@ -77,15 +79,40 @@ impl TrustAnchor {
     /// The time at which to validate a certificate that was issued at the consensus time `issued`. The cluster uses
     /// an outside chain from its installation, which can be slightly before the chain's start.
     pub fn validation_time(&self, leaf: &[u8], issued: Timestamp) -> Timestamp {
-        let lifetimes = self.path(leaf).certificates.into_iter().filter_map(Lifetime::of_certificate);
+        let lifetimes =
+            self.path(leaf).certificates.into_iter().filter_map(|it| Some(CaCertificate::parse(it)?.lifetime));
         lifetimes.map(|it| it.not_before).fold(issued, Timestamp::max).min(issued.later_by(OUTSIDE_CLOCK_SKEW_S))
+    }
+
+    /// The issuer as a trust anchor, if the leaf's chain is from an outside root. The cluster's rules validate the rest of
+    /// such a chain, because a quorum may have accepted one that webpki rejects.
+    fn outside_issuer(&self, leaf: &[u8], at: Timestamp) -> Result<Option<pki_types::TrustAnchor<'static>>, String> {
+        let default = self.current.as_ref().and_then(|set| Some((set, *set.chains_of(leaf)?.1.first()?)));
+        let Some((set, certified)) = default.filter(|(set, it)| set.is_outside(it.root)) else { return Ok(None) };
+        let issuer = set.authority(certified).map_err(|error| format!("has an invalid chain: {error}"))?;
+        let (names, addresses) = (subject(leaf).ok_or("cannot be read")?.0, addresses(leaf));
+        if !issuer.permits_all(addresses.as_deref().map_or(Subjects::Names(&names), Subjects::Addresses)) {
+            return Err("is outside the name constraints of its chain".into());
+        }
+        if certified.certificate.lifetime.not_after < at {
+            return Err("has a chain that has expired".into());
+        }
+        let value = |der: &[u8]| AnyRef::from_der(der).map(|it| it.value().to_vec()).map_err(|error| error.to_string());
+        Ok(Some(pki_types::TrustAnchor {
+            subject: value(&issuer.name().to_der().map_err(|error| error.to_string())?)?.into(),
+            subject_public_key_info: value(issuer.public_key())?.into(),
+            name_constraints: None,
+        }))
     }
 
     /// Checks that `certificate` chains to this CA, is valid at `at`, and is for this key and these names.
     pub fn check(&self, certificate: &[u8], public_key: &[u8], names: &[Name], at: Timestamp) -> Result<(), String> {
         let Path { root, certificates } = self.path(certificate);
         let root = CertificateDer::from(root);
-        let anchor = anchor_from_trusted_cert(&root).map_err(|error| error.to_string())?;
+        let anchor = match self.outside_issuer(certificate, at)? {
+            Some(issuer) => issuer,
+            None => anchor_from_trusted_cert(&root).map_err(|error| error.to_string())?,
+        };
         let der = CertificateDer::from(certificate);
         let leaf = EndEntityCert::try_from(&der).map_err(|error| format!("cannot be read: {error}"))?;
         let time = UnixTime::since_unix_epoch(std::time::Duration::from_secs(at.seconds()));

@@ -16,7 +16,7 @@ use torrens_registry::governance::root_holders::RootReshared;
 use torrens_registry::internal::RootSharing;
 use torrens_server::root::Fingerprint;
 
-pub(super) const CERTIFICATE: &str = "CERTIFICATE";
+const CERTIFICATE: &str = "CERTIFICATE";
 const CRL: &str = "X509 CRL";
 
 #[derive(Debug, clap::Args)]
@@ -192,7 +192,7 @@ impl RootSignedArgs {
 }
 
 /// The PEM blocks with these labels, or the whole file if it is DER. The result is not empty.
-pub(super) fn documents(file: &Path, labels: &[&str]) -> Result<Vec<Vec<u8>>, InputError> {
+fn documents(file: &Path, labels: &[&str]) -> Result<Vec<Vec<u8>>, InputError> {
     let bytes = input::read(file)?;
     let lifetime = |der: &[u8]| Lifetime::of_certificate(der).or_else(|| Lifetime::of_crl(der));
     let mut documents = Vec::from_iter(lifetime(&bytes).map(|_| bytes.to_vec()));

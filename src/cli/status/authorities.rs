@@ -6,17 +6,36 @@ use super::sections::{Read, Section};
 use crate::cli::output::{date, table};
 use torrens_client::{Client, local_time};
 use torrens_registry::ca::Algorithm;
-use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::ca::outside::subject_text;
+use torrens_registry::directory::rules::NEWEST;
 use torrens_registry::governance::authorities::{
     AuthoritySet, CrlName, Issuer, IssuerStatus, Root, fingerprint, public_key_of,
 };
+use torrens_registry::internal::client_warnings;
 use torrens_registry::limits::CRL_PREPUBLICATION_S;
 
 pub(super) async fn section(client: &Client) -> Read {
     // The check of the CA chain reports an error.
     let Ok(set) = client.best_authorities().await.map(|agreed| agreed.body) else { return Ok(None) };
-    Ok(Some(Section { key: "authorities", json: to_json(&set), text: text(&set), troubles: Vec::new() }))
+    let (mut json, mut text) = (to_json(&set), text(&set));
+    if set.trusted_roots().any(|root| set.is_outside(root.number)) {
+        let (root, warnings) = (client.time_stamp_root(&set).await, chain_warnings(&set));
+        text.extend(root.map(|root| format!("Timestamps carry the chain of root {root}.\n")));
+        text.extend(warnings.iter().map(|warning| format!("{warning}\n")));
+        json["timestamp_root"] = json!(root);
+        json["chain_warnings"] = json!(warnings);
+    }
+    Ok(Some(Section { key: "authorities", json, text, troubles: Vec::new() }))
+}
+
+/// Which clients reject the outside chains of the active issuer.
+fn chain_warnings(set: &AuthoritySet) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for certified in set.trusted_certificates(set.active()).filter(|it| set.is_outside(it.root)) {
+        let chain = [set.path(certified), vec![&set.roots[certified.root as usize].certificate.der]].concat();
+        warnings.extend(client_warnings(&chain).iter().map(|warning| format!("root {}: {warning}", certified.root)));
+    }
+    warnings
 }
 
 /// Omits retired roots and issuers.
@@ -33,7 +52,7 @@ pub(in crate::cli) fn text(set: &AuthoritySet) -> String {
         let status = if issuer.revoked.is_some() { "revoked" } else { issuer.status.as_str() };
         let certified = certifying_roots(set, issuer);
         let certified = (!certified.is_empty()).then(|| format!("under {}", root_list(&certified)));
-        let default = default_root(set, issuer).filter(|_| certifying_roots(set, issuer).len() > 1);
+        let default = set.default_root(issuer, local_time()).filter(|_| certifying_roots(set, issuer).len() > 1);
         let default = default.map(|root| format!("root {root} is the default"));
         let notes: Vec<_> = certified
             .into_iter()
@@ -87,7 +106,7 @@ pub(in crate::cli) fn to_json(set: &AuthoritySet) -> Value {
             "crl": format!("/{}", CrlName::Issuer(issuer.number).file()),
             "revoked": issuer.revoked,
             "waits_for": waits_for(set, issuer),
-            "default_root": default_root(set, issuer),
+            "default_root": set.default_root(issuer, local_time()),
         })
     };
     json!({
@@ -96,12 +115,6 @@ pub(in crate::cli) fn to_json(set: &AuthoritySet) -> Value {
         "roots": set.roots.iter().map(root).collect::<Value>(),
         "issuers": set.issuers.iter().map(issuer).collect::<Value>(),
     })
-}
-
-/// The root of the chain that a new certificate gets.
-fn default_root(set: &AuthoritySet, issuer: &Issuer) -> Option<u32> {
-    let now = local_time();
-    Some(set.chains(issuer, &[], Lifetime { not_before: now, not_after: now }).first()?.root)
 }
 
 fn outside_subject(set: &AuthoritySet, root: &Root) -> Option<String> {
@@ -114,13 +127,17 @@ fn ranges(set: &AuthoritySet, root: &Root) -> Vec<String> {
 
 fn waits_for(set: &AuthoritySet, issuer: &Issuer) -> Option<String> {
     let roots: Vec<u32> = issuer.requests.iter().map(|request| request.root).collect();
-    let needs_chain = issuer.certificates.is_empty() && roots.is_empty()
-        || !set.awaited_outside_roots(issuer, local_time()).is_empty();
+    let awaited = set.awaited_outside_roots_in(NEWEST, issuer, local_time());
+    let needs_chain = issuer.certificates.is_empty() && roots.is_empty() || !awaited.is_empty();
     match issuer.status {
         IssuerStatus::Generating => Some("the replicas to generate its keys".into()),
         IssuerStatus::Pending if needs_chain => {
             let own = if roots.is_empty() { String::new() } else { format!(", and for {} to sign", root_list(&roots)) };
-            Some(format!("an outside chain (see `torrens cert issuer-csr --help`){own}"))
+            let from = match awaited.is_empty() {
+                true => String::new(),
+                false => format!(" from {}, unless `retire-root` removes it", root_list(&awaited)),
+            };
+            Some(format!("an outside chain (see `torrens cert issuer-csr --help`){from}{own}"))
         }
         IssuerStatus::Starting if roots.is_empty() => Some(format!(
             "its first CRL to reach clients: up to {} hours (see `torrens proposal new activate-issuer --help`)",

@@ -1,5 +1,6 @@
 //! Requests a time-stamp (RFC 3161) from any one replica and verifies it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -9,6 +10,8 @@ use tokio::time::{Instant, sleep_until};
 use super::verify::{Untrusted, verify_new_time_stamp};
 use crate::limits;
 use crate::{Client, NotConfirmed, Transport};
+use torrens_core::committee::ReplicaSet;
+use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::ca::time_stamp::query::Hash;
 use torrens_registry::ca::time_stamp::reply::{NotStamped, Stamped};
 use torrens_registry::ca::time_stamp::{Content, Query};
@@ -23,6 +26,30 @@ impl Client {
         let authorities = self.recent_authorities().await?.body;
         let deadline = Instant::now() + self.timeout;
         self.across_epochs(|transport| self.first_time_stamp(transport, &authorities, &content, deadline)).await
+    }
+
+    /// Unstable: the root of the chain that timestamps carry, according to f + 1 replicas.
+    #[doc(hidden)]
+    pub async fn time_stamp_root(&self, set: &AuthoritySet) -> Option<u32> {
+        let (transport, mut asked) = (self.transport.in_current_epoch(), JoinSet::new());
+        for id in transport.committee().ids() {
+            let (transport, within) = (transport.clone(), Duration::from_millis(limits::REQUEST_TIMEOUT_MS));
+            asked.spawn(async move { (id, transport.get(id, "/tsa.pem", limits::MAX_AUTHORITY_SET, within).await) });
+        }
+        let mut votes = BTreeMap::<u32, ReplicaSet>::new();
+        while let Some(answer) = asked.join_next().await {
+            let Ok((id, Some((_, pem)))) = answer else { continue };
+            for certified in set.trusted_certificates(set.active()) {
+                if pem.ends_with(set.path(certified).into_iter().map(to_pem).collect::<String>().as_bytes()) {
+                    let voters = votes.entry(certified.root).or_default();
+                    voters.insert(id);
+                    if transport.committee().is_kernel(*voters) {
+                        return Some(certified.root);
+                    }
+                }
+            }
+        }
+        None
     }
 
     async fn first_time_stamp(
