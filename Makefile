@@ -45,7 +45,7 @@ BUNDLED ?= $(shell command -v apt-get >/dev/null || pkg-config --atleast-version
 PACKAGES := build-essential $(if $(BUNDLED),,librocksdb-dev) clang libclang-dev pkg-config bind9-dnsutils bind9-utils openssl curl procps
 TEST_PACKAGES := git knot-dnsutils knot-dnssecutils ldnsutils iproute2 zsh groff-base chromium systemd lego apache2-bin acme-tiny \
   uacme dehydrated gnutls-bin libnss3-tools openssh-client pebble python3-venv softhsm2 tpm2-tools faketime golang-cfssl golang-go \
-  default-jdk-headless xz-utils
+  default-jdk-headless xz-utils easy-rsa ca-certificates
 TEST_SERVERS := unbound bind9 nsd knot pdns-server pdns-backend-bind prometheus certbot python3-certbot-dns-rfc2136 caddy \
   nginx swtpm fish openssh-server
 
@@ -61,7 +61,7 @@ export PATH := $(SERVER_DIR)/bin:$(PATH):/usr/sbin:/sbin
 PYTHON := $(TARGET_DIR)/tmp/python
 # A software FIDO security key. The package is only unpacked, because installing it would pull in an SSH server.
 SECURITY_KEY := $(TARGET_DIR)/tmp/security-key
-# Current releases of ACME clients, for the long tests. Caddy and Traefik come from conda-forge.
+# Current releases of ACME clients and Vault, for the long tests. All but Certbot come from conda-forge.
 CLIENTS := $(TARGET_DIR)/tmp/clients
 CONDA ?= $(shell command -v micromamba || command -v mamba || command -v conda)
 
@@ -168,7 +168,7 @@ $(SECURITY_KEY)/ready: Makefile | setup
 $(CLIENTS)/ready: Makefile | setup
 	@test -n "$(CONDA)" || { echo "The long tests need current ACME clients: install micromamba or conda"; exit 1; }
 	rm -rf $(CLIENTS)
-	$(CONDA) create --quiet --yes --prefix $(abspath $(CLIENTS)) --override-channels -c conda-forge caddy=2.11.2 traefik=3.7.1
+	$(CONDA) create --quiet --yes --prefix $(abspath $(CLIENTS)) --override-channels -c conda-forge caddy=2.11.2 traefik=3.7.1 vault=2.0.1
 	python3 -m venv $(CLIENTS)
 	$(CLIENTS)/bin/pip install --quiet certbot==5.9.0
 	touch $@

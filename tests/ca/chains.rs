@@ -1,5 +1,6 @@
 //! The chains, CRLs and time-stamps of a renewable CA, as stock verifiers see them. No cluster runs here.
 
+mod outside;
 mod pki;
 
 use std::fs;

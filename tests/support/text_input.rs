@@ -16,7 +16,7 @@ use torrens::crypto::digest::Digest;
 use torrens::directory::claim::ClaimCode;
 use torrens::zone::name::Name;
 use torrens::zone::prefix::Prefix;
-use torrens_registry::internal::crl_entries;
+use torrens_registry::internal::{arrange_chain, client_warnings, crl_entries, unpack_certificates};
 use torrens_server::internal::Invitation;
 use torrens_server::internal::checks::Proof;
 
@@ -24,6 +24,7 @@ use torrens_server::internal::checks::Proof;
 pub fn text_file(bytes: &[u8]) {
     // A CRL file may be in DER.
     let _ = (edition(bytes), crl_entries(bytes));
+    outside_chain(unpack_certificates(bytes).into_iter().flatten().map(<[u8]>::to_vec).collect());
     let path = Path::new("input");
     published_keys(path, bytes);
     sheets(bytes);
@@ -33,10 +34,7 @@ pub fn text_file(bytes: &[u8]) {
         assert_eq!(from_pem(&to_pem(&der), &["CERTIFICATE"]), Some(der));
     }
     let ends = text.split_inclusive("-----END CERTIFICATE-----");
-    let chain: Vec<Vec<u8>> = ends.filter_map(|block| from_pem(block, &["CERTIFICATE"])).collect();
-    if let Ok(read) = Chain::read(&chain.iter().map(Vec::as_slice).collect::<Vec<_>>()) {
-        assert_eq!(read.subjects.len(), chain.len());
-    }
+    outside_chain(ends.filter_map(|block| from_pem(block, &["CERTIFICATE"])).collect());
     if let Ok(key) = public_key::parse(&text) {
         assert_eq!(public_key::parse(&public_key::checksummed(&key)), Ok(key));
     }
@@ -67,6 +65,15 @@ pub fn text_file(bytes: &[u8]) {
     // The prefix keeps the text from being taken as a file name.
     if let Ok(card) = read_card(&format!("Card: {}", *text)) {
         assert_eq!(read_card(&card.to_string()), Ok(card));
+    }
+}
+
+fn outside_chain(certificates: Vec<Vec<u8>>) {
+    let certificates = arrange_chain(certificates);
+    let chain: Vec<&[u8]> = certificates.iter().map(Vec::as_slice).collect();
+    assert!(client_warnings(&chain).iter().all(|warning| !warning.cause.contains(char::is_control)));
+    if let Ok(read) = Chain::read(&chain) {
+        assert_eq!(read.subjects.len(), chain.len());
     }
 }
 

@@ -48,7 +48,7 @@ public class Verify {
             try {
                 verify(arguments[0], Path.of(arguments[i]));
                 System.out.println("ok");
-            } catch (GeneralSecurityException error) {
+            } catch (GeneralSecurityException | RuntimeException error) {
                 System.out.println(error.toString().replace('\n', ' '));
             }
         }

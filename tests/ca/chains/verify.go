@@ -39,15 +39,26 @@ func checkCRL(der []byte, issuer, subject *x509.Certificate) error {
 }
 
 func verify(mode, dir string) error {
-	root := must(x509.ParseCertificate(der(dir, "ca.pem")))
-	issuer := must(x509.ParseCertificate(der(dir, "issuer.pem")))
-	leaf := must(x509.ParseCertificate(der(dir, "leaf.pem")))
+	var chain []*x509.Certificate
+	for _, file := range []string{"ca.pem", "chain.pem"} {
+		text := must(os.ReadFile(filepath.Join(dir, file)))
+		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+			certificate, err := x509.ParseCertificate(block.Bytes)
+			if err != nil {
+				return err
+			}
+			chain = append(chain, certificate)
+		}
+	}
+	root, leaf, issuer := chain[0], chain[1], chain[2]
 	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
 	options.Roots.AddCert(root)
-	options.Intermediates.AddCert(issuer)
+	for _, certificate := range chain[2:] {
+		options.Intermediates.AddCert(certificate)
+	}
 	if mode == "tsa" {
 		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageTimeStamping}
-	} else {
+	} else if len(leaf.DNSNames) > 0 {
 		options.DNSName = leaf.DNSNames[0]
 	}
 	if _, err := leaf.Verify(options); err != nil || mode != "crl" {

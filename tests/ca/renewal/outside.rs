@@ -1,5 +1,8 @@
 //! The issuer under a root of OpenSSL or CFSSL, and certificates for addresses.
 
+mod products;
+mod selection;
+
 use std::fs;
 
 use serde_json::{Value, json};
@@ -47,6 +50,39 @@ impl Site {
     fn certify(&self) {
         self.follow("torrens cert issuer-csr");
         self.follow("openssl x509");
+    }
+
+    fn fetch_new_csr(&self) {
+        self.follow("torrens proposal new issuer-csr");
+        self.follow("torrens cert issuer-csr");
+    }
+
+    /// Passes a proposal, and returns what its approvers saw.
+    #[track_caller]
+    fn pass_shown(&self, change: &str) -> String {
+        let id = self.bed.propose(change, &[]);
+        let shown = self.bed.run(&format!("proposal show {id}")).ok();
+        for replica in [1, 2] {
+            self.bed.as_operator(replica, &format!("approve {id} --yes"), &[]).ok();
+        }
+        self.bed.await_execution(0..4);
+        shown
+    }
+
+    /// Checks the roots that `status` shows for certificates and for timestamps, and verifies a timestamp.
+    #[track_caller]
+    fn assert_served(&self, default: u32, (time_stamps, root): (u32, &str)) {
+        eventually("the promised chains", || {
+            let status: Value = serde_json::from_str(&self.bed.run("status --json").out).unwrap();
+            let shown = &status["authorities"];
+            let mut issuers = shown["issuers"].as_array().into_iter().flatten();
+            let is_default = issuers.any(|it| it["status"] == "active" && it["default_root"] == default);
+            if !is_default || shown["timestamp_root"] != time_stamps {
+                return Err(shown.to_string());
+            }
+            succeeded(self.bed.run("notarise tls.csr"))?;
+            succeeded(self.openssl(&format!("ts -verify -data tls.csr -in tls.csr.tsr -CAfile {root}")))
+        });
     }
 
     fn install_chain(&self) {
@@ -130,7 +166,7 @@ fn an_openssl_root_certifies_the_issuer_and_its_successor() {
         sign(csr, days, &extensions);
         bed.as_operator(0, "new issuer-chain bad.pem root.pem", &[]).refused(cause);
     }
-    bed.as_operator(0, "new issuer-chain root.pem issuer.pem", &[]).refused("the issuer's certificate first");
+    bed.as_operator(0, "new issuer-chain issuer.pem founding-root.pem", &[]).refused("the issuer's certificate first");
     let id = bed.propose("issuer-chain bad.pem root.pem --allow-unconstrained", &[]);
     containing(bed.run(&format!("proposal show {id}")).ok(), "NOT NAME-CONSTRAINED").unwrap();
     assert_eq!(bed.json("status", &[])["authorities"]["roots"].as_array().unwrap().len(), 1);
@@ -183,8 +219,7 @@ fn cfssl_certifies_the_issuer_through_an_intermediate() {
     };
     let config = json!({ "signing": { "default": profile(0), "profiles": { "intermediate": profile(1) } } });
     fs::write(site.bed.file("cfssl.json"), config.to_string()).unwrap();
-    site.follow("torrens proposal new issuer-csr");
-    site.follow("torrens cert issuer-csr");
+    site.fetch_new_csr();
     site.shell(
         r#"echo '{"CN": "Root", "key": {"algo": "ecdsa", "size": 384}}' | cfssl genkey -initca - | cfssljson -bare root
         echo '{"CN": "Intermediate", "key": {"algo": "rsa", "size": 2048}}' | cfssl genkey - | cfssljson -bare middle
@@ -260,8 +295,7 @@ fn a_constrained_root_renews_the_chain_although_it_cannot_cover_an_added_zone() 
     fs::write(site.bed.file("added.zone"), format!("$ORIGIN added.example.\n{APEX}")).unwrap();
     site.bed.pass("add-zone added.zone", &[]);
     eventually("the added zone", || succeeded(site.bed.run("title register alice.added.example --key alice.key")));
-    site.follow("torrens proposal new issuer-csr");
-    site.follow("torrens cert issuer-csr");
+    site.fetch_new_csr();
     let sign =
         format!("x509 -req -in issuer.csr -CA {ROOT} -CAkey root.key -copy_extensions copy -days 365 -out issuer.pem");
     fs::write(site.bed.file("name.ext"), "subjectAltName=DNS:ca.example.org").unwrap();
@@ -286,8 +320,7 @@ fn a_constrained_root_renews_the_chain_although_it_cannot_cover_an_added_zone() 
 fn a_chain_that_starts_just_after_consensus_time_is_used_at_once() {
     let site = Site::start(&[]);
     site.make_openssl_root("");
-    site.follow("torrens proposal new issuer-csr");
-    site.follow("torrens cert issuer-csr");
+    site.fetch_new_csr();
     let config = "[ca]\ndefault_ca = own\n[own]\ndatabase = index\nnew_certs_dir = .\nrand_serial = yes\n\
                   default_md = sha256\ncopy_extensions = copy\npolicy = any\n[any]\ncommonName = optional\n";
     fs::write(site.bed.file("ca.cnf"), config).unwrap();
@@ -295,12 +328,7 @@ fn a_chain_that_starts_just_after_consensus_time_is_used_at_once() {
         "touch index; openssl ca -config ca.cnf -batch -notext -preserveDN -cert {ROOT} -keyfile root.key -days 365 \
          -startdate $(date -u -d '45 seconds' +%y%m%d%H%M%SZ) -in issuer.csr -out issuer.pem"
     ));
-    // The proposer's clock is ahead too, because the command refuses a chain that has not started.
-    let propose = "proposal new issuer-chain issuer.pem root.pem --dir bed/replica-0";
-    let id = crate::cluster::monitoring::shifted(&site.bed, "+45s", &Vec::from_iter(propose.split(' '))).ok();
-    for replica in [1, 2] {
-        site.bed.as_operator(replica, &format!("approve {} --yes", id.trim()), &[]).ok();
-    }
+    site.follow("torrens proposal new issuer-chain");
     eventually("the outside chain", || {
         site.issue(NAME, "chain.pem").ok();
         containing(site.text("chain.pem"), &site.text("issuer.pem"))
