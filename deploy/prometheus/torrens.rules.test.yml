@@ -202,6 +202,36 @@ tests:
       - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiryImminent"})
         eval_time: 1h
         exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  # A chain of 365 days, with 121 and 123 left.
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="bad", certificate="issuing"}'
+        values: "-21081600x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="issuing"}'
+        values: "10454400x60"
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="good", certificate="issuing"}'
+        values: "-20908800x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="issuing"}'
+        values: "10627200x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiresSoon"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  # A chain of 90 days, with 14 and 16 left.
+  - interval: 1m
+    input_series:
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="bad", certificate="issuing"}'
+        values: "-6566400x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="bad", certificate="issuing"}'
+        values: "1209600x60"
+      - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="good", certificate="issuing"}'
+        values: "-6393600x60"
+      - series: 'torrens_certificate_not_after_seconds{job="torrens", instance="good", certificate="issuing"}'
+        values: "1382400x60"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensCaExpiryImminent"})
+        eval_time: 1h
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
   - interval: 1m
     input_series:
       - series: 'torrens_certificate_not_before_seconds{job="torrens", instance="bad", certificate="tls"}'

@@ -97,14 +97,20 @@ groups:
           summary: "RRSIGs of {{ $labels.zone }} on {{ $labels.instance }} have {{ $value | humanizeDuration }} left"
           description: "Restore the quorum. If only one replica is affected and cannot be reconnected, stop it so that resolvers use the others."
       - alert: TorrensCaExpiresSoon
-        expr: torrens_certificate_not_after_seconds{certificate!="tls"} - time() < 365 * 86400
+        expr: >-
+          torrens_certificate_not_after_seconds{certificate!="tls"} - time() < 365 * 86400
+          unless torrens_certificate_not_after_seconds - time()
+          >= (torrens_certificate_not_after_seconds - torrens_certificate_not_before_seconds) / 3
         for: 15m
         labels: { severity: ticket }
         annotations:
           summary: "The {{ $labels.certificate }} certificate has {{ $value | humanizeDuration }} left"
-          description: "Propose roll-issuer for the issuing CA or the TSA. For a root, introduce a new one and then retire it."
+          description: "Propose roll-issuer for the issuing CA or the TSA, or renew the outside chain. For a root, introduce a new one and then retire it."
       - alert: TorrensCaExpiryImminent
-        expr: torrens_certificate_not_after_seconds{certificate!="tls"} - time() < 60 * 86400
+        expr: >-
+          torrens_certificate_not_after_seconds{certificate!="tls"} - time() < 60 * 86400
+          unless torrens_certificate_not_after_seconds - time()
+          >= (torrens_certificate_not_after_seconds - torrens_certificate_not_before_seconds) / 6
         for: 15m
         labels: { severity: page }
         annotations:
