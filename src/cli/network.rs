@@ -44,6 +44,7 @@ use torrens_server::internal::{Invitation, SAFE_POLICY};
 use torrens_server::node::ceremony::{Primes, cluster_file};
 use torrens_server::node::join::{Join, clean_up, has_joined};
 use torrens_server::node::passphrase;
+use torrens_zone::internal::Import;
 use torrens_zone::master::{Checked, ZoneFile};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Partition, Titles};
@@ -606,9 +607,15 @@ fn report(plan: &Plan, notes: &str) -> Report {
         if is_successor {
             return format!("  {}; {who}\n{denial}{algorithm}{}", file.apex, differences(policy));
         }
-        let prefixes = Partition::of(file).ok().filter(|_| Titles::of_file(file) == Titles::Prefixes);
-        let prefixes = prefixes.map(|it| format!("    titles are prefixes; the file has {}\n", it.prefixes().len()));
-        let prefixes = prefixes.unwrap_or_default();
+        let prefixes = match Titles::of_file(file) {
+            Titles::Names => None,
+            Titles::Prefixes if plan.rules < rules::WITH_EXACT_IMPORTS => Partition::of(file).ok().map(|it| (it, 0)),
+            Titles::Prefixes => Import::of(file).ok().map(|it| (it.partition, it.warnings.len())),
+        };
+        let prefixes = prefixes.map_or_else(String::new, |(partition, warnings)| {
+            let advice = if warnings == 0 { "" } else { ", with warnings: see `torrens zone check`" };
+            format!("    titles are prefixes; the file has {}{advice}\n", partition.prefixes().len())
+        });
         let safeguards = Safeguards::of_file(file).map(|it| format!("    {it}\n")).unwrap_or_default();
         format!(
             "  {} with {rrsets} RRsets; {who}\n{prefixes}{quota}{safeguards}{denial}{algorithm}{}",
