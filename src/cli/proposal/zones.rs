@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use indicatif::{ProgressBar, ProgressFinish};
 
 use super::kinds::Context;
+use super::versions;
 use crate::cli::cluster::absolute_name;
 use crate::cli::local_time;
 use crate::cli::operation::position_if_accepted;
@@ -13,15 +14,17 @@ use crate::cli::zone::keys::keys_of;
 use crate::limits::{MAX_ADDED_ZONE, ZONE_PART};
 use torrens_client::internal::SafeguardsReport;
 use torrens_registry::directory::primary::ZoneSource;
-use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::directory::rules::{NEWEST, WITH_EXACT_IMPORTS};
 use torrens_registry::directory::terms::OpenTo;
 use torrens_registry::governance::zones::{AddZone, RemoveZone, ZonePart};
 use torrens_registry::governance::{Change, Origin, Statement};
 use torrens_registry::signing::policy::Policy;
 use torrens_server::config::policy::{self, Policies};
 use torrens_server::config::zone::Source;
+use torrens_zone::internal::Import;
 use torrens_zone::master::{Checked, ZoneFile};
 use torrens_zone::name::Name;
+use torrens_zone::prefix::{Partition, Titles};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -79,6 +82,12 @@ impl AddArgs {
         let mut zones = policies.assign(vec![file]).map_err(usage)?;
         policy::check_titles(&zones, NEWEST).map_err(usage)?;
         let (file, policy) = zones.remove(0);
+        if Titles::of_file(&file) == Titles::Prefixes
+            && Import::of(&file).ok().map(|import| import.partition) != Partition::of(&file).ok()
+        {
+            let what = "importing the titles that `torrens zone check` lists";
+            versions::require(context.client, WITH_EXACT_IMPORTS, what).await?;
+        }
         let (change, parts) = AddZone::new(file, policy, context.author);
         if parts.len() > MAX_ADDED_ZONE / ZONE_PART {
             return Err(usage(format!(
