@@ -87,7 +87,7 @@ WANTED = $(PACKAGES) $(call for,test test-long compat compat-fixture,$(TEST_PACK
   $(call for,test-long,zonemaster-cli) \
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
-  $(call for,drills drills-short,python3 iproute2 faketime mount ldnsutils) \
+  $(call for,drills drills-short,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
   $(call for,hosts,python3 iproute2 mount systemd debootstrap dpkg-dev) \
   $(call for,lint-scripts,python3-venv $(shell command -v npm >/dev/null || echo npm)) \
   $(call for,compare,dnsperf pebble python3-acme)

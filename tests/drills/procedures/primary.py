@@ -67,10 +67,10 @@ def faults(site: Site) -> None:
     primary.server.stop()
     site.await_alerts("PrimaryUnreachable")
     site.await_fault("has been unavailable", "check that the primary is running")
-    assert author.follow(entry("PrimaryUnreachable"), query, may_fail=["dig"]).code != 0, "the primary answered"
+    assert author.follow(entry("PrimaryUnreachable"), query, may_fail=["kdig"]).code != 0, "the primary answered"
     primary.await_version(101)
     primary.publish(102)
-    contains(author.follow(entry("PrimaryUnreachable"), query).text, "status: NOERROR", "TSIG")
+    contains(author.follow(entry("PrimaryUnreachable"), query).text, "status: NOERROR", "TSIG PSEUDOSECTION")
     primary.await_version(102)
 
     primary.publish(1)
