@@ -55,6 +55,8 @@ def backup_of_an_earlier_epoch(site: Site) -> None:
     await_lockout(site, member)
     eventually(lambda: contains(site.lab.dig(member.address, ZONE, "SOA"), "status: SERVFAIL"))
     approve_request(site, member, site.recover(member, "locked out of epoch 1", "rejoin").stdout)
+    # The last shares can arrive after the replica is ready.
+    site.await_metric(member, "torrens_key_shares_missing", 0)
     member.follow(MAKE_BACKUP, {BACKUP: "/var/backups/torrens-2"})
     site.verify(repaired=[member])
 
