@@ -7,10 +7,32 @@ use torrens_zone::internal::{AddressSet, alias_target, spellings};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::update::Change;
 
 /// The name of the zone that the whole `prefix` is delegated as, if there is exactly one.
 pub fn delegated_zone(records: &Rrsets, prefix: Prefix) -> Option<Name> {
     Edited { records, edits: &Edits::new() }.delegated_zone(prefix)
+}
+
+/// Applies an update's changes of the title's NS and DS records to the delegated zone, unless it also names that zone.
+/// An added record would otherwise replace the existing ones.
+pub(crate) fn redirect_update(records: &Rrsets, prefix: Prefix, changes: &mut [Change]) {
+    let is_named = |name: &Name| changes.iter().any(|change| change.name() == name);
+    let title = prefix.title();
+    if prefix.is_aligned() || !is_named(&title) {
+        return;
+    }
+    let Some(zone) = delegated_zone(records, prefix).filter(|zone| !is_named(zone)) else { return };
+    for change in changes {
+        if let Change::Add { name, rtype, .. }
+        | Change::DeleteRrset { name, rtype }
+        | Change::DeleteRecord { name, rtype, .. } = change
+            && *name == title
+            && [Rtype::NS, Rtype::DS].contains(rtype)
+        {
+            *name = zone.clone();
+        }
+    }
 }
 
 /// A title's records as some edits leave them.

@@ -11,6 +11,8 @@ use crate::directory::primary::ZoneSource;
 use crate::directory::protection::{Delegate, Protection};
 use crate::directory::rules::{NEWEST, WITH_ADDRESS_SETS, WITH_CLAIM_CODES, WITH_EXACT_IMPORTS, WITH_KEPT_DELEGATIONS};
 use crate::directory::state::ZONES_ROW;
+use crate::directory::update::signed::SignedUpdate;
+use crate::directory::update::testing::{NONE, given, message_for, signed};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::rows::{Row, Table};
@@ -217,6 +219,24 @@ fn an_imported_delegation_keeps_its_name_and_ds_until_the_owner_deletes_it() {
         renamed.set(BLOCK, &[&format!("-{zone} NS"), "@ NS new.test."], REGISTRY).unwrap();
         assert_eq!(renamed.at("192.0.2.65"), "300 CNAME 65.64/27.2.0.192.in-addr.arpa.");
         assert_eq!(renamed.directory.title(&name(BLOCK)).unwrap().records.len(), 33);
+    }
+}
+
+#[test]
+fn a_dns_update_of_the_title_name_edits_the_imported_delegation() {
+    let records = "64-95 NS a.test.\n NS b.test.\n DS 1 13 99 00\n$GENERATE 64-95 $ CNAME $.64-95\n";
+    for (record, class, rtype, count) in
+        [("NS c.test.", 1, Rtype::NS, 3), ("NS a.test.", NONE, Rtype::NS, 1), ("DS 2 13 99 00", 1, Rtype::DS, 2)]
+    {
+        let Registry { mut directory, apex, rules, .. } = Registry::new("192.0.2.0/24", Titles::Prefixes, records);
+        let title = name(BLOCK);
+        let message = message_for(&apex.to_string(), &[], &[given(&format!("{title} 300 {record}"), class)]);
+        let bytes = SignedUpdate::to_bytes(&signed(message, &title.to_string(), &key(REGISTRY), 0));
+        let context = Context { network: Digest::ZERO, now: Timestamp(1), position: 1, rules };
+        let decided = SignedUpdate::read(&bytes).unwrap().decide(&directory, |_, _| None, context).unwrap();
+        assert!(!directory.apply(decided.change.unwrap()).rows.is_empty());
+        let rrset = directory.title(&title).unwrap().records.get(&apex.child(b"64-95").unwrap(), rtype).unwrap();
+        assert_eq!(rrset.rdatas().len(), count, "{record}");
     }
 }
 

@@ -57,10 +57,11 @@ use crate::directory::Directory;
 use crate::directory::apply::Change;
 use crate::directory::decide::{Context, decide_records};
 use crate::directory::operation::SignedOperation;
+use crate::directory::prefixes::delegation::redirect_update;
 use crate::directory::primary::ZoneSource;
 use crate::directory::publish::owner_key;
 use crate::directory::refusal::Refusal;
-use crate::directory::rules::{WITH_CAPPED_TTLS, WITH_CLOCKS_APART, WITH_RDATA_CASE};
+use crate::directory::rules::{WITH_CAPPED_TTLS, WITH_CLOCKS_APART, WITH_KEPT_DELEGATIONS, WITH_RDATA_CASE};
 use crate::directory::state::ZoneRegistry;
 use crate::directory::title::Title;
 use crate::limits::{MAX_SIG0_KEYS, MAX_SIG0_VALIDITY_S, MAX_SIGNED_UPDATE, SIG0_BEHIND_S, SIG0_FUDGE_S};
@@ -235,8 +236,11 @@ impl SignedUpdate {
         if let Some(other) = scope.changed.as_ref().filter(|changed| **changed != title.name) {
             return Err(Refusal::WrongOwner { name: other.clone(), signer });
         }
-        let records = self.records(directory, &scope, |title| !sees_published || title.is_published());
         let mut update = self.update.clone();
+        if let Some(prefix) = directory.prefix_of(title).filter(|_| context.rules >= WITH_KEPT_DELEGATIONS) {
+            redirect_update(&title.records, prefix, &mut update.changes);
+        }
+        let records = Self::records(&update, directory, &scope, |title| !sees_published || title.is_published());
         if context.rules < WITH_RDATA_CASE {
             update = update.into_lowercase();
         }
@@ -254,16 +258,16 @@ impl SignedUpdate {
 
     /// All that it may ask for or change: what stands at the names in it. A label of the registry can have thousands of
     /// others.
-    fn records(&self, directory: &Directory, scope: &Scope, is_seen: impl Fn(&Title) -> bool) -> Records {
+    fn records(update: &Update, directory: &Directory, scope: &Scope, is_seen: impl Fn(&Title) -> bool) -> Records {
         let mut records = Records::new();
-        let names = names(&self.update);
+        let names = names(update);
         let titles = scope.titles.iter().filter_map(|name| directory.title(name));
         for title in titles.filter(|title| is_seen(title)) {
             let within = names.iter().filter(|name| directory.covers(title, name));
             records.extend(within.flat_map(|name| title.records.at(name).iter().cloned()));
             records.insert((title.name.clone(), Rtype::KEY), title.owner_keys());
         }
-        let apex = &self.update.zone;
+        let apex = &update.zone;
         if let Some(zone) = directory.zones().get(apex).filter(|_| names.contains(apex)) {
             let known = zone.records.iter().filter(|(rtype, _)| [Rtype::SOA, Rtype::NS].contains(rtype));
             records.extend(known.map(|(rtype, rrset)| ((apex.clone(), *rtype), rrset.clone())));
