@@ -49,6 +49,7 @@ fn reverse_zones_keep_their_holders_and_delegations() {
     fs::write(bed.file("policy.toml"), "[default]\ntitles = \"prefixes\"\nprice = \"off\"\n").unwrap();
     check_and_proposal_refuse_the_same_files(&bed);
     check_and_proposal_list_the_titles(&bed);
+    a_missing_dot_gets_one_warning(&bed);
     edits_keep_the_delegated_zones(&bed);
     an_owner_loads_the_file_of_the_delegated_zone(&bed);
 
@@ -90,6 +91,22 @@ fn check_and_proposal_list_the_titles(bed: &Testbed) {
         assert_eq!(get(bed, &format!("/rdap/ip/{title}"))["handle"], title);
     }
     assert_eq!(get(bed, "/rdap/ip/fe80::1%25eth0")["errorCode"], 404);
+}
+
+fn a_missing_dot_gets_one_warning(bed: &Testbed) {
+    for (title, records, expected) in [
+        ("192.0.2.96/29", &["@ NS h.a.example"][..], 1),
+        ("192.0.2.64/29", &["@ NS h.a.example"], 1),
+        ("192.0.4.0/23", &["@ NS h.a.example"], 1),
+        ("192.0.2.25/32", &["@ NS h.a.example"], 1),
+        ("192.0.2.25/32", &["@ PTR h.a.example"], 1),
+        ("192.0.2.96/29", &["@ NS ns.example.", "97 PTR h.a.example"], 1),
+        ("192.0.2.96/29", &["@ NS ns.example.", "97 CNAME h.a.example"], 1),
+        ("192.0.2.96/29", &["@ NS h.a.example", "h.a.example A 192.0.2.97"], 0),
+    ] {
+        let report = bed.json(&format!("title set {title} --key bed/keys/registry.key --dry-run"), records);
+        assert_eq!(report["warnings"].to_string().matches("write h.a.example. ").count(), expected, "{report}");
+    }
 }
 
 fn edits_keep_the_delegated_zones(bed: &Testbed) {

@@ -16,6 +16,7 @@ mod plan;
 mod prefixes;
 mod reading;
 mod records;
+mod targets;
 #[cfg(test)]
 mod tests;
 pub mod undo;

@@ -10,7 +10,7 @@ use super::parse::{bad_record, doubled_title};
 use super::prefixes::Classless;
 use super::reading::View;
 use super::records::{self, Place, Records, Stored};
-use super::{Edit, EditError, Verb, batches, check};
+use super::{Edit, EditError, Verb, batches, check, targets};
 use crate::cli::operation::Owner;
 use crate::cli::output::Report;
 use torrens_client::internal::keys::Confirmation;
@@ -75,7 +75,9 @@ impl Plan {
         let view = if edit.prune.is_some() || prefix.is_some() {
             View::read(client, name, None, journal).await
         } else {
-            View::covering(owner, edit.items.iter().map(|(_, change)| change.name().clone()).collect(), journal).await
+            let changes = edit.items.iter().map(|(_, change)| change);
+            let glue = changes.clone().flat_map(|change| targets::inside(name, change, Rtype::NS));
+            View::covering(owner, changes.map(|change| change.name().clone()).chain(glue).collect(), journal).await
         };
         let sequence = view.as_ref().ok().map(|view| view.title.sequence);
         let plan = view.and_then(|view| Self::new(&edit, view, &owner.signers(), prefix, max_ttl));
@@ -158,9 +160,12 @@ impl Plan {
         }
         let (diff, prefix) = (Diff::new(&effects, max_ttl), prefix.map(|(prefix, _)| prefix));
         let mut plan = Self { diff, warnings, view, changes, effects, large, prefix, max_ttl };
+        let after = plan.after();
+        if !is_blind {
+            plan.warnings.extend(targets::warning(&plan.view.title.name, &plan.changes, &after, &plan.warnings));
+        }
         if let Some(classless) = classless {
-            let warnings = classless.warnings(&plan.changes, &plan.after());
-            plan.warnings.extend(warnings);
+            plan.warnings.extend(classless.warnings(&plan.changes, &after));
         }
         Ok(plan)
     }

@@ -182,6 +182,7 @@ fn mistakes_are_explained() {
     for (edit, expected) in [
         (set(&[], &["wwww", "CNAME"]), "nothing to delete: wwww.a.example. has no records"),
         (add(&["@ MX 10 mail.example.org"]), "write mail.example.org. if it is fully qualified"),
+        (add(&["sub NS ns.sub"]), "ns.sub.a.example. has no glue"),
         (add(&["@ 2d MX 10 mail"]), "at most 86400 seconds"),
     ] {
         let warnings = world.plan(&edit).unwrap().warnings;
