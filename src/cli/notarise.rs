@@ -10,6 +10,9 @@ use sha2::{Digest, Sha256};
 use super::cluster::{ClusterArgs, authority_file};
 use super::output::{Failure, Report, date};
 use super::replacement::Replacement;
+use super::trust::roots::certificates;
+use torrens_client::shell::shell_word;
+use torrens_client::{Client, input};
 use torrens_core::time::Timestamp;
 
 #[derive(Debug, clap::Args)]
@@ -42,6 +45,14 @@ pub fn digest_of(file: &Path) -> Result<[u8; 32], Failure> {
     Ok(hash.finalize().into())
 }
 
+/// Whether the bundle at `path` lacks the root of the chain that timestamps carry. `None` if that is unknown.
+async fn lacks_root(client: &Client, path: &Path) -> Option<bool> {
+    let (stored, set) = (certificates(&input::read_text(path).ok()?), client.known_authorities().ok()?.body);
+    let missing: Vec<u32> =
+        set.trusted_roots().filter(|root| !stored.contains(&root.certificate.der)).map(|root| root.number).collect();
+    Some(!missing.is_empty() && missing.contains(&client.time_stamp_root(&set).await?))
+}
+
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let digest = digest_of(&self.file)?;
@@ -55,19 +66,23 @@ impl Args {
         let (reply, stamped) = client.time_stamp(digest).await?;
         receipt.finish_bytes(&reply)?;
         let (time, position) = (Timestamp(stamped.time / 1000), stamped.position);
-        let (file, out, authority) =
-            (self.file.display(), out.display(), authority_file(&self.cluster.file()?).display().to_string());
-        let text = format!(
-            "Timestamped {file} at {}, log position {position}.\nWrote the timestamp to {out}. To verify it:\n  \
-             openssl ts -verify -data {file} -in {out} -CAfile {authority}\n",
+        let roots = authority_file(&self.cluster.file()?);
+        let [file, token, authority] = [&self.file, &out, &roots].map(|path| shell_word(&path.to_string_lossy()));
+        let mut text = format!(
+            "Timestamped {file} at {}, log position {position}.\nWrote the timestamp to {token}. To verify it:\n  \
+             openssl ts -verify -data {file} -in {token} -CAfile {authority}\n",
             date(time)
         );
+        if lacks_root(&client, &roots).await == Some(true) {
+            let cluster = self.cluster.option();
+            text += &format!("{authority} lacks this timestamp's root. To add it:\n  torrens trust refresh{cluster}\n");
+        }
         let json = json!({
             "result": "accepted",
             "sha256": data_encoding::HEXLOWER.encode(&digest),
             "position": position,
             "time": time,
-            "receipt": out.to_string(),
+            "receipt": out.display().to_string(),
         });
         Ok(Report::accepted(text, json))
     }

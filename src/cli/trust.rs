@@ -1,7 +1,7 @@
 //! `torrens trust`: selects the default cluster, shows or refreshes its configuration, and joins machines to it.
 
 mod host;
-mod roots;
+pub(super) mod roots;
 pub(super) mod source;
 
 use std::collections::BTreeMap;

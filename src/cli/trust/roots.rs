@@ -59,7 +59,7 @@ pub(super) fn bundle(set: &AuthoritySet, old: &str) -> String {
     authorities::bundle(set) + &foreign.map(|der| to_pem(der)).collect::<String>()
 }
 
-pub(super) fn certificates(text: &str) -> Vec<Vec<u8>> {
+pub(in crate::cli) fn certificates(text: &str) -> Vec<Vec<u8>> {
     let blocks = pem::blocks(text).filter(|block| block.label() == "CERTIFICATE");
     blocks.filter_map(|block| Some(block.decode().ok()?.to_vec())).collect()
 }

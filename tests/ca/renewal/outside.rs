@@ -80,7 +80,13 @@ impl Site {
             if !is_default || shown["timestamp_root"] != time_stamps {
                 return Err(shown.to_string());
             }
-            succeeded(self.bed.run("notarise tls.csr"))?;
+            let stamped = self.bed.run("notarise tls.csr");
+            let advises_refresh = stamped.out.contains("torrens trust refresh");
+            succeeded(stamped)?;
+            let verified = self.openssl("ts -verify -data tls.csr -in tls.csr.tsr -CAfile bed/trust/ca.pem");
+            if advises_refresh == (verified.code == 0) {
+                return Err(format!("wrong advice on refreshing the roots: {verified:?}"));
+            }
             succeeded(self.openssl(&format!("ts -verify -data tls.csr -in tls.csr.tsr -CAfile {root}")))
         });
     }
