@@ -51,6 +51,7 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
     inviter.kill();
     let mut inviter = site.start(0, &format!("{found} --reinvite 2"));
     joins[1] = inviter.invitations().remove(0);
+    inviter.expect("interrupt `torrens network join` and repeat it");
     thief.expect("has revoked this invitation");
     thief.result(2);
 
@@ -61,6 +62,7 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
             assert!(shown.contains(part), "{part}: {shown}");
         }
         assert!(!shown.contains("warning: in the policy"), "{shown}");
+        assert!(shown.contains("plan is void"), "{shown}");
         job.confirmation()
     });
     assert!(confirmations.iter().all(|it| *it == confirmations[0]) && !(0..4).any(|id| site.has_dealt(id)));

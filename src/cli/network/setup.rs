@@ -43,7 +43,8 @@ pub(super) struct SetupArgs {
     /// [default: ask]
     #[arg(long, value_name = "FINGERPRINT")]
     fingerprint: Option<String>,
-    /// Directory for automatic backups, on another disk [default: ask; without a terminal, /var/backups/torrens]
+    /// Directory for automatic backups, on another disk; needs the package, systemd and the default directory
+    /// [default: ask; without a terminal, /var/backups/torrens]
     #[arg(long, value_name = "DIR", conflicts_with = "no_service")]
     backups: Option<PathBuf>,
     /// Only write the replica's directory; do not install the keys or start any service

@@ -134,6 +134,12 @@ impl Args {
                 None => eprintln!("{number}: torrens network join {}", *roster.invitation(seat).to_text()),
             }
         }
+        if !self.reinvite.is_empty() {
+            progress(
+                "\nAny earlier plan is void. Tell every operator who has seen one to interrupt `torrens network join` \
+                 and repeat it, with the same invitation and without --fingerprint.",
+            );
+        }
         progress("\nwaiting for the other operators");
         Ok(inviter)
     }

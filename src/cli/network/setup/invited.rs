@@ -10,6 +10,9 @@ use torrens_core::text::{normalize, token};
 use torrens_server::internal::{Invitation, Invitee};
 use torrens_server::node::join::has_joined;
 
+const IF_REPLACED: &str = "\nIf the inviter uses --reinvite or changes the plan, this plan is void and connections to the \
+                           others fail. Every operator must then interrupt this command and repeat it.\n";
+
 pub(in crate::cli::network) async fn run(
     text: &str,
     machine: &MachineArgs,
@@ -37,7 +40,7 @@ pub(in crate::cli::network) async fn run(
             }
             None => invitee.fetch_plan(&founder.identity.card, &plan_file(dir)).await.map_err(failure)?,
         };
-        if let Some(refusal) = review::refusal(&plan, dir, args, "")? {
+        if let Some(refusal) = review::refusal(&plan, dir, args, IF_REPLACED)? {
             return Ok(refusal);
         }
         founder.generate_keys(plan).await?

@@ -521,7 +521,11 @@ impl Member<'_> {
         }
         // Nothing that is said later undoes what all agreed to.
         if self.finished.is_none() && plan.committee.is_kernel(self.other_plans.keys().copied().collect()) {
-            bail!("{}. All members must join with the same plan file", self.other_plan(from, theirs));
+            bail!(
+                "{}. All members must join with the same plan file. If an inviter has changed the plan, as --reinvite \
+                 does, everybody must repeat their command, without --reinvite or --fingerprint",
+                self.other_plan(from, theirs)
+            );
         }
         Ok(false)
     }
