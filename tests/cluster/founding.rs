@@ -96,6 +96,10 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
     (0..4).for_each(|id| await_signatures(&site, id));
     let owner = |line: &str| Run::of(&mut site.torrens(0, line));
     owner(results[0]["trust_command"].as_str().unwrap().strip_prefix("torrens ").unwrap()).ok();
+    eventually("the founders' names", || {
+        let settings = owner("proposal settings").ok();
+        if settings.contains("Operator 3") { Ok(()) } else { Err(settings) }
+    });
     let ds = results[0]["ds"][0].as_str().unwrap();
     assert!(ds.contains(" 13 2 ") && owner("ds").ok().contains(ds), "{ds}");
     owner("title set ns.names.example --key usb/plan.registry.key '@ TXT founded'").ok();

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::Connection;
 use crate::cli::output::{Failure, Report, date, table};
 use torrens_client::report::proposals::MemberReport;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::PublicKey;
 
 #[derive(Debug, clap::Args)]
@@ -25,7 +26,12 @@ pub struct Args {
 
 impl Args {
     pub async fn run(mut self) -> Result<Report, Failure> {
-        let (client, settings) = self.connection.open().await?;
+        let (client, mut settings) = self.connection.open().await?;
+        // The replicated state lacks the founders' names.
+        let names = client.member_names().await;
+        for member in settings.members.iter_mut().filter(|member| member.name.is_none()) {
+            member.name = names.of_peer(ReplicaId(member.peer_id)).map(str::to_owned);
+        }
         let file = client.anchor();
         let listed: Vec<PublicKey> = file.replicas.iter().map(|replica| replica.identity).collect();
         let row = |member| row(member, kind(member, settings.epoch, &listed, !file.signers.is_empty()));
