@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::output::{Exit, Failure, Report};
 use torrens_client::files::rollback::Rollback;
 use torrens_client::internal::durable;
+use torrens_client::shell::shell_word;
 use torrens_machine::storage::export::{Exported, export, prefix_zones};
 use torrens_registry::directory::rules::NEWEST;
 use torrens_server::config::policy;
@@ -87,6 +88,11 @@ impl Command {
 impl Args {
     fn run(self) -> Result<Report, Failure> {
         let mut checked = self.file.check().map_err(|error| Failure::Usage(error.to_string()))?;
+        if let Some(advice) = missing_origin(&self.file, &mut checked) {
+            let mut report = report(&checked);
+            let _ = writeln!(report.text, "{advice}");
+            return Ok(report);
+        }
         let policies = self.policy.as_deref().map(policy::read_with_warnings).transpose();
         let policies = policies.map_err(|error| Failure::Usage(error.to_string()))?;
         let titles = policies.zip(checked.zone.as_ref()).map(|((policies, _), zone)| {
@@ -108,6 +114,13 @@ impl Args {
         }
         Ok(report)
     }
+}
+
+/// Returns advice if the file needs an origin. It was then read relative to the root, so its warnings are dropped.
+pub(super) fn missing_origin(source: &Source, checked: &mut Checked) -> Option<String> {
+    checked.errors.iter().find(|error| error.message.contains("no origin is known"))?;
+    checked.warnings = Findings::default();
+    Some(format!("To pass the zone's name, write ZONE={}", shell_word(&source.path.to_string_lossy())))
 }
 
 impl ExportArgs {

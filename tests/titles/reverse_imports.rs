@@ -48,6 +48,7 @@ fn reverse_zones_keep_their_holders_and_delegations() {
     let bed = Testbed::start(&[]);
     fs::write(bed.file("policy.toml"), "[default]\ntitles = \"prefixes\"\nprice = \"off\"\n").unwrap();
     check_and_proposal_refuse_the_same_files(&bed);
+    check_gives_remedies(&bed);
     check_and_proposal_list_the_titles(&bed);
     a_missing_dot_gets_one_warning(&bed);
     edits_keep_the_delegated_zones(&bed);
@@ -73,6 +74,24 @@ fn check_and_proposal_refuse_the_same_files(bed: &Testbed) {
         assert!(checked.code == 1 && checked.out.contains(cause), "{checked:?}");
         assert!(bed.run_local("zone check reverse.zone").ok().contains(cause));
         bed.as_operator(0, &format!("new {ADD}"), &[]).wrong(cause);
+    }
+}
+
+fn check_gives_remedies(bed: &Testbed) {
+    fs::write(bed.file("reverse.zone"), format!("{APEX}{RECORDS}")).unwrap();
+    let output = bed.run_local(CHECK).out;
+    assert!(output.contains("ZONE=reverse.zone") && !output.contains("warning"), "{output}");
+    for (range, titles) in [
+        ("200-207", &["192.0.2.200/29"][..]),
+        ("201-206", &["192.0.2.200/29"]),
+        ("200-211", &["192.0.2.200/29", "192.0.2.208/30"]),
+    ] {
+        let mut records = format!("$GENERATE {range} $.2 CNAME $.rev.a.example.\n");
+        write_zone(bed, ZONE, &records);
+        let output = bed.run_local(CHECK).ok();
+        records.extend(output.split('`').filter(|part| part.contains(" TXT ")).flat_map(|record| [record, "\n"]));
+        write_zone(bed, ZONE, &records);
+        assert_eq!(titles_in(bed, "reverse.zone"), titles, "{output}");
     }
 }
 

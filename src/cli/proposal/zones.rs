@@ -11,6 +11,7 @@ use crate::cli::local_time;
 use crate::cli::operation::position_if_accepted;
 use crate::cli::output::{Failure, readable};
 use crate::cli::zone::keys::keys_of;
+use crate::cli::zone::missing_origin;
 use crate::limits::{MAX_ADDED_ZONE, ZONE_PART};
 use torrens_client::internal::SafeguardsReport;
 use torrens_registry::directory::primary::ZoneSource;
@@ -67,7 +68,11 @@ fn usage(error: impl ToString) -> Failure {
 
 impl AddArgs {
     pub(super) async fn change(self, context: &Context<'_>) -> Result<Change, Failure> {
-        let Checked { zone, errors, warnings } = self.file.check_within(MAX_ADDED_ZONE).map_err(usage)?;
+        let mut checked = self.file.check_within(MAX_ADDED_ZONE).map_err(usage)?;
+        if let Some(advice) = missing_origin(&self.file, &mut checked) {
+            return Err(usage(format!("{}\n{advice}", checked.errors)));
+        }
+        let Checked { zone, errors, warnings } = checked;
         warnings.to_string().lines().for_each(|warning| eprintln!("warning: {}", readable(warning)));
         let mut file = zone.ok_or_else(|| usage(errors))?;
         context.client.adapt_case(file.records.values_mut()).await?;
