@@ -40,7 +40,7 @@ fn every_row_is_checked_then_registered_and_offered() {
          released.reg.example;\n10.1.0.0/22;\n10.2.0.64/27;\n"
     );
     let bad = [
-        ("10.0.0.0/16", "overlaps the title 10.0.1.0/24"),
+        ("10.0.0.0/16", "overlaps the title 10.0.1.0/24: list the existing titles"),
         ("10.0.1.0/25", "overlaps the title 10.0.1.0/24"),
         ("10.1.1.0/24", "overlaps 10.1.0.0/22 on line 7"),
         ("10.1.3.7", "overlaps 10.1.0.0/22 on line 7"),
@@ -70,6 +70,7 @@ fn every_row_is_checked_then_registered_and_offered() {
     assert!(!fs::exists(bed.file("codes.csv")).unwrap());
     assert_eq!((counts(""), counts("")), ([4, 6, 0, 0], [0, 0, 6, 0]));
 
+    assert!(bed.run(&assign).ok().contains("`ssh-add`"));
     let shown = Run::of(torrens().args(["key", "show", &bed.file("ssh.pub")])).ok();
     assert_eq!(bed.json("title show old.reg.example", &[])["title"]["offered_to"], shown.trim());
     bed.run("title accept new.reg.example --key alice.key").ok();

@@ -39,7 +39,12 @@ pub struct Args {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let mut owner = self.owner.open()?;
-        let new_owner = owner.key.public();
+        // The identifier of a P-256 key also starts with `ed25519:`.
+        let new_owner = match &owner.key {
+            Signer::File(key) => key.public().to_string(),
+            Signer::Agent(key) => format!("{} (the identifier of your SSH key)", key.public()),
+            Signer::Passkey(key) => format!("{} (the identifier of your passkey)", key.public()),
+        };
         if !owner.others.is_empty() || !owner.cosigners.is_empty() {
             return Err(Failure::Usage(
                 "one key accepts a title: add others afterwards with `torrens title protect`".into(),

@@ -32,7 +32,10 @@ impl<'a> Registration<'a> {
         let (name, cluster) = (&row.title, client.cluster());
         let (title, prefix) = match client.prefix_of(name).await? {
             Some(Placement { overlaps: Some(held), .. }) => {
-                return Ok(Err(format!("is not a title, and overlaps the title {held}")));
+                return Ok(Err(format!(
+                    "is not a title, and overlaps the title {held}: list the existing titles instead. To merge or split \
+                     them, save each with `torrens title export`, delete it with `torrens title release`, and pass --register"
+                )));
             }
             Some(placement) => (Ok(placement.title), placement.prefix),
             None => (cluster.title_of(name), None),

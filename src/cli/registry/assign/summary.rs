@@ -62,6 +62,7 @@ impl Summary {
                 "Each owner runs:\n  torrens title accept TITLE --key OWNER.key{}",
                 args.cluster.option()
             );
+            text += "Those with an SSH key load it with `ssh-add`, and pass its .pub file to --key.\n";
             if let Some(path) = args.codes.as_ref().filter(|path| path.exists()) {
                 let _ = writeln!(
                     text,

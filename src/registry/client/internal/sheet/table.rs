@@ -41,6 +41,12 @@ impl<'a, const N: usize> Table<'a, N> {
                 *column = find_column(header, heading).map_err(|cause| Problem::new(header.line, cause))?;
             }
         }
+        if header.is_none()
+            && let Some(line) = partial_header(bytes, separator, headings[0])
+        {
+            let [first, second] = [headings[0], headings[1]].map(accepted);
+            return Err(Problem::new(line, format!("the header needs two columns: {first}, and {second}")));
+        }
         Ok(Self { bytes, separator, header, columns })
     }
 
@@ -116,6 +122,19 @@ fn find_header<'a>(bytes: &'a [u8], separator: u8, headings: &[Heading]) -> Opti
     })
 }
 
+/// The line of a row above all data that has `heading`, and whose second cell would be an invalid key.
+fn partial_header(bytes: &[u8], separator: u8, heading: Heading) -> Option<usize> {
+    let records = Records::new(bytes, separator).flatten().filter(|it| !it.is_comment()).take(MAX_SHEET_HEADER_ROW);
+    let is_header = |record: &Record<'_>| {
+        !record.text(1).is_empty() && record.cells.iter().any(|cell| is_named(&cell.text(), heading))
+    };
+    records.take_while(|it| !is_likely_data(it)).find(is_header).map(|it| it.line)
+}
+
+fn accepted(heading: Heading) -> String {
+    format!("name one `{}`", heading.join("` or `"))
+}
+
 fn find_column(header: &Record<'_>, heading: Heading) -> Result<usize, String> {
     let name = heading[0];
     for names in [&heading[..1], &heading[1..]] {
@@ -129,5 +148,5 @@ fn find_column(header: &Record<'_>, heading: Heading) -> Result<usize, String> {
             (None, _) => {}
         }
     }
-    Err(format!("the header has no column `{name}`"))
+    Err(format!("the header has no column `{name}`: {}", accepted(heading)))
 }
