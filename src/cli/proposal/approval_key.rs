@@ -16,10 +16,10 @@ voids the old key and any pending one at once.
 
 Examples:
   torrens key generate --out approval.key
-  torrens proposal new approval-key \"$(torrens key show approval.key)\"
+  torrens proposal new approval-key \"$(torrens key show approval.key --checksum)\"
   torrens proposal new approval-key \"$(cat new-key.pub)\" --recover 2")]
 pub struct Args {
-    /// The new public key, as printed by `torrens key show`
+    /// The new public key, as printed by `torrens key show --checksum`
     #[arg(value_name = "PUBKEY", value_parser = public_key)]
     public_key: PublicKey,
     /// Replica ID of the member whose key a quorum is to replace

@@ -8,6 +8,7 @@ use crate::cli::local_time;
 use crate::cli::operation::position_if_accepted;
 use crate::cli::output::{Failure, Report};
 use torrens_client::Client;
+use torrens_client::internal::public_key::checksummed;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_registry::directory::rules::WITH_NOTES;
@@ -37,7 +38,11 @@ impl ProveArgs {
         {
             let made = local_time();
             let signed = Note::KeyProof { made }.sign(&key);
-            let text = format!("{signed}\n\nThis proves that {} was usable at {made}.\n", signed.key);
+            let (key, checked) = (signed.key, checksummed(&signed.key));
+            let text = format!(
+                "{signed}\n\nThis proves that {key} was usable at {made}. If the key is new, first register it:\n  \
+                 torrens proposal new approval-key {checked}\n"
+            );
             return Ok(Report::accepted(text, json!({ "signed": signed.to_string(), "key": signed.key.to_string() })));
         }
         let (client, settings) = self.connection.open().await?;

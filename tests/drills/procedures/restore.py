@@ -66,7 +66,7 @@ def backup_on_the_same_disk(site: Site) -> None:
     contains(member.run("torrens operator check --backup /var/backups/torrens", check=False).text, "own disk")
 
     vault.run("torrens key generate --out approval.key", as_root=False)
-    key = vault.run("torrens key show approval.key", as_root=False).stdout.strip()
+    key = vault.run("torrens key show approval.key --checksum", as_root=False).stdout.strip()
     member.run(f"torrens proposal new approval-key {key}")
     member.send("/var/backups/torrens", vault, "mirror")
     member.send("/etc/torrens/secrets.key", vault, "/media/usb/keys/secrets.key")
