@@ -138,7 +138,7 @@ If the command is interrupted, run it again.
 Examples:
   torrens network join torrens-join:GHRvcnJlbnMu...
   torrens network join http://torrens.example.org:5304 --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
-  torrens network join plan.toml --dir /var/lib/torrens --root-share /media/usb/root-share.key
+  torrens network join plan.toml --root-share /media/usb/root-share.key
   torrens network join plan.toml --dir /var/lib/torrens.new --settings-from /var/lib/torrens \\
     --root-share /media/usb/successor-root-share.key")]
 pub struct JoinArgs {

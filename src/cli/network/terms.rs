@@ -226,7 +226,7 @@ fn next_steps(deadline: Option<Timestamp>) -> String {
         deadline.map(|time| format!(" by {time}, or the notice period will be too short")).unwrap_or_default();
     format!(
         "Save this output as `draft`. Each operator reviews and signs it:\n  \
-         torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens\n\
+         torrens operator approve draft\n\
          Submit the approvals with `torrens network change`{deadline}.\n"
     )
 }

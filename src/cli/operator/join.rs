@@ -25,9 +25,9 @@ the foreground. The replica copies the state, receives its key shares and become
 run it again. Later, start the replica with `torrens replica`.
 
 Examples:
-  torrens operator join cluster.toml --dir /var/lib/torrens --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
-  torrens operator join cluster.toml --dir /var/lib/torrens --from torrens.example.org:5304 --prepare
-  torrens operator join cluster.toml --dir /var/lib/torrens --settings-from /var/lib/torrens.old --prepare")]
+  torrens operator join cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
+  torrens operator join cluster.toml --from torrens.example.org:5304 --prepare
+  torrens operator join cluster.toml --settings-from /var/lib/torrens.old --prepare")]
 pub struct Args {
     /// The cluster's original cluster.toml
     #[arg(value_name = "FILE")]
