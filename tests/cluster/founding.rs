@@ -104,7 +104,20 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
     assert!(ds.contains(" 13 2 ") && owner("ds").ok().contains(ds), "{ds}");
     owner("title set ns.names.example --key usb/plan.registry.key '@ TXT founded'").ok();
     owner("title set ns.names.example --key usb/plan.registry.key '@ TYPE4000 \\# 1 00'").refused("record-types");
+    add_zone_keeps_safeguards_and_warns(&site);
     admit(&site, results[0]["fingerprint"].as_str().unwrap());
+}
+
+fn add_zone_keeps_safeguards_and_warns(site: &Site) {
+    fs::write(site.path(0, "zone"), "$TTL 300\n@ SOA ns h 1 3600 600 432000 60\n@ NS ns.example.\n").unwrap();
+    for (option, types, warns) in [("decision-delay = '5d'", "validated", false), ("record-types = 'any'", "any", true)]
+    {
+        fs::write(site.path(0, "policy"), format!("[zone.other]\n{option}\n")).unwrap();
+        let line = "proposal new add-zone other=zone --policy policy --draft --dir home";
+        let draft = Run::of(&mut site.torrens(0, line)).ok();
+        assert!(draft.contains(&format!("record-types {types}, history-per-day 64")), "{draft}");
+        assert_eq!(draft.contains("can transfer it immediately"), warns, "{draft}");
+    }
 }
 
 fn admit(site: &Site, fingerprint: &str) {

@@ -122,6 +122,8 @@ fn an_operator_signs_offline_and_the_cluster_changes_its_keys() {
     let bed = Testbed::start(&[]);
     let (offline, registry) = (bed.key("offline"), bed.key("registry"));
     bed.as_operator(2, "new approval-key", &[&offline]).ok();
+    let proof = bed.run("proposal prove-key --approval-key offline.key --offline").ok();
+    assert!(proof.contains("new approval-key torrens-key:"), "{proof}");
     bed.run("proposal prove-key --approval-key offline.key").ok();
     bed.await_execution(0..4);
     bed.as_operator(2, "new approval-key", &[&registry]).refused("--approval-key FILE");

@@ -98,10 +98,13 @@ fn check_gives_remedies(bed: &Testbed) {
 fn check_and_proposal_list_the_titles(bed: &Testbed) {
     write_zone(bed, ZONE, RECORDS);
     assert_eq!(titles_in(bed, "reverse.zone"), TITLES);
-    let id = bed.as_operator(0, &format!("new {ADD}"), &[]).ok();
+    let proposed = bed.as_operator(0, &format!("new {ADD}"), &[]);
+    assert!(proposed.err.contains("can transfer it immediately"), "{proposed:?}");
+    let id = proposed.ok();
     let shown = bed.run(&format!("proposal show {}", id.trim())).ok();
     assert!(TITLES.iter().all(|title| shown.contains(&format!("title {title}"))), "{shown}");
     assert!(shown.contains("no aliases into it for 192.0.2.64/29"), "{shown}");
+    assert!(shown.contains("can transfer it immediately"), "{shown}");
     for member in [1, 2] {
         bed.as_operator(member, &format!("approve {} --yes", id.trim()), &[]).ok();
     }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use super::{Connection, refused};
+use super::{Connection, refused, zones};
 use crate::cli::output::{Failure, Report, readable};
 use crate::cli::status::problems::sentence;
 use torrens_client::Client;
@@ -77,6 +77,7 @@ impl Found {
             let troubles = departing.iter().filter_map(Check::trouble);
             found.warnings = troubles.map(|it| format!("{} {}", sentence(&it.what), sentence(&it.remedy))).collect();
             found.warnings.extend(durations::check_change(change).iter().map(|it| format!("The setting {it}.")));
+            found.warnings.extend(zones::warnings(change));
             found.names = names;
         } else if let Change::ApprovalKey(change) = &found.draft.proposal.change {
             let members = client.settings().await?.map(|settings| settings.members).unwrap_or_default();
@@ -138,7 +139,7 @@ impl Found {
     }
 
     pub fn text(&self, committee: &Committee) -> String {
-        let mut text = content(&self.draft) + "\n" + &self.status(committee);
+        let mut text = signed_fields(&self.draft) + "\n" + &self.status(committee);
         if let Some(preview) = &self.detail.preview {
             text += "\nDiff:\n";
             text += &if preview.diff.is_empty() { "  (none)\n".into() } else { indented(&preview.diff) };
@@ -146,9 +147,7 @@ impl Found {
                 text += &format!("\nConsequences:\n{}", indented(&preview.consequences));
             }
         }
-        if !self.warnings.is_empty() {
-            text += &format!("\nWarnings:\n{}", indented(&self.warnings));
-        }
+        text += &warning_section(&self.warnings);
         let mut text = self.names.annotate(&text);
         if let Some(reason) = &self.detail.author_reason {
             text += &format!("\nThe author's reason, which nobody has checked:\n{}", quoted(reason));
@@ -183,8 +182,16 @@ impl Found {
     }
 }
 
-/// Everything that an approval covers. This needs no network.
+/// Everything that an approval covers, and the warnings that need no network.
 pub(super) fn content(draft: &Draft) -> String {
+    signed_fields(draft) + &warning_section(&zones::warnings(&draft.proposal.change))
+}
+
+fn warning_section(warnings: &[String]) -> String {
+    if warnings.is_empty() { String::new() } else { format!("\nWarnings:\n{}", indented(warnings)) }
+}
+
+fn signed_fields(draft: &Draft) -> String {
     let (proposal, change) = (&draft.proposal, draft.proposal.change.describe());
     format!(
         "proposal   {}\ngenesis    {}\nauthor     {}\nexpires    {}\nchange     {}\n{}",

@@ -1,6 +1,6 @@
 //! `torrens proposal new add-zone` and `remove-zone`
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressFinish};
 
@@ -22,6 +22,7 @@ use torrens_registry::governance::{Change, Origin, Statement};
 use torrens_registry::signing::policy::Policy;
 use torrens_server::config::policy::{self, Policies};
 use torrens_server::config::zone::Source;
+use torrens_server::internal::read_policy_inheriting;
 use torrens_zone::internal::Import;
 use torrens_zone::master::{Checked, ZoneFile};
 use torrens_zone::name::Name;
@@ -30,7 +31,8 @@ use torrens_zone::prefix::{Partition, Titles};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The replicas generate the zone's key once a quorum has approved. Without --policy, the zone copies the policy of its
-parent or of another zone of the cluster, but only the registry can register names in a reverse zone.
+parent or of another zone of the cluster, but only the registry can register names in a reverse zone. With --policy, it
+copies only `record-types` and `history-per-day`, so set `decision-delay` and `price` in the file.
 
 A large zone is uploaded first, which needs the replica's keys (--dir).
 
@@ -76,14 +78,7 @@ impl AddArgs {
         warnings.to_string().lines().for_each(|warning| eprintln!("warning: {}", readable(warning)));
         let mut file = zone.ok_or_else(|| usage(errors))?;
         context.client.adapt_case(file.records.values_mut()).await?;
-        let policies = match &self.policy {
-            Some(path) => {
-                let (policies, warnings) = policy::read_with_warnings(path).map_err(usage)?;
-                warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-                policies
-            }
-            None => default_policy(&file, context).await?,
-        };
+        let policies = policies(&file, self.policy.as_deref(), context).await?;
         let mut zones = policies.assign(vec![file]).map_err(usage)?;
         policy::check_titles(&zones, NEWEST).map_err(usage)?;
         let (file, policy) = zones.remove(0);
@@ -109,12 +104,20 @@ impl AddArgs {
 }
 
 /// The policy, algorithm and safeguards of the closest parent that has titles, or else of the first such zone.
-async fn default_policy(file: &ZoneFile, context: &Context<'_>) -> Result<Policies, Failure> {
+/// A policy file at `path` inherits only the safeguards: the other options have had fixed defaults in every release.
+async fn policies(file: &ZoneFile, path: Option<&Path>, context: &Context<'_>) -> Result<Policies, Failure> {
     let zones = context.client.status().await?.cluster.body.zones;
     let known = zones.iter().rev().filter_map(|zone| Some((&zone.zone, zone.terms.as_ref()?.last())));
     let model = known
         .filter(|(_, policy)| policy.source == ZoneSource::Titles)
         .max_by_key(|(zone, _)| file.apex.is_within(zone).then(|| zone.label_count()));
+    let safeguards = SafeguardsReport::read(context.client).await?.zones;
+    let safeguards = model.and_then(|(zone, _)| safeguards.get(zone).copied()).unwrap_or_default();
+    if let Some(path) = path {
+        let (policies, warnings) = read_policy_inheriting(path, safeguards).map_err(usage)?;
+        warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+        return Ok(policies);
+    }
     let mut policy = model.map_or_else(Policy::default, |(_, policy)| policy);
     let is_reverse = |tree: &str| Name::parse(tree, None).is_ok_and(|tree| file.apex.is_within(&tree));
     if is_reverse("in-addr.arpa.") || is_reverse("ip6.arpa.") {
@@ -124,9 +127,28 @@ async fn default_policy(file: &ZoneFile, context: &Context<'_>) -> Result<Polici
         Some((zone, _)) => keys_of(context.client, zone).await?.algorithm(),
         None => None,
     };
-    let safeguards = SafeguardsReport::read(context.client).await?.zones;
-    let safeguards = model.and_then(|(zone, _)| safeguards.get(zone).copied()).unwrap_or_default();
     Ok(Policies::of_all(policy).with_algorithm(algorithm.unwrap_or_default()).with_safeguards(safeguards))
+}
+
+/// Warnings about the protections that an added zone lacks.
+pub(super) fn warnings(change: &Change) -> Vec<String> {
+    let Change::AddZone(zone) = change else { return Vec::new() };
+    let policy = zone.policy();
+    let is_free = policy.terms.open_to == OpenTo::Anyone && policy.terms.price == 0;
+    let risks = [
+        (
+            policy.delays.decision == Some(0),
+            "A thief of a title's only key can transfer it immediately",
+            "decision-delay = \"5d\"",
+        ),
+        (is_free, "Anyone can register titles without proof of work", "price = \"on\""),
+    ];
+    let risks = risks.into_iter().filter(|(applies, ..)| *applies && policy.source == ZoneSource::Titles);
+    risks
+        .map(|(_, risk, option)| {
+            format!("{risk}. To prevent that, propose the zone with `{option}` in its --policy file.")
+        })
+        .collect()
 }
 
 async fn upload(parts: Vec<ZonePart>, context: &Context<'_>) -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 pub use crate::config::plan::succession::{StreamedSuccession, build_succession, read_succession};
 pub use crate::config::policy::defaults::{SAFE_POLICY, with_safe_defaults};
+pub use crate::config::policy::durations::read_policy_inheriting;
 pub use crate::config::policy::safeguards::changed_safeguards;
 pub use crate::config::state_file::StateFile;
 #[cfg(any(test, debug_assertions))]

@@ -13,7 +13,7 @@
 mod algorithm;
 pub(crate) mod defaults;
 mod denial;
-mod durations;
+pub(crate) mod durations;
 mod primary;
 mod quota;
 pub(crate) mod safeguards;
@@ -189,8 +189,13 @@ pub fn parse(text: &str) -> Result<Policies, String> {
 
 /// Like [`parse`], with the line of an error.
 pub(super) fn parse_located(text: &str) -> Result<Policies, file::LineError> {
+    parse_inheriting(text, Safeguards::default())
+}
+
+/// Like [`parse_located`], with `safeguards` for the options that the text omits.
+fn parse_inheriting(text: &str, safeguards: Safeguards) -> Result<Policies, file::LineError> {
     file::parse_toml::<Written>(text)?
-        .meant()
+        .meant(Settings { safeguards, ..Settings::default() })
         .map_err(|(span, what)| (span.map(|span| file::line_of(text, &span)), what))
 }
 
@@ -314,12 +319,12 @@ enum Time {
 type Fault = (Option<Range<usize>>, String);
 
 impl Written {
-    fn meant(self) -> Result<Policies, Fault> {
+    fn meant(self, base: Settings) -> Result<Policies, Fault> {
         let mut primary = (PrimaryPolicy::default(), BTreeMap::new());
         if let Some(options) = &self.default {
             primary.0 = options.get_ref().primary().apply(&primary.0, None)?;
         }
-        let default = self.default.map_or(Ok(Settings::default()), |options| meant(options, Settings::default()))?;
+        let default = self.default.map_or(Ok(base), |options| meant(options, base))?;
         let mut zones = BTreeMap::new();
         for (text, options) in self.zone {
             let span = options.span();

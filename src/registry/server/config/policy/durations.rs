@@ -4,14 +4,19 @@ use std::path::Path;
 
 use toml::{Table, Value};
 
-use super::{ConfigError, Policies, parse_located};
+use super::{ConfigError, Policies, Safeguards, parse_inheriting};
 use torrens_client::files::file;
 use torrens_client::input::durations::check_text;
 
 /// Like [`super::read`], with the file's [`duration_warnings`].
 pub fn read_with_warnings(path: &Path) -> Result<(Policies, Vec<String>), ConfigError> {
+    read_policy_inheriting(path, Safeguards::default())
+}
+
+/// Like [`read_with_warnings`], with `safeguards` for the options that the file omits.
+pub fn read_policy_inheriting(path: &Path, safeguards: Safeguards) -> Result<(Policies, Vec<String>), ConfigError> {
     let text = file::read(path)?;
-    let policies = parse_located(&text).map_err(|(line, what)| ConfigError::new(path, line, what))?;
+    let policies = parse_inheriting(&text, safeguards).map_err(|(line, what)| ConfigError::new(path, line, what))?;
     Ok((policies, duration_warnings(&text)))
 }
 
