@@ -73,3 +73,5 @@ pub const MAX_ZONE_FILE: usize = 1024 * 1024 * 1024;
 pub const MAX_TITLE_FILE_RECORDS: usize = 2_000_000;
 /// Tokens in one entry of a master file: a parenthesis left open ends here.
 pub const MAX_ENTRY_TOKENS: usize = 4096;
+/// Prefixes of an address set that a message lists. The complement of one IPv6 address alone has 128.
+pub(crate) const MAX_SHOWN_PREFIXES: usize = 64;

@@ -198,9 +198,10 @@ impl Constraints {
 }
 
 /// The addresses that hosts can have: IPv4 except 252.0.0.0/7, which is reserved, and the parts of IPv6 that are in use.
+/// Those include Yggdrasil's 200::/7 and SRv6's 5f00::/16.
 fn assigned() -> AddressSet {
     let set = |texts: &[&str]| texts.iter().map(|it| it.parse::<Prefix>().expect("a prefix")).collect::<AddressSet>();
-    set(&["0.0.0.0/0", "::/8", "2000::/3", "fc00::/6"]).difference(&set(&["252.0.0.0/7"]))
+    set(&["0.0.0.0/0", "::/8", "200::/7", "2000::/3", "5f00::/16", "fc00::/6"]).difference(&set(&["252.0.0.0/7"]))
 }
 
 /// Narrows the exclusion of a family to its assigned addresses.

@@ -363,6 +363,12 @@ fn issuer(own: &CaCertificate, validity: Period) -> Result<Authority, String> {
     })
 }
 
+/// Whether clients can take the subjects of two DER certificates for one name.
+pub(crate) fn share_subject(one: &[u8], other: &[u8]) -> bool {
+    let both = CaCertificate::parse(one).zip(CaCertificate::parse(other));
+    both.is_some_and(|(one, other)| names::are_equivalent(one.subject, other.subject))
+}
+
 /// The subject of a DER certificate, safe to print.
 pub fn subject_text(certificate: &[u8]) -> Option<String> {
     Some(CaCertificate::parse(certificate)?.subject_text())

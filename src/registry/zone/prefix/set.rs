@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::Prefix;
+use crate::limits::MAX_SHOWN_PREFIXES;
 
 /// A set of addresses of both families. Two sets are equal if they have the same addresses, whichever prefixes they were
 /// built from.
@@ -129,7 +130,11 @@ impl fmt::Display for AddressSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some((first, rest)) = self.prefixes.split_first() else { return f.write_str("no addresses") };
         write!(f, "{first}")?;
-        rest.iter().try_for_each(|prefix| write!(f, ", {prefix}"))
+        rest.iter().take(MAX_SHOWN_PREFIXES - 1).try_for_each(|prefix| write!(f, ", {prefix}"))?;
+        match self.prefixes.len().saturating_sub(MAX_SHOWN_PREFIXES) {
+            0 => Ok(()),
+            omitted => write!(f, " and {omitted} more"),
+        }
     }
 }
 

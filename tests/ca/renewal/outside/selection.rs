@@ -106,17 +106,24 @@ fn constraints_are_compared_as_sets() {
     site.issue(&hidden, "hidden.pem").ok();
     site.verify("hidden.pem", FOUNDING_ROOT, "").ok();
 
-    let refusals: [(&[&str], &str); 6] = [
+    let refusals: [(&[&str], &str); 7] = [
         (&[zone, &low, no_ipv6], "addresses in 192.0.2.64/26"),
         (&[zone, &both, no_ipv6, "excluded;IP:192.0.2.70/255.255.255.255"], "addresses in 192.0.2.70"),
         (&[zone, &both, no_ipv6, "excluded;DNS:bob.names.example"], "names in bob.names.example"),
         (&["permitted;DNS:alice.names.example", &both, no_ipv6], "names in the zone names.example"),
         (&[zone, "permitted;IP:192.0.0.0/255.255.252.0", no_ipv6], "permits addresses in 192.0.0.0/23"),
         (&[zone, &both], "GnuTLS"),
+        (&[zone, "excluded;IP:::1/ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff"], " more. Have it signed"),
     ];
     for (constraints, cause) in refusals {
         sign(constraints);
         site.bed.as_operator(0, "new issuer-chain by-root.pem root.pem", &[]).refused(cause);
+    }
+    sign(&[zone, &both, no_ipv6, "excluded;DNS:bob.names.example"]);
+    for (options, cause) in [("-subj /CN=old", "its CRLs could pass"), ("-subj /CN=New -extfile ext", "names in bob.")]
+    {
+        site.sign_with("root", options);
+        site.bed.as_operator(0, "new issuer-chain by-root.pem root.pem --allow-incompatible", &[]).refused(cause);
     }
     sign(&[zone, &low, &high, no_ipv6]);
     site.bed.pass("issuer-chain by-root.pem root.pem", &[]);

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::ca::lifetime::Lifetime;
 use crate::ca::outside::certificate::CaCertificate;
-use crate::ca::outside::{Chain, Identity, incompatibility};
+use crate::ca::outside::{Chain, Identity, incompatibility, share_subject};
 use crate::directory::rules::WITH_TOLERANT_CHAINS;
 use crate::governance::{Describe, Subject};
 use crate::limits::{MAX_CERTIFICATE_DAYS, OUTSIDE_CLOCK_SKEW_S};
@@ -81,9 +81,16 @@ impl ChainInstallation {
         check_lifetime(chain.lifetime, context.now)?;
         let difference = set.fixed_identity(target).and_then(|it| it.difference(&identity));
         let root = certificates[certificates.len() - 1];
+        let renewed = set.root_of(root).map(|root| root.number);
+        let compare = |renewed| Comparison::new(set, &chain, target, renewed).check(&context.coverage, context.version);
         // A new issuer would lose the chains to other roots.
-        let renewed = set.root_of(root).filter(|_| difference.is_none()).map(|root| root.number);
-        let uncovered = Comparison::new(set, &chain, target, renewed).check(&context.coverage, context.version)?;
+        let uncovered = compare(renewed.filter(|_| difference.is_none()))?;
+        if is_tolerant {
+            set.check_subject(&certificates)?;
+            if difference.is_some() && renewed.is_some() {
+                compare(renewed)?;
+            }
+        }
         self.check_options(&chain, context)?;
 
         let is_new_root = set.root_of(root).is_none();
@@ -191,6 +198,19 @@ fn check_lifetime(Lifetime { not_before, not_after }: Lifetime, now: Timestamp) 
 }
 
 impl AuthoritySet {
+    /// A CRL speaks for its issuer's name, whatever the key and the name constraints (RFC 5280 §6.3.3).
+    fn check_subject(&self, chain: &[&[u8]]) -> Result<(), String> {
+        let roots = self.roots.iter().map(|root| root.certificate.der.as_slice());
+        if chain[1..].iter().copied().chain(roots).any(|other| share_subject(chain[0], other)) {
+            return Err(
+                "the issuer has the subject of a root or an intermediate, so its CRLs could pass for that CA's: \
+                        have it signed with the subject in the CSR"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
     /// Asks the cluster's own roots to certify the identity in an alternate chain, if the issuer would otherwise lose their
     /// chains or have no default. Returns whether it has asked any.
     fn request_own_roots(&mut self, installed: &Installed, context: &ChainContext) -> Result<bool, String> {
