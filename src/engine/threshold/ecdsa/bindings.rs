@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 pub(super) use self::binding::{Binding, Combined, Record};
 use super::stored::Part;
-use super::tasks::Item;
+use super::tasks::{Item, Priority};
 use super::{Blame, Bug, Ecdsa, planted};
 use crate::scheduler::Event;
 use crate::task::TaskId;
@@ -45,7 +45,10 @@ impl<L: Label> Ecdsa<L> {
     fn bind(&mut self, number: u64, is_partial: bool) -> Option<()> {
         let batch = self.batches.get(&number).filter(|batch| batch.ready.is_some())?;
         let waiting = self.tasks.queues().get(&batch.header.label)?.waiting.iter().take(batch.unused());
-        let hashed = waiting.map(|(_, item)| Some((*item, message_hash(self.tasks.message(*item)?))));
+        let surplus = if is_partial { usize::MAX } else { self.surplus(&batch.header.label) };
+        let served =
+            waiting.enumerate().take_while(|(at, (priority, _))| *priority != Priority::Background || *at < surplus);
+        let hashed = served.map(|(_, (_, item))| Some((*item, message_hash(self.tasks.message(*item)?))));
         let items = hashed.collect::<Option<Vec<_>>>().filter(|items| !items.is_empty())?;
         items.iter().for_each(|(item, _)| self.tasks.set_bound(*item, !is_partial));
         self.add_binding(number, items, None)

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::stored::Part;
+use super::tasks::Priority;
 use super::{CARRIER, Ecdsa};
 use crate::bulk::Joined;
 use crate::scheduler::Scheduler;
@@ -94,7 +95,12 @@ impl<L: Label> Scheduler<L> {
 
     /// Moves a P-256 task ahead of its key's other tasks.
     pub fn prioritize(&mut self, task: TaskId) {
-        self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.tasks.prioritize(task));
+        self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.tasks.set_priority(task, Priority::Urgent));
+    }
+
+    /// Unstable: moves a P-256 task behind its key's other tasks. It never takes the key's last presignatures.
+    pub fn deprioritize(&mut self, task: TaskId) {
+        self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.tasks.set_priority(task, Priority::Background));
     }
 
     /// Drops a P-256 task. If it is already bound, its shares may still be published.

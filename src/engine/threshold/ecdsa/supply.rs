@@ -38,11 +38,13 @@ impl<L: Label> Ecdsa<L> {
     /// first message.
     pub(super) fn open_batches(&mut self, coin: &[u8; 32]) {
         let mut stocks = BTreeMap::new();
-        let (factor, idle) = (if self.is_pipelined { PIPELINED_RESERVE_FACTOR } else { 1 }, Queue::default());
+        let (factor, idle) = (self.reserve_factor(), Queue::default());
         for (label, queue) in self.active.keys().map(|label| (label, &idle)).chain(self.tasks.queues()) {
             let reserve = factor * (ECDSA_RESERVE_PER_MESSAGE * queue.unsigned).max(MIN_ECDSA_RESERVE);
             let reserve = reserve.min(MAX_ECDSA_RESERVE);
-            let (waiting, first) = (queue.waiting.len(), queue.waiting.first().copied());
+            // Background tasks yield only to those of their own key. Busy keys could otherwise starve them.
+            let first = queue.waiting.first().map(|&(priority, item)| (priority.min(Priority::Normal), item));
+            let waiting = queue.waiting.len();
             stocks.insert(label.clone(), Stock { batches: 0, supply: 0, waiting, reserve, first });
         }
 
@@ -64,6 +66,17 @@ impl<L: Label> Ecdsa<L> {
             stock.batches += 1;
             stock.supply += size;
         }
+    }
+
+    fn reserve_factor(&self) -> usize {
+        if self.is_pipelined { PIPELINED_RESERVE_FACTOR } else { 1 }
+    }
+
+    /// The presignatures of a key that background tasks may take. A stock of only the rest is short, and is refilled.
+    pub(super) fn surplus(&self, label: &L) -> usize {
+        let own = self.batches.values().filter(|batch| batch.header.label == *label);
+        let usable = own.filter(|batch| batch.ready.is_some() && !batch.is_partial(&self.members));
+        usable.map(OpenBatch::unused).sum::<usize>().saturating_sub(self.reserve_factor() * MIN_ECDSA_RESERVE / 2)
     }
 
     /// The most presignatures whose dealing fits into a message.

@@ -17,6 +17,8 @@ use torrens_core::label::Label;
 pub(super) enum Priority {
     Urgent,
     Normal,
+    /// Leaves some presignatures for the other priorities.
+    Background,
 }
 
 /// One message: its task and its index there.
@@ -89,13 +91,13 @@ impl<L: Label> Tasks<L> {
         self.dirty.insert(Part::Task(id));
     }
 
-    pub(super) fn prioritize(&mut self, id: TaskId) {
+    pub(super) fn set_priority(&mut self, id: TaskId, priority: Priority) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
-        let before = std::mem::replace(&mut task.priority, Priority::Urgent);
+        let before = std::mem::replace(&mut task.priority, priority);
         if let Some(Queue { waiting, .. }) = self.queues.get_mut(&task.label) {
             for item in task.unsigned(id) {
                 if waiting.remove(&(before, item)) {
-                    waiting.insert((Priority::Urgent, item));
+                    waiting.insert((priority, item));
                 }
             }
         }

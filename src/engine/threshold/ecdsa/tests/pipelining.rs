@@ -272,3 +272,20 @@ fn random_runs_with_early_shares() {
 fn more_random_runs_with_early_shares() {
     (6..24).for_each(|seed| assert_eq!(random_run(seed), Ok(()), "seed {seed}"));
 }
+
+#[test]
+fn a_large_background_task_is_supplied_at_once_and_leaves_a_reserve() -> Outcome {
+    let mut world = with_reserve(4, 1, None)?;
+    world.open(512).into_iter().for_each(|task| world.scheduler.deprioritize(task));
+    world.commit(Vec::new())?;
+    assert_eq!(world.scheduler.ecdsa_status().presignatures, MIN_ECDSA_RESERVE);
+    world.restore(world.rows.clone());
+    let small = world.open(1)[0];
+    for commit in 1..=3 {
+        let sent = (0..5).map(|_| world.exchange()).collect::<Result<Vec<_>, _>>()?;
+        world.commit(sent.concat())?;
+        assert_eq!(world.signed.contains(&small), commit >= 2);
+    }
+    assert!(world.messages.is_empty(), "one commit each for the factors, the products and the answers");
+    Ok(())
+}
