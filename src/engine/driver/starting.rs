@@ -106,7 +106,10 @@ impl<H: Host> Replica<H> {
     /// ordered but not yet stored as executed.
     pub fn launch(launch: Launch<H>) -> (Self, Effects<H>) {
         let Launch { peer_id, recovery, tuning, mut signer, far_behind, nonces_ahead, verifier, rng, .. } = launch;
-        let Recovery { machine, order: recovered, own_last, forgot, mut heads, staged, .. } = recovery;
+        let Recovery { mut machine, order: recovered, own_last, forgot, mut heads, staged, .. } = recovery;
+        // The process enrols before its first commit.
+        let allows_bursts = machine.allows_enrolment_bursts();
+        machine.core_mut().scheduler.set_ecdsa_enrolment_bursts(allows_bursts);
         let (epoch, seat) = (machine.epoch(), machine.membership().seat_of(peer_id));
         let public = Arc::new(tuning(machine.order_public()));
         let (order, effects) = Order::observing(Arc::clone(&public), seat_in_order(seat, own_last, epoch), recovered);

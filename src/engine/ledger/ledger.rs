@@ -247,6 +247,10 @@ impl<S: Service> Machine for Ledger<S> {
         if self.version >= version::WITH_UNIQUE_FROST_SIGNATURES { Aggregation::Unique } else { Aggregation::AnyValid }
     }
 
+    fn allows_enrolment_bursts(&self) -> bool {
+        self.version >= version::WITH_ENROLMENT_BURSTS
+    }
+
     fn pipelines_ecdsa(&self) -> bool {
         self.version >= version::WITH_ECDSA_PIPELINING
     }

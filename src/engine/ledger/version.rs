@@ -22,6 +22,7 @@ pub(crate) const WITH_MEGA_ENCRYPTION: u16 = 2;
 pub(crate) const WITH_ROAST_RETRIES: u16 = 2;
 pub(crate) const WITH_UNIQUE_FROST_SIGNATURES: u16 = 2;
 pub(crate) const WITH_ECDSA_PIPELINING: u16 = 2;
+pub(crate) const WITH_ENROLMENT_BURSTS: u16 = 2;
 
 pub(crate) fn dealing_suite(version: u16) -> Suite {
     if version >= WITH_MEGA_ENCRYPTION { Suite::Mega } else { Suite::Schnorr }

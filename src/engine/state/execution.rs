@@ -113,6 +113,8 @@ fn run<M: Machine>(machine: &mut M, held: Held<M::Vote, M::Part>, last: &Commit,
     machine.core_mut().scheduler.set_aggregation(aggregation);
     let is_pipelined = machine.pipelines_ecdsa();
     machine.core_mut().scheduler.set_ecdsa_pipelining(is_pipelined);
+    let allows_bursts = machine.allows_enrolment_bursts();
+    machine.core_mut().scheduler.set_ecdsa_enrolment_bursts(allows_bursts);
     let suite = machine.dealing_suite();
     machine.core_mut().keys.set_suite(suite);
     machine.begin_commit(executed);

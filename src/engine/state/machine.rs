@@ -180,6 +180,12 @@ pub trait Machine: Sized + 'static {
         false
     }
 
+    /// Whether a member that restarts a few times in a row enrols for ECDSA presignatures without waiting. A running
+    /// cluster can turn this on only at an agreed commit.
+    fn allows_enrolment_bursts(&self) -> bool {
+        false
+    }
+
     /// How many keys the members have shared outside the cluster so far. Their exposure is tracked too.
     fn offline_keys(&self) -> u32 {
         0

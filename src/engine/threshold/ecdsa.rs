@@ -71,6 +71,8 @@ pub struct Ecdsa<L> {
     active: ActiveKeys<L>,
     /// Whether shares are used on arrival, and active keys keep a reserve. The caller sets it in each commit.
     is_pipelined: bool,
+    /// The enrolments that a member may make in a row, at least one. The caller sets it in each commit.
+    enrolment_burst: u64,
     /// The dependencies of each task without a message that was opened in this commit.
     dependent: Vec<Range<TaskId>>,
     /// The faults of this commit whose authors are not suspended yet.

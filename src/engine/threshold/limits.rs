@@ -70,8 +70,10 @@ pub(crate) const PIPELINED_RESERVE_FACTOR: usize = 2;
 pub(crate) const MAX_ACTIVE_ECDSA_KEYS: usize = 16;
 /// Batches that an idle key may open for each member: enough for several rolling restarts.
 pub(crate) const ECDSA_REFILLS_PER_MEMBER: usize = 4;
-/// Rounds between two enrolments of a member: several times what a batch takes.
+/// Average rounds between two enrolments of a member: several times what a batch takes.
 pub(crate) const ECDSA_ENROLMENT_ROUNDS: u64 = 128;
+/// Enrolments that a member may make without that wait, because an idle cluster runs few rounds between restarts.
+pub(crate) const ECDSA_ENROLMENT_BURST: u64 = 4;
 /// Rounds for which a member is suspended after a proven fault. It can then waste the batches in progress once more.
 pub(crate) const ECDSA_SUSPENSION_ROUNDS: u64 = 20_000;
 /// Rounds after which a message that has not been ordered is sent again.

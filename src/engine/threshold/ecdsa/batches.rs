@@ -80,7 +80,7 @@ impl<L: Label> OpenBatch<L> {
 
 impl<L: Label> Ecdsa<L> {
     pub(super) fn on_enrolment(&mut self, author: ReplicaId, round: u64, transport: TransportKey) {
-        if !self.members.may_enrol(author, &transport, round) {
+        if !self.members.may_enrol(author, &transport, round, self.enrolment_burst) {
             return;
         }
         if !transport.is_usable() {

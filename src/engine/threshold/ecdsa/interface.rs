@@ -7,6 +7,7 @@ use super::stored::Part;
 use super::tasks::Priority;
 use super::{CARRIER, Ecdsa};
 use crate::bulk::Joined;
+use crate::limits::ECDSA_ENROLMENT_BURST;
 use crate::scheduler::Scheduler;
 use crate::task::{Share, ShareEntry, TaskId};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
@@ -42,6 +43,7 @@ impl<L: Label> Scheduler<L> {
             tasks: Default::default(),
             active: BTreeMap::new(),
             is_pipelined: false,
+            enrolment_burst: 1,
             dependent: Vec::new(),
             blamed: Vec::new(),
             early: Default::default(),
@@ -72,6 +74,12 @@ impl<L: Label> Scheduler<L> {
     /// start of each commit. Never turn it off again.
     pub fn set_ecdsa_pipelining(&mut self, is_pipelined: bool) {
         self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.is_pipelined = is_pipelined);
+    }
+
+    /// Unstable: selects whether a member may enrol several times in a row. This is in no row either.
+    pub fn set_ecdsa_enrolment_bursts(&mut self, are_allowed: bool) {
+        let burst = if are_allowed { ECDSA_ENROLMENT_BURST } else { 1 };
+        self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.enrolment_burst = burst);
     }
 
     /// Whether [`Self::early_signature`] has gained an ECDSA signature since the last call.

@@ -10,7 +10,7 @@ use torrens_core::crypto::dealing::TransportKey;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Members {
-    /// Each key with the round of its enrolment.
+    /// Each key with the round of its enrolment, or the later one in which it would have been allowed without a burst.
     enrolments: BTreeMap<ReplicaId, (TransportKey, u64)>,
     /// Each member with the round in which its suspension ends, the oldest first.
     suspensions: Vec<(ReplicaId, u64)>,
@@ -32,7 +32,9 @@ impl Members {
     }
 
     /// Whether this enrolment would take effect. Enrolments are paced, because each wastes the batches in progress.
-    pub fn may_enrol(&self, id: ReplicaId, key: &TransportKey, round: u64) -> bool {
+    /// The pace is that of a token bucket of size `burst`.
+    pub fn may_enrol(&self, id: ReplicaId, key: &TransportKey, round: u64, burst: u64) -> bool {
+        let round = round.saturating_add((burst - 1) * ECDSA_ENROLMENT_ROUNDS);
         let may_replace = |(current, since): &(TransportKey, u64)| {
             current != key && round >= since.saturating_add(ECDSA_ENROLMENT_ROUNDS)
         };
@@ -40,7 +42,8 @@ impl Members {
     }
 
     pub fn enrol(&mut self, id: ReplicaId, key: TransportKey, round: u64) {
-        self.enrolments.insert(id, (key, round));
+        let paced = self.enrolments.get(&id).map_or(0, |(_, since)| since.saturating_add(ECDSA_ENROLMENT_ROUNDS));
+        self.enrolments.insert(id, (key, round.max(paced)));
     }
 
     pub fn suspended(&self) -> ReplicaSet {

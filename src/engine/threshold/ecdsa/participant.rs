@@ -155,7 +155,7 @@ impl<L: Label> Participant<L> {
             let key = secret.key();
             (secret, key)
         });
-        let is_due = state.members.may_enrol(me, key, round)
+        let is_due = state.members.may_enrol(me, key, round, state.enrolment_burst)
             && !state.members.suspended().contains(me)
             && self.enrolled.is_none_or(|sent| round >= sent + ECDSA_RESEND_ROUNDS);
         is_due.then(|| {

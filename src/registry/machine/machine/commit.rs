@@ -18,9 +18,9 @@ use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::rules::{
-    RULES_ROW, WITH_BEACONS, WITH_ECDSA_PIPELINING, WITH_KEY_CONFIRMATION, WITH_KEY_REPLACEMENT_TIMES,
-    WITH_MEGA_ENCRYPTION, WITH_PROPOSALS, WITH_ROAST_RETRIES, WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS,
-    WITH_UNIQUE_FROST_SIGNATURES,
+    RULES_ROW, WITH_BEACONS, WITH_ECDSA_PIPELINING, WITH_ENROLMENT_BURSTS, WITH_KEY_CONFIRMATION,
+    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_PROPOSALS, WITH_ROAST_RETRIES, WITH_ROUND_ROBIN_RETRIES,
+    WITH_SHARING_ORIGINS, WITH_UNIQUE_FROST_SIGNATURES,
 };
 use torrens_registry::governance::Membership;
 use torrens_registry::governance::card::Card;
@@ -224,6 +224,10 @@ impl torrens_state::Machine for Machine {
 
     fn frost_aggregation(&self) -> Aggregation {
         if self.rules.in_force() >= WITH_UNIQUE_FROST_SIGNATURES { Aggregation::Unique } else { Aggregation::AnyValid }
+    }
+
+    fn allows_enrolment_bursts(&self) -> bool {
+        self.rules.in_force() >= WITH_ENROLMENT_BURSTS
     }
 
     fn pipelines_ecdsa(&self) -> bool {

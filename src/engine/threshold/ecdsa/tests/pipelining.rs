@@ -4,9 +4,12 @@ use super::Outcome;
 use super::world::{Entries, Violation, World};
 use crate::bugs::{Bug, plant};
 use crate::ecdsa::Cheat;
+use crate::ecdsa::message::Message;
 use crate::limits::{ECDSA_ENROLMENT_ROUNDS, ECDSA_REFILLS_PER_MEMBER, MIN_ECDSA_RESERVE};
 use crate::task::TaskId;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::dealing::TransportSecret;
+use torrens_core::crypto::digest::hash;
 
 /// A cluster that has signed once and is idle. The last `down` members never run.
 fn with_reserve(n: usize, down: usize, cheat: Option<Cheat>) -> Result<World, Violation> {
@@ -239,6 +242,27 @@ fn repeated_enrolments_cause_bounded_work() -> Outcome {
     assert_eq!(batches(&world) - before, 4 * ECDSA_REFILLS_PER_MEMBER);
     world.open(1);
     world.settle()
+}
+
+#[test]
+fn a_burst_of_enrolments_does_not_raise_their_rate() -> Outcome {
+    let cases: [(bool, &[u64]); 2] = [(false, &[1, 129, 257]), (true, &[1, 2, 3, 4, 129, 257])];
+    for (allows_bursts, expected) in cases {
+        let (mut world, member) = (World::new(4, 1), ReplicaId(0));
+        world.rounds_per_commit = 1;
+        let mut accepted = Vec::new();
+        for round in 1..=300_u64 {
+            world.restore(world.rows.clone());
+            world.scheduler.set_ecdsa_enrolment_bursts(allows_bursts);
+            let key = TransportSecret::derive("test", &hash("test", &[&round.to_be_bytes()]).0).key();
+            world.commit(vec![(member, Message::Enrol(key).to_entry())])?;
+            if world.scheduler.ecdsa().unwrap().members.transport_key(member) == Some(&key) {
+                accepted.push(round);
+            }
+        }
+        assert_eq!(accepted, expected);
+    }
+    Ok(())
 }
 
 fn random_run(seed: u64) -> Outcome {

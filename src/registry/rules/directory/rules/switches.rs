@@ -103,6 +103,7 @@ switches! {
     17 WITH_ADDRESS_SETS                 "reserved labels and certified ranges are compared as sets of addresses";
     17 WITH_EXACT_IMPORTS                "aliases decide the prefix of an imported delegation, and unclear holders are refused";
     17 WITH_KEPT_DELEGATIONS             "a delegated prefix keeps the name of its zone, and has aliases under any name";
+    17 WITH_ENROLMENT_BURSTS             "a member can enrol for ECDSA presignatures four times without waiting";
     17 WITH_QUOTA_PROPOSALS              "a proposal can change a zone's quota";
     17 WITH_APPROVAL_KEY_PROOFS          "an approval key stays valid until its replacement has signed something";
     17 WITH_NOTES                        "an approval key can sign the reason for a proposal, or a proof of possession";
