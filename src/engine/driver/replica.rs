@@ -128,7 +128,8 @@ impl<H: Host> Replica<H> {
             return Vec::new();
         }
         let round = self.order.quorum_round();
-        let stalled = self.round_at_tick.replace(round) == Some(round) && self.order.unfinished();
+        let previous = self.round_at_tick.replace(round);
+        let stalled = previous == Some(round) && self.order.unfinished();
         let refilled = self.peer_budgets.refill(stalled);
         self.heads.tick();
         if !self.is_voting() {
@@ -143,6 +144,10 @@ impl<H: Host> Replica<H> {
             return effects;
         }
         let mut again = self.order.retry();
+        // While rounds advance, the next block makes a peer fetch any that it has missed.
+        if previous.is_some_and(|previous| previous < round) {
+            again.retain(|effect| !matches!(effect, order::Effect::Broadcast(_)));
+        }
         for seat in refilled.iter().filter_map(|peer| self.seat_of(peer)).collect::<Vec<_>>() {
             again.extend(self.order.ask_for_rest(seat));
         }
