@@ -14,6 +14,8 @@ use torrens_core::time::Timestamp;
 use torrens_state::Machine;
 use torrens_state::payload::Payload;
 use torrens_state::sealed::Opening;
+use torrens_threshold::internal::{Jobs, Observation};
+use torrens_threshold::limits::DEALER_ABSENT_ROUNDS;
 use torrens_threshold::{NonceBatch, ShareEntry, TaskId};
 
 impl<H: Host> Replica<H> {
@@ -23,6 +25,12 @@ impl<H: Host> Replica<H> {
     /// refilled. `fresh` must be new system randomness, because a snapshot of the process would repeat the replica's
     /// own generator.
     pub fn advance(&mut self, now: Timestamp, fresh: &[u8; 32]) -> Effects<H> {
+        self.advance_with(now, fresh, &mut Jobs::Inline)
+    }
+
+    /// Unstable: like [`Self::advance`], for a shell that may have workers.
+    #[doc(hidden)]
+    pub fn advance_with(&mut self, now: Timestamp, fresh: &[u8; 32], jobs: &mut Jobs<'_>) -> Effects<H> {
         self.clock = now;
         let mut effects = std::mem::take(&mut self.queued);
         let startup = self.startup.as_ref().filter(|_| self.is_voting() && !self.is_entering());
@@ -38,9 +46,9 @@ impl<H: Host> Replica<H> {
         if !self.started || self.sync.is_some() {
             return effects;
         }
-        effects.extend(self.speculate(heard));
+        effects.extend(self.speculate(heard, jobs));
         self.answer_assignments();
-        self.take_part_in_ecdsa(fresh);
+        self.take_part_in_ecdsa(fresh, jobs);
         self.compare_clocks();
         let due = self.is_due(now);
         let Some(round) = self.order.next_round().filter(|_| due) else { return effects };
@@ -70,9 +78,12 @@ impl<H: Host> Replica<H> {
     }
 
     /// Lets the host speculate on shares that are not ordered yet. A replica that is behind will soon see them ordered.
-    fn speculate(&mut self, heard: Vec<(ReplicaId, Vec<ShareEntry>)>) -> Effects<H> {
+    fn speculate(&mut self, heard: Vec<(ReplicaId, Vec<ShareEntry>)>, jobs: &mut Jobs<'_>) -> Effects<H> {
         if heard.is_empty() || self.order.is_behind() {
             return Vec::new();
+        }
+        for (author, shares) in &heard {
+            self.machine.core_mut().scheduler.hear_ecdsa_dealings(*author, shares, jobs);
         }
         let (shown, assignments) = H::foresee(&mut self.machine, heard);
         self.ask(assignments);
@@ -184,10 +195,12 @@ impl<H: Host> Replica<H> {
 
     /// Adds this replica's next ECDSA messages to the outbox. They leave in a block, which is sent only once the state that
     /// they were made for is durable.
-    fn take_part_in_ecdsa(&mut self, fresh: &[u8; 32]) {
+    fn take_part_in_ecdsa(&mut self, fresh: &[u8; 32], jobs: &mut Jobs<'_>) {
         let state = self.machine.core().scheduler.ecdsa().filter(|_| !self.order.is_behind());
         if let Some((state, Credentials { coin, .. })) = state.zip(self.credentials.as_ref()) {
-            self.outbox.extend(self.signer.ecdsa().messages(state, coin, self.order.own_last_round(), fresh));
+            let present = self.order.recent_authors(DEALER_ABSENT_ROUNDS);
+            let now = Observation { round: self.order.own_last_round(), clock: self.clock, present };
+            self.outbox.extend(self.signer.ecdsa().messages_with(state, coin, now, fresh, jobs));
         }
     }
 

@@ -584,6 +584,12 @@ impl Order {
         self.dag.quorum_round()
     }
 
+    /// Unstable: the authors of the received blocks that are at most `rounds` below the quorum round.
+    #[doc(hidden)]
+    pub fn recent_authors(&self, rounds: u64) -> ReplicaSet {
+        self.public.committee.ids().filter(|&id| self.seen(id) >= self.quorum_round().saturating_sub(rounds)).collect()
+    }
+
     /// The number of blocks that are waiting for their parents.
     pub fn suspended_blocks(&self) -> usize {
         self.suspended.len()

@@ -6,15 +6,18 @@
 //! Specification: `docs/cryptography.md#ecdsa-through-the-log`.
 
 mod active;
+mod arrivals;
 mod batches;
 mod bindings;
 mod early;
 mod epoch;
 mod interface;
+pub(crate) mod jobs;
 mod members;
 mod message;
 mod participant;
 mod reservations;
+pub(crate) mod spares;
 mod stored;
 mod supply;
 mod tasks;

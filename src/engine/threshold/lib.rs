@@ -28,6 +28,8 @@ pub mod early;
 pub mod ecdsa;
 mod epoch;
 mod holders;
+#[doc(hidden)]
+pub mod internal;
 pub mod keygen;
 pub mod keys;
 #[doc(hidden)]

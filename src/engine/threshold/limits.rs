@@ -78,6 +78,15 @@ pub(crate) const ECDSA_ENROLMENT_BURST: u64 = 4;
 pub(crate) const ECDSA_SUSPENSION_ROUNDS: u64 = 20_000;
 /// Rounds after which a message that has not been ordered is sent again.
 pub(crate) const ECDSA_RESEND_ROUNDS: u64 = 30;
+/// Rounds for which a spare dealer waits for a dealing to arrive, and then to be ordered. Both count from the phase's start.
+pub(crate) const DEALING_ARRIVAL_ROUNDS: u64 = 4;
+pub(crate) const DEALING_ORDER_ROUNDS: u64 = 20;
+/// Milliseconds for which it also waits, for each presignature and coefficient: several times the cost of dealing it.
+pub(crate) const DEALING_MS: u64 = 1;
+/// Rounds after which it deals whatever its clock shows.
+pub(crate) const MAX_STANDBY_ROUNDS: u64 = 256;
+/// Rounds without a block after which no dealing is expected from a member.
+pub const DEALER_ABSENT_ROUNDS: u64 = 4;
 /// Bytes of ECDSA messages that a member can be credited in advance.
 pub(crate) const MAX_ECDSA_EXPECTED_BYTES: usize = 4 * MAX_ECDSA_BATCHES * MAX_ECDSA_MESSAGE;
 /// Blind signatures in progress. Each costs every replica about 10 ms, so this is about ten seconds of work.

@@ -135,7 +135,7 @@ impl<L: Label> Signer<L> {
         self.blind.has_votes(tasks, round)
     }
 
-    /// Whether this process needs rounds to enrol for presignatures.
+    /// Whether this process needs rounds to enrol for presignatures, or as a spare dealer.
     #[doc(hidden)]
     pub fn enrols(&self, state: &super::ecdsa::Ecdsa<L>) -> bool {
         self.ecdsa.wants_round(state)

@@ -66,9 +66,9 @@ impl<L: Label> OpenBatch<L> {
     }
 
     /// Adds a valid dealing, which may complete its phase.
-    pub fn add(&mut self, phase: Phase, dealer: ReplicaId, dealing: Decoded) {
+    pub fn add(&mut self, phase: Phase, dealer: ReplicaId, dealing: Arc<Decoded>) {
         let dealings = self.dealings.entry(phase).or_default();
-        dealings.insert(dealer, Arc::new(dealing));
+        dealings.insert(dealer, dealing);
         if dealings.len() == phase.dealers(self.parameters.key().faults()) {
             match &self.factors {
                 None => self.factors = Some(Arc::new(self.parameters.factors(dealings.values().cloned().collect()))),
@@ -113,16 +113,10 @@ impl<L: Label> Ecdsa<L> {
         let Some(batch) = self.batches.get_mut(&number).filter(|batch| batch.wants(phase, author)) else {
             return;
         };
-        let Some(dealing) = dealing.decode(&batch.parameters, phase, author) else {
-            return self.blamed.push(Blame(author, "a malformed dealing"));
-        };
-        if let Some(factors) = &batch.factors
-            && !batch.parameters.verify_products(factors, &dealing)
-            && !planted(Bug::ProductUnverified)
-        {
-            return self.blamed.push(Blame(author, "a false product"));
+        match self.early.arrivals.verdict(batch, (number, phase, author), dealing) {
+            Ok(dealing) => batch.add(phase, author, dealing),
+            Err(fault) => return self.blamed.push(Blame(author, fault)),
         }
-        batch.add(phase, author, dealing);
         self.dirty.insert(Part::Dealing(number, phase, author));
     }
 

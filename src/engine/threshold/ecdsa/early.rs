@@ -1,21 +1,24 @@
-//! Uses coin shares and answers on arrival, before they are ordered. Everything here is local, and affects no
-//! replicated state.
+//! Uses dealings, coin shares and answers on arrival, before they are ordered. Everything here is local, and affects
+//! no replicated state.
 //!
 //! Specification: `docs/cryptography.md#speculative-ecdsa`.
 
 use std::collections::BTreeMap;
 
+use super::arrivals::Arrivals;
 use super::bindings::{Binding, Combined};
+use super::jobs::Jobs;
 use super::message::Message;
 use super::tasks::Item;
 use super::{Bug, Ecdsa, planted};
-use crate::task::TaskId;
+use crate::task::{ShareEntry, TaskId};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ecdsa::Signature;
 use torrens_core::label::Label;
 
 #[derive(Clone, Default)]
 pub(super) struct Early {
+    pub arrivals: Arrivals,
     /// By the number of an open binding.
     pub previews: BTreeMap<u64, Preview>,
     /// Verified signatures of messages that the log has not signed yet. They outlive their binding.
@@ -51,6 +54,18 @@ impl<L: Label> Ecdsa<L> {
             _ => return None,
         }
         self.settle_preview(id)
+    }
+
+    /// Starts to verify the wanted dealings in a block of `author` that is not ordered yet.
+    pub(super) fn hear_dealings(&mut self, author: ReplicaId, entries: &[ShareEntry], jobs: &mut Jobs<'_>) {
+        if !self.is_in_use() || self.members.suspended().contains(author) {
+            return;
+        }
+        for (number, phase, dealing) in entries.iter().filter_map(Message::decode_dealing) {
+            if let Some(batch) = self.batches.get(&number).filter(|batch| batch.wants(phase, author)) {
+                self.early.arrivals.add(batch, (number, phase, author), dealing, jobs);
+            }
+        }
     }
 
     /// Gives the reservation of `task` the message that the log will fix, unless it voids the reservation first.
@@ -119,8 +134,9 @@ impl<L: Label> Ecdsa<L> {
         std::mem::take(&mut self.early.has_news)
     }
 
-    /// Forgets the signatures that the log has recorded or no longer needs.
+    /// Forgets the dealings and signatures that the log has recorded or no longer needs.
     pub(super) fn prune_early(&mut self) {
+        self.early.arrivals.prune(&self.batches);
         self.early.signatures.retain(|item, _| self.tasks.message(*item).is_some());
     }
 }

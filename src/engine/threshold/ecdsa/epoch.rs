@@ -30,7 +30,7 @@ impl<L: Label> Ecdsa<L> {
 
 impl<L: Label> Participant<L> {
     pub(crate) fn share(&self, label: &L) -> Option<&EcdsaSecret> {
-        self.keys.get(label)
+        self.keys.get(label).map(Arc::as_ref)
     }
 
     /// Erases all secrets, and continues as `seat`.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::jobs::Jobs;
 use super::stored::Part;
 use super::tasks::Priority;
 use super::{CARRIER, Ecdsa};
@@ -80,6 +81,21 @@ impl<L: Label> Scheduler<L> {
     pub fn set_ecdsa_enrolment_bursts(&mut self, are_allowed: bool) {
         let burst = if are_allowed { ECDSA_ENROLMENT_BURST } else { 1 };
         self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.enrolment_burst = burst);
+    }
+
+    /// Unstable: starts to verify the dealings in a block of `author` that is not ordered yet.
+    pub fn hear_ecdsa_dealings(&mut self, author: ReplicaId, entries: &[ShareEntry], jobs: &mut Jobs<'_>) {
+        self.ecdsa.iter_mut().for_each(|ecdsa| ecdsa.hear_dealings(author, entries, jobs));
+    }
+
+    /// Unstable: the number of dealings that this process had to verify while it executed a commit.
+    pub fn ecdsa_dealings_verified_inline(&self) -> u64 {
+        self.ecdsa().map_or(0, |ecdsa| ecdsa.early.arrivals.verified_inline)
+    }
+
+    /// Unstable: whether a message waits for a presignature.
+    pub fn awaits_presignatures(&self) -> bool {
+        self.ecdsa().is_some_and(|ecdsa| ecdsa.tasks.queues().values().any(|queue| !queue.waiting.is_empty()))
     }
 
     /// Whether [`Self::early_signature`] has gained an ECDSA signature since the last call.

@@ -34,6 +34,17 @@ impl Message {
         }
     }
 
+    /// Decodes a dealing, and returns it with its batch and phase. It skips other messages unread.
+    pub fn decode_dealing(entry: &ShareEntry) -> Option<(u64, Phase, Dealing)> {
+        const DEAL: u8 = 1;
+        let ShareEntry { task: CARRIER, share: Share::Rsa(bytes), .. } = entry else { return None };
+        bytes.first().filter(|variant| **variant == DEAL)?;
+        match codec::decode(bytes, MAX_ECDSA_MESSAGE).ok()? {
+            Self::Deal { batch, phase, dealing } => Some((batch, phase, dealing)),
+            _ => None,
+        }
+    }
+
     pub fn to_entry(&self) -> ShareEntry {
         ShareEntry { task: CARRIER, attempt: 0, share: Share::Rsa(codec::encode(self)) }
     }

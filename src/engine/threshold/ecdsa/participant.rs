@@ -1,22 +1,29 @@
 //! One process's secrets, and the messages that it owes. Nothing here is ever stored.
 
+mod presigning;
+
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use rand_core::CryptoRngCore;
 use zeroize::Zeroizing;
 
+use self::presigning::{Duty, Shares};
 use super::batches::OpenBatch;
+use super::jobs::Jobs;
 use super::message::Message;
+use super::spares::Observation;
 use super::{Bug, Ecdsa, planted};
-use crate::limits::{ECDSA_RESEND_ROUNDS, MAX_ECDSA_BATCH};
+use crate::limits::ECDSA_RESEND_ROUNDS;
 use crate::task::ShareEntry;
-use torrens_core::committee::ReplicaId;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::{CoinName, CoinSecret};
 use torrens_core::crypto::dealing::{Suite, TransportKey, TransportSecret};
 use torrens_core::crypto::digest::{Digest, hash};
-use torrens_core::crypto::ecdsa::{EcdsaSecret, FactorShares, Phase, PresignatureShare};
+use torrens_core::crypto::ecdsa::{EcdsaSecret, Phase};
 use torrens_core::internal::FixedBug;
 use torrens_core::label::Label;
+use torrens_core::time::Timestamp;
 
 /// How a participant cheats, in tests. Only debug builds can set it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -62,14 +69,6 @@ enum Topic {
     Deal(u64, Phase),
 }
 
-enum Shares {
-    None,
-    Factors(FactorShares),
-    Presignatures(Zeroizing<Vec<PresignatureShare>>),
-    /// A dealing was invalid.
-    Refused,
-}
-
 /// What the process knows of one batch.
 struct Holding {
     shares: Shares,
@@ -79,8 +78,8 @@ struct Holding {
 
 pub struct Participant<L> {
     me: ReplicaId,
-    pub(super) keys: BTreeMap<L, EcdsaSecret>,
-    transport: Option<(Box<TransportSecret>, TransportKey)>,
+    pub(super) keys: BTreeMap<L, Arc<EcdsaSecret>>,
+    transport: Option<(Arc<TransportSecret>, TransportKey)>,
     /// The suite of the batches that the transport key has served, if any.
     suite: Option<Suite>,
     /// The round of its last enrolment message.
@@ -89,6 +88,8 @@ pub struct Participant<L> {
     was_enrolled: bool,
     /// By the digest of the batch's parameters.
     holdings: BTreeMap<Digest, Holding>,
+    /// The wanted dealings that it has not sent, by batch number.
+    duties: BTreeMap<(u64, Phase), Duty>,
     /// The sent messages that have not been ordered yet, each with the round in which it was last sent.
     sent: BTreeMap<Topic, (ShareEntry, u64)>,
     #[cfg(any(test, debug_assertions))]
@@ -108,6 +109,7 @@ impl<L: Label> Participant<L> {
             enrolled: None,
             was_enrolled: false,
             holdings: BTreeMap::new(),
+            duties: BTreeMap::new(),
             sent: BTreeMap::new(),
             #[cfg(any(test, debug_assertions))]
             cheat: None,
@@ -120,7 +122,7 @@ impl<L: Label> Participant<L> {
     /// products in the log.
     pub fn set_share(&mut self, label: L, share: Option<EcdsaSecret>) {
         if let Some(share) = share {
-            self.keys.insert(label, share);
+            self.keys.insert(label, Arc::new(share));
         } else if self.keys.remove(&label).is_some() {
             self.erase_transport_key();
         }
@@ -129,11 +131,15 @@ impl<L: Label> Participant<L> {
     fn erase_transport_key(&mut self) {
         (self.transport, self.suite, self.enrolled, self.was_enrolled) = (None, None, None, false);
         self.holdings.clear();
+        self.duties.clear();
     }
 
-    /// Whether rounds should run until this process is enrolled, so that the active keys get a new reserve.
+    /// Whether rounds should run so that the active keys get their reserve: until this process is enrolled, and while it
+    /// is a spare dealer.
     pub fn wants_round(&self, state: &Ecdsa<L>) -> bool {
-        !self.was_enrolled && !state.active.is_empty() && !state.members.suspended().contains(self.me)
+        let enrols = !self.was_enrolled && !state.active.is_empty();
+        (enrols || self.duties.values().any(|duty| matches!(duty, Duty::Spare(_))))
+            && !state.members.suspended().contains(self.me)
     }
 
     /// The enrolment for a block of `round`, if one is due. The first call draws the transport key, from both `fresh`,
@@ -151,7 +157,7 @@ impl<L: Label> Participant<L> {
             rng.fill_bytes(&mut entropy[0]);
             let entropy = if planted(Bug::TransportKeyKept) { &[] } else { entropy.as_flattened() };
             let seed = Zeroizing::new(hash("torrens v1 ecdsa transport seed", &[entropy, &[me.0]]).0);
-            let secret = Box::new(TransportSecret::derive("torrens v1 ecdsa transport key", &seed));
+            let secret = Arc::new(TransportSecret::derive("torrens v1 ecdsa transport key", &seed));
             let key = secret.key();
             (secret, key)
         });
@@ -167,7 +173,21 @@ impl<L: Label> Participant<L> {
     /// The new messages that the state asks for, and those that seem lost. Deals a bounded number of presignatures in
     /// one call.
     pub fn messages(&mut self, state: &Ecdsa<L>, coin: &CoinSecret, round: u64, fresh: &[u8; 32]) -> Vec<ShareEntry> {
-        let me = self.me;
+        let now = Observation { round, clock: Timestamp::default(), present: ReplicaSet::EMPTY };
+        self.messages_with(state, coin, now, fresh, &mut Jobs::Inline)
+    }
+
+    /// Unstable: like [`Self::messages`], but deals only if too few others do, and can leave the computing to workers.
+    #[doc(hidden)]
+    pub fn messages_with(
+        &mut self,
+        state: &Ecdsa<L>,
+        coin: &CoinSecret,
+        now: Observation,
+        fresh: &[u8; 32],
+        jobs: &mut Jobs<'_>,
+    ) -> Vec<ShareEntry> {
+        let (me, round) = (self.me, now.round);
         // Complaints are a decryption oracle, so a transport key decrypts in one suite only.
         if self.suite.is_some_and(|suite| suite != state.suite) && !FixedBug::TransportKeyInTwoSuites.is_planted() {
             self.erase_transport_key();
@@ -175,6 +195,7 @@ impl<L: Label> Participant<L> {
         self.was_enrolled |=
             self.transport.as_ref().is_some_and(|(_, key)| state.members.transport_key(me) == Some(key));
         self.sent.retain(|topic, _| is_wanted(state, me, *topic));
+        self.duties.retain(|&(number, phase), _| is_wanted(state, me, Topic::Deal(number, phase)));
         let own: Vec<_> = state.batches.iter().filter(|(_, it)| self.can_decrypt(it)).collect();
         if !own.is_empty() {
             self.suite = Some(state.suite);
@@ -190,22 +211,14 @@ impl<L: Label> Participant<L> {
         }
         let mut new = Vec::new();
         for &(&number, batch) in &own {
-            new.extend(self.open(number, batch).map(|complaint| (Topic::Complain(number), complaint)));
+            new.extend(self.open(number, batch, jobs).map(|complaint| (Topic::Complain(number), complaint)));
         }
         for topic in state.bindings.keys().flat_map(|&id| [Topic::Toss(id), Topic::Answer(id)]) {
             if is_wanted(state, me, topic) && !self.sent.contains_key(&topic) {
                 new.extend(self.sign(state, topic, coin).map(|message| (topic, message)));
             }
         }
-        let mut dealt = 0;
-        for &(&number, batch) in &own {
-            if dealt < MAX_ECDSA_BATCH
-                && let Some(dealing) = self.deal(number, batch, fresh)
-            {
-                new.push(dealing);
-                dealt += batch.header.size;
-            }
-        }
+        new.extend(self.deal(state, &own, now, fresh, jobs));
         let lost = self.sent.values_mut().filter(|(_, sent)| round >= *sent + ECDSA_RESEND_ROUNDS);
         let resend = |(entry, sent): &mut (ShareEntry, u64)| {
             *sent = round;
@@ -222,46 +235,6 @@ impl<L: Label> Participant<L> {
 
     fn can_decrypt(&self, batch: &OpenBatch<L>) -> bool {
         self.transport.as_ref().is_some_and(|(_, key)| batch.header.recipients.get(&self.me) == Some(key))
-    }
-
-    /// Decrypts the shares of each finished phase. Returns a complaint if one is invalid.
-    fn open(&mut self, number: u64, batch: &OpenBatch<L>) -> Option<Message> {
-        let (me, parameters, (transport, _)) = (self.me, &batch.parameters, self.transport.as_ref()?);
-        let shares = &mut self.holdings.get_mut(&parameters.digest())?.shares;
-        let (phase, dealer) = loop {
-            let (phase, opened) = match (&*shares, &batch.factors, &batch.ready) {
-                (Shares::None, Some(factors), _) => {
-                    (Phase::Factors, factors.open(parameters, me, transport).map(Shares::Factors))
-                }
-                (Shares::Factors(factors), _, Some(ready)) => {
-                    (Phase::Products, ready.open(parameters, me, transport, factors).map(Shares::Presignatures))
-                }
-                _ => return None,
-            };
-            match opened {
-                Ok(opened) => *shares = opened,
-                Err(dealer) => break (phase, dealer),
-            }
-        };
-        *shares = Shares::Refused;
-        let complaint = batch.dealing(phase, dealer)?.complain(parameters, me, transport)?;
-        Some(Message::Complain { batch: number, phase, dealer, complaint })
-    }
-
-    fn deal(&self, number: u64, batch: &OpenBatch<L>, fresh: &[u8; 32]) -> Option<(Topic, Message)> {
-        let is_due =
-            |phase: &Phase| batch.wants(*phase, self.me) && !self.sent.contains_key(&Topic::Deal(number, *phase));
-        let phase = [Phase::Factors, Phase::Products].into_iter().find(is_due)?;
-        let (parameters, (transport, _)) = (&batch.parameters, self.transport.as_ref()?);
-        let seed = Zeroizing::new(hash("torrens v1 ecdsa dealing seed", &[&*transport.to_bytes(), fresh]).0);
-        let dealing = match (&batch.factors, &self.holdings.get(&parameters.digest())?.shares) {
-            (None, _) => parameters.deal_factors(self.me, &seed),
-            (Some(factors), Shares::Factors(shares)) => {
-                parameters.deal_products(factors, shares, self.keys.get(&batch.header.label)?, &seed)
-            }
-            _ => return None,
-        };
-        Some((Topic::Deal(number, phase), Message::Deal { batch: number, phase, dealing }))
     }
 
     /// The coin share or the answers for a binding, unless the process has seen another binding of one of its

@@ -98,7 +98,7 @@ impl<L: Label> Ecdsa<L> {
             Part::Dealing(number, phase, dealer) => {
                 let batch = self.batches.get_mut(&number)?;
                 (batch.factors.is_some() == (phase == Phase::Products)).then_some(())?;
-                batch.add(phase, dealer, decode::<Dealing>(value)?.decode(&batch.parameters, phase, dealer)?);
+                batch.add(phase, dealer, decode::<Dealing>(value)?.decode(&batch.parameters, phase, dealer)?.into());
             }
             Part::Binding(id) => {
                 let record: Record = decode(value)?;

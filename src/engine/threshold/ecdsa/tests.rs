@@ -3,6 +3,7 @@
 mod epochs;
 mod pipelining;
 mod suites;
+mod workers;
 mod world;
 
 use self::world::{Violation, World};

@@ -8,6 +8,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use crate::ecdsa::{Cheat, Participant};
+use crate::internal::{Job, Jobs, Observation};
 use crate::keys::KeyNumber;
 use crate::scheduler::{Event, Scheduler};
 use crate::stored::META_KEY;
@@ -16,6 +17,7 @@ use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::{self, CoinPublic, CoinSecret};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ecdsa::{EcdsaPublic, EcdsaSecret, testing};
+use torrens_core::time::Timestamp;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Violation {
@@ -59,6 +61,11 @@ pub struct World {
     pub is_diverged: bool,
     /// Whether enrolments are delayed for ever.
     pub delays_enrolments: bool,
+    /// The members that spare dealers wait for.
+    pub present: ReplicaSet,
+    pub ms_per_round: u64,
+    /// The jobs that have not run yet, if there are workers.
+    pub jobs: Option<Vec<Job>>,
     keys: Arc<Keys>,
     byzantine: BTreeMap<ReplicaId, Option<Cheat>>,
     pub in_flight: Entries,
@@ -94,6 +101,9 @@ impl World {
             rounds_per_commit: 5,
             is_diverged: false,
             delays_enrolments: false,
+            present: ReplicaSet::EMPTY,
+            ms_per_round: 50,
+            jobs: None,
             keys,
             byzantine: BTreeMap::new(),
             in_flight: Vec::new(),
@@ -203,6 +213,9 @@ impl World {
     /// Receives these messages before they are ordered, and checks the signatures that could be served.
     pub fn hear(&mut self, entries: &Entries) -> Result<(), Violation> {
         for (author, entry) in entries {
+            if let Some(jobs) = &mut self.jobs {
+                self.scheduler.hear_ecdsa_dealings(*author, std::slice::from_ref(entry), &mut Jobs::Workers(jobs));
+            }
             self.scheduler.hear(*author, std::slice::from_ref(entry));
         }
         for (task, message) in self.derivable(|task| self.scheduler.early_signature(task)) {
@@ -220,13 +233,22 @@ impl World {
         self.hear(&entries).map(|()| entries)
     }
 
-    /// Collects the messages that all processes send now.
+    /// Collects the messages that all processes send now, after about half of the jobs have run.
     pub fn speak(&mut self) -> Entries {
+        if let Some(jobs) = &mut self.jobs {
+            jobs.extract_if(.., |_| self.rng.next_u32().is_multiple_of(2)).for_each(Job::run);
+        }
+        let now =
+            Observation { round: self.round, clock: Timestamp(self.round * self.ms_per_round), present: self.present };
         let mut entries = Vec::new();
         for process in 0..self.processes.len() {
             let (fresh, state) = (self.fresh(), self.scheduler.ecdsa().unwrap());
             let (id, process) = &mut self.processes[process];
-            let said = process.messages(state, &self.keys.coin_shares[id.index()], self.round, &fresh);
+            let coin = &self.keys.coin_shares[id.index()];
+            let said = match &mut self.jobs {
+                Some(jobs) => process.messages_with(state, coin, now, &fresh, &mut Jobs::Workers(jobs)),
+                None => process.messages(state, coin, self.round, &fresh),
+            };
             entries.extend(
                 process
                     .enrolment(state, self.round, &fresh, &mut self.rng)

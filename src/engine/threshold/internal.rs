@@ -1,0 +1,4 @@
+//! Items that only other crates of this workspace use. They are unstable: any release may change them.
+
+pub use crate::ecdsa::jobs::{Job, JobKind, Jobs};
+pub use crate::ecdsa::spares::Observation;
