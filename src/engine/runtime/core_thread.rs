@@ -43,13 +43,14 @@ use crate::block_service::BlockService;
 use crate::impersonation::Alarm;
 use crate::limits::{
     BLOCK_BYTES_TICKS, CORE_BATCH, DISK_RETRY, FLUSH_INTERVAL, HISTORY_INDEX_TICKS, IDLE_TICKS, MIN_BLOCKS_KEPT_ROUNDS,
-    RETRY_INTERVAL, STORE_BLOCKS,
+    PRESIGNING_ROUND_DISTANCE, RETRY_INTERVAL, STORE_BLOCKS,
 };
 use crate::pace::Pace;
 use crate::scrub::Scrubber;
 use crate::shares::ShareDirectory;
 use crate::state_service::StateService;
 use crate::takeover::Preparing;
+use crate::workers::Workers;
 use torrens_core::committee::ReplicaId;
 use torrens_core::throttle::Limit;
 use torrens_driver::internal::state_tree;
@@ -61,6 +62,7 @@ use torrens_store::internal::{HistoryIndexer, Quarantined};
 use torrens_store::rocks::{RocksReader, RocksStore};
 use torrens_store::{Batch, Local, StoreError};
 use torrens_threshold::ShareEntry;
+use torrens_threshold::internal::Jobs;
 
 /// What a [`CoreThread`] is built from.
 pub struct Parts<P: Process> {
@@ -102,6 +104,7 @@ pub struct CoreThread<P: Process> {
     faults: BTreeMap<ReplicaId, u64>,
     /// The RSA signature share that another thread is computing.
     computing: Option<Receiver<Option<ShareEntry>>>,
+    workers: Workers,
     /// The synced state that another thread is loading.
     adopting: Option<Adoption<P>>,
     /// The threads that still use the data directory.
@@ -143,6 +146,7 @@ where
             withheld_slots: Vec::new(),
             faults: BTreeMap::new(),
             computing: None,
+            workers: Workers::default(),
             adopting: None,
             background: Vec::new(),
             pause: None,
@@ -344,7 +348,11 @@ where
     }
 
     fn block_delay(&self) -> Option<Duration> {
-        self.pace.wait(&P::load(&self.replica), Instant::now())
+        let now = Instant::now();
+        // Empty rounds would take CPU time from the workers that they wait for.
+        let is_presigning = self.workers.are_busy() && self.replica.machine().core().scheduler.awaits_presignatures();
+        let for_workers = self.pace.remaining(PRESIGNING_ROUND_DISTANCE, now).filter(|_| is_presigning);
+        self.pace.wait(&P::load(&self.replica), now).max(for_workers)
     }
 
     /// Proposes the blocks that are due. There can be several if the peers are ahead, but the loop ends, because each round
@@ -361,7 +369,11 @@ where
             self.replica.tend_keys(&mut self.shares, now, &fresh);
             self.handle.set_share_store_failing(self.shares.is_failing());
             self.alarm.check(&mut self.replica, now);
-            let effects = self.replica.advance(now, &fresh);
+            let mut jobs = Vec::new();
+            let effects = self.replica.advance_with(now, &fresh, &mut Jobs::Workers(&mut jobs));
+            for job in jobs {
+                self.workers.run(job, &self.handle.inputs);
+            }
             if effects.is_empty() {
                 break;
             }

@@ -41,3 +41,4 @@ pub mod shares;
 pub mod state_service;
 #[doc(hidden)]
 pub mod takeover;
+mod workers;

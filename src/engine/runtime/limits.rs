@@ -26,6 +26,11 @@ pub const MAX_CERTIFICATES_PACED: usize = 8;
 /// The nice(2) value of a thread that computes an RSA signature share. Under contention it gets a tenth of the CPU time of
 /// a normal thread.
 pub const NICE_OF_CERTIFICATES: i32 = 10;
+/// Threads that make ECDSA dealings, and that verify them. The dealings of a phase arrive together.
+pub(crate) const DEALING_THREADS: usize = 2;
+pub(crate) const VERIFYING_THREADS: usize = 4;
+/// The interval between rounds while messages wait for the presignatures that workers compute: a quarter of a full dealing.
+pub(crate) const PRESIGNING_ROUND_DISTANCE: Duration = Duration::from_millis(10);
 /// The interval between ticks, at which a replica asks again for what is missing. Links lose messages only when they break.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Queued state sync requests per peer. A syncing replica has one outstanding with each peer, and may send a second after a

@@ -36,8 +36,13 @@ pub struct Pace {
 impl Pace {
     /// How long the next own block should wait; `None` if it should not.
     pub fn wait(&self, load: &Load, now: Instant) -> Option<Duration> {
+        self.remaining(load.distance(), now)
+    }
+
+    /// What is left of `distance` since the last block.
+    pub(crate) fn remaining(&self, distance: Duration, now: Instant) -> Option<Duration> {
         let since = now.saturating_duration_since(self.last?);
-        load.distance().checked_sub(since).filter(|rest| !rest.is_zero())
+        distance.checked_sub(since).filter(|rest| !rest.is_zero())
     }
 
     /// Records that the replica has proposed a block.
