@@ -133,7 +133,7 @@ pub struct World<S: Simulator> {
     pub max_events: u64,
     /// The longest time that a link takes to come up.
     pub connect_delay: Micros,
-    /// The longest time that an RSA share takes. Half of them are ready at once.
+    /// The longest time that an RSA share takes, and ten times that of an ECDSA job. Half of them are ready at once.
     pub compute_delay: Micros,
     /// When a message was last sent.
     pub last_message: Micros,

@@ -12,6 +12,7 @@ use torrens_driver::shell::Shell;
 use torrens_driver::{Effects, Replica};
 use torrens_state::message::PeerMessage;
 use torrens_threshold::ShareEntry;
+use torrens_threshold::internal::Job;
 
 pub(super) enum Event<S: Simulator> {
     /// `link` counts the breaks of the link, which lose the messages in flight.
@@ -42,6 +43,7 @@ pub(super) enum Timer {
     Synced,
     Resume,
     Computed(Option<ShareEntry>),
+    Job(Job),
     /// The adversary sends a delayed message.
     Emit(ReplicaId, Arc<[u8]>),
 }
@@ -215,6 +217,10 @@ fn fire<S: Simulator>(sim: &mut S, id: NodeId, timer: Timer) {
         }
         Timer::Resume => drain(sim, id),
         Timer::Computed(share) => enqueue(sim, id, Input::Computed(share)),
+        Timer::Job(job) => {
+            job.run();
+            drain(sim, id);
+        }
         Timer::Emit(to, bytes) => sim.transmit(id, to, &bytes),
     }
 }

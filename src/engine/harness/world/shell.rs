@@ -18,6 +18,7 @@ use torrens_state::{Epochal, Machine};
 use torrens_store::memory::MemoryStore;
 use torrens_store::{Store, StoreError};
 use torrens_threshold::RsaJob;
+use torrens_threshold::internal::{Job, JobKind, Jobs};
 
 /// The system's entropy never changes, as on a machine that is started from an image. Secrets must differ regardless.
 const NOT_FRESH: [u8; 32] = [7; 32];
@@ -48,8 +49,10 @@ pub(super) fn advance<S: Simulator>(sim: &mut S, id: NodeId) {
         let clock = sim.clock(id);
         sim.note_clock(id.peer, clock);
         let Some(replica) = &mut sim.node_mut(id).replica else { return };
-        let effects = replica.advance(clock, &NOT_FRESH);
-        let is_idle = effects.is_empty();
+        let mut jobs = Vec::new();
+        let effects = replica.advance_with(clock, &NOT_FRESH, &mut Jobs::Workers(&mut jobs));
+        let is_idle = effects.is_empty() && jobs.is_empty();
+        jobs.into_iter().for_each(|job| sim.start_job(id, job));
         perform(sim, id, effects);
         if is_idle {
             // Sometimes the pending writes stay in memory, where a crash loses them.
@@ -94,6 +97,20 @@ fn crashes_now<S: Simulator>(sim: &mut S, id: NodeId) -> bool {
 }
 
 impl<S: Simulator> World<S> {
+    /// Runs a job now or later. It can outlive an epoch or a state sync.
+    fn start_job(&mut self, id: NodeId, job: Job) {
+        self.count(match job.kind {
+            JobKind::Deal => "ECDSA dealing job",
+            JobKind::Open => "ECDSA decryption job",
+            _ => "ECDSA verification job",
+        });
+        if self.compute_delay == 0 || self.rng.chance(1, 2) {
+            return job.run();
+        }
+        let after = self.rng.between(1, self.compute_delay) / 10;
+        self.set_timer(id, after, Timer::Job(job));
+    }
+
     /// Sends the bytes to a peer, and to its twin.
     pub(super) fn transmit(&mut self, from: NodeId, to: ReplicaId, bytes: &Arc<[u8]>) {
         let round = bytes.get(1..).and_then(VerifiedBlock::peek_round);

@@ -1,5 +1,7 @@
 //! Signing that overlaps with ordering, in whole replicas: speculative ECDSA, reserves of presignatures and background bulks.
 
+mod presignatures;
+
 use std::cell::Cell;
 use std::sync::Arc;
 
