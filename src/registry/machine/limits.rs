@@ -233,6 +233,10 @@ pub const MAX_FORCED_SIGNATURES: usize = 2048;
 /// Before protocol version 15: a title's queued names above which those with nothing to publish or withdraw are
 /// dropped. It is twice the most that can matter, counting old and new names. Later versions drop such names at once.
 pub const MAX_NAMES_WAITING: usize = 4 * MAX_RRSETS_PER_TITLE;
+/// Short-lived rows that are stored as one. A change to any of them rewrites all.
+pub const ROWS_PER_PACK: usize = 32;
+/// Bytes of the largest value in such a pack: a task with a typical RRset, but not one with a long CRL.
+pub const MAX_PACKED_ROW: usize = 2048;
 
 // --- Time-stamps ---
 

@@ -47,6 +47,7 @@ use crate::primary::{Ballot, Candidate};
 use crate::requests::admitted::Admitted;
 use crate::requests::pruning::Pruning;
 use crate::requests::sealed::Sealed;
+use crate::storage::packed::PackedRows;
 use crate::titles::inceptions::Inceptions;
 use crate::titles::staging::Staging;
 use crate::zones::ZoneMachine;
@@ -95,6 +96,7 @@ pub struct Machine {
     pub(crate) zones: BTreeMap<Name, ZoneMachine>,
     pub(crate) zone_set: ZoneSet,
     pub(crate) zone_rows: ZoneRows,
+    pub(crate) packed_rows: PackedRows,
     /// The growth quota of each zone in which owners register titles.
     pub(crate) growth: BTreeMap<Name, Growth>,
     /// The votes on each zone that comes from a primary.

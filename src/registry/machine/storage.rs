@@ -1,6 +1,7 @@
 //! Reads the registry's state from a replica's store: at start-up, for a successor cluster, and as zone files.
 
 pub mod export;
+pub(crate) mod packed;
 pub mod published;
 pub mod recovery;
 pub(crate) mod replay;

@@ -52,6 +52,7 @@ use self::keys::ZoneKeys;
 use self::pending_changes::{Capacity, PendingChanges};
 use self::signing::Version;
 use self::speculation::Speculative;
+pub(crate) use self::stored::QUEUED_PREFIX;
 use self::stored::heartbeat_key;
 pub use self::stored::signed_key;
 use crate::genesis::{Genesis, GenesisZone};

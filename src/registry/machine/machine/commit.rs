@@ -19,8 +19,8 @@ use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::rules::{
     RULES_ROW, WITH_BEACONS, WITH_ECDSA_PIPELINING, WITH_ENROLMENT_BURSTS, WITH_KEY_CONFIRMATION,
-    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_PROPOSALS, WITH_ROAST_RETRIES, WITH_ROUND_ROBIN_RETRIES,
-    WITH_SHARING_ORIGINS, WITH_UNIQUE_FROST_SIGNATURES,
+    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_PACKED_ROWS, WITH_PROPOSALS, WITH_ROAST_RETRIES,
+    WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS, WITH_UNIQUE_FROST_SIGNATURES,
 };
 use torrens_registry::governance::Membership;
 use torrens_registry::governance::card::Card;
@@ -192,6 +192,7 @@ impl torrens_state::Machine for Machine {
         executed.rows.extend(self.budget().map(Budget::row));
         executed.rows.extend(self.batch_delay.take_row());
         self.core.store_progress(executed);
+        self.packed_rows.pack(&mut executed.rows, self.rules.in_force() >= WITH_PACKED_ROWS);
     }
 
     fn confirms_member_keys(&self) -> bool {

@@ -23,6 +23,7 @@ use crate::metering::refusal_quota::{REFUSAL_QUOTA_ROW, RefusalQuota};
 use crate::primary::Ballot;
 use crate::requests::admitted::Admitted;
 use crate::requests::pruning::Pruning;
+use crate::storage::packed::PackedRows;
 use crate::titles::inceptions::Inceptions;
 use crate::titles::staging::Staging;
 use crate::zones::ZoneMachine;
@@ -132,6 +133,7 @@ impl Machine {
             zones,
             zone_set: ZoneSet::default(),
             zone_rows: ZoneRows::default(),
+            packed_rows: PackedRows::default(),
             growth,
             ballots: ballots.collect(),
             refusal_quota: RefusalQuota::default(),
@@ -154,7 +156,7 @@ impl Machine {
         mut zones: BTreeMap<Name, Arc<SignedZone>>,
         table: impl Fn(Table) -> TableRows,
     ) -> Result<Option<Self>, DamagedState> {
-        let meta: BTreeMap<Vec<u8>, Vec<u8>> = table(Table::Meta).into_iter().collect();
+        let mut meta: BTreeMap<Vec<u8>, Vec<u8>> = table(Table::Meta).into_iter().collect();
         if !meta.contains_key(PROGRESS_ROW) {
             return Ok(None);
         }
@@ -185,7 +187,11 @@ impl Machine {
         machine.time_stamps = TimeStamps::load(&table(Table::TimeStamp)).ok_or_else(|| missing("time-stamps"))?;
         machine.inceptions =
             Inceptions::load(&table(Table::Inception)).ok_or_else(|| missing("latest SIG(0) inception times"))?;
-        machine.core.load_tasks(&meta, machine.governance.configuration(), &table)?;
+        let (mut tasks, mut versions) = (table(Table::Task), table(Table::Version));
+        machine.packed_rows =
+            PackedRows::unpack(&mut meta, &mut tasks, &mut versions).ok_or_else(|| missing("packed rows"))?;
+        let unpacked = |wanted| if wanted == Table::Task { tasks.clone() } else { table(wanted) };
+        machine.core.load_tasks(&meta, machine.governance.configuration(), unpacked)?;
         machine.follow_growth();
         machine.refusal_quota = RefusalQuota::load(meta.get(REFUSAL_QUOTA_ROW)).ok_or_else(|| missing("carriers"))?;
         machine.budget = Budget::load(meta.get(BUDGET_ROW)).ok_or_else(|| missing("execution budgets"))?;
@@ -194,7 +200,7 @@ impl Machine {
         machine.recovery.load(&meta).ok_or_else(|| missing("record of executed requests"))?;
         machine.load_succeeded(&meta).ok_or_else(|| missing("predecessor"))?;
         machine.batch_delay = BatchDelay::load(&meta).ok_or_else(|| missing("proposers of zone versions"))?;
-        let (versions, differences) = (table(Table::Version), table(Table::Difference));
+        let differences = table(Table::Difference);
         machine.zone_rows.load(&meta, &versions, &differences);
         for (apex, zone) in &mut machine.zones {
             let published = zones.remove(apex).ok_or_else(|| missing("published zone"))?;

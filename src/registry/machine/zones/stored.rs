@@ -17,6 +17,9 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::SignedZone;
 
+/// Starts the key of every queued name.
+pub(crate) const QUEUED_PREFIX: &[u8] = b"queued/";
+
 impl ZoneMachine {
     /// Loads the zone. Returns `None` if a row is damaged.
     pub(crate) fn load(
@@ -152,7 +155,7 @@ pub(super) fn title_queue_key(apex: &Name) -> Vec<u8> {
 
 /// Precedes a queued name.
 pub(super) fn queued_key(apex: &Name) -> Vec<u8> {
-    [b"queued/", apex.as_wire()].concat()
+    [QUEUED_PREFIX, apex.as_wire()].concat()
 }
 
 /// The row of a queued name. Its title follows, unless that is the name's label below the apex.
