@@ -1,5 +1,6 @@
 //! Code that exists only for old protocol versions or for the released API. A new feature adds nothing here.
 
+pub(crate) mod background_signing;
 mod certificate_limits;
 pub(crate) mod content;
 pub(crate) mod paths;

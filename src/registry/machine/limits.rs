@@ -199,6 +199,10 @@ pub const MAX_ECDSA_TASKS: usize = 1024;
 /// Signatures for small changes in one version, and as many again for each second of the zone's version interval. That
 /// serves about a hundred owners.
 pub const VERSION_SIGNATURES: usize = 256;
+/// From protocol version 17, a version has this many for each waiting title, if that gives more: one new host each.
+pub const SIGNATURES_PER_WAITING_TITLE: usize = 2;
+/// The upper bound on that number: half of [`MAX_UNUSED_NONCES`].
+pub const MAX_VERSION_SIGNATURES: usize = 2048;
 /// Signatures that a switch between NSEC and NSEC3 adds to a version, and as many again for each second of the zone's
 /// version interval.
 pub const SWITCH_SIGNATURES: usize = VERSION_SIGNATURES;
@@ -213,15 +217,23 @@ pub const SMALL_CHANGE: u32 = 8;
 pub const SIGNATURES_FOR_OLDEST: usize = 16;
 /// The same from protocol version 15, shared with further changes of the titles in the version: 64 new hosts.
 pub const BATCH_SIGNATURES: usize = 128;
-/// Background signatures in progress in each zone. A share is ordered about eight rounds after it is assigned, so this
-/// is one signature per round, which adds an eighth to a round's work.
+/// Background bulks that a zone has open for each key while no small changes compete: about a thousand new hosts with
+/// Ed25519.
+pub const WINDOW_BULKS: usize = 8;
+/// Signatures in a background bulk of a zone that signs with ECDSA. A full window needs one full reserve of
+/// presignatures.
+pub const ECDSA_BULK_SIGNATURES: usize = 32;
+/// Rounds after a version with small changes in which a zone opens one background bulk at a time. They span a
+/// sequential client's pauses.
+pub const CONTENTION_ROUNDS: u64 = 24;
+/// Before protocol version 17: background signatures in progress in each zone.
 pub const SIGNATURES_AHEAD: usize = 8;
-/// From protocol version 15, one background signature is in progress for this many in the title's backlog, if that
+/// In versions 15 and 16, one background signature is in progress for this many in the title's backlog, if that
 /// gives more.
 pub const BACKLOG_PER_SIGNATURE_AHEAD: usize = 64;
 /// The upper bound on that number: as much work as the batches in one version.
 pub const MAX_SIGNATURES_AHEAD: usize = BATCH_SIGNATURES;
-/// From protocol version 16, the RRsets from which a batch is signed in bulks, which cost half as much per signature.
+/// In protocol version 16, the RRsets from which a batch is signed in bulks, which cost half as much per signature.
 pub const BULK_AHEAD_FROM: usize = 2 * BULK_SIGNATURES;
 /// Such bulks in progress in each zone. One is signed while the other waits for its commit.
 pub const MAX_BULKS_AHEAD: usize = 2;

@@ -52,6 +52,7 @@ use crate::titles::inceptions::Inceptions;
 use crate::titles::staging::Staging;
 use crate::zones::ZoneMachine;
 use crate::zones::batch_delay::BatchDelay;
+use crate::zones::window::Window;
 use crate::zones::zone_set::ZoneSet;
 use crate::zones::zone_set::rows::ZoneRows;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
@@ -111,6 +112,7 @@ pub struct Machine {
     pub(crate) recovery: Recovery,
     pub(crate) succeeded: Option<Succeeded>,
     pub(crate) batch_delay: BatchDelay,
+    pub(crate) window: Window,
     pub(crate) admitted: Admitted,
     /// The recent operations that were credited to each proposer as useful. This feeds the driver's limits on peers,
     /// and is not replicated state.

@@ -40,6 +40,7 @@ mod stored;
 #[cfg(test)]
 mod tests;
 mod versions;
+pub(crate) mod window;
 pub(crate) mod zone_set;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +61,7 @@ use crate::limits::{MAX_NAMES_WAITING, SWEEP_NAMES};
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
-use torrens_registry::directory::rules::{WITH_BACKGROUND_BULKS, WITH_LARGE_TITLES};
+use torrens_registry::directory::rules::{WITH_LARGE_TITLES, WITH_SIGNING_WINDOW};
 use torrens_registry::signing::heartbeat;
 use torrens_registry::signing::policy::Policy;
 use torrens_registry::signing::renewal::Renewals;
@@ -93,10 +94,8 @@ pub struct ZoneMachine {
     whole_changed: bool,
     /// The owners' changes that no version has taken.
     pending_changes: PendingChanges,
-    /// Whether a title's changes are published in batches, as from [`WITH_LARGE_TITLES`].
-    in_batches: bool,
-    /// Whether very large batches are signed in bulks.
-    has_bulks_ahead: bool,
+    /// The active protocol version.
+    rules: u16,
     /// For each title with unpublished changes, the position of the first.
     unshown: OrdMap<Name, u64>,
     ahead: Option<Ahead>,
@@ -139,9 +138,8 @@ impl ZoneMachine {
             serial: serial.wrapping_sub(1),
             whole: BTreeSet::new(),
             whole_changed: false,
-            pending_changes: PendingChanges::new(capacity_of(&policy, false)),
-            in_batches: false,
-            has_bulks_ahead: false,
+            pending_changes: PendingChanges::new(capacity_of(&policy, 0)),
+            rules: 0,
             unshown: OrdMap::new(),
             ahead: None,
             version: None,
@@ -153,17 +151,26 @@ impl ZoneMachine {
 
     /// Follows protocol version `rules` from now on. Changes no row.
     pub(crate) fn activate(&mut self, rules: u16) {
-        self.in_batches = rules >= WITH_LARGE_TITLES;
-        self.has_bulks_ahead = rules >= WITH_BACKGROUND_BULKS;
-        self.pending_changes.set_capacity(capacity_of(&self.policy, self.in_batches));
+        self.rules = rules;
+        self.pending_changes.set_capacity(capacity_of(&self.policy, rules));
+    }
+
+    /// Whether a title's changes are published in batches.
+    fn in_batches(&self) -> bool {
+        self.rules >= WITH_LARGE_TITLES
+    }
+
+    /// Whether the [`window`] paces background signing.
+    fn has_window(&self) -> bool {
+        self.rules >= WITH_SIGNING_WINDOW
     }
 
     /// Adopts a policy, and makes a version due that applies it. No version may be in signing.
     pub(crate) fn set_policy(&mut self, policy: Policy, now: Timestamp) -> Vec<Row> {
         self.policy = policy;
         self.renewals = Renewals::of(policy, &self.published, now);
-        self.pending_changes.set_capacity(capacity_of(&policy, self.in_batches));
-        if !self.in_batches {
+        self.pending_changes.set_capacity(capacity_of(&policy, self.rules));
+        if !self.in_batches() {
             self.pending_changes.rewrite_title_rows();
         }
         self.queue_all([self.apex.clone()]);
@@ -284,7 +291,7 @@ impl ZoneMachine {
         if !self.unshown.contains_key(title) {
             self.unshown.insert(title.clone(), position);
         }
-        if self.in_batches {
+        if self.in_batches() {
             let nsec3 = self.nsec3_signatures(&names);
             let needed = names.into_iter().zip(nsec3).map(|((name, wanted), nsec3)| {
                 let matters = !wanted.is_empty() || self.is_published_or_signing(&name);
@@ -342,6 +349,6 @@ impl ZoneMachine {
 }
 
 /// A zone with a version interval collects more changes per version, so its capacity grows with the interval.
-fn capacity_of(policy: &Policy, in_batches: bool) -> Capacity {
-    Capacity::of(1 + policy.version_interval as usize, in_batches)
+fn capacity_of(policy: &Policy, rules: u16) -> Capacity {
+    Capacity::of(1 + policy.version_interval as usize, rules)
 }

@@ -28,6 +28,7 @@ use crate::titles::inceptions::Inceptions;
 use crate::titles::staging::Staging;
 use crate::zones::ZoneMachine;
 use crate::zones::batch_delay::BatchDelay;
+use crate::zones::window::Window;
 use crate::zones::zone_set::ZoneSet;
 use crate::zones::zone_set::rows::ZoneRows;
 use torrens_core::codec;
@@ -144,6 +145,7 @@ impl Machine {
             recovery: Recovery::new(genesis.created),
             succeeded: None,
             batch_delay: BatchDelay::default(),
+            window: Window::default(),
             admitted: Admitted::default(),
             credited: BTreeSet::new(),
         })
@@ -200,6 +202,7 @@ impl Machine {
         machine.recovery.load(&meta).ok_or_else(|| missing("record of executed requests"))?;
         machine.load_succeeded(&meta).ok_or_else(|| missing("predecessor"))?;
         machine.batch_delay = BatchDelay::load(&meta).ok_or_else(|| missing("proposers of zone versions"))?;
+        machine.window = Window::load(&meta).ok_or_else(|| missing("signing window"))?;
         let differences = table(Table::Difference);
         machine.zone_rows.load(&meta, &versions, &differences);
         for (apex, zone) in &mut machine.zones {

@@ -1,26 +1,24 @@
 //! Signs a large batch of changes in the background, before the version that publishes it.
 //!
-//! A batch that needs more signatures than a version has capacity for ([`crate::zones::pending_changes`]) is signed a
-//! few RRsets at a time, one batch after another. Versions neither wait for these signatures nor start because of them,
-//! so other titles' small changes are hardly delayed. More signatures are requested at a time for a title with a long
-//! backlog, and from protocol version 16 a very large batch is signed in bulks.
+//! A batch that needs more signatures than a version has capacity for ([`crate::zones::pending_changes`]) is signed in
+//! bulks, a [window](super::window) of them at a time, one batch after another. Versions neither wait for these
+//! signatures nor start because of them, so other titles' small changes are hardly delayed. A version uses only
+//! signatures that were ordered before it started, so its ZONEMD never depends on an open bulk.
 //!
 //! A signature covers an RRset, not a version, so it stays usable unless the RRset changes meanwhile. When all are
 //! final, the missing ones are determined again. If they fit in a version, the next one publishes the batch; otherwise
 //! they are signed in the background too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::keys::ZoneKeys;
 use super::signing::unsigned;
 use super::stored::{version_key, within};
 use super::{AHEAD, ZoneMachine};
-use crate::limits::{
-    BACKLOG_PER_SIGNATURE_AHEAD, BULK_AHEAD_FROM, BULK_SIGNATURES, MAX_BULKS_AHEAD, MAX_FORCED_SIGNATURES,
-    MAX_PASSES_AHEAD, MAX_SIGNATURES_AHEAD, SIGNATURES_AHEAD,
-};
+use crate::compat::background_signing;
+use crate::limits::{BULK_SIGNATURES, ECDSA_BULK_SIGNATURES, MAX_FORCED_SIGNATURES, MAX_PASSES_AHEAD};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table, TableRows};
@@ -43,6 +41,8 @@ pub(super) struct Ahead {
     places: BTreeMap<(Name, Rtype), u32>,
     /// How many keys sign each RRset. The work is abandoned when they change.
     keys: u32,
+    /// The signatures in a full bulk, which depends on those keys.
+    bulk_size: usize,
     /// The index of each task's signature: its RRset's index times `keys`, plus its key's position.
     waiting: BTreeMap<TaskId, u32>,
     /// RRSIG RDATA by the same index.
@@ -62,9 +62,10 @@ struct Work {
 }
 
 impl Ahead {
-    fn new(work: Work, keys: &[SigningKey]) -> Self {
+    fn new(work: Work, keys: &ZoneKeys) -> Self {
+        let bulk_size = if keys.uses_ecdsa() { ECDSA_BULK_SIGNATURES } else { BULK_SIGNATURES };
         let (places, waiting, signed) = Default::default();
-        let mut ahead = Self { work, places, keys: keys.len() as u32, waiting, signed };
+        let mut ahead = Self { work, places, keys: keys.zone_signers().len() as u32, bulk_size, waiting, signed };
         ahead.find_places(0);
         ahead
     }
@@ -102,10 +103,10 @@ impl Ahead {
         signed.chain([work_key(apex), tasks_key(apex)].map(|key| Row::delete(Table::Meta, key))).collect()
     }
 
-    /// The signatures of an entry in `waiting`. The total does not change while there is one.
-    fn indexes(&self, entry: u32) -> Range<u32> {
-        let (first, count) = (entry & !BULK, if entry & BULK == 0 { 1 } else { BULK_SIGNATURES as u32 });
-        first..(first + count).min(self.total() as u32)
+    /// The signatures of an entry in `waiting`, all by one key. The total does not change while there is an entry.
+    fn indexes(&self, entry: u32) -> impl ExactSizeIterator<Item = u32> + use<> {
+        let count = if entry & BULK == 0 { 1 } else { self.bulk_size };
+        ((entry & !BULK)..self.total() as u32).step_by(self.keys as usize).take(count)
     }
 
     /// The index of the next signature to request. All earlier ones are final or in progress.
@@ -143,19 +144,51 @@ impl ZoneMachine {
         Some(rows)
     }
 
-    /// Opens a task for the bulk that starts at `first`. The zone has one signing key.
-    fn ask_bulk_ahead(&self, ahead: &Ahead, first: u32, scheduler: &mut Scheduler) -> TaskId {
-        let message = |index| {
-            let (key, (name, rrset)) = ahead.at(index, self.keys.zone_signers());
-            self.unsigned(key, name, rrset, ahead.work.started).message
-        };
-        let messages = Joined::new(ahead.indexes(BULK | first).map(message));
-        scheduler.open_bulk(&self.keys.zone_signer().label, messages).expect("the scheduler has every key of a ring")
+    /// Opens bulks until the window is full. They are opened for all keys at once, so that they leave no gap.
+    fn open_bulks(&self, ahead: &mut Ahead, window: usize, scheduler: &mut Scheduler) {
+        let keys = self.keys.zone_signers();
+        while ahead.waiting.len() + keys.len() <= window * keys.len()
+            && let Some(next) = ahead.next()
+        {
+            for first in (next..ahead.total() as u32).take(keys.len()) {
+                let message = |index| {
+                    let (key, (name, rrset)) = ahead.at(index, keys);
+                    self.unsigned(key, name, rrset, ahead.work.started).message
+                };
+                let messages = Joined::new(ahead.indexes(BULK | first).map(message));
+                let (key, _) = ahead.at(first, keys);
+                let task = scheduler.open_bulk(&key.label, messages).expect("the scheduler has every key of a ring");
+                scheduler.deprioritize(task);
+                ahead.waiting.insert(task, BULK | first);
+            }
+        }
+    }
+
+    /// Opens tasks as before protocol version 17.
+    fn open_by_size(&self, ahead: &mut Ahead, scheduler: &mut Scheduler) {
+        let has_one_frost_key = ahead.keys == 1 && !self.keys.uses_ecdsa();
+        if let Some(window) = background_signing::bulks(self.rules, ahead.total()).filter(|_| has_one_frost_key) {
+            return self.open_bulks(ahead, window, scheduler);
+        }
+        let window = background_signing::single_tasks(self.rules, self.pending_changes.backlog(&ahead.work.title));
+        while ahead.waiting.len() < window
+            && let Some(next) = ahead.next()
+        {
+            let (key, (name, rrset)) = ahead.at(next, self.keys.zone_signers());
+            let task = self.ask(key, name, rrset, ahead.work.started, scheduler);
+            ahead.waiting.insert(task, next);
+        }
     }
 
     /// Opens further background tasks. If no batch is in progress, starts with the next one that is too large for a
     /// version.
-    pub(super) fn sign_ahead(&mut self, directory: &Directory, now: Timestamp, scheduler: &mut Scheduler) -> Vec<Row> {
+    pub(super) fn sign_ahead(
+        &mut self,
+        directory: &Directory,
+        now: Timestamp,
+        window: usize,
+        scheduler: &mut Scheduler,
+    ) -> Vec<Row> {
         let mut rows = Vec::new();
         if self.ahead.is_none()
             && let Some(title) = self.next_large().cloned()
@@ -164,20 +197,10 @@ impl ZoneMachine {
         }
         let Some(mut ahead) = self.ahead.take() else { return rows };
         let under_way = ahead.waiting.len();
-        let backlog = if self.in_batches { self.pending_changes.backlog(&ahead.work.title) } else { 0 };
-        let width = (backlog / BACKLOG_PER_SIGNATURE_AHEAD).clamp(SIGNATURES_AHEAD, MAX_SIGNATURES_AHEAD);
-        // With ECDSA, a bulk is no cheaper, and would take the presignatures that small changes need.
-        let in_bulks =
-            self.has_bulks_ahead && ahead.keys == 1 && !self.keys.uses_ecdsa() && ahead.total() >= BULK_AHEAD_FROM;
-        while ahead.waiting.len() < if in_bulks { MAX_BULKS_AHEAD } else { width }
-            && let Some(next) = ahead.next()
-        {
-            let (key, (name, rrset)) = ahead.at(next, self.keys.zone_signers());
-            let (task, entry) = match in_bulks {
-                true => (self.ask_bulk_ahead(&ahead, next, scheduler), BULK | next),
-                false => (self.ask(key, name, rrset, ahead.work.started, scheduler), next),
-            };
-            ahead.waiting.insert(task, entry);
+        if self.has_window() {
+            self.open_bulks(&mut ahead, window, scheduler);
+        } else {
+            self.open_by_size(&mut ahead, scheduler);
         }
         if ahead.waiting.len() > under_way {
             rows.push(Row::put(Table::Meta, tasks_key(&self.apex), codec::encode(&ahead.waiting)));
@@ -188,7 +211,8 @@ impl ZoneMachine {
 
     /// The title with the oldest large batch. One that the current version already serves yields to the next.
     fn next_large(&self) -> Option<&Name> {
-        let served = self.version.as_ref().filter(|_| self.in_batches).map_or(&[][..], |version| &version.plan.titles);
+        let served =
+            self.version.as_ref().filter(|_| self.in_batches()).map_or(&[][..], |version| &version.plan.titles);
         let mut large = self.pending_changes.large();
         let oldest = large.next()?;
         Some(large.next().filter(|_| served.iter().any(|(title, _)| title == oldest)).unwrap_or(oldest))
@@ -202,7 +226,7 @@ impl ZoneMachine {
         let Some(done) = self.ahead.as_ref().filter(|ahead| ahead.is_done()) else { return (None, Vec::new()) };
         let (title, is_last_pass) = (done.work.title.clone(), done.work.passes >= MAX_PASSES_AHEAD);
         let missing = self.missing(directory, &title, now);
-        let is_forced = is_last_pass && (!self.in_batches || missing.len() <= MAX_FORCED_SIGNATURES);
+        let is_forced = is_last_pass && (!self.in_batches() || missing.len() <= MAX_FORCED_SIGNATURES);
         if missing.len() <= self.pending_changes.capacity().oldest || is_forced {
             return (Some(title), Vec::new());
         }
@@ -224,8 +248,7 @@ impl ZoneMachine {
 
     fn begin_ahead(&mut self, directory: &Directory, title: Name, now: Timestamp) -> Row {
         let rrsets = self.missing(directory, &title, now);
-        let ahead =
-            self.ahead.insert(Ahead::new(Work { title, started: now, passes: 1, rrsets }, self.keys.zone_signers()));
+        let ahead = self.ahead.insert(Ahead::new(Work { title, started: now, passes: 1, rrsets }, &self.keys));
         work_row(&self.apex, &ahead.work)
     }
 
@@ -258,7 +281,7 @@ impl ZoneMachine {
     /// Loads the background work. Returns `None` if a row is damaged.
     pub(super) fn load_ahead(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>, rows: &TableRows) -> Option<()> {
         let Some(work) = meta.get(&work_key(&self.apex)) else { return Some(()) };
-        let mut ahead = Ahead::new(codec::decode(work, usize::MAX).ok()?, self.keys.zone_signers());
+        let mut ahead = Ahead::new(codec::decode(work, usize::MAX).ok()?, &self.keys);
         for (key, value) in within(rows, &self.apex) {
             if let Some(index) = u32::from_be_bytes(key.try_into().ok()?).checked_sub(AHEAD) {
                 ahead.signed.insert(index, value.clone());

@@ -5,12 +5,13 @@
 //! title competes for it with the first batch in its [`queue`]:
 //!
 //! * Most of the capacity is for small batches, smallest first, so they are in the next version whatever else waits.
+//!   This part grows with the number of waiting titles.
 //! * The rest is for the oldest batches, so that every title is served. What they leave goes to further batches of the
 //!   titles in the version, in round-robin order.
 //! * A batch that needs more than that is signed in the background first ([`crate::zones`]).
 //!
 //! The number of signatures is estimated when a change arrives, from what is published then. The queues are replicated
-//! state, with one row per name. Before [`WITH_LARGE_TITLES`](torrens_registry::directory::rules::WITH_LARGE_TITLES), a
+//! state, with one row per name. Before [`WITH_LARGE_TITLES`], a
 //! title has only one batch, which is stored in one row. Such a row is converted when the title next changes.
 
 mod queue;
@@ -18,9 +19,13 @@ mod queue;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use self::queue::{Queue, Storage};
-use crate::limits::{BATCH_SIGNATURES, SIGNATURES_FOR_OLDEST, SMALL_CHANGE, VERSION_SIGNATURES};
+use crate::limits::{
+    BATCH_SIGNATURES, MAX_VERSION_SIGNATURES, SIGNATURES_FOR_OLDEST, SIGNATURES_PER_WAITING_TITLE, SMALL_CHANGE,
+    VERSION_SIGNATURES,
+};
 use torrens_core::codec;
 use torrens_core::mutants::{Mutant, planted};
+use torrens_registry::directory::rules::{WITH_LARGE_TITLES, WITH_SIGNING_WINDOW};
 use torrens_zone::name::Name;
 
 pub struct PendingChanges {
@@ -47,15 +52,19 @@ type TitleRow = (u64, BTreeMap<Name, u32>);
 pub struct Capacity {
     /// For small batches.
     pub small: usize,
+    /// What that grows to if many titles wait.
+    pub max_small: usize,
     /// For the oldest batches.
     pub oldest: usize,
 }
 
 impl Capacity {
     /// The capacity of `versions` ordinary versions.
-    pub fn of(versions: usize, in_batches: bool) -> Self {
-        let oldest = if in_batches { BATCH_SIGNATURES } else { SIGNATURES_FOR_OLDEST };
-        Self { small: VERSION_SIGNATURES * versions, oldest: oldest * versions }
+    pub fn of(versions: usize, rules: u16) -> Self {
+        let oldest = if rules >= WITH_LARGE_TITLES { BATCH_SIGNATURES } else { SIGNATURES_FOR_OLDEST };
+        let small = VERSION_SIGNATURES * versions;
+        let max_small = if rules >= WITH_SIGNING_WINDOW { small.max(MAX_VERSION_SIGNATURES) } else { small };
+        Self { small, max_small, oldest: oldest * versions }
     }
 }
 
@@ -196,7 +205,8 @@ impl PendingChanges {
 
     /// Removes what the next version publishes.
     pub fn take(&mut self) -> Taken {
-        let mut taken = Taken { capacity: self.capacity.small, ..Taken::default() };
+        let capacity = (SIGNATURES_PER_WAITING_TITLE * self.len()).clamp(self.capacity.small, self.capacity.max_small);
+        let mut taken = Taken { capacity, ..Taken::default() };
         let mut most = SMALL_CHANGE;
         if planted(Mutant::VersionTakesAll) {
             (taken.capacity, most) = (usize::MAX / 2, u32::MAX);
@@ -317,7 +327,7 @@ mod tests {
 
     use super::*;
 
-    const ROOM: Capacity = Capacity { small: 50, oldest: 50 };
+    const ROOM: Capacity = Capacity { small: 50, max_small: 50, oldest: 50 };
 
     fn name(text: &str) -> Name {
         Name::parse(text, None).unwrap()
@@ -340,6 +350,15 @@ mod tests {
         let taken = changes.take();
         assert_eq!(titles(&taken), ["small.", "large0.", "large1."]);
         assert_eq!(taken.capacity, 50 - 40);
+    }
+
+    #[test]
+    fn capacity_grows_with_the_number_of_titles_and_not_with_their_demand() {
+        for (count, signatures, expected) in [(10, 5, 10), (80, 2, 80), (80, 8, 20), (300, 1, 200)] {
+            let mut changes = PendingChanges::new(Capacity { small: 50, max_small: 200, oldest: 0 });
+            (0..count).for_each(|at| add(&mut changes, &format!("t{at}."), at, signatures));
+            assert_eq!(changes.take().titles.len(), expected);
+        }
     }
 
     #[test]
@@ -390,7 +409,7 @@ mod tests {
         assert_eq!(titles(&changes.take()), ["b."]);
         let rows: Vec<_> = changes.take_rows().collect();
         let [(title, Some(row))] = &rows[..] else { panic!("{rows:?}") };
-        let mut read = PendingChanges::new(Capacity { small: 0, oldest: 300 });
+        let mut read = PendingChanges::new(Capacity { small: 0, max_small: 0, oldest: 300 });
         read.load(title.clone(), row).unwrap();
         assert_eq!(read.take_rows().count(), 0);
         assert_eq!(titles(&read.take()), ["a."]);
@@ -431,7 +450,7 @@ mod tests {
         for seed in 0..100 {
             let mut rng = ChaCha20Rng::seed_from_u64(seed);
             let mut random = |below: u64| rng.next_u64() % below;
-            let mut changes = PendingChanges::new(Capacity { small: 4, oldest: 12 });
+            let mut changes = PendingChanges::new(Capacity { small: 4, max_small: 4, oldest: 12 });
             let (mut title_rows, mut name_rows) = (BTreeMap::new(), BTreeMap::new());
             let mut position = 0;
             for commit in 0..30 {

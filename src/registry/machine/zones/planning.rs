@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::ZoneMachine;
 use super::stored::{heartbeat_key, queued_name_key, start_key, title_queue_key, whole_key};
+use super::window::Window;
 use crate::limits::MAX_RENEWALS_PER_VERSION;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
@@ -21,7 +22,13 @@ use torrens_zone::signed::{NodeRef, RrsetRef};
 impl ZoneMachine {
     /// Starts the next version if changes, renewals or a heartbeat are due and none is being signed. Also continues
     /// paced and background signing.
-    pub(crate) fn start(&mut self, directory: &Directory, progress: Progress, scheduler: &mut Scheduler) -> Vec<Row> {
+    pub(crate) fn start(
+        &mut self,
+        directory: &Directory,
+        progress: Progress,
+        window: &mut Window,
+        scheduler: &mut Scheduler,
+    ) -> Vec<Row> {
         let mut rows = Vec::new();
         let now = progress.agreed_time;
         self.renewals.set_time(now);
@@ -41,6 +48,9 @@ impl ZoneMachine {
                 let heartbeat = interval.map(|interval| Heartbeat { height: progress.height, time: now, interval });
                 let zonemd = self.wants_digest();
                 let mut taken = self.pending_changes.take();
+                if self.has_window() && !taken.titles.is_empty() {
+                    rows.push(window.narrow(progress.round));
+                }
                 large.iter().for_each(|title| self.pending_changes.take_title(title, &mut taken));
                 self.whole_changed |= !self.whole.is_empty();
                 taken.names.append(&mut self.whole);
@@ -69,7 +79,7 @@ impl ZoneMachine {
             }
         }
         rows.extend(self.open_paced(scheduler));
-        rows.extend(self.sign_ahead(directory, now, scheduler));
+        rows.extend(self.sign_ahead(directory, now, window.bulks(progress.round), scheduler));
         if std::mem::take(&mut self.whole_changed) {
             let value = (!self.whole.is_empty()).then(|| codec::encode(&self.whole));
             rows.push(Row { table: Table::Meta, key: whole_key(&self.apex), value });

@@ -41,7 +41,7 @@ impl Machine {
         for (apex, zone) in &mut self.zones {
             let is_idle = zone.signing().is_none();
             zone.is_held = is_idle && self.batch_delay.waits(apex, self.core.progress.round, &self.core.committee);
-            let rows = zone.start(&self.directory, self.core.progress, &mut self.core.scheduler);
+            let rows = zone.start(&self.directory, self.core.progress, &mut self.window, &mut self.core.scheduler);
             if is_idle && zone.signing().is_some() {
                 self.batch_delay.on_version_started(apex);
             }

@@ -7,8 +7,8 @@ use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
     WITH_BACKGROUND_BULKS, WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET,
     WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_NOTES,
-    WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_TERMS,
-    WITH_TIME_STAMPS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
+    WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0,
+    WITH_SIGNING_WINDOW, WITH_TERMS, WITH_TIME_STAMPS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -136,6 +136,10 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_tools = of_tools.iter().filter(|_| rules >= WITH_LARGE_UPDATES);
     let of_bulks = values![BULK_AHEAD_FROM MAX_BULKS_AHEAD];
     let of_bulks = of_bulks.iter().filter(|_| rules >= WITH_BACKGROUND_BULKS);
+    let of_window = values![
+        CONTENTION_ROUNDS ECDSA_BULK_SIGNATURES MAX_VERSION_SIGNATURES SIGNATURES_PER_WAITING_TITLE WINDOW_BULKS
+    ];
+    let of_window = of_window.iter().filter(|_| rules >= WITH_SIGNING_WINDOW);
     let of_packs = values![MAX_PACKED_ROW ROWS_PER_PACK];
     let of_packs = of_packs.iter().filter(|_| rules >= WITH_PACKED_ROWS);
     let of_chains = values![MAX_CHAIN_CERTIFICATES OUTSIDE_CLOCK_SKEW_S MAX_ISSUER_NAME];
@@ -166,6 +170,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_rotation)
         .chain(of_tools)
         .chain(of_bulks)
+        .chain(of_window)
         .chain(of_packs)
         .chain(of_chains)
         .chain(of_constraints)
