@@ -36,7 +36,7 @@ impl<L: Label> Default for Step<L> {
 pub(crate) struct StepInput<'a> {
     round: u64,
     coin: &'a [u8; 32],
-    alive: ReplicaSet,
+    pub alive: ReplicaSet,
     pub retries: Retries,
 }
 

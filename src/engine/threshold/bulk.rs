@@ -269,7 +269,11 @@ impl<L: Label> Scheduler<L> {
             let holders = self.holders(&self.bulks.tasks[&id].label);
             let eligible = self.aborts.admitted(id, holders, &self.committee).difference(debtors);
             let penalized = eligible.iter().filter(|&signer| self.aborts.penalty(id, signer) > 0).collect();
-            let preferred = eligible.difference(self.state.demoted()).difference(penalized);
+            let mut preferred = eligible.difference(self.state.demoted()).difference(penalized);
+            // A signer that is down keeps its nonces, and would get every bulk for which the others have too few.
+            if input.retries == Retries::Roast && self.committee.can_sign(preferred.intersection(input.alive)) {
+                preferred = preferred.intersection(input.alive);
+            }
             let mut signers = self.draw_for_bulk(input, id, number, count, preferred);
             if signers.is_none() && self.committee.can_sign(preferred) {
                 let bulk = self.bulks.tasks.get_mut(&id).expect("seen above");
