@@ -19,6 +19,7 @@ use super::replacement::Replacement;
 use crate::limits;
 use torrens_client::came_too_late;
 use torrens_client::internal::describe;
+use torrens_client::internal::keys::Confirmation;
 pub use torrens_client::local_time;
 use torrens_client::prefixes::Placement;
 use torrens_client::report::receipt::{Bytes, Subject};
@@ -97,6 +98,14 @@ pub struct Owner {
     pub receipt: Option<PathBuf>,
     /// With which a name is registered; its key is among the others.
     pub invitation: Option<Invitation>,
+}
+
+/// What a submission waits for.
+#[derive(Clone, Copy)]
+pub enum Until {
+    /// A sealed operation, or one that needs a quorum's confirmation, is still awaited until it is served.
+    Ordered,
+    Served,
 }
 
 /// How an operation went.
@@ -216,13 +225,17 @@ impl Owner {
 
     /// Signs exactly this operation with the local keys. Submits it, unless co-signers have yet to sign.
     pub async fn sign_and_submit(&self, operation: Operation) -> Result<Done, Failure> {
+        self.sign_and_submit_until(Until::Served, operation).await
+    }
+
+    pub async fn sign_and_submit_until(&self, until: Until, operation: Operation) -> Result<Done, Failure> {
         let description = || describe(&operation, &self.signers());
         super::review::before_signing(description).await?;
         let keys: Vec<&Signer> = [&self.key].into_iter().chain(&self.others).collect();
         show_for_agent(&keys, description);
         if self.cosigners.is_empty() {
             let signed = sign_by_all(operation, &keys)?.expect("one key at least");
-            return submit(&self.client, signed, self.sealed, self.receipt.as_deref()).await;
+            return submit_until(until, &self.client, signed, self.sealed, self.receipt.as_deref()).await;
         }
         let mut draft = Draft::new(operation, self.signers());
         for key in keys {
@@ -318,13 +331,27 @@ pub async fn submit(
     sealed: bool,
     receipt: Option<&Path>,
 ) -> Result<Done, Failure> {
+    submit_until(Until::Served, client, signed, sealed, receipt).await
+}
+
+async fn submit_until(
+    until: Until,
+    client: &Client,
+    signed: SignedOperation,
+    sealed: bool,
+    receipt: Option<&Path>,
+) -> Result<Done, Failure> {
     let bytes = signed.to_bytes();
     if bytes.len() > limits::MAX_OPERATION {
         let refusal = Refusal::TooLarge { bytes: bytes.len() };
         return Ok(Done::Told(Report::refused(refusal.code(), &refusal.to_string())));
     }
     let file = receipt.map(Replacement::open).transpose()?;
-    let submission = if sealed { client.submit_sealed(&signed).await } else { client.submit(&signed).await };
+    let submission = match (until, Confirmation::of(&signed.operation.action)) {
+        _ if sealed => client.submit_sealed(&signed).await,
+        (Until::Ordered, Confirmation::Kernel) => client.commit(&signed).await,
+        _ => client.submit(&signed).await,
+    };
     let submission = submission.map_err(|error| {
         let digest = SignedOperation::digest_of_bytes(&bytes);
         Failure::NotConfirmed(format!(

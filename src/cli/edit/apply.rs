@@ -3,6 +3,7 @@
 //! A sequence of operations is not atomic. It is safe to repeat, because each run submits only what is still missing.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde::Serialize;
@@ -13,7 +14,7 @@ use super::journal::Journal;
 use super::plan::Plan;
 use super::reading::View;
 use super::{Edit, EditError, batches, check, overtaken};
-use crate::cli::operation::{Accepted, Done, Owner};
+use crate::cli::operation::{Accepted, Done, Owner, Until};
 use crate::cli::output::{Exit, Failure, Report};
 use crate::limits::{MAX_OPERATION, MAX_UPDATE_TRIES};
 use torrens_client::report::TitleReport;
@@ -195,6 +196,7 @@ impl Run<'_> {
                 is_alone &= view.title.sequence == base.0.sequence.saturating_add(1);
                 base = (view.title, view.agreed_time);
             }
+            let until = if index + 1 == count { Until::Served } else { Until::Ordered };
             let (accepted, is_strict) = loop {
                 if !is_alone {
                     let Some(view) = self.if_unchanged(plan, &changes).await? else { return Ok(End::Outdated) };
@@ -203,7 +205,7 @@ impl Run<'_> {
                 let mut operation = owner.next_operation(&base.0, base.1, Action::Set { changes: changes.clone() });
                 let is_strict =
                     base.0.protection.is_some() && overtaken::forbid(owner, &mut operation, self.attempts).await?;
-                let done = owner.sign_and_submit(operation).await?;
+                let done = owner.sign_and_submit_until(until, operation).await?;
                 self.attempts += 1;
                 match done {
                     _ if done.came_too_late() && self.attempts < MAX_UPDATE_TRIES => {
@@ -232,7 +234,13 @@ impl Run<'_> {
             diff::compose(&mut self.effects, effects);
             bar.inc(changes.len() as u64);
             self.changes.extend(changes);
-            (self.operations, self.attempts, self.last) = (self.operations + 1, 0, Some(accepted));
+            (self.operations, self.attempts) = (self.operations + 1, 0);
+            // One operation ahead keeps the signers busy. A longer backlog could outlast the last one's timeout.
+            if let (Some(previous), Until::Ordered) = (self.last.replace(accepted), until)
+                && !previous.confirmed.visible
+            {
+                owner.client.served(previous.confirmed.digest, Duration::ZERO).await;
+            }
         }
         self.journal.complete(base.1);
         Ok(End::Complete)
