@@ -20,6 +20,8 @@ mod holds;
 #[cfg(test)]
 mod key_rings;
 #[cfg(test)]
+mod large_changes;
+#[cfg(test)]
 mod members;
 #[cfg(feature = "mutants")]
 pub mod mutants;

@@ -53,6 +53,8 @@ pub struct World {
     shown: BTreeMap<(Name, u32), Vec<u8>>,
     /// The senders of the messages that [`Self::tamper`] has altered.
     tampered: Rc<RefCell<BTreeSet<ReplicaId>>>,
+    /// The puts and deletes in all replicas' stores.
+    pub writes: usize,
     /// The number of operations that a replica refused on submission.
     pub refused: usize,
     /// The reported faults, by culprit.
@@ -154,6 +156,7 @@ impl World {
             questions: BTreeMap::new(),
             shown: BTreeMap::new(),
             tampered: Rc::default(),
+            writes: 0,
             refused: 0,
             faults: Vec::new(),
             not_voted_for: Vec::new(),

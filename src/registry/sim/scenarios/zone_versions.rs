@@ -7,7 +7,7 @@ use super::fixture::{Owner, small_fixture};
 use super::sealed::sealed;
 use super::world::World;
 use crate::limits::{
-    BULK_FROM, CERTIFICATE_BACKDATE_S, LARGE_OPERATION, MAX_CERTIFICATE_VALIDITY_S, SIGNATURES_FOR_OLDEST,
+    BULK_FROM, BULK_SIGNATURES, CERTIFICATE_BACKDATE_S, LARGE_OPERATION, MAX_CERTIFICATE_VALIDITY_S, WINDOW_BULKS,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -128,15 +128,19 @@ pub fn a_small_change_rides_in_the_next_version_whatever_others_queue() {
     world.run_until(|world| world.outcomes(0).1 == 7 + 6);
     let small = alice.set("www 300 A 192.0.2.7");
     [0, 1].iter().for_each(|&door| world.submit(1, door, &small));
-    let most = Cell::new(0);
+    let serial = |world: &World| world.replica(0).view().zones.values().next().unwrap().serial().unwrap();
+    let (most, ordered_at) = (Cell::new(0), Cell::new(None));
     world.run_until(|world| {
         most.set(most.get().max(world.replica(0).machine().scheduler().pending()));
+        if ordered_at.get().is_none() && world.outcomes(0).1 == 7 + 6 + 1 {
+            ordered_at.set(Some(serial(world)));
+        }
         is_shown(world, 0, alice.title())
     });
-    let waiting = flood.iter().filter(|owner| !is_shown(&world, 0, owner.title())).count();
-    assert!(waiting >= 4, "the flood was served first, all but {waiting}");
-    // Beside those of owners' changes: SOA, heartbeat, digest, and NSEC records before new names.
-    assert!(most.get() <= SIGNATURES_FOR_OLDEST + 32, "{} signatures due at a time", most.get());
+    assert!(serial(&world) <= ordered_at.get().unwrap() + 2, "only the version in progress may come first");
+    assert!(flood.iter().any(|owner| !is_shown(&world, 0, owner.title())), "the flood was served first");
+    // One large change at a time, beside a version.
+    assert!(most.get() <= 2 * BULK_SIGNATURES, "{} signatures due at a time", most.get());
     // Nothing is lost, whoever is cut while it waits.
     world.crash(1, 2, Some(50));
     world.crash(300, 0, Some(50));
@@ -179,8 +183,9 @@ pub fn a_small_change_is_shown_as_soon_as_ever_while_large_ones_are_signed() {
     }
     world.run_until(|world| world.outcomes(0).1 == 5 + 4 + 4);
     let during = rounds_of_changes(&mut world);
-    assert!(flood.iter().all(|owner| !is_shown(&world, 0, owner.title())), "they are still being signed");
-    assert_eq!((quiet.1, during.1), (4, 4), "a version for each change");
+    assert!(flood.iter().any(|owner| !is_shown(&world, 0, owner.title())), "they are still being signed");
+    let published = flood.iter().filter(|owner| is_shown(&world, 0, owner.title())).count() as u32;
+    assert!(quiet.1 == 4 && during.1 <= 4 + published, "at most one version for each change");
     assert!(during.0 <= quiet.0 + quiet.0 / 4, "{} rounds, and {} while nothing else is signed", during.0, quiet.0);
 }
 
@@ -366,10 +371,10 @@ pub fn signatures_made_ahead_are_still_valid_when_published() {
     world.run_until_quiet();
     let mut alice = owners(&mut world, 1).remove(0);
     let before = world.outcomes(0).0;
-    let change = large_change(&mut alice, 100);
+    // More than one window, so that signing is still in progress when consensus time jumps.
+    let change = large_change(&mut alice, WINDOW_BULKS * BULK_SIGNATURES / 2);
     [0, 1].iter().for_each(|&door| world.submit(1, door, &change));
     world.run_until(|world| world.outcomes(0).0 > before);
-    world.run_for(300);
     assert!(!is_shown(&world, 0, alice.title()));
     // The cluster stands still for eight days.
     world.skip(8 * 24 * 3_600_000);

@@ -106,7 +106,11 @@ impl Simulator for World {
 
     fn on_effect(&mut self, id: NodeId, effect: &Effect) {
         match effect {
-            Effect::Write(_) | Effect::Persist { .. } => self.batches_written += 1,
+            Effect::Write(batch) | Effect::Persist { batch, .. } => {
+                self.batches_written += 1;
+                self.writes +=
+                    batch.rows.len() + batch.blocks.len() + batch.local.len() + usize::from(batch.own.is_some());
+            }
             Effect::Broadcast(PeerMessage::Block(bytes)) => self.broadcasts.push((id.peer, bytes.clone())),
             Effect::BeginStaging | Effect::Stage(_) => self.has_staged = Some(id),
             Effect::Adopt => assert!(self.interrupts_sync(id) || sync::is_whole(&self.node(id).store).unwrap()),
