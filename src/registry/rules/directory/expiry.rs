@@ -24,10 +24,10 @@
 //! of the cluster (which could not be registered again), and names registered without a term. Titles with an owner key
 //! in the zone file come from an earlier cluster, and start a new term in this one.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use imbl::OrdSet;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use super::apply::{Applied, Change};
@@ -148,7 +148,11 @@ impl Title {
 
 /// Titles that end, by zone and by when their periods are to be ended. Cheap to clone.
 #[derive(Clone, PartialEq, Default, Debug)]
-pub(super) struct Expiries(BTreeMap<Name, OrdSet<(Timestamp, Name)>>);
+pub(super) struct Expiries {
+    zones: OrdMap<Name, OrdSet<(Timestamp, Name)>>,
+    /// The earliest time in each zone, with the zone's apex.
+    earliest: OrdSet<(Timestamp, Name)>,
+}
 
 impl Expiries {
     /// A title has another end than before.
@@ -156,23 +160,33 @@ impl Expiries {
         if before == now {
             return;
         }
-        let of_zone = self.0.entry(zone.clone()).or_default();
+        let of_zone = self.zones.entry(zone.clone()).or_default();
+        if let Some((due, _)) = of_zone.get_min() {
+            self.earliest.remove(&(*due, zone.clone()));
+        }
         before.map(|due| of_zone.remove(&(due, title.clone())));
         now.map(|due| of_zone.insert((due, title.clone())));
+        self.earliest.extend(of_zone.get_min().map(|(due, _)| (*due, zone.clone())));
         if of_zone.is_empty() {
-            self.0.remove(zone);
+            self.zones.remove(zone);
         }
     }
 
     fn first(&self, zone: &Name) -> Option<&(Timestamp, Name)> {
-        self.0.get(zone)?.get_min()
+        self.zones.get(zone)?.get_min()
     }
 }
 
 impl Directory {
     /// When the next period of a title is to be ended.
     pub fn next_end(&self) -> Option<Timestamp> {
-        self.expiries().0.values().filter_map(|titles| titles.get_min()).map(|(due, _)| *due).min()
+        self.expiries().earliest.get_min().map(|(due, _)| *due)
+    }
+
+    /// Unstable: the zones in which a title's period is over at `now`.
+    #[doc(hidden)]
+    pub fn expiring_zones(&self, now: Timestamp) -> BTreeSet<Name> {
+        self.expiries().earliest.iter().take_while(|(due, _)| *due <= now).map(|(_, zone)| zone.clone()).collect()
     }
 
     /// Ends the period of a zone's title that was to be ended first, if that was by `now`. `position`: of the operation

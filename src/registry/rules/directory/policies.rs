@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use super::delays::Delays;
@@ -20,7 +21,11 @@ use torrens_zone::name::Name;
 
 /// The policies of all zones, by apex, but for what has a row of its own. Cheap to clone.
 #[derive(Clone, PartialEq, Default, Debug)]
-pub struct Policies(Arc<BTreeMap<Name, ZonePolicy>>);
+pub struct Policies {
+    zones: Arc<BTreeMap<Name, ZonePolicy>>,
+    /// The start of each zone's first announced policy.
+    announced: OrdSet<(Timestamp, Name)>,
+}
 
 /// How a zone is kept, and what is announced.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -52,20 +57,31 @@ impl Policies {
     /// Those of a genesis.
     pub fn new(zones: impl IntoIterator<Item = (Name, Policy)>) -> Self {
         let policy = |(apex, now)| (apex, ZonePolicy { now: kept_here(now), ..ZonePolicy::default() });
-        Self(Arc::new(zones.into_iter().map(policy).collect()))
+        Self { zones: Arc::new(zones.into_iter().map(policy).collect()), announced: OrdSet::new() }
+    }
+
+    fn put(&mut self, zone: &Name, policy: ZonePolicy) -> Row {
+        let first = |policy: &ZonePolicy| policy.next.first().map(|(from, _)| (*from, zone.clone()));
+        if let Some(before) = self.zone(zone).and_then(first) {
+            self.announced.remove(&before);
+        }
+        self.announced.extend(first(&policy));
+        let row = policy.row(zone);
+        Arc::make_mut(&mut self.zones).insert(zone.clone(), policy);
+        row
     }
 
     /// Takes up the rows of [`Table::Policy`].
     pub fn load(&mut self, rows: &TableRows) -> Result<(), CodecError> {
         for (key, row) in rows {
             let zone = Name::from_wire(key).map_err(|_| CodecError::Malformed)?;
-            Arc::make_mut(&mut self.0).insert(zone, codec::decode(row, usize::MAX)?);
+            self.put(&zone, codec::decode(row, usize::MAX)?);
         }
         Ok(())
     }
 
     pub fn zone(&self, zone: &Name) -> Option<&ZonePolicy> {
-        self.0.get(zone)
+        self.zones.get(zone)
     }
 
     /// The one in force.
@@ -90,34 +106,37 @@ impl Policies {
 
     /// From this time on another holds. What was announced for earlier still does.
     pub(super) fn change(&mut self, zone: &Name, from: Timestamp, policy: &Policy) -> Row {
-        let changed = Arc::make_mut(&mut self.0).entry(zone.clone()).or_default();
+        let mut changed = self.zone(zone).cloned().unwrap_or_default();
         changed.next.retain(|(begin, _)| *begin < from);
         changed.next.push((from, kept_here(*policy)));
-        changed.row(zone)
+        self.put(zone, changed)
     }
 
     /// Starts the zone afresh.
     pub(super) fn reset(&mut self, zone: &Name, policy: Policy) -> Row {
-        let policy = ZonePolicy { now: kept_here(policy), ..ZonePolicy::default() };
-        let row = policy.row(zone);
-        Arc::make_mut(&mut self.0).insert(zone.clone(), policy);
-        row
+        self.put(zone, ZonePolicy { now: kept_here(policy), ..ZonePolicy::default() })
     }
 
     /// When the next one that is announced comes into force, at the earliest.
     pub fn next_due(&self) -> Option<Timestamp> {
-        self.0.values().filter_map(|policy| policy.next.first()).map(|(from, _)| *from).min()
+        self.announced.get_min().map(|(from, _)| *from)
+    }
+
+    /// Unstable: the zones with a policy that was announced for `now` or earlier.
+    #[doc(hidden)]
+    pub fn due_zones(&self, now: Timestamp) -> impl Iterator<Item = &Name> {
+        self.announced.iter().take_while(move |(from, _)| *from <= now).map(|(_, zone)| zone)
     }
 
     /// What has to be in force from now on instead of what was, if anything. No version of the zone is being signed.
     pub(super) fn begin(&mut self, zone: &Name, now: Timestamp) -> Option<(Policy, Row)> {
         let due = self.zone(zone)?.next.iter().take_while(|(from, _)| *from <= now).count();
         let last = due.checked_sub(1)?;
-        let changed = Arc::make_mut(&mut self.0).get_mut(zone)?;
+        let mut changed = self.zone(zone)?.clone();
         changed.now = changed.next[last].1;
         changed.next.drain(..due);
         changed.begun += 1;
-        Some((changed.now, changed.row(zone)))
+        Some((changed.now, self.put(zone, changed)))
     }
 }
 

@@ -326,7 +326,7 @@ impl Directory {
 
     /// A zone that lies at or beneath this name: whoever holds a name above a zone's apex answers for its delegation.
     pub fn zone_beneath(&self, name: &Name) -> Option<&Name> {
-        self.zones.keys().find(|apex| apex.is_within(name))
+        self.zones.range::<Name, _>(name..).next().map(|(apex, _)| apex).filter(|apex| apex.is_within(name))
     }
 
     /// The title of exactly that name, if somebody has it.

@@ -7,7 +7,7 @@
 //! Names leave the zone in reverse canonical order and return in canonical order, so glue is never published without its
 //! delegation. Each step publishes what the directory has at that moment, so later changes to the title are not undone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -61,6 +61,12 @@ impl Directory {
     #[doc(hidden)]
     pub fn sweeping<'a>(&'a self, zone: &'a Name) -> impl Iterator<Item = &'a Name> {
         self.sweeps.keys().filter(move |title| self.zone_holding(title).as_ref() == Some(zone))
+    }
+
+    /// Unstable: the zones with a sweep in progress.
+    #[doc(hidden)]
+    pub fn sweeping_zones(&self) -> BTreeSet<Name> {
+        self.sweeps.keys().filter_map(|title| self.zone_holding(title)).collect()
     }
 
     /// Advances the sweep of `title` by one step. Returns the names to publish, with their RRsets.

@@ -154,7 +154,11 @@ impl Default for Terms {
 
 /// The terms of all zones, by apex. Cheap to clone.
 #[derive(Clone, PartialEq, Default, Debug)]
-pub struct AllTerms(Arc<BTreeMap<Name, ZoneTerms>>);
+pub struct AllTerms {
+    zones: Arc<BTreeMap<Name, ZoneTerms>>,
+    /// The number of zones that ask for proof of work.
+    priced: usize,
+}
 
 /// What holds in a zone, what is announced, and how the price stands.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -219,6 +223,11 @@ impl ZoneTerms {
         self.changes += 1;
     }
 
+    fn asks_for_work(&self) -> bool {
+        let asks = |terms: &Terms| terms.price > 0 && terms.open_to == OpenTo::Anyone;
+        asks(&self.now) || self.next.iter().any(|(_, terms)| asks(terms))
+    }
+
     fn is_full(&self, now: Timestamp) -> bool {
         self.announced(now).count() >= MAX_ANNOUNCED_TERMS
     }
@@ -227,7 +236,11 @@ impl ZoneTerms {
 impl AllTerms {
     pub fn new(zones: impl IntoIterator<Item = (Name, Terms)>) -> Self {
         let terms = |(apex, now)| (apex, ZoneTerms { now, ..ZoneTerms::default() });
-        Self(Arc::new(zones.into_iter().map(terms).collect()))
+        Self::from_zones(zones.into_iter().map(terms).collect())
+    }
+
+    fn from_zones(zones: BTreeMap<Name, ZoneTerms>) -> Self {
+        Self { priced: zones.values().filter(|zone| zone.asks_for_work()).count(), zones: Arc::new(zones) }
     }
 
     /// Those of the zone at this agreed time.
@@ -236,45 +249,46 @@ impl AllTerms {
     }
 
     pub fn zone(&self, zone: &Name) -> Option<&ZoneTerms> {
-        self.0.get(zone)
+        self.zones.get(zone)
     }
 
-    fn zone_mut(&mut self, zone: &Name) -> &mut ZoneTerms {
-        Arc::make_mut(&mut self.0).entry(zone.clone()).or_default()
+    fn update(&mut self, zone: &Name, change: impl FnOnce(&mut ZoneTerms)) {
+        let terms = Arc::make_mut(&mut self.zones).entry(zone.clone()).or_default();
+        self.priced -= usize::from(terms.asks_for_work());
+        change(terms);
+        self.priced += usize::from(terms.asks_for_work());
     }
 
     /// Whether a name costs work in any zone, now or by terms that are announced.
     pub(super) fn ask_for_work(&self) -> bool {
-        let asks = |terms: &Terms| terms.price > 0 && terms.open_to == OpenTo::Anyone;
-        self.0.values().any(|zone| asks(&zone.now) || zone.next.iter().any(|(_, terms)| asks(terms)))
+        self.priced > 0
     }
 
     /// Starts the zone afresh, except for the number of its next change.
     pub(super) fn reset(&mut self, zone: &Name, now: Terms) -> Row {
-        let terms = self.zone_mut(zone);
-        *terms = ZoneTerms { now, changes: terms.changes, ..ZoneTerms::default() };
+        self.update(zone, |terms| *terms = ZoneTerms { now, changes: terms.changes, ..ZoneTerms::default() });
         self.row()
     }
 
     /// Somebody paid for a name.
     pub(super) fn sell(&mut self, zone: &Name, now: Timestamp) -> Row {
-        self.zone_mut(zone).sell(now);
+        self.update(zone, |terms| terms.sell(now));
         self.row()
     }
 
     /// Keeps the current prices when consensus time is set back.
     pub(super) fn rewind(&mut self, rewind: super::rewind::Rewind) -> Row {
-        Arc::make_mut(&mut self.0).values_mut().for_each(|zone| zone.sold_until = rewind.shift(zone.sold_until));
+        Arc::make_mut(&mut self.zones).values_mut().for_each(|zone| zone.sold_until = rewind.shift(zone.sold_until));
         self.row()
     }
 
     pub fn row(&self) -> Row {
-        Row::put(Table::Meta, TERMS_ROW, codec::encode(&*self.0))
+        Row::put(Table::Meta, TERMS_ROW, codec::encode(&*self.zones))
     }
 
     /// What was stored.
     pub fn load(row: &[u8]) -> Result<Self, CodecError> {
-        Ok(Self(Arc::new(codec::decode(row, usize::MAX)?)))
+        Ok(Self::from_zones(codec::decode(row, usize::MAX)?))
     }
 }
 

@@ -8,7 +8,7 @@ pub(crate) mod key_use;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use self::annotations::Annotations;
@@ -135,6 +135,9 @@ pub struct Governance {
     founding_registry: PublicKey,
     revisions: OrdMap<Subject, u64>,
     records: OrdMap<Digest, Arc<Record>>,
+    /// The pending records by [`Record::due`]. `closed_due` has the others.
+    pending_due: OrdSet<(Timestamp, Digest)>,
+    closed_due: OrdSet<(Timestamp, Digest)>,
     annotations: OrdMap<Digest, Arc<Annotations>>,
     /// By peer id.
     key_uses: Arc<BTreeMap<ReplicaId, KeyUse>>,
@@ -149,6 +152,8 @@ impl Governance {
             configuration: Arc::new(configuration),
             revisions: OrdMap::new(),
             records: OrdMap::new(),
+            pending_due: OrdSet::new(),
+            closed_due: OrdSet::new(),
             annotations: OrdMap::new(),
             key_uses: Arc::default(),
             counters: Counters::default(),
@@ -170,7 +175,7 @@ impl Governance {
             meta.range(prefix.to_vec()..).map_while(move |(key, value)| Some((key.strip_prefix(prefix)?, value)))
         };
         for (id, value) in with_prefix(PROPOSAL_ROW) {
-            self.records.insert(Digest(id.try_into().ok()?), Arc::new(Record::from_row(value)?));
+            self.insert_record(Digest(id.try_into().ok()?), Record::from_row(value)?);
         }
         for (id, value) in with_prefix(annotations::ROW) {
             self.annotations.insert(Digest(id.try_into().ok()?), Arc::new(codec::decode(value, usize::MAX).ok()?));
@@ -222,7 +227,7 @@ impl Governance {
 
     /// When the next proposal expires or applies.
     pub fn next_due(&self) -> Option<Timestamp> {
-        self.records.values().filter(|record| record.status.is_pending()).map(|record| record.due).min()
+        self.pending_due.get_min().map(|(due, _)| *due)
     }
 
     /// Checks an action at consensus time `now`. If it is an approval, returns the proposal, whose change the caller must
@@ -336,13 +341,16 @@ impl Governance {
 
     /// Closes the proposals that have expired, and forgets closed ones. Returns whether anything changed.
     pub fn expire(&mut self, now: Timestamp, rows: &mut Vec<Row>) -> bool {
+        if self.pending_due.get_min().into_iter().chain(self.closed_due.get_min()).all(|(due, _)| *due > now) {
+            return false;
+        }
         let due = self.select(|record| record.due <= now && record.status != Status::Waiting);
         let any = !due.is_empty();
         for (id, record) in due {
             if record.status == Status::Open {
                 self.put(id, closed(record, Status::Expired, now), rows);
             } else {
-                self.records.remove(&id);
+                self.remove_record(id);
                 rows.extend(self.forget_annotations(&id));
                 rows.push(Row::delete(Table::Meta, [PROPOSAL_ROW, &id.0].concat()));
             }
@@ -352,8 +360,10 @@ impl Governance {
 
     /// The approved proposal whose notice period ended first, if one has ended.
     pub fn next_to_apply(&self, now: Timestamp) -> Option<(Digest, Proposal)> {
-        let due = self.records().filter(|(_, record)| record.status == Status::Waiting && record.due <= now);
-        due.min_by_key(|(_, record)| record.due).map(|(id, record)| (*id, record.proposal.clone()))
+        self.pending_due.iter().take_while(|(due, _)| *due <= now).find_map(|(_, id)| {
+            let record = self.records.get(id).filter(|record| record.status == Status::Waiting)?;
+            Some((*id, record.proposal.clone()))
+        })
     }
 
     /// Closes a proposal from [`Self::next_to_apply`]: as applied, or as failed for the reason in `verdict`.
@@ -424,7 +434,21 @@ impl Governance {
 
     fn put(&mut self, id: Digest, record: Record, rows: &mut Vec<Row>) {
         rows.push(Row::put(Table::Meta, [PROPOSAL_ROW, &id.0].concat(), codec::encode(&record)));
+        self.insert_record(id, record);
+    }
+
+    fn insert_record(&mut self, id: Digest, record: Record) {
+        self.remove_record(id);
+        let index = if record.status.is_pending() { &mut self.pending_due } else { &mut self.closed_due };
+        index.insert((record.due, id));
         self.records.insert(id, Arc::new(record));
+    }
+
+    fn remove_record(&mut self, id: Digest) {
+        if let Some(record) = self.records.remove(&id) {
+            self.pending_due.remove(&(record.due, id));
+            self.closed_due.remove(&(record.due, id));
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! Schedules the renewal of a zone's signatures.
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use super::policy::Policy;
 use super::rrsig::{Validity, validity_of};
@@ -89,8 +90,9 @@ impl Renewals {
 
     /// Every signature with its renewal time as seen from `now`, earliest first.
     fn schedule(&self, now: Timestamp) -> impl Iterator<Item = (Timestamp, &Name, Rtype)> {
+        static FIRST_NAME: LazyLock<Name> = LazyLock::new(Name::root);
         let now = if FixedBug::RenewalTimesCached.is_planted() { self.now } else { now };
-        let oldest = ((now.seconds() as u32).wrapping_add(1 << 31), Name::root(), Rtype(0));
+        let oldest = ((now.seconds() as u32).wrapping_add(1 << 31), FIRST_NAME.clone(), Rtype(0));
         let in_order = self.by_expiration.range(oldest.clone()..).chain(self.by_expiration.range(..oldest));
         in_order.map(move |(expiration, name, rtype)| (self.policy.renewal_before(*expiration, now), name, *rtype))
     }

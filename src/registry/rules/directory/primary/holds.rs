@@ -199,6 +199,12 @@ impl Directory {
         self.primaries.holds.get(zone).unwrap_or(&NO_HOLDS)
     }
 
+    /// Unstable: whether neither the zones nor their holds were modified since `earlier` was cloned from this directory.
+    #[doc(hidden)]
+    pub fn shares_holds_with(&self, earlier: &Self) -> bool {
+        Arc::ptr_eq(&self.primaries.holds, &earlier.primaries.holds) && std::ptr::eq(self.zones(), earlier.zones())
+    }
+
     /// What keeps `version` from being adopted under the zone's current policy and check commands.
     pub fn obstacles(&self, zone: &Name, version: &Pending) -> Obstacles {
         let (policy, checkers) = (self.primary_policy(zone), self.holds(zone).checkers);

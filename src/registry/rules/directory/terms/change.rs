@@ -299,7 +299,7 @@ impl Directory {
     /// Changes them, as [`Self::check_terms`] allows. `entry` says in the zone's history who did, and when.
     pub fn change_terms(&mut self, change: &TermsChange, entry: &HistoryEntry) -> Vec<Row> {
         let mut terms = self.terms().clone();
-        terms.zone_mut(&change.zone).change(change.from, change.terms, entry.time);
+        terms.update(&change.zone, |zone| zone.change(change.from, change.terms, entry.time));
         let key = [&zone_key(&change.zone)[..], &entry.sequence.to_be_bytes()].concat();
         let mut rows = vec![terms.row(), Row::put(Table::History, key, codec::encode(entry))];
         self.set_terms(terms);
