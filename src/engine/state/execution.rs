@@ -71,7 +71,7 @@ fn decode<M: Machine>(machine: &mut M, commit: &Commit, executed: &mut ExecutedB
         let (author, round) = (block.author(), block.round());
         match Payload::from_bytes(block.payload()) {
             Ok(Payload { operations, nonces, shares, mut sealed, openings, votes, parts }) => {
-                if !machine.has_room_for_sealed(author, machine.core().progress.agreed_time) {
+                if !sealed.is_empty() && !machine.has_room_for_sealed(author, machine.core().progress.agreed_time) {
                     let digests = sealed.drain(..).map(|envelope| digest_of_bytes(&envelope));
                     executed.without_room.extend(digests.map(|envelope| (author, envelope)));
                 }

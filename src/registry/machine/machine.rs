@@ -22,6 +22,7 @@
 
 mod commit;
 mod loading;
+pub(crate) mod publisher;
 mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,10 +51,11 @@ use crate::requests::sealed::Sealed;
 use crate::storage::packed::PackedRows;
 use crate::titles::inceptions::Inceptions;
 use crate::titles::staging::Staging;
-use crate::zones::ZoneMachine;
+use crate::zones::activity::Zones;
 use crate::zones::batch_delay::BatchDelay;
 use crate::zones::window::Window;
 use crate::zones::zone_set::ZoneSet;
+use crate::zones::zone_set::delegations::Delegations;
 use crate::zones::zone_set::rows::ZoneRows;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
@@ -94,7 +96,8 @@ pub struct Machine {
     pub(crate) time_stamps: TimeStamps,
     pub(crate) inceptions: Inceptions,
     pub(crate) staging: Staging,
-    pub(crate) zones: BTreeMap<Name, ZoneMachine>,
+    pub(crate) zones: Zones,
+    pub(crate) delegations: Delegations,
     pub(crate) zone_set: ZoneSet,
     pub(crate) zone_rows: ZoneRows,
     pub(crate) packed_rows: PackedRows,
@@ -216,7 +219,7 @@ impl Machine {
     /// The consensus time of the next timer: a signature renewal, heartbeat, key or issuer step, CRL, title expiry,
     /// policy change, proposal deadline, epoch deadline or beacon.
     pub fn next_due(&self) -> Option<Timestamp> {
-        let zones = self.zones.values().filter_map(ZoneMachine::next_due).chain(self.next_key_due());
+        let zones = self.zones.next_due().into_iter().chain(self.next_key_due());
         let zones =
             zones.chain(self.next_zone_set_due()).chain(self.next_issuer_due()).chain(self.core.epochs.next_due());
         let beacon = self.directory.next_beacon().filter(|_| self.rules.in_force() >= WITH_BEACONS);
@@ -227,7 +230,7 @@ impl Machine {
 
     /// The zones that are signing their first version or a large one, each with its finished and its total signatures.
     pub fn long_signings(&self) -> impl Iterator<Item = (&Name, usize, usize)> {
-        let signing = self.zones.iter().filter_map(|(apex, zone)| Some((apex, zone.serial(), zone.signing()?)));
+        let signing = self.zones.active().filter_map(|(apex, zone)| Some((apex, zone.serial(), zone.signing()?)));
         let long = signing.filter(|(_, serial, (_, total))| serial.is_none() || *total >= LONG_SIGNING);
         long.map(|(apex, _, (done, total))| (apex, done, total))
     }
@@ -243,7 +246,7 @@ impl Machine {
     pub fn foresee(&mut self) -> (bool, Vec<Assignment>) {
         let scheduler = &mut self.core.scheduler;
         let has_certificates = scheduler.take_ecdsa_news() && !self.certificates.waiting.is_empty();
-        let speculative: Vec<_> = self.zones.values_mut().filter_map(|zone| zone.speculate(scheduler)).collect();
+        let speculative: Vec<_> = self.zones.signing_mut().filter_map(|zone| zone.speculate(scheduler)).collect();
         (has_certificates || !speculative.is_empty(), speculative.into_iter().flatten().collect())
     }
 

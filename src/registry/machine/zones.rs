@@ -21,10 +21,13 @@
 //! A zone's policy can change between versions ([`ZoneMachine::set_policy`]) but not within one, because stored
 //! signatures are interpreted with the policy under which they were requested. The same holds for its keys ([`keys`]).
 
+pub(crate) mod activity;
 mod ahead;
 pub(crate) mod batch_delay;
 mod bulk;
 mod denial;
+#[cfg(debug_assertions)]
+mod idle_check;
 mod introduction;
 pub(crate) mod key_rings;
 mod keys;

@@ -65,11 +65,8 @@ impl Machine {
             return;
         }
         let (Configuration { membership, zones: known, .. }, zones) = (self.configuration(), self.directory.zones());
-        let is_current = |(apex, known): (&Name, &ZoneConfiguration)| {
-            zones.get(apex).is_some_and(|zone| zone.source == known.source)
-                && self.dnskeys(apex).is_none_or(|keys| keys.rdatas().eq(known.dnskeys.iter().map(Vec::as_slice)))
-        };
-        if membership.revision > 0 && known.len() == zones.len() && known.iter().all(is_current) {
+        let is_current = known.len() == zones.len() && self.zones.active().all(|(apex, _)| self.is_configured(apex));
+        if membership.revision > 0 && is_current {
             return;
         }
         let describe = |zone: &ZoneRegistry| {
@@ -88,6 +85,14 @@ impl Machine {
             self.governance.invalidate_zone(apex, self.core.progress.agreed_time, &mut executed.rows);
         }
         self.configure(executed, |configuration| configuration.zones = current);
+    }
+
+    /// Whether the configuration has the zone's current source and keys.
+    pub(crate) fn is_configured(&self, apex: &Name) -> bool {
+        self.configuration().zones.get(apex).is_some_and(|known| {
+            self.directory.zones().get(apex).is_some_and(|zone| zone.source == known.source)
+                && self.dnskeys(apex).is_none_or(|keys| keys.rdatas().eq(known.dnskeys.iter().map(Vec::as_slice)))
+        })
     }
 
     /// The zone's DNSKEY RRset, once the zone is published.

@@ -70,6 +70,8 @@ impl Machine {
             self.governance.conclude(id, checked.clone().map(drop), now, &mut executed.rows);
             if let Ok(kind) = checked {
                 kind.apply(self, executed);
+                // A proposal can change anything that the zones' steps read.
+                self.zones.wake_all();
                 self.update_configuration(executed);
             }
             executed.changed = true;

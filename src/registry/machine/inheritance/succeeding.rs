@@ -90,7 +90,7 @@ impl Machine {
         let succeeded = Succeeded { at: genesis.created, inception_floor, dnskeys: inheritance.dnskeys().clone() };
         rows.push(Row::put(Table::Meta, ROW, codec::encode(&succeeded)));
         machine.succeeded = Some(succeeded);
-        for (apex, zone) in &mut machine.zones {
+        for (apex, zone) in machine.zones.iter_mut() {
             let mut ring = KeyRing::clone(zone.key_ring());
             let cds = load_cds_policy(apex, &meta).ok_or_else(|| damaged("a CDS policy"))?;
             if inheritance.key_policy(apex).is_some_and(|policy| ring.set_policies(policy, cds).is_ok()) {

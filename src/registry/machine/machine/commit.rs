@@ -88,6 +88,7 @@ impl torrens_state::Machine for Machine {
     }
 
     fn begin_commit(&mut self, executed: &mut Executed) {
+        self.zones.wake_due(self.core.progress.agreed_time);
         self.end_titles(executed);
         self.restore_titles(executed);
         self.sweep_titles(executed);
@@ -95,13 +96,14 @@ impl torrens_state::Machine for Machine {
     }
 
     fn signed(&mut self, task: TaskId, signature: Vec<u8>, executed: &mut Executed) {
-        let mut zones = self.zones.values_mut();
-        if let Some(rows) =
-            zones.find_map(|zone| zone.signed_in_bulk(task, &signature).or_else(|| zone.signed_ahead(task, &signature)))
+        if let Some(rows) = self
+            .zones
+            .signing_mut()
+            .find_map(|zone| zone.signed_in_bulk(task, &signature).or_else(|| zone.signed_ahead(task, &signature)))
         {
             return executed.rows.extend(rows);
         }
-        let row = self.zones.values_mut().find_map(|zone| zone.signed(task, &signature));
+        let row = self.zones.signing_mut().find_map(|zone| zone.signed(task, &signature));
         let rows = row.map(|row| vec![row]).or_else(|| {
             executed.changed = true;
             let certificate = self.certificates.signed(task, &signature).map(|row| vec![row]);
@@ -177,6 +179,9 @@ impl torrens_state::Machine for Machine {
             self.upgrade(version, executed);
         }
         self.update_configuration(executed);
+        #[cfg(debug_assertions)]
+        self.check_idle_zone();
+        self.zones.end_commit(now);
     }
 
     fn settle(&mut self, last: &Commit, executed: &mut Executed) {

@@ -30,6 +30,7 @@ use crate::zones::ZoneMachine;
 use crate::zones::batch_delay::BatchDelay;
 use crate::zones::window::Window;
 use crate::zones::zone_set::ZoneSet;
+use crate::zones::zone_set::delegations::Delegations;
 use crate::zones::zone_set::rows::ZoneRows;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table, TableRows};
@@ -86,7 +87,7 @@ impl Machine {
         for zone in genesis.zones.iter().filter(|_| genesis.rules >= WITH_PROPOSALS) {
             rows.extend(self.zones.get_mut(&zone.apex).and_then(|it| it.set_denial(zone.denial())));
         }
-        for (apex, zone) in &mut self.zones {
+        for (apex, zone) in self.zones.iter_mut() {
             zone.queue_all(self.directory.names(apex));
             zone.queue_all([apex.clone()]);
         }
@@ -132,6 +133,7 @@ impl Machine {
             inceptions: Inceptions::default(),
             staging: Staging::default(),
             zones,
+            delegations: Delegations::default(),
             zone_set: ZoneSet::default(),
             zone_rows: ZoneRows::default(),
             packed_rows: PackedRows::default(),
@@ -205,7 +207,7 @@ impl Machine {
         machine.window = Window::load(&meta).ok_or_else(|| missing("signing window"))?;
         let differences = table(Table::Difference);
         machine.zone_rows.load(&meta, &versions, &differences);
-        for (apex, zone) in &mut machine.zones {
+        for (apex, zone) in machine.zones.iter_mut() {
             let published = zones.remove(apex).ok_or_else(|| missing("published zone"))?;
             zone.load(&meta, published, &versions, &differences, machine.core.progress.agreed_time)
                 .ok_or_else(|| missing("zone version"))?;

@@ -26,6 +26,7 @@ impl Machine {
         executed: &mut Executed,
     ) {
         for vote in votes {
+            self.zones.wake(&vote.zone);
             match self.ballots.get_mut(&vote.zone) {
                 Some(ballot) => ballot.vote(author, vote, &self.core.committee, &mut executed.rows),
                 // The zone may have been removed since the vote was cast.
@@ -46,7 +47,10 @@ impl Machine {
 
     /// Handles the versions whose last part was ordered, and adopts the pending versions that nothing holds any more.
     pub(crate) fn take_from_primaries(&mut self, executed: &mut Executed) {
-        for apex in self.ballots.keys().cloned().collect::<Vec<_>>() {
+        let waiting = self.zones.active().map(|(apex, _)| apex).filter(|apex| self.awaits_adoption(apex));
+        for apex in waiting.cloned().collect::<Vec<_>>() {
+            // The zone stays active, so parts and check results need not wake it.
+            self.zones.wake(&apex);
             let ballot = self.ballots.get_mut(&apex);
             if let Some(taken) = ballot.and_then(|ballot| ballot.take(&self.directory, &mut executed.rows)) {
                 self.receive_version(&apex, taken, executed);
@@ -56,6 +60,12 @@ impl Machine {
                 self.adopt_pending(&apex, &id, executed);
             }
         }
+    }
+
+    /// Whether the zone has a version from its primary that has won the vote, but is not adopted yet.
+    pub(crate) fn awaits_adoption(&self, apex: &Name) -> bool {
+        let Some(ballot) = self.ballots.get(apex) else { return false };
+        ballot.chosen().is_some() || !self.directory.holds(apex).pending().is_empty()
     }
 
     fn receive_version(&mut self, apex: &Name, taken: Taken, executed: &mut Executed) {

@@ -14,7 +14,8 @@ impl Machine {
     ///
     /// No timer is needed. Every step queues a name, and signing that name takes further commits.
     pub(crate) fn sweep_titles(&mut self, executed: &mut Executed) {
-        for (apex, zone) in &mut self.zones {
+        for apex in &self.directory.sweeping_zones() {
+            let Some(zone) = self.zones.get_mut(apex) else { continue };
             let next = self.directory.sweeping(apex).find(|title| zone.has_capacity_for_sweep(title));
             let Some(title) = next.cloned() else { continue };
             let dirty = self.directory.sweep(&title, &mut executed.rows);
@@ -31,7 +32,8 @@ impl Machine {
         }
         let share = MAX_NAMES_ENDED / self.zones.len();
         let mut ended = Vec::new();
-        for (apex, zone) in &mut self.zones {
+        for apex in &self.directory.expiring_zones(now) {
+            let Some(zone) = self.zones.get_mut(apex) else { continue };
             let mut names = 0;
             while (names == 0 || names < share && zone.titles_waiting() < MAX_WAITING_WHILE_ENDING)
                 && let Some(applied) = self.directory.end_next(apex, now, position)

@@ -67,6 +67,14 @@ impl BatchDelay {
         }
     }
 
+    /// Forgets the zones whose next version can no longer be delayed. All zones share one row.
+    pub fn prune(&mut self, round: u64) {
+        let before = self.zones.len();
+        let is_recent = |published: u64| round < published + ANTICIPATION_ROUNDS;
+        self.zones.retain(|_, it| !it.waiting.is_empty() || it.published.is_none_or(is_recent));
+        self.is_changed |= self.zones.len() < before;
+    }
+
     pub fn forget(&mut self, zone: &Name) {
         self.is_changed |= self.zones.remove(zone).is_some();
     }
@@ -96,6 +104,7 @@ mod tests {
             meta.extend(state.take_row().map(|row| (row.key, row.value.unwrap())));
             state = BatchDelay::load(&meta).unwrap();
             round += 1;
+            state.prune(1000 + round);
         }
         round
     }

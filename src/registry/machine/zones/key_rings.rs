@@ -1,7 +1,6 @@
 //! Drives the zones' key rings ([`torrens_registry::signing::keyring`]) and shows them to readers.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use crate::governance::statements::Handler;
 use crate::machine::{Executed, Machine, Snapshot};
@@ -12,7 +11,7 @@ use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::governance::Origin;
 use torrens_registry::governance::zone_keys::DsObservation;
 use torrens_registry::signing::keyring::parent::DsSet;
-use torrens_registry::signing::keyring::report::{KeysReport, Work};
+use torrens_registry::signing::keyring::report::KeysReport;
 use torrens_registry::signing::keyring::{CdsPolicy, KeyRing};
 use torrens_zone::name::Name;
 
@@ -30,42 +29,30 @@ pub(crate) fn load_cds_policy(apex: &Name, meta: &BTreeMap<Vec<u8>, Vec<u8>>) ->
     row.map_or(Some(CdsPolicy::Auto), |row| codec::decode(row, usize::MAX).ok())
 }
 
-/// The snapshot's attachment: each zone's ring, its progress, and the end of its introduction.
-pub(crate) struct KeyRings(BTreeMap<Name, (Arc<KeyRing>, Work, Option<Timestamp>)>);
-
 impl Snapshot {
     #[doc(hidden)]
     pub fn key_ring(&self, zone: &Name) -> Option<&KeyRing> {
-        self.attachment::<KeyRings>().0.get(zone).map(|(ring, ..)| &**ring)
+        self.zone_details().rings.get(zone).map(|(ring, ..)| &**ring)
     }
 
     #[doc(hidden)]
     pub fn key_rings(&self) -> impl Iterator<Item = (&Name, &KeyRing)> {
-        self.attachment::<KeyRings>().0.iter().map(|(zone, (ring, ..))| (zone, &**ring))
+        self.zone_details().rings.iter().map(|(zone, (ring, ..))| (zone, &**ring))
     }
 
     #[doc(hidden)]
     pub fn key_report(&self, zone: &Name) -> Option<KeysReport> {
-        self.attachment::<KeyRings>().0.get(zone).map(|(ring, work, _)| ring.report(work))
+        self.zone_details().rings.get(zone).map(|(ring, work, _)| ring.report(work))
     }
 
     /// When the zone stops serving its predecessor's signature at the latest, if it serves one.
     #[doc(hidden)]
     pub fn introduction_end(&self, zone: &Name) -> Option<Timestamp> {
-        self.attachment::<KeyRings>().0.get(zone)?.2
+        self.zone_details().rings.get(zone)?.2
     }
 }
 
 impl Machine {
-    pub(crate) fn key_rings(&self) -> KeyRings {
-        let rings = self.zones.iter().map(|(apex, zone)| {
-            let generation = zone.key_ring().generating().and_then(|number| self.core.keys.status(number));
-            let work = Work { generation, resigned: zone.resigned() };
-            (apex.clone(), (Arc::clone(zone.key_ring()), work, zone.introduction_end()))
-        });
-        KeyRings(rings.collect())
-    }
-
     /// The zone's key ring, or why there is none.
     pub(crate) fn key_ring(&self, zone: &Name) -> Result<&KeyRing, String> {
         let zone = self.zones.get(zone).ok_or_else(|| format!("{zone} is not a zone of this cluster"))?;
@@ -82,39 +69,48 @@ impl Machine {
     /// Runs after versions have been published, and before the next ones start.
     pub(crate) fn step_key_rings(&mut self, executed: &mut Executed) {
         if self.rules.in_force() < WITH_PROPOSALS {
-            self.zones.values_mut().for_each(|zone| zone.skip_keys());
+            self.zones.step(&mut executed.rows, |_, zone| {
+                zone.skip_keys();
+                Vec::new()
+            });
             return;
         }
         self.read_own_parents(executed);
-        for (apex, zone) in &mut self.zones {
+        self.zones.step(&mut executed.rows, |apex, zone| {
             let had_other_policy = self.directory.policies().has_changed(apex);
             let mut rows = zone.step_introduction(&mut self.core.keys, self.core.progress.agreed_time);
             rows.extend(zone.step_keys(&mut self.core.keys, had_other_policy, self.core.progress.agreed_time));
             // Readers see nothing of a zone before its first version.
             executed.changed |= !rows.is_empty() && zone.serial().is_some();
-            executed.rows.extend(rows);
-        }
+            rows
+        });
         // A key that became ready in this commit signs the version that starts in it.
         self.core.keys.update_scheduler(&mut self.core.scheduler);
     }
 
     /// Due at once if a ring's new key is ready.
     pub(crate) fn next_key_due(&self) -> Option<Timestamp> {
-        let mut generating = self.zones.values().filter_map(|zone| zone.key_ring().generating());
+        let mut generating = self.zones.active().filter_map(|(_, zone)| zone.key_ring().generating());
         generating.any(|number| self.core.keys.public_key(number).is_some()).then_some(Timestamp(0))
     }
 
     /// Gives each child zone's key ring the DS records that its parent publishes, if the parent is also in this
     /// cluster.
     fn read_own_parents(&mut self, executed: &mut Executed) {
-        let news = self.zones.iter().filter_map(|(apex, zone)| {
-            let set = self.own_delegation(apex).filter(|set| !zone.key_ring().knows_parent_serves(set))?;
+        let news = self.zones.active().filter_map(|(apex, zone)| {
+            let set = self.unseen_delegation(apex)?;
             Some((apex.clone(), KeyRing::clone(zone.key_ring()), set))
         });
         for (apex, mut ring, set) in news.collect::<Vec<_>>() {
             ring.on_parent_serves(set, self.core.progress.agreed_time);
             self.set_key_ring(&apex, ring, executed);
         }
+    }
+
+    /// Like [`Self::own_delegation`], unless the child's key ring already has that RRset.
+    pub(super) fn unseen_delegation(&self, child: &Name) -> Option<DsSet> {
+        let set = self.own_delegation(child)?;
+        (!self.zones.get(child)?.key_ring().knows_parent_serves(&set)).then_some(set)
     }
 
     /// The DS RRset of `child`, if the cluster itself publishes the delegation.

@@ -19,9 +19,10 @@ use torrens_zone::signed::{SignedRrset, unpack_rrsigs};
 
 impl ZoneMachine {
     /// Publishes the version if all its signatures are final, including that of its ZONEMD. Returns the changed rows.
-    pub(crate) fn publish(&mut self) -> Option<Vec<Row>> {
+    /// Adds to `cuts` the names at or below which a delegation may have changed.
+    pub(crate) fn publish(&mut self, cuts: &mut Vec<Name>) -> Option<Vec<Row>> {
         if self.version.as_ref()?.growing.is_some() {
-            return self.publish_grown();
+            return self.publish_grown().inspect(|_| cuts.push(self.apex.clone()));
         }
         let is_signed = |version: &mut Version| version.missing() == 0 && !version.lacks_digest(&self.apex);
         let mut version = self.version.take_if(is_signed)?;
@@ -43,6 +44,9 @@ impl ZoneMachine {
         self.unshown = self.unshown_after(&plan.titles);
         rows.extend(plan.digest.map(|_| Row::delete(Table::Meta, digest_key(&self.apex))));
         self.note_difference(&plan, &mut rows);
+        let deleted = plan.deletes.iter().map(|(name, rtype)| (name, *rtype));
+        let changed = plan.puts.iter().map(|put| (&put.name, put.rrset.rtype)).chain(deleted);
+        cuts.extend(changed.filter(|(_, rtype)| [Rtype::NS, Rtype::DS].contains(rtype)).map(|(name, _)| name.clone()));
         for (name, rtype) in plan.deletes {
             rows.push(Row::delete(Table::Signed, signed_key(&self.apex, &name, rtype)));
             self.on_replaced(&name, rtype, plan.started);

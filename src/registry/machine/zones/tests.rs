@@ -1,16 +1,18 @@
 //! Large titles in a machine with real signers. A second machine is loaded from the rows before each commit, and must
 //! execute it identically.
 
+mod activity;
 mod denial;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::fixture::{Owner, START, fixture};
+use crate::fixture::{Fixture, Owner, START, fixture};
 use crate::genesis::Genesis;
 use crate::limits::{BATCH_SIGNATURES, MAX_SIGNATURES_AHEAD, SIGNATURES_AHEAD, SWEEP_NAMES};
 use crate::machine::Machine;
+use crate::machine::publisher::Publisher;
 use crate::payload::Payload;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::CoinValue;
@@ -28,6 +30,7 @@ use torrens_zone::rrset::Rtype;
 struct Cluster {
     genesis: Genesis,
     machine: Machine,
+    publisher: Publisher,
     signers: Vec<Signer>,
     assignments: Vec<Assignment>,
     rows: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
@@ -39,11 +42,24 @@ struct Cluster {
 impl Cluster {
     /// Founded at protocol version `rules`, with one registered title.
     fn new(rules: u16) -> Self {
-        let genesis = Genesis { rules, ..Genesis::clone(&fixture().genesis) };
+        Self::with(fixture(), rules)
+    }
+
+    fn with(fixture: &Fixture, rules: u16) -> Self {
+        let genesis = Genesis { rules, ..Genesis::clone(&fixture.genesis) };
         let (machine, rows) = Machine::genesis(&genesis).unwrap();
-        let signers = genesis.committee.ids().map(|id| fixture().signer(id, 1)).collect();
+        let signers = genesis.committee.ids().map(|id| fixture.signer(id, 1)).collect();
         let (assignments, owner) = (Vec::new(), Owner::new("fleet"));
-        let mut cluster = Self { genesis, machine, signers, assignments, rows: BTreeMap::new(), owner, jump: 0 };
+        let mut cluster = Self {
+            genesis,
+            machine,
+            publisher: Publisher::default(),
+            signers,
+            assignments,
+            rows: BTreeMap::new(),
+            owner,
+            jump: 0,
+        };
         cluster.store(&rows);
         cluster.act(Action::Register);
         cluster.settle();
@@ -85,7 +101,8 @@ impl Cluster {
             rows.map(|((_, key), value)| (key.clone(), value.clone())).collect()
         };
         let zones = self.machine.view().zones;
-        let loaded = (!zones.is_empty()).then(|| Machine::load(&self.genesis, zones, table).unwrap().unwrap());
+        let loaded = (zones.len() == self.genesis.zones.len())
+            .then(|| Machine::load(&self.genesis, zones, table).unwrap().unwrap());
         let executed = self.machine.execute(&commit);
         assert_eq!(executed.faults, []);
         if let Some(mut loaded) = loaded {
@@ -93,6 +110,7 @@ impl Cluster {
             assert_eq!(loaded.next_due(), self.machine.next_due());
             assert_eq!(loaded.snapshot().unshown, self.machine.snapshot().unshown);
         }
+        self.check_publisher();
         self.store(&executed.rows);
         self.assignments = executed.assignments;
         executed.rows

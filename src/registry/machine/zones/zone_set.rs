@@ -7,6 +7,7 @@
 //! A pending zone is not in the directory. A removed one leaves the directory and the DNS at once, and its rows are
 //! deleted over the following commits. Its name can be added again only after that.
 
+pub(crate) mod delegations;
 mod lifecycle;
 pub(crate) mod requirements;
 pub(crate) mod rows;

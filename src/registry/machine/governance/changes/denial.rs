@@ -36,16 +36,10 @@ impl Kind for DenialChange {
     }
 }
 
-impl Machine {
-    pub(crate) fn denial_chains(&self) -> BTreeMap<Name, Chains> {
-        self.zones.iter().map(|(apex, zone)| (apex.clone(), zone.chains().clone())).collect()
-    }
-}
-
 impl Snapshot {
     /// Each zone's denial method, and the progress of a switch.
     #[doc(hidden)]
     pub fn denial_chains(&self) -> &BTreeMap<Name, Chains> {
-        self.attachment()
+        &self.zone_details().chains
     }
 }

@@ -34,15 +34,18 @@ impl Machine {
     /// Whether `proposer` has growth quota in any zone. The zone of a sealed operation is unknown until it is
     /// decrypted.
     pub fn has_room_for_sealed(&self, proposer: ReplicaId, now: Timestamp) -> bool {
-        self.room_from(None, 0, proposer, now) <= now
+        self.growth.is_empty() || self.growth.values().any(|growth| growth.available_from(proposer, 0, now) <= now)
     }
 
     /// The earliest time at which `proposer` has growth quota in `zone`, or in any zone if that is `None`, after
     /// `others` earlier operations.
     #[doc(hidden)]
     pub fn room_from(&self, zone: Option<&Name>, others: usize, proposer: ReplicaId, now: Timestamp) -> Timestamp {
-        let of_zone = |(_, growth): (&Name, &Growth)| growth.available_from(proposer, others, now);
-        let zones = self.growth.iter().filter(|(apex, _)| zone.is_none_or(|zone| zone == *apex));
-        zones.map(of_zone).min().unwrap_or(now)
+        let available = |growth: &Growth| growth.available_from(proposer, others, now);
+        let earliest = match zone {
+            Some(zone) => self.growth.get(zone).map(available),
+            None => self.growth.values().map(available).min(),
+        };
+        earliest.unwrap_or(now)
     }
 }

@@ -1,5 +1,4 @@
-//! Activates added zones, deletes removed ones and keeps the delegations between the cluster's zones
-//! ([`crate::zones::zone_set`]).
+//! Activates added zones and deletes removed ones ([`crate::zones::zone_set`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,21 +12,15 @@ use crate::primary::Ballot;
 use crate::zones::ZoneMachine;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::apply::Revocation;
-use torrens_registry::directory::operator_names::Records;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::governance::zones::content::decode;
 use torrens_registry::governance::zones::{Content, UploadId, ZonePart};
 use torrens_registry::governance::{Change, Origin};
 use torrens_registry::protocol::progress::Progress;
-use torrens_registry::signing::keyring::parent::ds_of;
-use torrens_registry::signing::keyring::{Algorithm, DELETE_CDS};
+use torrens_registry::signing::keyring::Algorithm;
 use torrens_registry::signing::keys::GeneratedKey;
 use torrens_zone::name::Name;
-use torrens_zone::rrset::{Rrset, Rtype};
-use torrens_zone::signed::{RrsetRef, SignedZone};
-
-/// The flags of a DNSKEY that is a secure entry point (RFC 4034 §2.1.1) and not revoked.
-const ENTRY_POINT: [u8; 2] = 257u16.to_be_bytes();
+use torrens_zone::signed::SignedZone;
 
 impl Snapshot {
     #[doc(hidden)]
@@ -183,34 +176,6 @@ impl Machine {
         executed.changed = true;
     }
 
-    /// Publishes `records` as everything that the cluster's parent zone has at and below `child`.
-    pub(crate) fn delegate(&mut self, parent: &Name, child: &Name, records: Records, executed: &mut Executed) {
-        let names = self.directory.delegate(parent, child, records, &mut executed.rows);
-        if let Some(zone) = self.zones.get_mut(parent).filter(|_| !names.is_empty()) {
-            zone.queue_all(names);
-        }
-    }
-
-    fn undelegate(&mut self, child: &Name, executed: &mut Executed) {
-        if let Some(parent) = self.directory.delegating_zone(child).cloned() {
-            self.delegate(&parent, child, Records::new(), executed);
-        }
-    }
-
-    /// Makes each parent follow what its children publish. Two zones from the genesis are left as they were founded.
-    fn update_delegations(&mut self, executed: &mut Executed) {
-        let is_added = |zone: &Name| self.zone_set.added.contains_key(zone);
-        let delegations = self.zones.iter().filter_map(|(child, zone)| {
-            let parent = self.directory.delegating_zone(child).filter(|parent| is_added(child) || is_added(parent))?;
-            let existing = &self.directory.operator_names(parent).records;
-            let records = delegation(zone.published(), existing.get(&(child.clone(), Rtype::DS)))?;
-            Some((parent.clone(), child.clone(), records))
-        });
-        for (parent, child, records) in delegations.collect::<Vec<_>>() {
-            self.delegate(&parent, &child, records, executed);
-        }
-    }
-
     pub(crate) fn uploads_in_use(&self) -> BTreeSet<UploadId> {
         let proposals = self.governance.records().filter(|(_, record)| record.status.is_pending());
         let proposed = proposals.filter_map(|(_, record)| match &record.proposal.change {
@@ -219,32 +184,6 @@ impl Machine {
         });
         proposed.chain(self.zone_set.pending.values().filter_map(|pending| pending.change.upload())).collect()
     }
-}
-
-/// The NS, glue and DS records for a published zone. The DS RRset starts from its entry points, and then changes only
-/// as its CDS RRset asks (RFC 7344 §4.1, RFC 8078 §4).
-fn delegation(child: &SignedZone, current_ds: Option<&Rrset>) -> Option<Records> {
-    let apex = child.apex();
-    let servers = child.rrset(apex, Rtype::NS)?.rrset();
-    let hosts = servers.rdatas().iter().filter_map(|rdata| Name::from_wire(rdata).ok());
-    let mut records = Records::new();
-    for host in hosts.filter(|host| host.is_within(apex)) {
-        let addresses = [Rtype::A, Rtype::AAAA].into_iter().filter_map(|rtype| child.rrset(&host, rtype));
-        records.extend(addresses.map(|rrset| ((host.clone(), rrset.rtype), rrset.rrset())));
-    }
-    let ds = match (child.rrset(apex, Rtype::CDS).map(RrsetRef::rrset), current_ds) {
-        (Some(cds), _) if cds.rdatas() == [DELETE_CDS] => Rrset::new(Rtype::DS, cds.ttl, Vec::new()),
-        (Some(cds), _) => Rrset::new(Rtype::DS, cds.ttl, cds.rdatas().to_vec()),
-        (None, Some(ds)) => ds.clone(),
-        (None, None) => {
-            let keys = child.rrset(apex, Rtype::DNSKEY)?;
-            let entry_points = keys.rdatas().filter(|rdata| rdata.starts_with(&ENTRY_POINT));
-            Rrset::new(Rtype::DS, keys.ttl, entry_points.map(|rdata| ds_of(apex, rdata)).collect())
-        }
-    };
-    let at_cut = [servers, ds].into_iter().filter(|rrset| !rrset.rdatas().is_empty());
-    records.extend(at_cut.map(|rrset| ((apex.clone(), rrset.rtype), rrset)));
-    Some(records)
 }
 
 impl Handler for ZonePart {
