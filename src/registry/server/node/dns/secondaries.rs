@@ -30,7 +30,7 @@ use torrens_dns::net::canonical;
 use torrens_dns::notify::Notify;
 use torrens_dns::{self as dns, catalog, seconds_now};
 use torrens_machine::genesis::Genesis;
-use torrens_machine::host::{RegistryReplica, Replica};
+use torrens_machine::machine::Machine;
 use torrens_zone::access::TsigKey;
 use torrens_zone::name::Name;
 use torrens_zone::signed::SignedZone;
@@ -78,10 +78,9 @@ impl Catalog {
         Self { apex: config.catalog.clone(), first_serial: genesis.created.seconds() as u32, current: None }
     }
 
-    /// The replica's view, with the current catalog where [`catalog::current`] looks for it.
-    pub fn view(&mut self, replica: &Replica) -> View {
-        let machine = replica.machine();
-        self.add_to(replica.view(), machine.directory().zones(), machine.zone_set().changes())
+    /// Adds the machine's catalog where [`catalog::current`] looks for it.
+    pub fn extend(&mut self, view: View, machine: &Machine) -> View {
+        self.add_to(view, machine.directory().zones(), machine.zone_set().changes())
     }
 
     /// Adds the catalog of `zones` to `view`. `changes` counts the zones that were added or removed.
@@ -200,24 +199,36 @@ impl Secondary {
     ) -> io::Result<()> {
         let socket = connect(listen, self.address).await?;
         let mut message = [0; MAX_QUERY];
+        // A scan visits every zone, so changes wait for the moment at which they can be sent anyway.
+        let (mut wake, mut changes_due) = (None::<Instant>, Some(next_moment()));
         loop {
-            let wake = self.tell(&socket, server).await?;
+            let scan = wake.into_iter().chain(changes_due).min();
             tokio::select! {
                 received = socket.recv(&mut message) => match received {
                     Ok(length) => self.take(&message[..length]),
                     // Nobody listens there, as the system was told: one may come.
                     Err(error) => tracing::debug!(secondary = %self.address, %error, "NOTIFY was not delivered"),
                 },
-                changed = published.changed() => if changed.is_err() {
+                changed = published.changed(), if changes_due.is_none() => if changed.is_err() {
                     return Ok(());
                 },
-                () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
+                () = sleep_until(scan.unwrap_or_else(Instant::now)), if scan.is_some() => {
+                    published.mark_unchanged();
+                    wake = self.tell(&socket, server, changes_due.take().unwrap_or_else(next_moment)).await?;
+                    continue;
+                }
             }
+            changes_due.get_or_insert_with(next_moment);
         }
     }
 
-    /// Tells of what is due. When something else will be, if nothing changes.
-    async fn tell(&mut self, socket: &UdpSocket, server: &dns::Server) -> io::Result<Option<Instant>> {
+    /// Sends the messages that are due, and returns when the next one is. New versions are due at `changes_due`.
+    async fn tell(
+        &mut self,
+        socket: &UdpSocket,
+        server: &dns::Server,
+        changes_due: Instant,
+    ) -> io::Result<Option<Instant>> {
         let (now, mut wake) = (Instant::now(), None::<Instant>);
         let mut sooner = |at: Instant| wake = Some(wake.map_or(at, |wake| wake.min(at)));
         let view = server.view.load_full();
@@ -230,7 +241,7 @@ impl Secondary {
             let untold = || Told { serial: None, waiting: None, tries: 0, next: None };
             let told = self.zones.entry(zone.apex().clone()).or_insert_with(untold);
             let Some(serial) = zone.serial().filter(|serial| told.serial != Some(*serial)) else { continue };
-            let next = *told.next.get_or_insert_with(next_moment);
+            let next = *told.next.get_or_insert(changes_due);
             if now < next {
                 sooner(next);
             } else if told.tries == NOTIFY_TRIES {

@@ -33,8 +33,11 @@ pub fn start(
     snapshots: &watch::Receiver<Arc<Snapshot>>,
     inputs: &SyncSender<Input>,
 ) -> JoinSet<()> {
-    let reporter = || Reporter { me, snapshots: snapshots.clone(), inputs: inputs.clone() };
+    let (sender, changes) = watch::channel(());
+    let reporter = || Reporter { me, changes: changes.clone(), snapshots: snapshots.clone(), inputs: inputs.clone() };
     let mut tasks = JoinSet::new();
+    let first = Arc::clone(&snapshots.borrow());
+    tasks.spawn(signal_changes(first, snapshots.clone(), sender));
     if !commands.is_empty() && snapshots.borrow().rules.in_force() < WITH_PROPOSALS {
         tracing::warn!("check commands do not run until the cluster activates protocol version {WITH_PROPOSALS}");
     }
@@ -49,10 +52,29 @@ pub fn start(
     tasks
 }
 
+/// Signals the snapshots that can concern a [`Reporter`]. There is one reporter per zone, and most snapshots concern none.
+async fn signal_changes(
+    mut last: Arc<Snapshot>,
+    mut snapshots: watch::Receiver<Arc<Snapshot>>,
+    changes: watch::Sender<()>,
+) {
+    while snapshots.changed().await.is_ok() {
+        let next = Arc::clone(&snapshots.borrow_and_update());
+        // The revision covers the seats, and the upgrade that enables check commands.
+        if !next.directory.shares_holds_with(&last.directory)
+            || next.configuration().revision != last.configuration().revision
+        {
+            changes.send_replace(());
+        }
+        last = next;
+    }
+}
+
 struct Reporter {
     /// The peer id.
     me: ReplicaId,
     snapshots: watch::Receiver<Arc<Snapshot>>,
+    changes: watch::Receiver<()>,
     inputs: SyncSender<Input>,
 }
 
@@ -65,7 +87,7 @@ impl Reporter {
             let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
             let Some(me) = snapshot.configuration().seat_of(peer_id) else {
                 drop(snapshot);
-                if self.snapshots.changed().await.is_err() {
+                if self.changes.changed().await.is_err() {
                     return;
                 }
                 continue;
@@ -91,7 +113,7 @@ impl Reporter {
                 self.report(ZoneCheck::Result { zone: zone.clone(), version: id, failure }, is_recorded).await;
             } else {
                 drop(snapshot);
-                if self.snapshots.changed().await.is_err() {
+                if self.changes.changed().await.is_err() {
                     return;
                 }
             }
@@ -107,10 +129,16 @@ impl Reporter {
         let stale = |state: &Snapshot| {
             state.directory.zones().keys().find(|zone| is_awaited(state, zone) && !configured.contains(zone)).cloned()
         };
-        while let Ok(zone) = self.snapshots.wait_for(|state| stale(state).is_some()).await.map(|state| stale(&state)) {
-            let Some(zone) = zone else { continue };
-            let report = ZoneCheck::Configured { zone: zone.clone(), has_check: false };
-            self.report(report, |state| !is_awaited(state, &zone)).await;
+        loop {
+            let snapshot = Arc::clone(&self.snapshots.borrow());
+            let zone = stale(&snapshot);
+            drop(snapshot);
+            if let Some(zone) = zone {
+                let report = ZoneCheck::Configured { zone: zone.clone(), has_check: false };
+                self.report(report, |state| !is_awaited(state, &zone)).await;
+            } else if self.changes.changed().await.is_err() {
+                return;
+            }
         }
     }
 

@@ -25,6 +25,7 @@ use torrens_core::rows::Table;
 use torrens_driver::shell::Shell;
 use torrens_machine::admission::Submission;
 use torrens_machine::host::{Absence, Effect, NotVotedFor, RegistryHost, RegistryReplica, Replica};
+use torrens_machine::internal::Publisher;
 use torrens_machine::machine::{Machine, Snapshot};
 use torrens_machine::storage::published::Outdated;
 use torrens_registry::governance::Statement;
@@ -71,6 +72,7 @@ pub(super) struct RegistryProcess {
     pub configurations: watch::Receiver<Arc<Active>>,
     /// The epoch of the latest configuration that the replica has been given.
     pub trusted_epoch: u64,
+    pub publisher: Publisher,
     pub published: Published,
 }
 
@@ -124,20 +126,27 @@ impl Process for RegistryProcess {
     }
 
     fn publish(core: &mut CoreThread<Self>, zones: bool) -> CoreResult<Self> {
-        let (snapshot, process) = (core.replica.snapshot(), &mut core.process);
-        if snapshot.progress.height < process.published.snapshot.borrow().progress.height {
+        let (machine, process) = (core.replica.machine(), &mut core.process);
+        if machine.progress().height < process.published.snapshot.borrow().progress.height {
             return Ok(());
         }
         if zones && !process.is_cut_off() {
-            process.published.view.store(Arc::new(process.prepublication.apply(process.catalog.view(&core.replica))));
+            if core.replica.is_unproven() {
+                process.withhold();
+            } else {
+                let extend = |view| process.prepublication.apply(process.catalog.extend(view, machine));
+                process.published.view.store(process.publisher.view(machine, extend));
+            }
         }
+        let snapshot = process.publisher.snapshot(machine);
         core.mesh.reached(snapshot.progress.height);
         core.mesh.keeps_to(snapshot.rules.in_force());
-        process.published.snapshot.send_replace(Arc::new(snapshot));
+        process.published.snapshot.send_replace(snapshot);
         Ok(())
     }
 
     fn withhold(&mut self) {
+        self.publisher = Publisher::default();
         self.published.view.store(Arc::new(View::withheld()));
     }
 

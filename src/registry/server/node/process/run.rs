@@ -56,6 +56,7 @@ use torrens_dns as dns;
 use torrens_link::peer::Sink;
 use torrens_machine::genesis::Genesis;
 use torrens_machine::host::{Absence, RegistryReplica};
+use torrens_machine::internal::Publisher;
 use torrens_machine::storage::published;
 use torrens_runtime::core_thread::{CoreThread, Parts, Stop};
 use torrens_runtime::state_service::StateService;
@@ -309,7 +310,7 @@ async fn serve(
     let mut catalog = secondaries::Catalog::new(&config.dns_secondaries, &genesis);
     let prepublication = Prepublication::load(home, &replica.view());
     if !jobs.divergence.has_diverged() {
-        loading.store(Arc::new(prepublication.apply(catalog.view(&replica))));
+        loading.store(Arc::new(prepublication.apply(catalog.extend(replica.view(), replica.machine()))));
     }
     let (snapshot, readers) = watch::channel(Arc::new(replica.snapshot()));
     let reader = Arc::new(ArcSwap::from_pointee(store.reader()));
@@ -322,6 +323,7 @@ async fn serve(
         prepublication,
         configurations: membership.active.subscribe(),
         trusted_epoch: 0,
+        publisher: Publisher::default(),
         published: Published {
             view: Arc::clone(&view),
             snapshot,
