@@ -1,19 +1,16 @@
 //! The API of a replica that has halted before loading its state: CRLs, and the reason for the halt.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use arc_swap::ArcSwapOption;
+use axum::Json;
 use axum::body::Bytes;
-use axum::extract::{Extension, Request};
+use axum::extract::Request;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::{Json, Router};
-use tower_service::Service;
 
 use super::api::openmetrics;
 use super::rates::Budget;
-use super::{Problem, Rates, Source, page};
+use super::{Problem, Rates, page};
 use torrens_client::report::health::Diagnosis;
 use torrens_registry::governance::authorities::CrlName;
 
@@ -24,23 +21,8 @@ pub(crate) struct Responses {
     pub crls: Vec<(CrlName, Bytes)>,
 }
 
-/// Answers from `halted` while it is set, and otherwise as `running` does.
-pub(crate) fn router(running: Router, halted: Arc<ArcSwapOption<Responses>>, downloads: Rates) -> Router {
-    let downloads = Arc::new(downloads);
-    Router::new().fallback(move |Extension(Source(client)): Extension<Source>, request: Request| {
-        let response = halted.load().as_ref().map(|halted| halted.answer(&request, client, &downloads));
-        let mut running = running.clone();
-        async move {
-            match response {
-                Some(response) => response,
-                None => running.call(request).await.into_response(),
-            }
-        }
-    })
-}
-
 impl Responses {
-    fn answer(&self, request: &Request, client: IpAddr, downloads: &Rates) -> Response {
+    pub fn answer(&self, request: &Request, client: IpAddr, downloads: &Rates) -> Response {
         let path = request.uri().path();
         let wanted = CrlName::parse(path.trim_start_matches('/'));
         if let Some((_, der)) = self.crls.iter().find(|(name, _)| Some(*name) == wanted) {

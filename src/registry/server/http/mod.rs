@@ -52,7 +52,7 @@ mod readers;
 mod reads;
 pub use torrens_client::report;
 mod serve;
-mod starting;
+pub(crate) mod starting;
 mod submissions;
 pub mod time_stamps;
 
@@ -83,8 +83,8 @@ pub(crate) use problem::Problem;
 pub use rates::Rates;
 pub use readers::Readers;
 pub(crate) use reads::{Surcharge, state_routes};
+pub(crate) use serve::{Destination, Dispatch, Source, serve_on};
 pub use serve::{Entry, Tls, serve};
-pub(crate) use serve::{Source, serve_on};
 pub use starting::while_starting;
 
 /// What the API needs of a replica. Reads are of one immutable state, so they do not wait, but for those of the disk.

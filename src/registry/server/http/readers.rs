@@ -1,5 +1,6 @@
 //! Who may read what operators need and others may abuse: how busy a replica is, whom it reaches, what it runs.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -25,6 +26,21 @@ impl Readers {
     pub fn restrict(self, router: Router) -> Router {
         router.layer(middleware::from_fn_with_state(Arc::new(self), admit))
     }
+
+    /// The response to a client that may not read `path`.
+    pub(crate) fn refusal(&self, path: &str, client: IpAddr) -> Option<Response> {
+        let allowed = match path {
+            "/metrics" => &self.metrics,
+            "/v1/status" | "/v1/health" | "/v1/network" | "/v1/network/live" => &self.status,
+            _ if path.starts_with("/v1/evidence/") => &self.status,
+            _ => &None,
+        };
+        if allowed.as_ref().is_some_and(|networks| !networks.iter().any(|network| network.contains(client))) {
+            let detail = "the operator of this replica restricts this endpoint to certain client networks";
+            return Some(Problem::new(StatusCode::FORBIDDEN, "not-allowed", detail).into_response());
+        }
+        None
+    }
 }
 
 async fn admit(
@@ -33,18 +49,10 @@ async fn admit(
     request: Request,
     next: Next,
 ) -> Response {
-    let path = request.uri().path();
-    let allowed = match path {
-        "/metrics" => &readers.metrics,
-        "/v1/status" | "/v1/health" | "/v1/network" | "/v1/network/live" => &readers.status,
-        _ if path.starts_with("/v1/evidence/") => &readers.status,
-        _ => &None,
-    };
-    if allowed.as_ref().is_some_and(|networks| !networks.iter().any(|network| network.contains(client))) {
-        let detail = "the operator of this replica restricts this endpoint to certain client networks";
-        return Problem::new(StatusCode::FORBIDDEN, "not-allowed", detail).into_response();
+    match readers.refusal(request.uri().path(), client) {
+        Some(refusal) => refusal,
+        None => next.run(request).await,
     }
-    next.run(request).await
 }
 
 #[cfg(test)]

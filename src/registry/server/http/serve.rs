@@ -22,11 +22,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use axum::Router;
+use axum::body::Body;
 use axum::http::{HeaderMap, Request};
+use axum::response::Response;
 use hyper::body::Incoming;
-use hyper::service::{Service, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::service::TowerToHyperService;
 use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use rustls::server::CertificateType;
@@ -35,6 +36,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Sleep, timeout};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
+use tower_service::Service;
 
 use super::Rates;
 use crate::limits;
@@ -115,16 +117,32 @@ impl Default for Entry {
     }
 }
 
+/// Examines each request before it is routed. Unlike a middleware, this costs no allocation.
+pub(crate) trait Dispatch: Send + Sync + 'static {
+    fn dispatch(&self, request: &Request<Body>, client: IpAddr) -> Destination<'_>;
+}
+
+pub(crate) enum Destination<'a> {
+    Router(&'a Router),
+    Response(Response),
+}
+
+impl Dispatch for Router {
+    fn dispatch(&self, _: &Request<Body>, _: IpAddr) -> Destination<'_> {
+        Destination::Router(self)
+    }
+}
+
 /// Serves `router` until dropped; requests that still wait end with it, and clients ask another replica.
 pub async fn serve(listener: TcpListener, router: Router, tls: Tls, entry: Entry) {
     serve_on(listener.into(), router, tls, entry).await;
 }
 
 /// Like [`serve`], on several addresses that share the limits.
-pub(crate) async fn serve_on(listeners: TcpListeners, router: Router, tls: Tls, entry: Entry) {
-    let entry = Arc::new(entry);
+pub(crate) async fn serve_on(listeners: TcpListeners, front: impl Dispatch, tls: Tls, entry: Entry) {
+    let (front, entry) = (Arc::new(front), Arc::new(entry));
     serve_counted(Limit::HttpConnections, PLACES, listeners, |stream, client, activity| {
-        let (router, tls, entry) = (router.clone(), tls.clone(), Arc::clone(&entry));
+        let (front, tls, entry) = (Arc::clone(&front), tls.clone(), Arc::clone(&entry));
         async move {
             let within = Duration::from_secs(limits::HTTP_HEAD_TIMEOUT_S);
             let mut first = [0];
@@ -132,13 +150,13 @@ pub(crate) async fn serve_on(listeners: TcpListeners, router: Router, tls: Tls, 
             if first[0] == TLS_HANDSHAKE {
                 if entry.handshakes.take(client, 1).is_ok() {
                     match timeout(within, tls.accept(stream)).await {
-                        Ok(Ok(stream)) => exchange(stream, (client, Encrypted(true)), &activity, &entry, router).await,
+                        Ok(Ok(stream)) => exchange(stream, (client, Encrypted(true)), &activity, &entry, &*front).await,
                         Ok(Err(error)) => tracing::debug!(%error, "TLS handshake with an API client failed"),
                         Err(_) => {}
                     }
                 }
             } else {
-                exchange(stream, (client, Encrypted(false)), &activity, &entry, router).await;
+                exchange(stream, (client, Encrypted(false)), &activity, &entry, &*front).await;
             }
         }
     })
@@ -151,18 +169,28 @@ async fn exchange<S>(
     (peer, encrypted): (IpAddr, Encrypted),
     activity: &Arc<Activity>,
     entry: &Entry,
-    router: Router,
+    front: &dyn Dispatch,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let io = TokioIo::new(Impatient::new(stream));
-    let router = TowerToHyperService::new(router);
-    let service = service_fn(|mut request: Request<Incoming>| {
+    let service = service_fn(|request: Request<Incoming>| {
+        let mut request = request.map(Body::new);
         activity.now();
         let source = Source::of(peer, request.headers(), &entry.proxies);
         request.extensions_mut().insert(source);
         request.extensions_mut().insert(encrypted);
-        router.call(request)
+        let routed = match front.dispatch(&request, source.0) {
+            // A router is always ready.
+            Destination::Router(router) => Ok(router.clone().call(request)),
+            Destination::Response(response) => Err(response),
+        };
+        async move {
+            match routed {
+                Ok(response) => response.await,
+                Err(response) => Ok(response),
+            }
+        }
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())

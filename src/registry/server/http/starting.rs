@@ -25,16 +25,18 @@ pub fn while_starting(
             match whole.get() {
                 // It has no error.
                 Some(router) => router.clone().call(request).await.into_response(),
-                None => {
-                    let path = request.uri().path();
-                    page::file(path, request.headers()).unwrap_or_else(|| answer(path, jobs()))
-                }
+                None => answer(&request, jobs()),
             }
         }
     })
 }
 
-fn answer(path: &str, jobs: Vec<Job>) -> Response {
+/// The response of a replica that is starting.
+pub(crate) fn answer(request: &Request, jobs: Vec<Job>) -> Response {
+    let path = request.uri().path();
+    if let Some(file) = page::file(path, request.headers()) {
+        return file;
+    }
     match path {
         "/livez" => "ok\n".into_response(),
         "/metrics" => openmetrics(jobs::metrics(&jobs)),

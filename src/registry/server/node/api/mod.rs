@@ -4,6 +4,7 @@ pub(crate) mod audit_log;
 mod ca_overview;
 pub(crate) mod explorer;
 mod fault_margin;
+pub(crate) mod front;
 pub(crate) mod governance;
 pub(crate) mod listings;
 mod lookup;
@@ -13,6 +14,7 @@ pub(crate) mod receipts;
 pub(crate) mod routes;
 pub(crate) mod submitted;
 mod tenure;
+pub(crate) mod waiters;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -29,6 +31,7 @@ use self::listings::{explain_growth, explain_refusal};
 use self::page_stats::PageStats;
 use self::permits::Permits;
 use self::submitted::Submitted;
+use self::waiters::Waiters;
 use crate::http::{Backend, NoReceipt, Unreadable, Until};
 use crate::limits;
 use crate::node::ca::tls::Tls;
@@ -102,6 +105,7 @@ pub struct Api {
     /// Recently admitted sealed operations, the oldest first.
     pub envelopes: Mutex<VecDeque<Digest>>,
     pub submitted: Submitted,
+    pub(crate) waiters: Arc<Waiters>,
     /// Permits to request a time stamp.
     pub time_stamps: Permits,
     /// Permits to read histories and receipts from the disk.
@@ -130,12 +134,7 @@ impl Api {
         if let Some(title) = title {
             self.submitted.note(digest, title, clock::now());
         }
-        self.page_stats.answer_times.measure(
-            digest,
-            submitted,
-            self.published.clone(),
-            self.latencies.operations.clone(),
-        );
+        self.page_stats.answer_times.measure(digest, submitted, &self.waiters, self.latencies.operations.clone());
         Ok(digest)
     }
 
@@ -268,11 +267,7 @@ impl Backend for Api {
     }
 
     async fn outcome(&self, digest: Digest, wait: Duration, until: Until) -> Option<OutcomeReport> {
-        let reached = |snapshot: &Snapshot| {
-            let outcome = snapshot.outcomes.get(&digest);
-            outcome.is_some_and(|outcome| until == Until::Ordered || is_visible(snapshot, outcome))
-        };
-        self.wait_until(wait, reached).await;
+        self.waiters.wait(digest, until, wait).await;
         report(&self.snapshot(), digest)
     }
 

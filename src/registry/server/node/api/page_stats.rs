@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::fault_margin::FaultMargin;
 use super::permits::Permits;
-use super::{Api, entries, is_visible};
-use crate::http::Backend;
+use super::waiters::Waiters;
+use super::{Api, entries};
 use crate::http::page::{Happening, NetworkReport, Recorder, ReplicaSeen, Sample, Telling, What, ZoneSeen};
+use crate::http::{Backend, Until};
 use crate::limits::{
     MAX_HAPPENINGS, MAX_HEALTHY_LAG, MAX_HOLDER_LOOKUPS, MAX_HTTP_WAIT_MS, MAX_OPERATIONS_FOLLOWED, MAX_READS_WAITING,
     SILENT_AFTER_MS,
@@ -82,27 +83,23 @@ impl Default for AnswerTimes {
 
 impl AnswerTimes {
     /// Follows an operation, if not many others are.
-    pub fn measure(
+    pub(crate) fn measure(
         self: &Arc<Self>,
         digest: Digest,
         submitted: Instant,
-        mut published: watch::Receiver<Arc<Snapshot>>,
+        waiters: &Arc<Waiters>,
         histogram: Histogram,
     ) {
         let Ok(permit) = Arc::clone(&self.followed).try_acquire_owned() else { return };
-        let times = Arc::clone(self);
+        let (times, waiters) = (Arc::clone(self), Arc::clone(waiters));
         tokio::spawn(async move {
             let _permit = permit;
-            let is_shown = |snapshot: &Arc<Snapshot>| {
-                snapshot.outcomes.get(&digest).is_some_and(|outcome| is_visible(snapshot, outcome))
-            };
-            let within = Duration::from_millis(MAX_HTTP_WAIT_MS);
-            let Ok(Ok(shown)) = timeout(within, published.wait_for(is_shown)).await else {
+            if !waiters.wait(digest, Until::Visible, Duration::from_millis(MAX_HTTP_WAIT_MS)).await {
                 // Leaving timeouts out would hide the slowest operations.
                 histogram.observe(submitted.elapsed().as_secs_f64());
                 return;
-            };
-            if shown.outcomes.get(&digest).is_some_and(|outcome| outcome.result.is_ok()) {
+            }
+            if waiters.snapshot().outcomes.get(&digest).is_some_and(|outcome| outcome.result.is_ok()) {
                 histogram.observe(submitted.elapsed().as_secs_f64());
                 times.total_ms.fetch_add(submitted.elapsed().as_millis() as u64, Ordering::Relaxed);
                 times.count.fetch_add(1, Ordering::Relaxed);

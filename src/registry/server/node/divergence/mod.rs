@@ -19,7 +19,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub(crate) use self::guard::guard;
+pub(crate) use self::guard::refusal;
 pub(crate) use self::history::{Committees, History};
 pub(crate) use self::monitor::{Inbox, Parts};
 use crate::config::file;

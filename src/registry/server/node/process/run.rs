@@ -29,9 +29,11 @@ use crate::limits::{
     ACME_BURST_S, ACME_RATE, ACME_READ_RATE, DISK_RETRY, HANDSHAKE_RATE, MAX_ENVELOPE_CHECKS, MAX_HISTORY_READS,
     MAX_READS_WAITING, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_WAITING, SCRUB_PAUSE, STOP_WITHIN,
 };
+use crate::node::api::front::Front;
 use crate::node::api::page_stats::{self, PageStats};
 use crate::node::api::permits::Permits;
 use crate::node::api::submitted::Submitted;
+use crate::node::api::waiters::Waiters;
 use crate::node::api::{Api, routes};
 use crate::node::ca::tls::Tls;
 use crate::node::divergence::{self, Inbox};
@@ -248,18 +250,19 @@ async fn serve(
     let halted = Arc::new(ArcSwapOption::empty());
     let mut served = JoinSet::new();
     {
-        let progress = Arc::clone(&jobs);
-        let readers = http::Readers { metrics: config.http.metrics.clone(), status: config.http.status.clone() };
-        let router = http::while_starting(Arc::clone(&opened), move || progress.list());
-        let downloads = rates(Limit::AcmeReadRate, NonZeroU32::new(ACME_READ_RATE));
-        let router = http::halted::router(router, Arc::clone(&halted), downloads);
-        let router = readers.restrict(divergence::guard(router, Arc::clone(&jobs)));
+        let front = Front {
+            readers: http::Readers { metrics: config.http.metrics.clone(), status: config.http.status.clone() },
+            jobs: Arc::clone(&jobs),
+            halted: Arc::clone(&halted),
+            downloads: rates(Limit::AcmeReadRate, NonZeroU32::new(ACME_READ_RATE)),
+            running: Arc::clone(&opened),
+        };
         let entry = http::Entry {
             handshakes: rates(Limit::TlsHandshakeRate, NonZeroU32::new(HANDSHAKE_RATE)),
             acme: Arc::clone(&acme_requests),
             proxies: config.http.proxies.clone(),
         };
-        served.spawn(http::serve_on(listeners.http.listen()?, router, http::Tls { owners, others }, entry));
+        served.spawn(http::serve_on(listeners.http.listen()?, front, http::Tls { owners, others }, entry));
     }
     tracing::info!(peer_id = config.id.0, cluster = fingerprint.as_deref(), dns = %listen.dns, "starting");
     let manager = ServiceManager::of_environment();
@@ -363,6 +366,7 @@ async fn serve(
         network,
         known_rules: conduct.known_rules(),
         core: handle.clone(),
+        waiters: Arc::new(Waiters::new(readers.clone())),
         published: readers,
         absence: is_absent,
         agreed: agreed_height,
@@ -397,6 +401,7 @@ async fn serve(
     halted.store(None);
     tracing::info!(peer_id = config.id.0, cluster = fingerprint.as_deref(), dns = %listen.dns, "running");
     let mut followers = JoinSet::new();
+    followers.spawn(Arc::clone(&api.waiters).dispatch());
     followers.spawn(membership::follow(Arc::clone(&api)));
     followers.spawn(member_status::follow(Arc::clone(&api)));
     followers.spawn(objections::watch(Arc::clone(&api)));
