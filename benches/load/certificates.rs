@@ -172,7 +172,7 @@ impl Network {
     pub fn start(&self) -> anyhow::Result<(Process, u64)> {
         let home = self.folder.join("replica-0");
         let config = ReplicaConfig::read(&home.join("replica.toml"))?;
-        let mut replica = Process::start(Path::new(crate::TORRENS), &home)?;
+        let mut replica = Process::start(crate::binary(), &home)?;
         let mib = replica.resident(config.listen.http)? / 1024;
         Ok((replica, mib))
     }

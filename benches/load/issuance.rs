@@ -2,7 +2,6 @@
 
 use std::ffi::OsStr;
 use std::fmt::Write as _;
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
@@ -13,7 +12,7 @@ use torrens::cli::bench::{broken, round};
 use torrens::cli::output::{Failure, Report};
 use torrens::limits::BENCH_PORT_BASE;
 
-use crate::{REPLICAS, TORRENS};
+use crate::{REPLICAS, TORRENS, binary};
 
 /// The name of each run, and its options for `torrens testbed`. The first is the baseline.
 const RUNS: &[(&str, &[&str])] = &[
@@ -51,7 +50,7 @@ impl Args {
         let (mut text, mut runs, mut baseline) = (String::new(), Vec::new(), None);
         for (name, options) in RUNS {
             let (options, started) = (options.iter().map(OsStr::new).collect::<Vec<_>>(), Instant::now());
-            let network = Network::start_with(Path::new(TORRENS), REPLICAS, self.port_base, &options)?;
+            let network = Network::start_with(binary(), REPLICAS, self.port_base, &options)?;
             let ready = round(started.elapsed().as_secs_f64(), 10.0);
             let run = self.measure(&network)?;
             let rate = run["updates_per_second"].as_f64().context("`torrens bench cert` reported no rate")?;

@@ -8,6 +8,7 @@ mod certificates;
 mod epochs;
 mod flood;
 mod history;
+mod idle_zones;
 mod issuance;
 mod large_title;
 mod operators;
@@ -17,16 +18,24 @@ mod titles;
 mod wildcard;
 
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::LazyLock;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use torrens::cli::bench::broken;
 use torrens::cli::bench::network::Network;
 use torrens::cli::{self, Failure, Report, output};
 
-/// The program, built as this one is.
+/// The program, built as this one is. Clients always use it.
 const TORRENS: &str = env!("CARGO_BIN_EXE_torrens");
+
+/// The program that runs the testbeds.
+fn binary() -> &'static Path {
+    static BINARY: LazyLock<PathBuf> =
+        LazyLock::new(|| std::env::var_os("TORRENS_BINARY").map_or(TORRENS.into(), PathBuf::from));
+    &BINARY
+}
 
 /// Benchmarks that are hidden subcommands of `torrens bench`.
 const FORWARDED: [&str; 4] = ["order", "delays", "recovery", "start"];
@@ -39,7 +48,7 @@ async fn on_testbed<T>(
     port_base: u16,
     measure: impl AsyncFnOnce(&Network) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let network = Network::start(Path::new(TORRENS), REPLICAS, port_base).map_err(broken)?;
+    let network = Network::start(binary(), REPLICAS, port_base).map_err(broken)?;
     tokio::select! {
         report = measure(&network) => report,
         _ = tokio::signal::ctrl_c() => Err(Failure::Usage("interrupted".into())),
@@ -48,7 +57,13 @@ async fn on_testbed<T>(
 
 /// Load tests and benchmarks for Torrens
 #[derive(Debug, Parser)]
-#[command(name = "load", after_help = "The commands order, delays, recovery and start run `torrens bench COMMAND`.")]
+#[command(
+    name = "load",
+    after_help = "\
+The commands order, delays, recovery and start run `torrens bench COMMAND`.
+
+Set TORRENS_BINARY to run the testbeds with another build. A debug build of this program needs a debug build there."
+)]
 struct Cli {
     /// Print one JSON object instead of text
     #[arg(long, global = true)]
@@ -71,6 +86,7 @@ enum Command {
     Rollover(rollover::Args),
     Epochs(epochs::Args),
     Signing(signing::Args),
+    IdleZones(idle_zones::Args),
     Issuance(issuance::Args),
     Wildcard(wildcard::Args),
 }
@@ -87,6 +103,7 @@ impl Command {
             Self::Rollover(args) => args.run().await,
             Self::Epochs(args) => args.run().await,
             Self::Signing(args) => args.run(),
+            Self::IdleZones(args) => args.run().await,
             Self::Issuance(args) => args.run(),
             Self::Wildcard(args) => args.run(),
         }
@@ -96,8 +113,8 @@ impl Command {
 fn main() -> ExitCode {
     let args: Vec<_> = std::env::args_os().skip(1).filter(|arg| arg != "--bench").collect();
     if args.iter().find(|&arg| arg != "--json").is_some_and(|command| FORWARDED.iter().any(|name| command == name)) {
-        let error = std::process::Command::new(TORRENS).arg("bench").args(args).exec();
-        eprintln!("cannot run {TORRENS}: {error}");
+        let error = std::process::Command::new(binary()).arg("bench").args(args).exec();
+        eprintln!("cannot run {}: {error}", binary().display());
         return ExitCode::FAILURE;
     }
     let Cli { json, command, .. } = Cli::parse();

@@ -12,7 +12,7 @@ use serde_json::Value;
 use torrens::cli::bench::network::Network;
 use torrens::client::Cluster;
 
-use crate::{REPLICAS, TORRENS};
+use crate::{REPLICAS, TORRENS, binary};
 
 pub const ZONE: &str = "names.example.";
 
@@ -28,7 +28,7 @@ pub fn start_with_names(names: u32, port_base: u16) -> anyhow::Result<Network> {
     // A short TTL lets re-signing start soon after a new key is published.
     fs::write(&policy, "[default]\nmax-ttl = 5\n")?;
     let options = ["--zone".as_ref(), zone.as_os_str(), "--policy".as_ref(), policy.as_os_str()];
-    Network::start_with(Path::new(TORRENS), REPLICAS, port_base, &options)
+    Network::start_with(binary(), REPLICAS, port_base, &options)
 }
 
 pub struct Testbed {
@@ -60,9 +60,14 @@ impl Testbed {
     }
 
     pub async fn pass(&self, change: &[&str]) -> anyhow::Result<()> {
-        let proposal = self.torrens(&[&["proposal", "new"], change].concat(), Some(0)).await?;
+        self.pass_as(0, change).await
+    }
+
+    /// Proposes a change as `author`, and approves it as the next two members.
+    pub async fn pass_as(&self, author: usize, change: &[&str]) -> anyhow::Result<()> {
+        let proposal = self.torrens(&[&["proposal", "new"], change].concat(), Some(author)).await?;
         let id = proposal["id"].as_str().context("the proposal has no id")?;
-        for replica in [1, 2] {
+        for replica in [1, 2].map(|next| (author + next) % REPLICAS) {
             self.torrens(&["proposal", "approve", id, "--yes"], Some(replica)).await?;
         }
         Ok(())

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -14,7 +13,7 @@ use torrens::cli::bench::{broken, round};
 use torrens::cli::output::{Failure, Report};
 use torrens::limits::BENCH_PORT_BASE;
 
-use crate::{REPLICAS, TORRENS};
+use crate::{REPLICAS, binary};
 
 const IDLE: Duration = Duration::from_secs(10);
 
@@ -62,7 +61,7 @@ impl Args {
         let options = ["--zone".as_ref(), zone.as_os_str(), "--policy".as_ref(), policy.as_os_str()];
 
         let (traffic, started) = (loopback_bytes()?, Instant::now());
-        let network = Network::start_with(Path::new(TORRENS), REPLICAS, self.port_base, &options)?;
+        let network = Network::start_with(binary(), REPLICAS, self.port_base, &options)?;
         let seconds = round(started.elapsed().as_secs_f64(), 10.0);
         let log_bytes = (loopback_bytes()? - traffic) / (REPLICAS as u64 - 1);
         let directory = network.cluster_file().with_file_name("");

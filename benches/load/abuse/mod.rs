@@ -25,6 +25,7 @@ use torrens::client::cluster::Zone;
 use torrens::crypto::ed25519::SecretKey;
 use torrens::limits::{BENCH_PORT_BASE, BENCH_WARM_UP_S};
 use torrens::zone::name::Name;
+use torrens_registry::protocol::rank::{rank, turn_of};
 
 use self::attacks::{ATTACKS, Kind};
 
@@ -108,6 +109,10 @@ impl Args {
         }
         for _ in 0..RESOLVERS {
             honest.spawn(resolve(Arc::clone(&scene), self.queries));
+        }
+        let started = Instant::now();
+        while scene.done.updates.load(Ordering::Relaxed) < self.owners as u64 && started.elapsed() < PATIENCE {
+            sleep(Duration::from_millis(100)).await;
         }
         pass(BENCH_WARM_UP_S, bar).await;
         Ok(scene.suffer(kind, self.seconds, bar).await)
@@ -266,17 +271,24 @@ fn bytes_in(folder: &Path) -> u64 {
     entries.map(size).sum()
 }
 
-/// An honest owner, who changes a title over and over and takes another if one is lost.
+/// An honest owner, who changes its titles in turn and takes others if one is lost. Each replica is the first proposer of
+/// one title, so that the result does not depend on whether a random title is the Byzantine replica's.
 async fn own(scene: Arc<Scene>) {
+    let committee = &scene.cluster.committee;
     loop {
         let Ok(mut owner) = scene.owner().await else { return };
-        let mut title = scene.title("honest");
-        if owner.register(&mut title).await.is_err() {
-            continue;
+        let mut titles = Vec::new();
+        for seat in committee.ids() {
+            let mut candidates = std::iter::repeat_with(|| scene.title("honest"));
+            if let Some(mut title) = candidates.find(|title| rank(committee, &turn_of(&title.name), seat) == 0)
+                && owner.register(&mut title).await.is_ok()
+            {
+                titles.push(title);
+            }
         }
-        loop {
+        for index in (0..titles.len()).cycle() {
             let host = scene.done.addresses.fetch_add(1, Ordering::Relaxed) & 0x00ff_ffff;
-            if owner.update(&mut title, Ipv4Addr::from(0x0a00_0000 | host)).await.is_err() {
+            if owner.update(&mut titles[index], Ipv4Addr::from(0x0a00_0000 | host)).await.is_err() {
                 break;
             }
             scene.done.updates.fetch_add(1, Ordering::Relaxed);
