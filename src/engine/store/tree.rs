@@ -63,10 +63,16 @@ struct Entry {
 
 /// Builds a tree from all rows at once. It sorts the digests once, which is faster than inserting each row into a
 /// [`StateTree`].
-#[derive(Default)]
 pub struct RowDigests {
-    entries: Vec<Entry>,
+    /// The unsorted entries of each bucket. They become the tree's, so that they are in memory only once.
+    buckets: Vec<Vec<Entry>>,
     sums: Sums,
+}
+
+impl Default for RowDigests {
+    fn default() -> Self {
+        Self { buckets: vec![Vec::new(); BUCKETS], sums: Sums::default() }
+    }
 }
 
 impl Default for StateTree {
@@ -128,10 +134,7 @@ impl StateTree {
                 self.sums.toggle(table, &before.content);
             }
             Err(at) => {
-                // Grow by an eighth. With doubling, the buckets would take a third more memory.
-                if bucket.entries.len() == bucket.entries.capacity() {
-                    bucket.entries.reserve_exact(1 + bucket.entries.len() / 8);
-                }
+                make_room(&mut bucket.entries);
                 bucket.entries.insert(at, entry);
             }
         }
@@ -277,6 +280,11 @@ impl StateTree {
 }
 
 impl Bucket {
+    fn new(mut entries: Vec<Entry>) -> Self {
+        entries.sort_unstable_by_key(|entry| entry.place);
+        Self { bytes: entries.iter().map(|entry| u64::from(entry.bytes)).sum(), entries, before: Vec::new() }
+    }
+
     fn find(&self, place: &Digest) -> Result<usize, usize> {
         self.entries.binary_search_by(|entry| entry.place.cmp(place))
     }
@@ -305,35 +313,35 @@ impl RowDigests {
     pub fn add(&mut self, table: Table, key: &[u8], value: &[u8]) -> usize {
         let place = place(table, key);
         let mut entry = Entry::new(table, key, value, place);
-        let page = self.entries.pop_if(|last| last.place == place && is_next_of_page(table, key));
+        let page = self.buckets[bucket_of(&place)].pop_if(|last| last.place == place && is_next_of_page(table, key));
         if let Some(page) = page {
             self.sums.toggle(table, &page.content);
             entry = page.with(&entry);
         }
-        self.sums.toggle(table, &entry.content);
-        self.entries.push(entry);
+        self.push(table, entry);
         bucket_of(&place)
     }
 
+    fn push(&mut self, table: Table, entry: Entry) {
+        self.sums.toggle(table, &entry.content);
+        let entries = &mut self.buckets[bucket_of(&entry.place)];
+        make_room(entries);
+        entries.push(entry);
+    }
+
     /// The length and content digest of each bucket.
-    pub fn bucket_digests(mut self) -> Vec<BucketDigest> {
-        self.entries.sort_unstable_by_key(|entry| entry.place);
-        by_bucket(&self.entries).map(digest_of).collect()
+    pub fn bucket_digests(self) -> Vec<BucketDigest> {
+        self.buckets.into_iter().map(|entries| Bucket::new(entries).digest()).collect()
     }
 
     /// The tree of these rows.
-    pub fn tree(mut self) -> StateTree {
-        self.entries.sort_unstable_by_key(|entry| entry.place);
-        let bucket = |entries: &[Entry]| Bucket {
-            bytes: entries.iter().map(|entry| u64::from(entry.bytes)).sum(),
-            entries: entries.to_vec(),
-            before: Vec::new(),
-        };
-        let buckets: Vec<Bucket> = by_bucket(&self.entries).map(bucket).collect();
+    pub fn tree(self) -> StateTree {
+        let rows = self.buckets.iter().flatten().map(|entry| u64::from(entry.rows)).sum();
+        let buckets: Vec<Bucket> = self.buckets.into_iter().map(Bucket::new).collect();
         StateTree {
             dirty: (0..BUCKETS).filter(|&index| !buckets[index].entries.is_empty()).collect(),
             buckets,
-            rows: self.entries.iter().map(|entry| u64::from(entry.rows)).sum(),
+            rows,
             sums: self.sums,
             ..StateTree::default()
         }
@@ -346,13 +354,11 @@ fn digest_of(entries: &[Entry]) -> BucketDigest {
     BucketDigest::new(bytes, entries.iter().map(|entry| (&entry.place, &entry.content)))
 }
 
-/// Splits entries that are sorted by place into buckets.
-fn by_bucket(mut rest: &[Entry]) -> impl Iterator<Item = &[Entry]> {
-    (0..BUCKETS).map(move |bucket| {
-        let (found, after) = rest.split_at(rest.partition_point(|entry| bucket_of(&entry.place) <= bucket));
-        rest = after;
-        found
-    })
+/// Grows a full bucket by a sixteenth. With doubling, the buckets would take a third more memory.
+fn make_room(entries: &mut Vec<Entry>) {
+    if entries.len() == entries.capacity() {
+        entries.reserve_exact(1 + entries.len() / 16);
+    }
 }
 
 impl Entry {

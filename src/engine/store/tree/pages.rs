@@ -43,8 +43,7 @@ impl StateTree {
 impl RowDigests {
     /// Equivalent to adding each row of `page`.
     pub(crate) fn add_page(&mut self, page: &Page) {
-        self.sums.toggle(Table::History, &page.entry.content);
-        self.entries.push(page.entry);
+        self.push(Table::History, page.entry);
     }
 
     /// Keeps what `add` adds only if the [sum](StateTree::sum) then equals `sum`. Returns whether it does.
@@ -53,11 +52,11 @@ impl RowDigests {
         sum: &[u8],
         add: impl FnOnce(&mut Self) -> Result<(), E>,
     ) -> Result<bool, E> {
-        let (length, sums) = (self.entries.len(), self.sums);
+        let (lengths, sums) = (self.buckets.iter().map(Vec::len).collect::<Vec<_>>(), self.sums);
         add(self)?;
         let is_complete = self.sums.all.digest().0 == sum;
         if !is_complete {
-            self.entries.truncate(length);
+            self.buckets.iter_mut().zip(lengths).for_each(|(entries, length)| entries.truncate(length));
             self.sums = sums;
         }
         Ok(is_complete)
