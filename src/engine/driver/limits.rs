@@ -91,7 +91,7 @@ pub const PRUNE_STEP_ROUNDS: u64 = 1024;
 pub const SYNC_PATIENCE: u64 = 20;
 /// State rows for which a peer gets one more tick to deliver its first chunk. It must first index all rows, at about
 /// 200,000 a second on a machine that is not busy.
-pub const SYNC_ROWS_INDEXED_PER_TICK: u64 = 20_000;
+pub const SYNC_ROWS_INDEXED_PER_TICK: u64 = 10_000;
 /// Milliseconds by which consensus time may lag the local clock when operations are proposed. If it lags more, the
 /// replica first proposes an empty block. This is far below an operation's validity period.
 pub const QUIET_MS: u64 = 1_000;

@@ -6,14 +6,18 @@
 //! which peer sends it.
 //!
 //! Rows are stored by table and key. The first request for a copy therefore reads all of it to build an index by
-//! bucket. The index takes 16 bytes plus the key for each row, and is kept while the copy is being requested.
+//! bucket. The index takes 12 bytes and a compressed key for each row, and is kept while the copy is being requested.
 
+mod keys;
+
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use self::keys::Keys;
 use super::tree::{RowDigests, StateTree};
 use super::{Read, StoreError};
 use torrens_core::crypto::digest::Digest;
-use torrens_core::crypto::merkle::{BUCKETS, BucketDigest};
+use torrens_core::crypto::merkle::{BUCKETS, BucketDigest, bucket_of, page_content, place, row_content};
 use torrens_core::rows::{Table, row_bytes, write_row};
 
 /// Bytes of one bucket in the manifest.
@@ -32,15 +36,15 @@ pub struct StateServer<R> {
 struct Index {
     /// Sorted by bucket, table and key.
     rows: Vec<IndexedRow>,
-    keys: Vec<u8>,
+    keys: Keys,
 }
 
 #[derive(Clone, Copy)]
 struct IndexedRow {
     bucket: u16,
     table: Table,
-    key_length: u8,
-    key_at: u32,
+    /// Its position in the store, and the number of its key.
+    number: u32,
     bytes: u32,
 }
 
@@ -93,13 +97,13 @@ pub fn for_each_row_of(store: &dyn Read, table: Table, mut see: impl FnMut(&[u8]
 impl<R: Read> StateServer<R> {
     /// Reads the whole copy to build the index and the manifest.
     pub fn new(copy: R) -> Result<Self, StoreError> {
-        let mut digests = RowDigests::default();
-        let mut index = Index::default();
+        let (mut index, mut contents) = (Index::default(), Vec::new());
         for_each_row(&copy, |table, key, value| {
-            index.add(digests.add(table, key, value), table, key, value);
+            index.add(table, key, value);
+            contents.push(row_content(table, key, value));
         })?;
-        index.sort();
-        let buckets = digests.bucket_digests();
+        index.rows.sort_unstable_by_key(|row| (row.bucket, row.number));
+        let buckets: Vec<BucketDigest> = (0..BUCKETS).map(|bucket| index.digest(bucket, &contents)).collect();
         let starts = starts(&buckets).expect("lengths of what is on one disk");
         Ok(Self { copy, index, manifest: manifest(&buckets), starts })
     }
@@ -125,59 +129,60 @@ impl<R: Read> StateServer<R> {
         }
         let bucket = self.starts.partition_point(|start| *start <= offset) - 1;
         let mut at = self.starts[bucket];
-        let first = self.index.rows.partition_point(|row| usize::from(row.bucket) < bucket);
-        let mut found = Vec::with_capacity((end - offset) as usize);
-        // The offset of `found` in the stream.
-        let mut begins = None;
-        for row in &self.index.rows[first..] {
+        // Each row with its offset in the stream.
+        let mut wanted = Vec::new();
+        for row in self.index.rows_from(bucket) {
             if at >= end {
                 break;
             }
             let after = at + u64::from(row.bytes);
             if after > offset {
-                begins.get_or_insert(at);
-                let key = self.index.key(row);
-                let value = self.copy.get(row.table, key)?.unwrap_or_default();
-                write_row(&mut found, row.table, key, &value);
+                wanted.push((at, row));
             }
             at = after;
         }
-        let skip = (offset - begins.unwrap_or(offset)) as usize;
-        found.drain(..skip.min(found.len()));
-        found.truncate((end - offset) as usize);
+        // A large store has more files and index blocks than its caches hold. In key order, each is loaded once.
+        wanted.sort_unstable_by_key(|(_, row)| row.number);
+        let (mut found, mut encoded) = (vec![0; (end - offset) as usize], Vec::new());
+        for (at, row) in wanted {
+            let key = self.index.keys.get(row.number as usize);
+            encoded.clear();
+            write_row(&mut encoded, row.table, &key, &self.copy.get(row.table, &key)?.unwrap_or_default());
+            let source = encoded.get(offset.saturating_sub(at) as usize..).unwrap_or_default();
+            let target = &mut found[at.saturating_sub(offset) as usize..];
+            let length = source.len().min(target.len());
+            target[..length].copy_from_slice(&source[..length]);
+        }
         Ok(found)
     }
 }
 
 impl Index {
-    fn add(&mut self, bucket: usize, table: Table, key: &[u8], value: &[u8]) {
+    fn add(&mut self, table: Table, key: &[u8], value: &[u8]) {
         self.rows.push(IndexedRow {
-            bucket: bucket as u16,
+            bucket: bucket_of(&place(table, key)) as u16,
             table,
-            key_length: u8::try_from(key.len()).unwrap_or(u8::MAX),
-            key_at: self.keys.len() as u32,
+            number: self.keys.push(key) as u32,
             bytes: row_bytes(key, value) as u32,
         });
-        if key.len() >= usize::from(u8::MAX) {
-            self.keys.extend_from_slice(&(key.len() as u32).to_be_bytes());
-        }
-        self.keys.extend_from_slice(key);
     }
 
-    fn key(&self, row: &IndexedRow) -> &[u8] {
-        let at = row.key_at as usize;
-        if row.key_length < u8::MAX {
-            return &self.keys[at..at + usize::from(row.key_length)];
-        }
-        let length = u32::from_be_bytes(self.keys[at..at + 4].try_into().expect("4 bytes")) as usize;
-        &self.keys[at + 4..at + 4 + length]
+    /// The rows of this bucket and the later ones.
+    fn rows_from(&self, bucket: usize) -> &[IndexedRow] {
+        &self.rows[self.rows.partition_point(|row| usize::from(row.bucket) < bucket)..]
     }
 
-    fn sort(&mut self) {
-        let mut rows = std::mem::take(&mut self.rows);
-        // The rows were added by table and key, and a stable sort keeps that order within each bucket.
-        rows.sort_by_key(|row| row.bucket);
-        self.rows = rows;
+    /// `contents` has the rows' digests by number. Their places are hashed again, which halves the memory.
+    fn digest(&self, bucket: usize, contents: &[Digest]) -> BucketDigest {
+        let (mut bytes, mut entries) = (0, BTreeMap::<Digest, Digest>::new());
+        for row in self.rows_from(bucket).iter().take_while(|row| usize::from(row.bucket) == bucket) {
+            let (key, content) = (self.keys.get(row.number as usize), contents[row.number as usize]);
+            bytes += u64::from(row.bytes);
+            // Only the rows of a history page share a place.
+            let entry = entries.entry(place(row.table, &key));
+            entry.and_modify(|page| *page = page_content(page, &content)).or_insert(content);
+        }
+        BucketDigest::new(bytes, entries.iter())
     }
 }
 
@@ -194,6 +199,8 @@ mod tests {
         let keys = (0u32..3000).map(|number| (number, number.to_be_bytes().to_vec()));
         let long = (3000u32..3010).map(|number| (number, vec![number as u8; 250 + number as usize % 7]));
         let rows = keys.chain(long).map(|(number, key)| Row::put(Table::Title, key, vec![7; number as usize % 90]));
+        let entry = |sequence: u64| Row::put(Table::History, [&[1][..], &sequence.to_be_bytes()].concat(), vec![7]);
+        let rows = rows.chain((0..300).map(entry));
         store.commit(Batch { rows: rows.collect(), ..Batch::default() }, Durability::Sync).unwrap();
         store
     }
@@ -205,7 +212,7 @@ mod tests {
         let server = StateServer::new(store).unwrap();
         let buckets = read_manifest(server.manifest()).unwrap();
         assert_eq!(root_of(&buckets), Some(tree.root()));
-        assert_eq!(tree.rows(), 3010);
+        assert_eq!(tree.rows(), 3310);
         for piece in [7, 1000, 1 << 20] {
             let mut state = Vec::new();
             while (state.len() as u64) < server.len() {

@@ -70,6 +70,7 @@ impl Sync {
                 there.add(table, key, value, round);
                 batch.rows.push(Row::put(table, key, value.to_vec()));
             }
+            there.keys.shrink_to_fit();
             self.frontier.extend(&there.blocks);
             staged.push((bucket, there));
         }
