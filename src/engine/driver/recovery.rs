@@ -67,6 +67,17 @@ pub trait Loader<M> {
     /// The initial state and all of its rows.
     fn genesis(&self) -> Result<(M, Vec<Row>), Self::Error>;
 
+    /// Unstable: like [`Self::genesis`], but may pass rows to `write` instead of returning them, to free their memory early.
+    /// Those must not belong to [`Table::Meta`].
+    #[doc(hidden)]
+    fn genesis_in_parts(
+        &self,
+        write: &mut dyn FnMut(Vec<Row>) -> Result<(), StoreError>,
+    ) -> Result<(M, Vec<Row>), Self::Error> {
+        let _ = write;
+        self.genesis()
+    }
+
     /// The newest protocol version that this release can execute.
     fn supported_version(&self) -> u16 {
         u16::MAX
@@ -113,8 +124,9 @@ pub fn recover<M: Machine, L: Loader<M>, S: Store>(
     let machine = match load(loader, store, &mut heads, &mut tally)? {
         Some(machine) => machine,
         None => {
-            let (machine, rows) = loader.genesis()?;
-            write_genesis(rows, &mut heads, store).map_err(RecoverError::from)?;
+            let (machine, rows) =
+                loader.genesis_in_parts(&mut |rows| write_lazily(rows, &mut heads.tree, store, &mut tally))?;
+            write_genesis(rows, &mut heads.tree, store, &mut tally).map_err(RecoverError::from)?;
             machine
         }
     };
@@ -183,16 +195,34 @@ pub fn stored_progress(store: &impl torrens_store::Read) -> Result<Progress, Rec
 
 /// Writes the initial state in several batches, to bound memory. [`Table::Meta`] comes last, so an interrupted start
 /// begins again.
-fn write_genesis<S: Store>(rows: Vec<Row>, heads: &mut Stored, store: &mut S) -> Result<(), StoreError> {
-    rows.iter().for_each(|row| heads.tree.apply(row));
+fn write_genesis<S: Store>(
+    rows: Vec<Row>,
+    tree: &mut StateTree,
+    store: &mut S,
+    tally: &mut Tally<'_>,
+) -> Result<(), StoreError> {
     let (last, first): (Vec<Row>, Vec<Row>) = rows.into_iter().partition(|row| row.table == Table::Meta);
-    let mut first = first.into_iter().peekable();
-    while first.peek().is_some() {
-        let rows = first.by_ref().take(ROWS_AT_A_TIME).collect();
+    write_lazily(first, tree, store, tally)?;
+    last.iter().for_each(|row| tree.apply(row));
+    store.commit(Batch { rows: last, local: tree.local_sums().into(), ..Batch::default() }, Durability::Sync)
+}
+
+fn write_lazily<S: Store>(
+    rows: Vec<Row>,
+    tree: &mut StateTree,
+    store: &mut S,
+    tally: &mut Tally<'_>,
+) -> Result<(), StoreError> {
+    let mut rest = rows.into_iter().peekable();
+    while rest.peek().is_some() {
+        let rows: Vec<Row> = rest.by_ref().take(ROWS_AT_A_TIME).collect();
+        for row in &rows {
+            tree.apply(row);
+            tally.count();
+        }
         store.commit(Batch { rows, ..Batch::default() }, Durability::Lazy)?;
     }
-    let local = heads.tree.local_sums().into();
-    store.commit(Batch { rows: last, local, ..Batch::default() }, Durability::Sync)
+    Ok(())
 }
 
 fn read_heads<S: Store>(store: &S) -> Result<Stored, RecoverError> {

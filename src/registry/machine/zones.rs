@@ -332,7 +332,10 @@ impl ZoneMachine {
         let puts = self.version.as_ref().map_or(&[][..], |version| &version.plan.puts);
         // The puts are sorted, except that the apex's digest is appended.
         let puts = puts.split_last().filter(|(last, _)| last.name == self.apex).map_or(puts, |(_, rest)| rest);
-        self.published.get(name).is_some() || puts.binary_search_by(|put| put.name.cmp(name)).is_ok()
+        let growing = self.version.as_ref().and_then(|version| version.growing.as_ref());
+        self.published.get(name).is_some()
+            || growing.is_some_and(|growing| growing.contains(name))
+            || puts.binary_search_by(|put| put.name.cmp(name)).is_ok()
     }
 
     /// The signatures that a changed name needs: `nsec3`, one for each RRset that differs from the published one, and

@@ -146,7 +146,7 @@ impl Name {
         for _ in 0..self.label_count().checked_sub(labels)? {
             rest = &rest[1 + usize::from(rest[0])..];
         }
-        Some(Self(rest.into()))
+        Some(if rest.len() == self.0.len() { self.clone() } else { Self(rest.into()) })
     }
 
     /// Whether this name is `ancestor` or lies beneath it.

@@ -50,6 +50,12 @@ use torrens_zone::signed::SignedZone;
 impl Machine {
     /// Builds the initial state, and returns it with its rows.
     pub fn genesis(genesis: &Genesis) -> Result<(Self, Vec<Row>), DamagedState> {
+        let (machine, rows) = Self::import(genesis)?;
+        Ok(machine.begin(genesis, rows))
+    }
+
+    /// Imports the zone files. [`Self::begin`] completes the initial state.
+    pub(crate) fn import(genesis: &Genesis) -> Result<(Self, Vec<Row>), DamagedState> {
         let damaged = |error: &dyn std::fmt::Display| DamagedState(format!("genesis: {error}"));
         if genesis.predecessor().is_some() {
             return Err(damaged(&"it needs the state that it inherits"));
@@ -76,7 +82,7 @@ impl Machine {
             rows.extend(directory.set_safeguards(&zone.apex, zone.safeguards()));
         }
         rows.extend(directory.begin_terms(genesis.created));
-        Ok(Self::with(genesis, directory)?.begin(genesis, rows))
+        Ok((Self::with(genesis, directory)?, rows))
     }
 
     /// Starts the zones' first versions and the CA. `rows` are those of the state so far.

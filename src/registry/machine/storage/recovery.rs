@@ -132,6 +132,20 @@ impl Loader<Machine> for RegistryLoader<'_> {
             None => Machine::genesis(self.genesis)?,
         })
     }
+
+    /// Writes the titles before the zones' first versions are planned, which takes as much memory as their rows.
+    fn genesis_in_parts(
+        &self,
+        write: &mut dyn FnMut(Vec<Row>) -> Result<(), StoreError>,
+    ) -> Result<(Machine, Vec<Row>), RecoverError> {
+        if self.genesis.predecessor().is_some() {
+            return self.genesis();
+        }
+        let (machine, mut rows) = Machine::import(self.genesis)?;
+        let others = rows.extract_if(.., |row| !matches!(row.table, Table::Title | Table::History)).collect();
+        write(rows)?;
+        Ok(machine.begin(self.genesis, others))
+    }
 }
 
 impl From<driver::RecoverError> for RecoverError {

@@ -21,7 +21,8 @@ use torrens_registry::signing::bulk::Joined;
 use torrens_registry::signing::renewal::Renewals;
 use torrens_registry::signing::version::VersionPlan;
 use torrens_registry::signing::{Scheduler, TaskId};
-use torrens_zone::rrset::Rrset;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
 use torrens_zone::signed::{SignedRrset, SignedZone};
 
 /// Marks an index in [`Table::Version`] as the number of a bulk.
@@ -83,6 +84,24 @@ impl Growing {
         (self.signed, self.total)
     }
 
+    /// Whether a finished bulk has records at `name`.
+    pub fn contains(&self, name: &Name) -> bool {
+        self.zone.get(name).is_some() || self.zone.rrset(name, Rtype::NSEC3).is_some()
+    }
+
+    /// Removes the bulks before `first_open` from the plan in memory, once they are an eighth of it. The first bulk stays,
+    /// because the slot of the SOA record is an index into it.
+    fn forget_finished(&mut self, plan: &mut Plan, first_open: usize) {
+        let finished = self.ends[0]..self.ends[first_open.saturating_sub(1)];
+        if finished.len() > plan.puts.len() / 8 {
+            for end in &mut self.ends {
+                *end = end.saturating_sub(finished.len()).max(finished.start);
+            }
+            plan.puts.drain(finished);
+            plan.puts.shrink_to_fit();
+        }
+    }
+
     fn range(&self, number: usize) -> Range<usize> {
         number.checked_sub(1).map_or(0, |before| self.ends[before])..self.ends[number]
     }
@@ -135,10 +154,10 @@ impl ZoneMachine {
         let mut rows = vec![Row::delete(Table::Version, version_key(&self.apex, index))];
         let mut signatures = signatures.as_chunks().0.iter().map(|signature| Signature::from_bytes(*signature));
         let range = growing.range((index ^ BULK) as usize);
-        for puts in plan.puts[range].chunk_by_mut(|one, other| one.name == other.name) {
+        for puts in plan.puts[range].chunk_by(|one, other| one.name == other.name) {
             let name = puts[0].name.clone();
             let mut rrsets = Vec::with_capacity(puts.len());
-            for put in puts.iter_mut().filter(|put| !matches!(put.signature, Due::Task(_))) {
+            for put in puts.iter().filter(|put| !matches!(put.signature, Due::Task(_))) {
                 let rrsig = put.is_in_bulk().then(|| {
                     growing.signed += 1;
                     let signature = signatures.next().expect("a signature for each message");
@@ -146,15 +165,15 @@ impl ZoneMachine {
                         unsigned(&self.apex, self.keys.zone_signer(), self.policy, &name, &put.rrset, plan.started);
                     unsigned.rrsig_rdata(&signature)
                 });
-                // Move the RRset out of the plan, so that it is in memory only once.
-                let nothing = Rrset::new(put.rrset.rtype, put.rrset.ttl, Vec::new());
-                let signed = SignedRrset { rrset: std::mem::replace(&mut put.rrset, nothing), rrsig };
+                let signed = SignedRrset { rrset: put.rrset.clone(), rrsig };
                 let key = signed_key(&self.apex, &name, signed.rrset.rtype);
                 rows.push(Row::put(Table::Signed, key, codec::encode(&signed)));
                 rrsets.push(signed);
             }
             growing.zone.put_name(&name, &rrsets);
         }
+        let first_open = waiting.values().filter_map(|index| index.checked_sub(BULK)).min();
+        growing.forget_finished(plan, first_open.map_or(growing.asked, |number| number as usize));
         Some(rows)
     }
 

@@ -63,33 +63,34 @@ pub(super) struct Put {
     pub signature: Due,
 }
 
-/// Where the signatures of an RRset come from.
+/// Where the signatures of an RRset come from. The boxes keep it small, because a first version has millions.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) enum Due {
     /// The RRset needs no signature, as for glue.
     Nothing,
     Task(TaskId),
     /// RRSIG RDATA that was made in the background.
-    Made(Vec<u8>),
+    Made(Box<[u8]>),
     /// A [bulk](super::bulk) signs it.
     Bulk,
     /// One task for each of several keys.
-    Tasks(Vec<TaskId>),
+    Tasks(Box<[TaskId]>),
     /// This many keys sign it, in tasks that are [opened later](super::pacing).
     Later(u8),
     /// One task for each key, and a [predecessor's RRSIG](super::introduction).
-    Introduced(Vec<TaskId>, Vec<u8>),
+    Introduced(Box<(Vec<TaskId>, Vec<u8>)>),
 }
 
 impl Due {
     fn of(tasks: Vec<TaskId>) -> Self {
-        if let [task] = tasks[..] { Self::Task(task) } else { Self::Tasks(tasks) }
+        if let [task] = tasks[..] { Self::Task(task) } else { Self::Tasks(tasks.into()) }
     }
 
     fn tasks(&self) -> &[TaskId] {
         match self {
             Self::Task(task) => std::slice::from_ref(task),
-            Self::Tasks(tasks) | Self::Introduced(tasks, _) => tasks,
+            Self::Tasks(tasks) => tasks,
+            Self::Introduced(introduced) => &introduced.0,
             Self::Nothing | Self::Made(_) | Self::Bulk | Self::Later(_) => &[],
         }
     }
@@ -111,9 +112,9 @@ impl Put {
     /// Its RRSIGs among `signed`, as [`SignedRrset::rrsig`] holds them.
     pub fn rrsigs(&self, index: u32, signed: &BTreeMap<u32, Vec<u8>>) -> Option<Vec<u8>> {
         match &self.signature {
-            Due::Made(rrsig) => Some(rrsig.clone()),
-            Due::Introduced(_, rrsig) => {
-                pack_rrsigs(self.slots(index).filter_map(|slot| signed.get(&slot)).chain([rrsig]))
+            Due::Made(rrsig) => Some(rrsig.to_vec()),
+            Due::Introduced(introduced) => {
+                pack_rrsigs(self.slots(index).filter_map(|slot| signed.get(&slot)).chain([&introduced.1]))
             }
             _ => pack_rrsigs(self.slots(index).filter_map(|slot| signed.get(&slot))),
         }
@@ -183,14 +184,14 @@ impl ZoneMachine {
             let keys = self.signers(&name, rrset.rtype);
             let signature = match self.made_ahead(&name, &rrset, now) {
                 _ if !needs_signature => Due::Nothing,
-                Some(rrsig) => Due::Made(rrsig),
+                Some(rrsig) => Due::Made(rrsig.into()),
                 None if in_bulk && rrset.rtype != Rtype::SOA => Due::Bulk,
                 None if capacity == 0 => Due::Later(keys.len() as u8),
                 None => {
                     capacity -= 1;
                     let tasks = keys.iter().map(|key| self.ask(key, &name, &rrset, now, scheduler)).collect();
                     match self.introducing_rrsig(&name, || rrset.clone()) {
-                        Some(rrsig) => Due::Introduced(tasks, rrsig.clone()),
+                        Some(rrsig) => Due::Introduced(Box::new((tasks, rrsig.clone()))),
                         None => Due::of(tasks),
                     }
                 }

@@ -2,6 +2,7 @@
 //! name as a KEY record ([`owner_key`](super::publish::owner_key)). Zones of an earlier network come with such keys.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::policy::Policy;
 use super::prefixes::aliases;
@@ -104,6 +105,7 @@ impl Directory {
     }
 
     fn import(&mut self, titles: Imported, position: u64, rules: u16, rows: &mut Vec<Row>) {
+        let mut imported = Vec::with_capacity(titles.len());
         for (mut title, mut records, _) in titles.into_values() {
             if let Some(prefix) = self.prefix_of(&title).filter(|prefix| prefix.needs_aliases()) {
                 let missing = aliases::missing(&records.clone().into(), prefix, rules);
@@ -116,10 +118,15 @@ impl Directory {
                 (title.sequence, title.head) = (released.sequence.saturating_add(1), released.head);
             }
             title.head = genesis_head(&title);
+            let title = Arc::new(title);
+            self.put(Arc::clone(&title));
+            imported.push(title);
+        }
+        // Rows that were allocated between the titles would leave the heap fragmented.
+        for title in imported {
             rows.extend(title.rows(&HistoryEntry { sequence: title.sequence, position, ..genesis_entry(&title) }));
             rows.extend(title.name_rows(None, &[]));
             rows.extend(title.protection_row(None).into_iter().chain(title.hardware_row(None)));
-            self.put(title);
         }
     }
 }

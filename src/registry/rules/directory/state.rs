@@ -190,13 +190,13 @@ impl Directory {
         }
     }
 
-    pub(super) fn put(&mut self, title: Title) {
+    pub(super) fn put(&mut self, title: impl Into<Arc<Title>>) {
+        let title: Arc<Title> = title.into();
         if title.records.unportable().next().is_some() {
             self.unportable_titles.insert(title.name.clone());
         } else {
             self.unportable_titles.remove(&title.name);
         }
-        let title = Arc::new(title);
         let before = self.titles.insert(title.name.clone(), Arc::clone(&title));
         self.key_index.update(&title.name, before.as_deref(), Some(&*title));
         self.consent_index.update(before.as_deref(), Some(&*title));

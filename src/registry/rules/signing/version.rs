@@ -172,7 +172,14 @@ impl<'a> Planner<'a> {
         if self.visited.contains_key(name) {
             return;
         }
-        let rrsets = self.content(name);
+        let mut rrsets = self.content(name);
+        // A first version visits every name. Neighbours often have the same KEY or NS records, which can share memory.
+        rrsets.shrink_to_fit();
+        for neighbour in self.visited.last_key_value().into_iter().flat_map(|(_, last)| &last.rrsets) {
+            if let Some(equal) = rrsets.iter_mut().find(|rrset| **rrset == *neighbour) {
+                equal.clone_from(neighbour);
+            }
+        }
         let standing = self.standing(name, &rrsets);
         let signed = |rtype: Rtype| match standing {
             Standing::Authoritative => true,
@@ -284,6 +291,7 @@ impl<'a> Planner<'a> {
     }
 
     fn finish(self, serial: u32) -> VersionPlan {
+        drop(self.visited);
         let puts = self.puts.into_iter();
         let puts = puts.map(|((name, _), (rrset, needs_signature))| Put { name, rrset, needs_signature });
         VersionPlan { serial, puts: puts.collect(), deletes: self.deletes.into_iter().collect() }
