@@ -5,6 +5,7 @@ pub use crate::inheritance::handover::{Handover, Returning};
 pub use crate::machine::publisher::Publisher;
 #[cfg(debug_assertions)]
 pub use crate::planted_panic::plant_panic;
+pub use crate::storage::previous::PreviousState;
 pub use crate::storage::replay::{HistoryChanges, Replay, SplitState, stored_blocks};
 pub use crate::storage::signed_data::{SignedZones, read_crls, read_zones};
 pub use crate::storage::state_header::StateHeader;

@@ -2,6 +2,7 @@
 
 pub mod export;
 pub(crate) mod packed;
+pub(crate) mod previous;
 pub mod published;
 pub mod recovery;
 pub(crate) mod replay;

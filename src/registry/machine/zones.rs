@@ -187,6 +187,12 @@ impl ZoneMachine {
         rows
     }
 
+    /// Frees what only execution needs. The zone can still be served.
+    pub(crate) fn retire(&mut self) {
+        self.renewals = Renewals::new(self.policy);
+        self.version.take_if(|version| version.growing.is_some());
+    }
+
     /// The published version.
     pub fn published(&self) -> &Arc<SignedZone> {
         &self.published

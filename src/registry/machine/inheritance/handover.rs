@@ -65,7 +65,7 @@ impl Handover {
 
         let mut governance = founding_governance(genesis);
         governance.load(&meta).ok_or_else(damaged)?;
-        let (configuration, directory) = (governance.configuration(), load_directory(genesis, &meta, table)?);
+        let (configuration, directory) = (governance.configuration(), load_directory(genesis, None, &meta, table)?);
         let keys = AccountKeys::load(&table(Table::AccountKey)).ok_or_else(|| unreadable(Table::AccountKey))?;
         let accounts = ReplicaAccounts::load(&meta).ok_or_else(damaged)?;
         let context = Context { accounts: &accounts, directory: &directory, keys: &keys, now };

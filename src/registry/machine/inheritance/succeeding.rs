@@ -55,7 +55,7 @@ impl Machine {
         inheritance: &Inheritance,
     ) -> Result<(Self, Vec<Row>), DamagedState> {
         let meta: BTreeMap<Vec<u8>, Vec<u8>> = inheritance.rows(Table::Meta).iter().cloned().collect();
-        let mut directory = load_directory(genesis, &meta, |table| inheritance.rows(table).clone())?;
+        let mut directory = load_directory(genesis, None, &meta, |table| inheritance.rows(table).clone())?;
         let is_known = |apex| directory.zones().get(apex).is_some_and(|zone| zone.records.contains_key(&Rtype::SOA));
         if genesis.zones.len() != directory.zones().len() || !genesis.zones.iter().all(|zone| is_known(&zone.apex)) {
             return Err(damaged("its zones differ from those of the genesis"));

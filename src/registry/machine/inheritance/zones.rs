@@ -29,7 +29,7 @@ pub fn founding_zones(
 ) -> Result<Vec<(ZoneFile, Policy)>, DamagedState> {
     let table = |table| tables.get(&table).cloned().unwrap_or_default();
     let meta: BTreeMap<Vec<u8>, Vec<u8>> = table(Table::Meta).into_iter().collect();
-    let directory = load_directory(genesis, &meta, table)?;
+    let directory = load_directory(genesis, None, &meta, table)?;
     let published_serial = |apex: &Name| {
         let (signed, key) = (tables.get(&Table::Signed)?, signed_key(apex, apex, Rtype::SOA));
         let (_, row) = &signed[signed.binary_search_by(|(other, _)| other.cmp(&key)).ok()?];

@@ -41,6 +41,7 @@ use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::directory::rules::{self, RULES_ROW, Rules, WITH_PROPOSALS, WITH_QUOTAS, WITH_ZONE_SAFEGUARDS};
 use torrens_registry::directory::state::ZONES_ROW;
 use torrens_registry::directory::terms::{AllTerms, TERMS_ROW};
+use torrens_registry::internal::Resident;
 use torrens_registry::protocol::outcome::Outcomes;
 use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW};
 use torrens_state::{Core, Machine as _};
@@ -163,6 +164,16 @@ impl Machine {
     /// [`crate::storage::published::read`], and `table` returns all rows of any other table.
     pub fn load(
         genesis: &Genesis,
+        zones: BTreeMap<Name, Arc<SignedZone>>,
+        table: impl Fn(Table) -> TableRows,
+    ) -> Result<Option<Self>, DamagedState> {
+        Self::load_sharing(genesis, None, zones, table)
+    }
+
+    /// Like [`Self::load`]. Unchanged titles share the memory of `previous`.
+    pub(crate) fn load_sharing(
+        genesis: &Genesis,
+        previous: Option<&Directory>,
         mut zones: BTreeMap<Name, Arc<SignedZone>>,
         table: impl Fn(Table) -> TableRows,
     ) -> Result<Option<Self>, DamagedState> {
@@ -170,7 +181,7 @@ impl Machine {
         if !meta.contains_key(PROGRESS_ROW) {
             return Ok(None);
         }
-        let directory = load_directory(genesis, &meta, &table)?;
+        let directory = load_directory(genesis, previous, &meta, &table)?;
         let mut machine = Self::with(genesis, directory)?;
         if let Some(row) = meta.get(RULES_ROW) {
             machine.rules.go_over_to(codec::decode(row, usize::MAX).map_err(|_| missing("rules"))?);
@@ -215,7 +226,7 @@ impl Machine {
         machine.zone_rows.load(&meta, &versions, &differences);
         for (apex, zone) in machine.zones.iter_mut() {
             let published = zones.remove(apex).ok_or_else(|| missing("published zone"))?;
-            zone.load(&meta, published, &versions, &differences, machine.core.progress.agreed_time)
+            zone.load(&machine.directory, &meta, published, &versions, &differences, machine.core.progress.agreed_time)
                 .ok_or_else(|| missing("zone version"))?;
         }
         for growth in machine.growth.values_mut() {
@@ -236,12 +247,15 @@ fn missing(what: &str) -> DamagedState {
 /// Reads the directory from all of [`Table::Meta`], and from the other tables that `table` returns.
 pub(crate) fn load_directory(
     genesis: &Genesis,
+    previous: Option<&Directory>,
     meta: &BTreeMap<Vec<u8>, Vec<u8>>,
     table: impl Fn(Table) -> TableRows,
 ) -> Result<Directory, DamagedState> {
     let registries = meta.get(ZONES_ROW).ok_or_else(|| missing("zones"))?;
-    let mut directory =
-        Directory::load(registries, &table(Table::Title)).map_err(|error| DamagedState(error.to_string()))?;
+    let records = genesis.zones.iter().map(|zone| (&zone.apex, zone.records.as_slice())).collect();
+    let resident = Resident { directory: previous, records };
+    let mut directory = Directory::load_sharing(registries, &table(Table::Title), &resident)
+        .map_err(|error| DamagedState(error.to_string()))?;
     let protected = directory.load_protections(&table(Table::Protection));
     let hardware = protected.and_then(|()| directory.load_hardware(&table(Table::HardwareKey)));
     let expiries = hardware.and_then(|()| directory.load_expiries(&table(Table::Term)));

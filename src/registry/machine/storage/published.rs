@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use super::previous::PreviousState;
 use crate::genesis::Genesis;
 use crate::limits::MAX_GENESIS;
 use crate::zones::zone_set::REMOVED_ROW;
@@ -62,6 +63,15 @@ pub fn apexes<R: Read>(genesis: &Genesis, store: &R) -> Result<Vec<Name>, Recove
 
 /// Reads the published zones, and calls `seen` for every row.
 pub fn read<R: Read>(genesis: &Genesis, store: &R, seen: &mut dyn FnMut()) -> Result<Published, RecoverError> {
+    read_sharing(genesis, &PreviousState::default(), store, seen)
+}
+
+pub(super) fn read_sharing<R: Read>(
+    genesis: &Genesis,
+    previous: &PreviousState,
+    store: &R,
+    seen: &mut dyn FnMut(),
+) -> Result<Published, RecoverError> {
     let mut view = View::starting(apexes(genesis, store)?);
     if let Some(progress) = store.get(Table::Meta, PROGRESS_ROW)? {
         let progress: Progress =
@@ -70,7 +80,7 @@ pub fn read<R: Read>(genesis: &Genesis, store: &R, seen: &mut dyn FnMut()) -> Re
     }
     let mut found = RowSum::default();
     for (apex, zone) in &mut view.zones {
-        *zone = Arc::new(read_zone(apex, store, &mut found, seen)?);
+        *zone = Arc::new(read_zone(apex, previous.zones.get(apex).map(Arc::as_ref), store, &mut found, seen)?);
     }
     let written = store.local(Local::Published)?;
     let is_whole = match &written {
@@ -84,11 +94,12 @@ pub fn read<R: Read>(genesis: &Genesis, store: &R, seen: &mut dyn FnMut()) -> Re
 
 pub(super) fn read_zone<R: Read>(
     apex: &Name,
+    previous: Option<&SignedZone>,
     store: &R,
     sum: &mut RowSum,
     seen: &mut dyn FnMut(),
 ) -> Result<SignedZone, RecoverError> {
-    let mut rows = Rows { apex, gathering: Gathering::new(apex.clone()), name: None };
+    let mut rows = Rows { apex, gathering: Gathering::new(apex.clone()).sharing(previous.cloned()), name: None };
     let mut is_readable = true;
     store.for_each_row(Table::Signed, apex.as_wire(), &mut |key, value| {
         seen();

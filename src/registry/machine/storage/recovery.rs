@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::previous::PreviousState;
 use super::published::{self, Outdated};
 use crate::genesis::Genesis;
 use crate::inheritance::{self, Inheritance};
@@ -73,8 +74,28 @@ pub fn recover_any<S: Store>(
     inherited: &dyn Fn() -> Result<Inheritance, StoreError>,
     report: &mut dyn FnMut(Reading),
 ) -> Result<Recovery, RecoverError> {
-    let loader =
-        RegistryLoader { genesis, inherited, known_rules, zones: RefCell::default(), report: RefCell::new(report) };
+    recover_sharing(peer_id, (genesis, &PreviousState::default()), tuning, store, known_rules, inherited, report)
+}
+
+/// Unstable: like [`recover_any`], sharing memory with the state that is being replaced.
+#[doc(hidden)]
+pub fn recover_sharing<S: Store>(
+    peer_id: ReplicaId,
+    (genesis, previous): (&Genesis, &PreviousState),
+    tuning: &Tuning,
+    store: &mut S,
+    known_rules: u16,
+    inherited: &dyn Fn() -> Result<Inheritance, StoreError>,
+    report: &mut dyn FnMut(Reading),
+) -> Result<Recovery, RecoverError> {
+    let loader = RegistryLoader {
+        genesis,
+        previous,
+        inherited,
+        known_rules,
+        zones: RefCell::default(),
+        report: RefCell::new(report),
+    };
     let mut progress = |read, total| loader.report.borrow_mut()(Reading::Rows { read, total });
     let mut recovery = driver::recover(peer_id, &loader, tuning, store, &mut progress)?;
     recovery.machine.know(known_rules);
@@ -89,6 +110,7 @@ pub fn stored_progress(store: &impl torrens_store::Read) -> Result<Progress, Rec
 
 struct RegistryLoader<'a> {
     genesis: &'a Genesis,
+    previous: &'a PreviousState,
     inherited: &'a dyn Fn() -> Result<Inheritance, StoreError>,
     known_rules: u16,
     /// The published zones, from `preload` until `load` takes them.
@@ -106,7 +128,7 @@ impl Loader<Machine> for RegistryLoader<'_> {
     }
 
     fn preload<S: Store>(&self, store: &S, may_serve: bool, count: &mut dyn FnMut()) -> Result<(), RecoverError> {
-        let published = published::read(self.genesis, store, count)?;
+        let published = published::read_sharing(self.genesis, self.previous, store, count)?;
         if published.is_whole && may_serve {
             self.report.borrow_mut()(Reading::Shown(published.shown()));
         }
@@ -123,7 +145,7 @@ impl Loader<Machine> for RegistryLoader<'_> {
             }
             rows
         };
-        Ok(Machine::load(self.genesis, self.zones.take(), rows)?)
+        Ok(Machine::load_sharing(self.genesis, self.previous.directory.as_ref(), self.zones.take(), rows)?)
     }
 
     fn genesis(&self) -> Result<(Machine, Vec<Row>), RecoverError> {

@@ -44,7 +44,7 @@ pub fn read_zones(genesis: &Genesis, store: &impl Read) -> Result<SignedZones, R
 fn readable_zones(genesis: &Genesis, store: &impl Read) -> Result<Published, RecoverError> {
     let mut view = View::starting(published::apexes(genesis, store)?);
     for (apex, zone) in &mut view.zones {
-        if let Ok(read) = published::read_zone(apex, store, &mut RowSum::default(), &mut || {}) {
+        if let Ok(read) = published::read_zone(apex, None, store, &mut RowSum::default(), &mut || {}) {
             *zone = Arc::new(read);
         }
     }

@@ -17,6 +17,7 @@ use crate::limits::{BULK_FROM, BULK_SIGNATURES, MAX_BULKS_AT_ONCE, MAX_ECDSA_TAS
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table};
+use torrens_registry::directory::Directory;
 use torrens_registry::signing::bulk::Joined;
 use torrens_registry::signing::renewal::Renewals;
 use torrens_registry::signing::version::VersionPlan;
@@ -178,7 +179,7 @@ impl ZoneMachine {
     }
 
     /// Publishes the first version, if all its signatures are final.
-    pub(super) fn publish_grown(&mut self) -> Option<Vec<Row>> {
+    pub(super) fn publish_grown(&mut self, directory: &Directory) -> Option<Vec<Row>> {
         let is_whole = |version: &mut Version| {
             let is_asked_for = |growing: &Growing| growing.asked == growing.ends.len();
             version.waiting.is_empty() && version.growing.as_ref().is_some_and(is_asked_for)
@@ -194,7 +195,7 @@ impl ZoneMachine {
             zone.put(name, signed);
         }
         self.unshown = self.unshown_after(&plan.titles);
-        self.renewals = Renewals::of(self.policy, &zone, plan.started);
+        self.renewals = Renewals::sharing_names(self.policy, &zone, plan.started, |name| directory.shared_name(name));
         self.published = Arc::new(zone);
         Some(rows)
     }

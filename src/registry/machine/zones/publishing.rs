@@ -11,6 +11,7 @@ use super::stored::{difference_key, digest_key, plan_key, signed_key, version_ke
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::Directory;
 use torrens_registry::signing::rrsig::validity_of;
 use torrens_zone::differences::Before;
 use torrens_zone::name::Name;
@@ -20,9 +21,9 @@ use torrens_zone::signed::{SignedRrset, unpack_rrsigs};
 impl ZoneMachine {
     /// Publishes the version if all its signatures are final, including that of its ZONEMD. Returns the changed rows.
     /// Adds to `cuts` the names at or below which a delegation may have changed.
-    pub(crate) fn publish(&mut self, cuts: &mut Vec<Name>) -> Option<Vec<Row>> {
+    pub(crate) fn publish(&mut self, directory: &Directory, cuts: &mut Vec<Name>) -> Option<Vec<Row>> {
         if self.version.as_ref()?.growing.is_some() {
-            return self.publish_grown().inspect(|_| cuts.push(self.apex.clone()));
+            return self.publish_grown(directory).inspect(|_| cuts.push(self.apex.clone()));
         }
         let is_signed = |version: &mut Version| version.missing() == 0 && !version.lacks_digest(&self.apex);
         let mut version = self.version.take_if(is_signed)?;
@@ -61,7 +62,7 @@ impl ZoneMachine {
                 self.renewals.published(&name, rrset.rtype);
             }
             if let Some(validity) = rrsig.as_deref().and_then(|field| validity_of(unpack_rrsigs(field).next()?)) {
-                self.renewals.insert(name, rrset.rtype, validity, plan.started);
+                self.renewals.insert(directory.shared_name(name), rrset.rtype, validity, plan.started);
             }
             rows.push(Row::put(Table::Signed, key, codec::encode(&SignedRrset { rrset, rrsig })));
         }

@@ -10,6 +10,7 @@ use crate::limits::MAX_GENESIS;
 use torrens_core::codec;
 use torrens_core::rows::TableRows;
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::Directory;
 use torrens_registry::directory::layout::split_key;
 use torrens_registry::signing::renewal::Renewals;
 use torrens_zone::differences::Differences;
@@ -24,6 +25,7 @@ impl ZoneMachine {
     /// Loads the zone. Returns `None` if a row is damaged.
     pub(crate) fn load(
         &mut self,
+        directory: &Directory,
         meta: &BTreeMap<Vec<u8>, Vec<u8>>,
         published: Arc<SignedZone>,
         version: &TableRows,
@@ -35,7 +37,7 @@ impl ZoneMachine {
             Some(serial) => self.serial = serial,
             None => published = Arc::clone(&self.published),
         }
-        self.renewals = Renewals::of(self.policy, &published, now);
+        self.renewals = Renewals::sharing_names(self.policy, &published, now, |name| directory.shared_name(name));
         self.published = published;
         self.keys.load(&self.apex, meta)?;
         self.load_introduction(meta)?;

@@ -17,7 +17,7 @@ impl Machine {
         }
         handle_events(self, events, executed);
         let (before, mut cuts) = (executed.rows.len(), Vec::new());
-        self.zones.step(&mut executed.rows, |_, zone| zone.publish(&mut cuts).unwrap_or_default());
+        self.zones.step(&mut executed.rows, |_, zone| zone.publish(&self.directory, &mut cuts).unwrap_or_default());
         if executed.rows.len() > before {
             (executed.published, executed.changed) = (true, true);
         }

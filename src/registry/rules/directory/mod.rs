@@ -66,6 +66,7 @@ pub mod rrsets;
 pub mod rules;
 pub(crate) mod safeguards;
 mod search;
+pub(crate) mod sharing;
 #[doc(hidden)]
 pub mod staged;
 pub mod state;

@@ -282,6 +282,14 @@ impl Rrsets {
         conflicts(&placed).into_iter().next().map_or(Ok(()), Err)
     }
 
+    /// The entries of an inline title that has no clone. They may be replaced only with equal ones.
+    pub(super) fn unshared_entries(&mut self) -> &mut [Entry] {
+        match &mut self.0 {
+            Form::Inline(entries) => Arc::get_mut(entries).unwrap_or_default(),
+            Form::Split(_) => &mut [],
+        }
+    }
+
     fn new(form: Form) -> Self {
         Self(form, OnceLock::new())
     }

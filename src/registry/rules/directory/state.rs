@@ -24,6 +24,7 @@ use super::quota::Quotas;
 use super::rewind::Rewound;
 use super::safeguards::Safeguards;
 use super::safeguards::allowance::Allowances;
+use super::sharing::Resident;
 use super::sweep::Sweep;
 use super::terms::AllTerms;
 use super::title::Title;
@@ -94,6 +95,12 @@ pub enum LoadError {
 impl Directory {
     /// What was stored: the value of the row [`ZONES_ROW`] and the rows of [`Table::Title`].
     pub fn load(zones: &[u8], titles: &TableRows) -> Result<Self, LoadError> {
+        Self::load_sharing(zones, titles, &Resident::default())
+    }
+
+    /// Unstable: like [`Self::load`], sharing memory with `resident`.
+    #[doc(hidden)]
+    pub fn load_sharing(zones: &[u8], titles: &TableRows, resident: &Resident<'_>) -> Result<Self, LoadError> {
         let zones: BTreeMap<Name, ZoneRegistry> = codec::decode(zones, usize::MAX).map_err(LoadError::Zones)?;
         let mut directory = Self::new(zones);
         for rows in titles.chunk_by(|(a, _), (b, _)| split_key(a).0 == split_key(b).0) {
@@ -104,7 +111,7 @@ impl Directory {
             let zone = directory.zone_of_title(&title.name).map(|zone| zone.apex.clone());
             match zone.filter(|zone| *zone == title.zone) {
                 // All titles share one name of their zone.
-                Some(zone) => directory.put(Title { zone, ..title }),
+                Some(zone) => directory.put(resident.share(Title { zone, ..title })),
                 // Its zone was removed, or another one was added in place of a released prefix.
                 None if can_be_title(&title.zone, &title.name) => directory.put(title),
                 None => return Err(LoadError::Misplaced { name: title.name }),

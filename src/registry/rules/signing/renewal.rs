@@ -44,10 +44,16 @@ impl Renewals {
 
     /// Indexes the signatures of `zone` at consensus time `now`.
     pub fn of(policy: Policy, zone: &SignedZone, now: Timestamp) -> Self {
+        Self::sharing_names(policy, zone, now, |name| name)
+    }
+
+    /// Unstable: like [`Self::of`]. `share` may replace a name with an equal one that is already in memory.
+    #[doc(hidden)]
+    pub fn sharing_names(policy: Policy, zone: &SignedZone, now: Timestamp, share: impl Fn(Name) -> Name) -> Self {
         let mut lowered = BTreeSet::new();
         let mut signatures = Vec::new();
         for node in zone.nodes() {
-            let name = node.owner().to_name();
+            let name = share(node.owner().to_name());
             for rrset in node.rrsets() {
                 if rrset.ttl > policy.max_ttl && !OF_VERSION.contains(&rrset.rtype) {
                     lowered.insert((name.clone(), rrset.rtype));
@@ -57,7 +63,8 @@ impl Renewals {
                 }
             }
         }
-        // Sorting once is faster than inserting each.
+        // Sorting once is faster than inserting each. The names are in order already, and need not be compared.
+        signatures.sort_by_key(|(expiration, ..)| *expiration);
         Self { policy, by_expiration: signatures.into_iter().collect(), lowered, now }
     }
 

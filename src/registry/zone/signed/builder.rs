@@ -13,11 +13,19 @@ pub struct Gathering {
     nodes: Vec<(u64, Node)>,
     /// NSEC3 records, in the same form.
     hashes: Vec<(u64, Node)>,
+    previous: Option<SignedZone>,
 }
 
 impl Gathering {
     pub fn new(apex: Name) -> Self {
-        Self { apex, nodes: Vec::new(), hashes: Vec::new() }
+        Self { apex, nodes: Vec::new(), hashes: Vec::new(), previous: None }
+    }
+
+    /// Unstable: makes names share the memory of those that have the same records in `previous`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sharing(self, previous: Option<SignedZone>) -> Self {
+        Self { previous, ..self }
     }
 
     /// Adds a name with its RRsets in order of type. Of a name that comes twice the last counts.
@@ -27,7 +35,12 @@ impl Gathering {
     pub fn add(&mut self, name: &Name, rrsets: &[SignedRrset]) {
         assert!(name.is_within(&self.apex), "a zone has names within it only");
         let key = Key::new(name.as_ref(), self.apex.as_wire().len());
-        let entry = |rrsets: &[SignedRrset]| (key.number(), Node::new(name.as_ref(), rrsets));
+        let entry = |rrsets: &[SignedRrset]| {
+            let node = Node::new(name.as_ref(), rrsets);
+            let trees = self.previous.iter().flat_map(|zone| [&zone.nodes, &zone.chain.tree]);
+            let equal = trees.filter_map(|tree| tree.seek(key).at_or_before).find(|old| **old == node).cloned();
+            (key.number(), equal.unwrap_or(node))
+        };
         let (others, nsec3) = split_nsec3(rrsets);
         self.hashes.extend(nsec3.map(std::slice::from_ref).map(entry));
         if nsec3.is_none() || !others.is_empty() {

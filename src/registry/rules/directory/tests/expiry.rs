@@ -9,7 +9,7 @@ use crate::directory::expiry::Period;
 use crate::directory::protection::{Delegate, KeySet, Protection};
 use crate::directory::rules::WITH_TERMS;
 use crate::directory::terms::{AllTerms, Terms};
-use crate::directory::title::{Event, HistoryEntry};
+use crate::directory::title::{Event, HistoryEntry, Title};
 use torrens_core::rows::Table;
 
 const ALICE: &str = "alice.example.";
@@ -222,7 +222,7 @@ fn the_expiry_is_stored_in_its_own_row_and_reloaded() {
         let mut read = genesis();
         read.set_terms(expected.terms().clone());
         for (_, row) in of(Table::Title) {
-            read.put(torrens_core::codec::decode(&row, usize::MAX).unwrap());
+            read.put(torrens_core::codec::decode::<Title>(&row, usize::MAX).unwrap());
         }
         read.load_expiries(&of(Table::Term)).unwrap();
         assert!(read == *expected);
