@@ -91,7 +91,7 @@ impl<H: Host> Replica<H> {
 
     /// Executes a commit. Also returns the start of the next graph, if the commit closed the epoch.
     fn execute(&mut self, mut commit: Commit) -> (Effects<H>, Option<Recovered>) {
-        if self.is_outdated {
+        if self.is_outdated || self.is_retired {
             return (Vec::new(), None);
         }
         let reading = self.order.prepare(&mut commit);

@@ -321,6 +321,11 @@ impl Heads {
         self.schedule.changed && now.0 >= self.schedule.next(self.interval_ms)
     }
 
+    /// Frees the tree. There are no more proofs, and no commit may follow.
+    pub(crate) fn drop_tree(&mut self) {
+        self.tree = StateTree::default();
+    }
+
     pub(crate) fn tree(&self) -> &StateTree {
         &self.tree
     }

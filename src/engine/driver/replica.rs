@@ -100,12 +100,14 @@ pub struct Replica<H: Host> {
     pub(crate) round_at_tick: Option<u64>,
     /// The cluster has activated a protocol version that this release does not support.
     pub(crate) is_outdated: bool,
+    /// See [`Self::retire`].
+    pub(crate) is_retired: bool,
 }
 
 impl<H: Host> Replica<H> {
     /// Whether the replica has stopped for good.
     pub(crate) fn is_over(&self) -> bool {
-        self.heads.diverged() || self.is_outdated
+        self.heads.diverged() || self.is_outdated || self.needs_reload()
     }
 
     /// Handles a new link to `peer`.

@@ -176,6 +176,7 @@ impl<H: Host> Replica<H> {
             peer_budgets: PeerBudgets::new(MAX_REPLICAS),
             round_at_tick: None,
             is_outdated: false,
+            is_retired: false,
             recorded: None,
         };
         replica.begin_startup();

@@ -168,6 +168,11 @@ impl Sync {
         }
     }
 
+    /// Frees the index of the staged store, once the shell has taken that store.
+    pub fn drop_index(&mut self) {
+        self.staged.clear();
+    }
+
     pub fn signed(&self) -> &SignedHead {
         &self.signed
     }

@@ -49,6 +49,22 @@ impl<H: Host> Replica<H> {
         signed.map_or_else(Vec::new, |signed| self.begin_sync(signed))
     }
 
+    /// Unstable: frees memory for loading the synced state, after [`Effect::Adopt`]. The replica still answers peers and can
+    /// [sync again](Self::copy_again), but never executes or proves anything. The caller may free parts of the machine.
+    #[doc(hidden)]
+    pub fn retire(&mut self) -> &mut H::Machine {
+        self.is_retired = true;
+        self.heads.drop_tree();
+        self.sync.iter_mut().for_each(Sync::drop_index);
+        &mut self.machine
+    }
+
+    /// Unstable: whether the replica is retired and has abandoned its state sync. It is silent until it is replaced.
+    #[doc(hidden)]
+    pub fn needs_reload(&self) -> bool {
+        self.is_retired && self.sync.is_none()
+    }
+
     /// Whether the state was lost and no signed state has replaced it yet. Nothing of it may be served.
     pub fn is_unproven(&self) -> bool {
         self.forgot && self.heads.newest().is_none()

@@ -296,7 +296,8 @@ where
         }
         let effects = self.replica.retry();
         self.perform(effects)?;
-        if self.ticks.is_multiple_of(HISTORY_INDEX_TICKS) {
+        let has_tree = self.replica.sync_progress().is_none() && !self.replica.needs_reload();
+        if self.ticks.is_multiple_of(HISTORY_INDEX_TICKS) && has_tree {
             self.index_history();
         }
         self.save_undo_log()?;

@@ -83,6 +83,10 @@ pub trait Process: Sized + 'static {
     /// Sees each effect just before it is carried out.
     fn observe(&mut self, effect: &Effect<<Self::Host as Host>::Notice>) {}
 
+    /// Unstable: a synced state is about to be loaded, and `machine` will never execute again.
+    #[doc(hidden)]
+    fn retire(&mut self, machine: &mut <Self::Host as Host>::Machine) {}
+
     /// The replica is about to be replaced with one that was launched from the current store.
     fn replacing_replica(&mut self) {}
 

@@ -33,6 +33,7 @@ where
     /// Starts to load a synced state on another thread. Readers keep the old state meanwhile.
     pub(super) fn begin_adoption(&mut self) -> CoreResult<P> {
         let (successor, launcher) = (self.store.detach_staged()?, Arc::clone(&self.launcher));
+        self.process.retire(self.replica.retire());
         let preparing = Preparing::begin(successor, move |store| match launcher(store) {
             Err(error) if error.is_damage() && !is_intact(store)? => Err(AdoptionError::Damaged(error)),
             started => started.map_err(AdoptionError::Other),
@@ -43,6 +44,12 @@ where
 
     /// Switches to the synced state once it is loaded.
     pub(super) fn poll_adoption(&mut self) -> CoreResult<P> {
+        if self.adopting.is_none() && self.replica.needs_reload() {
+            self.sync()?;
+            let started =
+                quarantine::launch_or_discard(&mut self.store, &*self.launcher).map_err(CoreError::Process)?;
+            return self.replace_replica(started);
+        }
         let Some(prepared) = self.adopting.as_ref().and_then(Preparing::outcome) else { return Ok(()) };
         self.adopting = None;
         match prepared {

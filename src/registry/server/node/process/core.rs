@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::{oneshot, watch};
 
 use super::clock;
-use super::startup::LoadError;
+use super::startup::{LoadError, Retired};
 use crate::limits::FLUSH_INTERVAL;
 use crate::node::divergence::Verdict;
 use crate::node::dns::prepublication::Prepublication;
@@ -25,6 +25,7 @@ use torrens_core::rows::Table;
 use torrens_driver::shell::Shell;
 use torrens_machine::admission::Submission;
 use torrens_machine::host::{Absence, Effect, NotVotedFor, RegistryHost, RegistryReplica, Replica};
+use torrens_machine::internal::PreviousState;
 use torrens_machine::internal::Publisher;
 use torrens_machine::machine::{Machine, Snapshot};
 use torrens_machine::storage::published::Outdated;
@@ -74,6 +75,7 @@ pub(super) struct RegistryProcess {
     pub trusted_epoch: u64,
     pub publisher: Publisher,
     pub published: Published,
+    pub retired: Retired,
 }
 
 impl Process for RegistryProcess {
@@ -209,6 +211,10 @@ impl Process for RegistryProcess {
         } else if let Effect::Diverged { .. } = effect {
             self.published.jobs.divergence.report_conflict();
         }
+    }
+
+    fn retire(&mut self, machine: &mut Machine) {
+        self.retired.store(Some(Arc::new(PreviousState::retire(machine))));
     }
 
     fn replacing_replica(&mut self) {

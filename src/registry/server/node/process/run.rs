@@ -216,7 +216,8 @@ async fn serve(
     torrens_machine::internal::plant_panic(
         std::fs::read_to_string(home.join("planted-panic")).unwrap_or_default().trim(),
     );
-    let restart = startup::restart(home, config, &secrets, conduct, &genesis, &jobs);
+    let retired = startup::Retired::default();
+    let restart = startup::restart(home, config, &secrets, conduct, &genesis, &jobs, Arc::clone(&retired));
 
     // Recovery reports a damaged list of zones.
     let founded = |_| genesis.zones.iter().map(|zone| zone.apex.clone()).collect();
@@ -326,6 +327,7 @@ async fn serve(
         prepublication,
         configurations: membership.active.subscribe(),
         trusted_epoch: 0,
+        retired,
         publisher: Publisher::default(),
         published: Published {
             view: Arc::clone(&view),

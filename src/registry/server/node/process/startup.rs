@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, anyhow, bail, ensure};
+use arc_swap::ArcSwapOption;
 use rand_chacha::ChaCha20Rng;
 use rand_core::{OsRng, SeedableRng};
 
@@ -30,6 +31,7 @@ use torrens_driver::{FarBehind, FoundingShares, Launch, untuned};
 use torrens_link::internal::durable;
 use torrens_machine::genesis::Genesis;
 use torrens_machine::host::{RegistryHost, RegistryReplica, Replica};
+use torrens_machine::internal::PreviousState;
 use torrens_machine::rsa::AuthorityShare;
 use torrens_machine::storage::published::RecoverError;
 use torrens_machine::storage::recovery::{self, Reading, Recovery};
@@ -47,6 +49,9 @@ pub(super) type Started = core_thread::Started<RegistryHost>;
 /// Builds the replica from a store, and passes the zones that may be served to the callback as soon as they are read.
 pub(super) type Restart =
     Arc<dyn Fn(&mut RocksStore, &mut dyn FnMut(View)) -> Result<Started, LoadError> + Send + Sync>;
+
+/// Passes the state that is being replaced from the core thread to the next call of a [`Restart`].
+pub(super) type Retired = Arc<ArcSwapOption<PreviousState>>;
 
 /// Why the replica cannot be built from its store and keys.
 #[derive(Debug)]
@@ -136,6 +141,7 @@ pub(super) fn restart(
     conduct: Conduct,
     genesis: &Arc<Genesis>,
     jobs: &Arc<Jobs>,
+    retired: Retired,
 ) -> Restart {
     let (home, config) = (home.to_owned(), config.clone());
     let (secrets, genesis, jobs) = (Arc::clone(secrets), Arc::clone(genesis), Arc::clone(jobs));
@@ -144,7 +150,8 @@ pub(super) fn restart(
             Reading::Shown(view) => show(view),
             Reading::Rows { read, total } => jobs.set(Job { kind: Kind::Reading, zone: None, done: read, total }),
         };
-        let recovery = read(&home, &config, conduct, &genesis, store, &mut report);
+        let previous = retired.swap(None).unwrap_or_default();
+        let recovery = read(&home, &config, conduct, &genesis, &previous, store, &mut report);
         jobs.end(Kind::Reading, None);
         // The operator forced one recovery. Later reloads pass the usual start-up check.
         let conduct = Conduct { speak_at_once: conduct.speak_at_once && !jobs.has_joined(), ..conduct };
@@ -222,7 +229,8 @@ pub fn load_replica(
     report: &mut dyn FnMut(Reading),
 ) -> Result<Started, LoadError> {
     let home = config.data.parent().unwrap_or(&config.data);
-    launch(home, read(home, config, conduct, genesis, store, report)?, secrets, conduct, genesis).map_err(LoadError)
+    let recovery = read(home, config, conduct, genesis, &PreviousState::default(), store, report)?;
+    launch(home, recovery, secrets, conduct, genesis).map_err(LoadError)
 }
 
 fn read(
@@ -230,13 +238,22 @@ fn read(
     config: &ReplicaConfig,
     conduct: Conduct,
     genesis: &Genesis,
+    previous: &PreviousState,
     store: &mut RocksStore,
     report: &mut dyn FnMut(Reading),
 ) -> Result<Recovery, LoadError> {
     streamed_inheritance::install(home, genesis, store).map_err(|error| LoadError(error.into()))?;
     let inherited = || inherited::read(home, genesis);
-    recovery::recover_any(config.id, genesis, &untuned(), store, conduct.known_rules(), &inherited, report)
-        .map_err(|error| LoadError(error.into()))
+    recovery::recover_sharing(
+        config.id,
+        (genesis, previous),
+        &untuned(),
+        store,
+        conduct.known_rules(),
+        &inherited,
+        report,
+    )
+    .map_err(|error| LoadError(error.into()))
 }
 
 fn launch(
