@@ -61,6 +61,8 @@ pub(crate) struct Membership {
     /// The peer id.
     me: ReplicaId,
     genesis: Arc<Genesis>,
+    /// Computing it encodes and hashes all zones of the genesis.
+    network: Digest,
     pub home: PathBuf,
     /// From `replica.toml`.
     pub local_peers: BTreeMap<ReplicaId, String>,
@@ -177,7 +179,8 @@ impl Active {
 impl Membership {
     /// Also returns the ACME nonces, whose keys follow the link keys.
     pub fn load(home: &Path, config: &ReplicaConfig, secrets: &SecretBundle, genesis: &Arc<Genesis>) -> (Self, Nonces) {
-        let (me, keys) = (config.id, OwnKeys::new(home, secrets, genesis.network()));
+        let network = genesis.network();
+        let (me, keys) = (config.id, OwnKeys::new(home, secrets, network));
         let active = Active::logged(saved_configuration(home, genesis), me, &keys);
         let (index, holders) = active.nonce_holders(me);
         let nonces = Nonces::new(index, &active.link_key, &holders);
@@ -185,6 +188,7 @@ impl Membership {
         let membership = Self {
             me,
             genesis: Arc::clone(genesis),
+            network,
             home: home.into(),
             local_peers: config.peers.clone(),
             founder_ips: founders.iter().map(|founder| founder.dns.ip()).collect(),
@@ -231,7 +235,7 @@ impl Membership {
 
     /// Verifies a proof, and saves and activates its configuration if that is newer. Blocks.
     fn adopt(&self, proof: &[u8], mesh: &MeshHandle) {
-        let proven = match ProvenConfiguration::verify(proof, &self.genesis.heads.key(), self.genesis.network()) {
+        let proven = match ProvenConfiguration::verify(proof, &self.genesis.heads.key(), self.network) {
             Ok(proven) if proven.may_follow(&self.active().configuration) => proven,
             Ok(_) => return,
             Err(error) => return tracing::debug!(%error, "ignoring a configuration"),
