@@ -95,8 +95,8 @@ pub const PASSED_ON: usize = 16;
 /// Seconds by which the clocks of members may differ: agreed time follows the slower ones, and signatures begin an hour
 /// before it.
 pub const CEREMONY_CLOCK_SKEW: u64 = 60;
-/// Bytes of a plan: the text of a zone of a few hundred thousand names.
-pub const MAX_PLAN: u64 = 64 * 1024 * 1024;
+/// Bytes of a plan: the text of a zone of a million delegations.
+pub const MAX_PLAN: u64 = 256 * 1024 * 1024;
 /// Bytes of an invitee's request, which holds a card.
 pub(crate) const MAX_INVITATION_REQUEST: usize = 4096;
 /// Bytes of the inviter's response, which may hold a plan.
@@ -107,7 +107,7 @@ pub(crate) const MAX_INVITATION_CONNECTIONS: usize = 256;
 pub(crate) const MAX_INVITATION_CONNECTIONS_PER_CLIENT: usize = 64;
 /// Time to connect to the inviter, for the TLS handshake, and to send the request, each.
 pub(crate) const INVITATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for the inviter's response: the largest plan at 1 Mbit/s.
+/// Time for the inviter's response: the largest plan at 4 Mbit/s.
 pub(crate) const PLAN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 /// Bytes of an auditor's evidence, or of a state that it downloads for that. Both are read into memory.
 pub const MAX_STATE_FILE: u64 = 8 * 1024 * 1024 * 1024;
