@@ -1,14 +1,18 @@
+use std::sync::Arc;
+
 use super::fixture::{Fixture, Owner, START, fixture};
 use super::golden;
 use super::sealed::sealed;
 use super::time_stamps::query;
 use super::world::World;
 use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table};
 use torrens_machine::genesis::Genesis;
+use torrens_machine::internal::PreviousState;
 use torrens_machine::machine::Machine;
-use torrens_machine::storage::published;
+use torrens_machine::storage::{published, recovery};
 use torrens_order::Commit;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::protocol::head::Head;
@@ -27,6 +31,50 @@ impl Disk {
         let zones = published::read(genesis, &self.0, &mut || {}).unwrap().view.zones;
         Machine::load(genesis, zones, |table| self.0.scan(table, &[]).unwrap()).unwrap().unwrap()
     }
+}
+
+#[test]
+fn a_loaded_state_shares_only_what_is_unchanged_with_the_retired_one() {
+    let mut world = World::new(0, &[0, 1, 2, 3]);
+    let mut alice = Owner::new("alice");
+    world.submit(1, 0, &alice.act(Action::Register));
+    world.run_until_quiet();
+    let mut retired = world.remove(3);
+    world.submit(1, 0, &alice.set("@ 300 A 192.0.2.7"));
+    world.run_until_quiet();
+    world.flush(0);
+    let previous = PreviousState::retire(retired.retire());
+    assert!(retired.needs_reload() && retired.prove(&[]).is_none());
+
+    let (genesis, tuning) = (&*world.fixture().genesis, torrens_driver::untuned());
+    let load = |previous: &PreviousState| {
+        let (disk, inherited) = (&mut world.copy_disk(0), || unreachable!("it has no predecessor"));
+        recovery::recover_sharing(
+            ReplicaId(0),
+            (genesis, previous),
+            &tuning,
+            disk,
+            genesis.rules,
+            &inherited,
+            &mut |_| {},
+        )
+    };
+    let (loaded, live, old) = (load(&previous).unwrap().machine, world.replica(0).machine(), retired.machine());
+    assert!(loaded.directory() == live.directory() && loaded.view().zones == live.view().zones);
+    let apex = &genesis.zones[0].apex;
+    let (zone, old_zone) = (Arc::clone(&loaded.view().zones[apex]), Arc::clone(&old.view().zones[apex]));
+    assert!(loaded.directory().titles(apex).count() > 1);
+    for title in loaded.directory().titles(apex) {
+        let (name, is_unchanged) = (&title.name, title.name != alice.title);
+        assert_eq!(Arc::ptr_eq(title, old.directory().title(name).unwrap()), is_unchanged, "{name}");
+        assert_eq!(zone.get(name).unwrap().is_at(old_zone.get(name).unwrap()), is_unchanged, "{name}");
+    }
+
+    // After a restart, titles share the records of the genesis.
+    let restarted = load(&PreviousState::default()).unwrap().machine;
+    let (name, original) = genesis.zones[0].records.iter().find(|(name, _)| name != apex).unwrap();
+    let ((_, _), rrset) = &restarted.directory().title_in(apex, name).unwrap().records.at(name)[0];
+    assert!(std::ptr::eq(rrset.rdatas(), original.rdatas()));
 }
 
 /// The same of all that can be ordered: terms that end, invitations, prices, updates, keys in hardware.
