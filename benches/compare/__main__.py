@@ -1,7 +1,7 @@
 """Compare Torrens with BIND, Knot, NSD and Pebble on this machine, and measure its latency under link delay.
 
 Starts each server in turn on 127.0.0.1, measures it and stops it. Tables go to standard output and progress to
-standard error. docs/benchmarks.md describes the method. Use a release build and an otherwise idle machine.
+standard error. benches/README.md describes the method. Use a release build and an otherwise idle machine.
 """
 
 import sys
@@ -19,6 +19,7 @@ from pathlib import Path
 
 import agent
 import baseline
+import change_size
 import commands
 import fleet_orders
 import issuance
@@ -26,8 +27,10 @@ import key_lookup
 import latency
 import queries
 import report
+import scale
 import updates
-from processes import Failure, progress
+from processes import PORTS_PER_REPLICA, Failure, progress
+from results import Results
 
 EXAMPLES = """\
 examples:
@@ -37,6 +40,7 @@ examples:
   /usr/bin/python3 benches/compare target/release/torrens --baseline old/torrens
   /usr/bin/python3 benches/compare target/release/torrens --only latency --replicas 4 --down 0 --delay 100
   /usr/bin/python3 benches/compare target/release/torrens --only latency commands --baseline old/torrens
+  /usr/bin/python3 benches/compare target/release/torrens --only scale --ecdsa-names --results results.json
 
 Debian packages: bind9 bind9-utils bind9-dnsutils knot nsd dnsperf pebble openssl openssh-client python3-acme
 """
@@ -50,8 +54,18 @@ SUBJECTS = {
     "commands": commands,
     "key-lookup": key_lookup,
     "latency": latency,
+    "change-size": change_size,
+    "scale": scale,
 }
-BASELINE_SUBJECTS = ["updates", "commands", "latency"]
+# These measure both binaries if there is a baseline.
+PAIRED_SUBJECTS = ["commands", "latency"]
+# With a baseline, these subjects give other sections.
+BASELINE_SECTIONS = {
+    "updates": {"baseline": baseline.measure_updates, "baseline-ecdsa": baseline.measure_ecdsa_updates},
+    "queries": {"baseline-queries": baseline.measure_queries},
+    "change-size": {"baseline-change": baseline.measure_change},
+}
+BASELINE_SUBJECTS = [*BASELINE_SECTIONS, *PAIRED_SUBJECTS]
 
 
 def positive(text):
@@ -73,19 +87,19 @@ def parse_arguments():
             flag, type=positive, default=default, metavar="N", help=f"{description} (default: {default})"
         )
 
-    def several(flag, default, description, **settings):
+    def several(flag, default, description, nargs="+", **settings):
         description += f" (default: {' '.join(map(str, default))})"
-        parser.add_argument(flag, nargs="+", default=default, help=description, **settings)
+        parser.add_argument(flag, nargs=nargs, default=default, help=description, **settings)
 
     parser.add_argument("torrens", type=Path, help="path of the torrens binary")
-    parser.add_argument("--only", nargs="+", choices=SUBJECTS, help="measure only these")
+    parser.add_argument("--only", nargs="+", choices=SUBJECTS, help="measure only these (default: all but scale)")
     parser.add_argument(
         "--baseline",
         type=Path,
         metavar="TORRENS",
-        help="compare with this other torrens binary: updates, or with --only also commands and latency",
+        help=f"compare with this other torrens binary: updates, or with --only any of {', '.join(BASELINE_SUBJECTS)}",
     )
-    number("--rounds", 5, "update measurements of each binary with --baseline")
+    number("--rounds", 5, "measurements of each binary with --baseline")
     number("--seconds", 5, "duration of each query and update measurement")
     number("--names", 100_000, "names in the zone that is queried")
     number("--concurrent-updates", 64, "concurrency of the second update measurement")
@@ -98,12 +112,24 @@ def parse_arguments():
     number("--calls", 9, "commands: calls of each command")
     number("--lookups", 50, "key-lookup: calls of each command")
     number("--hosts", 10_000, "commands: hosts for `title set --file`")
-    number("--delay", 50, "latency: one-way delay between replicas, in milliseconds")
+    number("--delay", 50, "latency, change-size: one-way delay between replicas, in milliseconds")
     number("--latency-seconds", 30, "latency: duration of each measurement")
     several("--replicas", [4, 7, 16], "latency: cluster sizes", type=positive, metavar="N")
     several("--down", ["0", "f"], "latency: replicas that are down", choices=["0", "f"])
     several("--workloads", list(latency.WORKLOADS), "latency: what is signed", choices=latency.WORKLOADS)
     several("--clients", [1, 16], "latency: concurrent clients", type=positive, metavar="N")
+    sizes = {"type": positive, "metavar": "N"}
+    several("--change-sizes", [1, 3, 10, 30, 100, 250, 500, 1000, 3000, 10_000], "change-size: hosts", **sizes)
+    number("--change-calls", 3, f"change-size: changes of each size up to {change_size.REPEATED_UP_TO} hosts")
+    several("--ed25519-names", [100_000, 1_000_000], "scale: sizes of Ed25519 zones, or none", "*", **sizes)
+    several("--ecdsa-names", [10_000, 100_000], "scale: sizes of ECDSA zones, or none", "*", **sizes)
+    several("--steps", list(scale.STEPS), "scale: what to measure; founding always runs", choices=scale.STEPS)
+    number("--scale-seconds", 20, "scale: duration of each update measurement")
+    number("--resigning-seconds", 120, "scale: how long re-signing may continue after the updates")
+    number("--step-timeout", 7200, "scale: seconds to wait for a server")
+    parser.add_argument(
+        "--results", type=Path, metavar="FILE", help="add the results to this JSON file, of one machine and binary"
+    )
     number("--port-base", 25300, "first of the ports to use: 20 per replica, and at least 100")
     parser.add_argument("--dir", type=Path, help="parent of the temporary directory; its disk affects the update rate")
     parser.add_argument(
@@ -114,12 +140,12 @@ def parse_arguments():
     for binary in filter(None, [options.torrens, options.baseline]):
         if not binary.is_file() or not os.access(binary, os.X_OK):
             parser.error(f"{binary} is not an executable file")
-    options.only = options.only or (["updates"] if options.baseline else list(SUBJECTS))
+    options.only = options.only or (["updates"] if options.baseline else [name for name in SUBJECTS if name != "scale"])
     if options.baseline and not set(options.only) <= set(BASELINE_SUBJECTS):
         parser.error(f"--baseline applies only to these subjects: {', '.join(BASELINE_SUBJECTS)}")
     if min(options.replicas) < 4:
         parser.error("--replicas must be at least 4")
-    ports = max(100, latency.PORTS_PER_REPLICA * max(options.replicas) if "latency" in options.only else 0)
+    ports = max(100, PORTS_PER_REPLICA * max(options.replicas) if "latency" in options.only else 0)
     if options.port_base + ports > 65536:
         parser.error(f"--port-base must be at most {65536 - ports}")
     options.torrens = options.torrens.resolve()
@@ -138,28 +164,40 @@ def check_tools(subjects):
         raise Failure(f"install these Debian packages: {', '.join(sorted(missing))}")
 
 
+def sections(options, subjects):
+    """Yields the name of each section of the results, and the function that measures it."""
+    for name, subject in subjects.items():
+        if options.baseline and name in BASELINE_SECTIONS:
+            yield from BASELINE_SECTIONS[name].items()
+        else:
+            yield name, subject.measure
+
+
 def main():
     options = parse_arguments()
     subjects = {name: subject for name, subject in SUBJECTS.items() if name in options.only}
-    if options.baseline and subjects.pop("updates", None):
-        subjects = {"baseline": baseline} | subjects
-    check_tools(subjects)
-    results, status = {"environment": report.environment(options.torrens)}, 0
+    check_tools({name: subject for name, subject in subjects.items() if not (options.baseline and name == "updates")})
+    results, status = Results(options, report.environment(options.torrens)), 0
     with tempfile.TemporaryDirectory(prefix="torrens-compare-", dir=options.dir) as work:
-        for name, subject in subjects.items():
+        # Commands keep their state, and the scratch copy of a backup, there too.
+        os.environ["XDG_STATE_HOME"] = os.environ["TMPDIR"] = str(Path(work).resolve())
+        for name, measure in sections(options, subjects):
             directory = Path(work, name).resolve()
             directory.mkdir()
             try:
-                results[name] = subject.measure(options, directory)
+                if name == "scale":
+                    measure(options, directory, results)
+                else:
+                    results.record(name, measure(options, directory))
             except Failure as error:
                 print(f"error: {name}: {error}", file=sys.stderr)
                 status = 1
-    for row in results.get("latency", []):
+    for row in results.data.get("latency", []) if "latency" in subjects else []:
         if "error" in row:
             print(f"error: latency: {row['error']}", file=sys.stderr)
             status = 1
     progress("done")
-    print(json.dumps(results, indent=2) if options.json else report.markdown(results))
+    print(json.dumps(results.data, indent=2) if options.json else report.markdown(results.data))
     return status
 
 

@@ -1,37 +1,65 @@
-"""The update rate of two Torrens binaries, measured in alternation so that both see the same machine."""
+"""Two Torrens binaries, measured in alternation so that both see the same machine."""
 
 import statistics
 
+import latency
+import queries
 import updates
-from processes import binaries, fresh_directory, progress
+from processes import ALGORITHMS, binaries, fresh_directory, progress
+from usage import REPLICAS
 
-TOOLS = {}
 
-
-def measure(options, directory):
-    levels = sorted({1, options.concurrent_updates})
-    names = max(updates.NAMES, 2 * levels[-1])
-    settings = binaries(options)
-    runs = {level: {name: [] for name in settings} for level in levels}
+def alternate(options, directory, measure):
+    """`measure` takes a binary's options and a directory, and yields each case with its figures."""
+    settings, runs = binaries(options), {}
     for number in range(options.rounds):
         # The order reverses every round, so that a drift in the machine's speed favours neither.
         for name in reversed(settings) if number % 2 else settings:
             progress(f"baseline: round {number + 1} of {options.rounds}, {name}")
             # Each run has a new cluster: the binaries share no state, and no run inherits another's compactions.
             with fresh_directory(directory) as work:
-                for level, result in updates.measure_torrens(settings[name], work, levels, names):
-                    runs[level][name].append(result)
-    return {str(level): summarize(by_name) for level, by_name in runs.items()}
+                for case, result in measure(settings[name], work):
+                    runs.setdefault(str(case), {}).setdefault(name, []).append(result)
+    return {case: summarize(by_name) for case, by_name in runs.items()}
 
 
 def summarize(by_name):
     summary = {
-        name: {
-            "per_second": statistics.median(run["per_second"] for run in runs),
-            "cpu_us": statistics.median(run["cpu_us"] for run in runs),
-            "failed": sum(run["failed"] for run in runs),
-            "rates": [run["per_second"] for run in runs],
-        }
+        name: {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+        | {"failed": sum(run["failed"] for run in runs), "rates": [run["per_second"] for run in runs]}
         for name, runs in by_name.items()
     }
     return summary | {"ratio": summary["candidate"]["per_second"] / summary["baseline"]["per_second"]}
+
+
+def measure_updates(options, directory, algorithm="ed25519"):
+    levels = sorted({1, options.concurrent_updates})
+    names = max(updates.NAMES, 2 * levels[-1])
+    policy = directory / "policy.toml"
+    policy.write_text(f'[default]\nalgorithm = "{ALGORITHMS[algorithm]}"\n')
+    # Ed25519 is the default, and the oldest releases have no such setting.
+    arguments = [] if algorithm == "ed25519" else ["--policy", policy]
+    return alternate(options, directory, lambda it, work: updates.measure_torrens(it, work, levels, names, *arguments))
+
+
+def measure_ecdsa_updates(options, directory):
+    return measure_updates(options, directory, "ecdsa")
+
+
+def measure_queries(options, directory):
+    zone = directory / "zone"
+    cases = queries.prepare(options, zone, nsec3=False)
+    return alternate(options, directory, lambda it, _: queries.measure_server(it, zone, cases, "Torrens"))
+
+
+def measure_change(options, directory):
+    def single_changes(settings, work):
+        for algorithm in ALGORITHMS:
+            workload = latency.WORKLOADS[algorithm]
+            with latency.delayed_cluster(settings, work, REPLICAS, workload) as cluster:
+                latency.bench(settings, cluster, workload, clients=1, seconds=1)
+                result = latency.load(settings, cluster, workload, clients=1)
+            rate, failed = result["samples"] / settings.latency_seconds, sum(result["failures"].values())
+            yield algorithm, {"p50_ms": result["p50_ms"], "per_second": rate, "failed": failed}
+
+    return alternate(options, directory, single_changes)

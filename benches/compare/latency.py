@@ -18,7 +18,6 @@ from processes import HOST, Failure, Server, binaries, fresh_directory, progress
 from relay import Relay
 
 TOOLS: dict[str, str] = {}
-PORTS_PER_REPLICA = 20
 CERTIFICATES_PER_NAME = 16
 # The warm-up of `torrens bench`.
 WARM_UP_SECONDS = 2

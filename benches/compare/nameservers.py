@@ -5,6 +5,7 @@ No server recurses, validates or sends NOTIFY, so none contacts another host.
 
 import re
 from dataclasses import dataclass
+from pathlib import Path
 
 from processes import HOST, Failure, run
 
@@ -20,7 +21,7 @@ TOOLS = {
 }
 
 
-def host(index):
+def host(index: int) -> str:
     return f"host{index}.{ZONE}"
 
 
@@ -102,6 +103,30 @@ zone:
     storage: "{directory}"
     zonefile-sync: -1
     {settings}
+""")
+    return ["knotd", "-c", directory / "knot.conf"]
+
+
+def knot_secondary(directory: Path, port: int, primary_port: int) -> list[object]:
+    """Returns the command that starts Knot as a secondary, which keeps the zone only in memory."""
+    (directory / "knot.conf").write_text(f"""
+server:
+    listen: {HOST}@{port}
+    rundir: "{directory}"
+database:
+    storage: "{directory}"
+log:
+  - target: stderr
+    any: info
+remote:
+  - id: primary
+    address: {HOST}@{primary_port}
+zone:
+  - domain: {ZONE}
+    storage: "{directory}"
+    master: primary
+    zonefile-sync: -1
+    journal-content: none
 """)
     return ["knotd", "-c", directory / "knot.conf"]
 

@@ -1,7 +1,9 @@
 """Runs commands and servers, and reads their CPU time."""
 
 import contextlib
+import http.client
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -14,6 +16,10 @@ from pathlib import Path
 from typing import Self
 
 HOST = "127.0.0.1"
+PORTS_PER_REPLICA = 20
+API_OFFSET = 4
+# Each DNSSEC algorithm, with its name in a policy file.
+ALGORITHMS = {"ed25519": "ed25519", "ecdsa": "ecdsap256sha256"}
 TIMEOUT_SECONDS = 600
 STARTED = time.monotonic()
 
@@ -48,6 +54,24 @@ def require_free(port: int) -> None:
                 probe.bind((HOST, port))
             except OSError as error:
                 raise Failure(f"cannot use port {port} ({error.strerror}): choose another --port-base") from None
+
+
+def http_get(port: int, path: str) -> str | None:
+    """The body of a response with status 200."""
+    with contextlib.closing(http.client.HTTPConnection(HOST, port, timeout=30)) as connection:
+        try:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            return response.read().decode() if response.status == 200 else None
+        except (OSError, http.client.HTTPException):
+            return None
+
+
+def consensus_round(options: Namespace) -> int:
+    metrics = http_get(options.port_base + API_OFFSET, "/metrics") or ""
+    if match := re.search(r"^torrens_abcast_round (\d+)", metrics, re.MULTILINE):
+        return int(match[1])
+    raise Failure("the first replica does not report its round")
 
 
 class Server:
@@ -85,12 +109,12 @@ class Server:
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
-    def wait_until(self, is_ready: Callable[[], bool]) -> None:
-        deadline = time.monotonic() + TIMEOUT_SECONDS
+    def wait_until(self, is_ready: Callable[[], bool], timeout: float = TIMEOUT_SECONDS, interval: float = 0.2) -> None:
+        deadline = time.monotonic() + timeout
         while not is_ready():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 raise Failure(f"{self.name} did not become ready:\n{self.log.read_text()[-2000:]}")
-            time.sleep(0.2)
+            time.sleep(interval)
 
     def cpu_seconds(self) -> float:
         """User and system time of all processes in the session, from proc(5)."""

@@ -7,6 +7,10 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import tables
+from tables import duration, number
+from usage import REPLICAS
+
 # For each subject: its title, and the heading of the column that names the case.
 TABLES = {
     "queries": ("Signed UDP queries", "Answer"),
@@ -35,27 +39,18 @@ def environment(torrens):
     return {
         "cpu": model[1] if model else platform.machine(),
         "cores": len(os.sched_getaffinity(0)),
+        "memory_gib": round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30),
         "kernel": platform.release(),
         "load_average": round(os.getloadavg()[0], 2),
         "versions": {name: version(*command) for name, command in commands.items() if shutil.which(command[0])},
     }
 
 
-def number(value):
-    """Three significant digits."""
-    rounded = float(f"{value:.3g}")
-    return f"{rounded:,.0f}" if rounded >= 100 else f"{rounded:g}"
-
-
-def duration(microseconds):
-    return f"{number(microseconds)} µs" if microseconds < 1000 else f"{number(microseconds / 1000)} ms"
-
-
 def ratio(ours, theirs, key):
     return "" if theirs is ours or not theirs[key] else number(ours[key] / theirs[key])
 
 
-def table(heading, cases):
+def table(heading, cases, replicas):
     rows = []
     for case, servers in cases.items():
         for name, result in servers.items():
@@ -65,6 +60,7 @@ def table(heading, cases):
                 "Per second": number(result["per_second"]),
                 "Rate, Torrens / server": ratio(servers["Torrens"], result, "per_second"),
                 "CPU time each": duration(result["cpu_us"]),
+                "Per replica": duration(result["cpu_us"] / replicas) if name == "Torrens" else "",
                 "CPU time, Torrens / server": ratio(servers["Torrens"], result, "cpu_us"),
                 "Cores used": f"{result['cores']:.2f}",
             }
@@ -150,9 +146,15 @@ def markdown(results):
     ]
     for subject, (title, heading) in TABLES.items():
         if subject in results:
-            parts += [f"## {title}", table(heading, results[subject])]
+            parts += [f"## {title}", table(heading, results[subject], 1 if subject == "queries" else REPLICAS)]
     if "baseline" in results:
         parts += ["## Updates, compared with the baseline", baseline_table(results["baseline"])]
+    if costs := tables.baseline(results):
+        parts += ["## Costs, compared with the baseline", costs]
+    if "change-size" in results:
+        parts += ["## Size of a change", tables.change_size(results)]
+    if "scale" in results:
+        parts += ["## Large registries", *(tables.scale(results, algorithm) for algorithm in results["scale"])]
     if "commands" in results:
         parts += ["## Commands", timing_table(results["commands"], command_cells)]
     if "key-lookup" in results:

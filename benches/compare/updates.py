@@ -7,8 +7,9 @@ import os
 
 import nameservers
 from nameservers import TSIG_NAME, ZONE, address, dig, host, is_signed
-from processes import Failure, Server, progress, require_free, run, testbed
+from processes import API_OFFSET, PORTS_PER_REPLICA, Failure, Server, http_get, progress, require_free, run, testbed
 from update_client import Target, send_updates
+from usage import REPLICAS, core_thread_share
 
 TOOLS = nameservers.TOOLS
 NAMES = 200
@@ -42,21 +43,24 @@ def measure(options, directory):
     return results
 
 
-def measure_torrens(options, directory, levels, names):
-    with testbed(options, directory) as (_, cluster):
-        concurrency = ",".join(map(str, levels))
-        progress(f"updates: Torrens, {concurrency} concurrent")
-        arguments = ["--cluster", cluster, "--concurrency", concurrency, "--seconds", options.seconds, "--names", names]
-        runs = json.loads(run(options.torrens, "bench", "update", *arguments, "--json"))["runs"]
-    for one in runs:
-        if one["updates"] == 0:
-            raise Failure(f"Torrens completed no update in {options.seconds} s: {one['failures']}")
-        yield (
-            one["concurrency"],
-            {
+def measure_torrens(options, directory, levels, names, *testbed_arguments):
+    with testbed(options, directory, *testbed_arguments) as (server, cluster):
+        # A resumed replica answers queries before its core thread starts.
+        ports = [options.port_base + PORTS_PER_REPLICA * index + API_OFFSET for index in range(REPLICAS)]
+        server.wait_until(lambda: all(http_get(port, "/readyz") is not None for port in ports))
+        for level in levels:
+            progress(f"updates: Torrens, {level} concurrent")
+            arguments = ["--cluster", cluster, "--concurrency", level, "--seconds", options.seconds, "--names", names]
+            with core_thread_share(cluster) as share_in_last:
+                [one] = json.loads(run(options.torrens, "bench", "update", *arguments, "--json"))["runs"]
+                share = share_in_last(options.seconds)
+            if one["updates"] == 0:
+                raise Failure(f"Torrens completed no update in {options.seconds} s: {one['failures']}")
+            figures = {
                 "per_second": one["updates_per_second"],
                 "cpu_us": one["cpu_us_per_update"]["replicas"],
+                "core_thread_us": share * one["cpu_us_per_update"]["replicas"],
                 "cores": one["cores"]["replicas"],
                 "failed": sum(one["failures"].values()),
-            },
-        )
+            }
+            yield level, figures
