@@ -32,6 +32,7 @@ pub mod first_release;
 mod generations;
 #[cfg(test)]
 mod growth_tests;
+mod heap;
 pub(crate) mod history_index;
 mod live;
 mod log;

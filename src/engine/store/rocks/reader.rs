@@ -13,6 +13,7 @@ use rocksdb::{
 };
 
 use super::generations::current_generation;
+use super::heap;
 use super::live::open_consistently;
 use super::log::{self, TruncatedLogs};
 use super::paths::{copy_path, database_path, generation_path};
@@ -125,6 +126,10 @@ impl RocksReader {
     }
 
     pub(super) fn put(&self, batch: &mut WriteBatch, family: &str, key: &[u8], value: Vec<u8>) {
+        if value.len() > limits::STORE_WRITE_BUFFERS {
+            // RocksDB holds up to three copies of a value while it writes it.
+            heap::trim();
+        }
         batch.put_cf(self.family(family), key, schema::seal(family, key, value));
     }
 
@@ -295,6 +300,8 @@ pub(super) fn open_copy_as(service: Option<&str>, home: &Path, height: u64) -> R
     if !path.exists() {
         return Ok(None);
     }
+    // State sync is about to index the copy.
+    heap::trim();
     let reader = RocksReader::open_copy(&path)?;
     reader.check_service(service)?;
     Ok(Some(reader))
