@@ -20,7 +20,7 @@
 //!
 //! # Cost and limits
 //!
-//! A sealed request costs each replica several milliseconds of CPU time (`docs/benchmarks.md`), so
+//! A sealed request costs each replica several milliseconds of CPU time (`benches/README.md`), so
 //! [`MAX_SEALED_PER_BLOCK`](crate::limits::MAX_SEALED_PER_BLOCK) is 4, and a machine can charge the proposer for each
 //! before it is validated. Sealing is intended for requests that others could exploit, not for all of them.
 //! A ciphertext is validated only on admission or when it is ordered, and a replica that admitted it does

@@ -1,4 +1,4 @@
-//! Compares a replicated key-value service with etcd on this machine. `docs/benchmarks.md` describes the method.
+//! Compares a replicated key-value service with etcd on this machine. `benches/README.md` describes the method.
 
 mod engine;
 mod etcd;

@@ -1,4 +1,4 @@
-//! Timing leaks of the operations on secrets, and the CPU time of the BLS protocols. `docs/benchmarks.md` describes the
+//! Timing leaks of the operations on secrets, and the CPU time of the BLS protocols. `benches/README.md` describes the
 //! methods.
 
 mod cost;
