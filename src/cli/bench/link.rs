@@ -120,7 +120,7 @@ impl Link {
         connection.ready().await.map_err(|error| error.to_string())?;
         let response = connection.send_request(request).await.map_err(|error| error.to_string())?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), limits::MAX_OUTCOME_ANSWER).collect().await;
+        let body = Limited::new(response.into_body(), limits::MAX_ANSWER).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();
         self.connection = Some(connection);
         Ok((status, body))
