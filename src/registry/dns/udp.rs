@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use arc_swap::Cache;
 use arrayvec::ArrayVec;
 use rand_core::{OsRng, RngCore};
 use socket2::Type;
@@ -106,7 +105,6 @@ fn bind(binding: Binding, shared: bool) -> io::Result<UdpSocket> {
 }
 
 fn serve(socket: &UdpSocket, mut received: Received, server: &Server, stop: &AtomicBool) {
-    let mut view = Cache::new(Arc::clone(&server.view));
     let mut limiter = server.rate_limit.map(|rate| {
         let mut secret = [0; 16];
         OsRng.fill_bytes(&mut secret);
@@ -123,7 +121,9 @@ fn serve(socket: &UdpSocket, mut received: Received, server: &Server, stop: &Ato
             wait_out(&error);
             continue;
         }
-        let (view, now) = (view.load(), seconds_now());
+        // Held for one batch only, so that the publisher can reuse an old view.
+        let guard = server.view.load();
+        let (view, now) = (&*guard, seconds_now());
         let mut replies: [Option<&Peer>; UDP_BATCH] = [None; UDP_BATCH];
         let messages = received.datagrams().map(|(message, _)| message);
         let parsed: ArrayVec<_, UDP_BATCH> =
