@@ -23,6 +23,8 @@ pub(crate) const HISTORY_FRESH_POLLS: usize = 10;
 pub(crate) const HISTORY_CONFIRMATIONS: u32 = 3;
 /// Queries and answers that are examined per peer and poll. A correct peer sends two, and more when a link comes up.
 pub(crate) const HISTORY_MESSAGES_PER_POLL: u32 = 8;
+/// How long such a message may wait before it is dropped. It holds a slot of its link, which consensus needs too.
+pub(crate) const HISTORY_MESSAGE_WAIT: Duration = Duration::from_secs(5);
 /// Rounds whose ordered blocks a summary lists. A late leader orders nothing in its last two.
 pub(crate) const HISTORY_ROUNDS: u64 = 4;
 /// Bytes of a query or answer: 64 for each ordered block, and a state root.

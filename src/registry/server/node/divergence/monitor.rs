@@ -17,7 +17,7 @@ use super::history::{Committees, History, Summary};
 use super::tally::{Members, Tally};
 use super::wire::{self, Answer, Message, Nonce};
 use super::{Verdict, save};
-use crate::limits::{HISTORY_MESSAGES_PER_POLL, HISTORY_POLL, RETRY_INTERVAL};
+use crate::limits::{HISTORY_MESSAGE_WAIT, HISTORY_MESSAGES_PER_POLL, HISTORY_POLL, RETRY_INTERVAL};
 use crate::node::members::membership::Active;
 use crate::node::monitor::jobs::Jobs;
 use torrens_core::committee::{Committee, ReplicaId};
@@ -44,7 +44,7 @@ pub(crate) struct Parts {
 
 enum Event {
     /// The slots of the links bound the queue.
-    Message(ReplicaId, PeerMessage, Slot),
+    Message(ReplicaId, PeerMessage, Slot, Instant),
     Connected(ReplicaId),
     Stop,
 }
@@ -74,7 +74,7 @@ impl Inbox {
         let sink = move |event| match event {
             PeerEvent::Message { message: wire::PROBE, .. } => true,
             PeerEvent::Message { from, message, slot } if wire::is_comparison(&message) => {
-                sender.send(Event::Message(from, message, slot)).is_ok()
+                sender.send(Event::Message(from, message, slot, Instant::now())).is_ok()
             }
             PeerEvent::Message { from, message, slot } => {
                 let admitted = gate.lock().admit(from, message, slot);
@@ -153,7 +153,8 @@ impl Monitor {
                 self.poll();
             }
             match events.recv_timeout(RETRY_INTERVAL) {
-                Ok(Event::Message(from, message, _slot)) if self.has_budget(from) => self.receive(from, &message),
+                Ok(Event::Message(.., received)) if received.elapsed() > HISTORY_MESSAGE_WAIT => {}
+                Ok(Event::Message(from, message, _slot, _)) if self.has_budget(from) => self.receive(from, &message),
                 Ok(Event::Connected(peer)) if self.has_budget(peer) => self.ask(peer),
                 Ok(Event::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(_) => continue,
