@@ -64,4 +64,6 @@ def even_split(site: Site) -> None:
         await_record(site, member, lost if member in losing else site.confirmed[-1])
     concurrently(lambda member: member.follow(steps.only("systemctl stop")), losing)
     concurrently(lambda member: member.follow(steps.without("curl", "systemctl stop")), losing)
+    # The status may have taken its height from the two replicas with the discarded history.
+    site.owner.run("rm -r .local/state/torrens")
     site.verify(repaired=losing)

@@ -70,6 +70,7 @@ def second_instance(site: Site) -> None:
     site.await_ready()
     site.write()
     site.await_fault("signed messages that violate the protocol", "torrens status --acknowledge-violations")
-    witness.follow(entry("Misbehaviour").only("torrens status"))
+    for member in site.members:
+        member.follow(entry("Misbehaviour").only("torrens status"))
     site.client("status --acknowledge-violations")
     site.verify(repaired=[accused])
