@@ -1,5 +1,5 @@
-//! Edits a title's records: an [`Edit`] says what the owner wants, [`plan`] works out its effect on the current
-//! records, and [`apply`] submits it.
+//! Edits a title's records: an [`Edit`] says what the owner wants, [`plan()`] works out its effect on the current
+//! records, and [`apply()`] submits it.
 //!
 //! Each operation names the version of the title that its plan was made for. After a concurrent change the replicas
 //! refuse it, and the edit is planned again, so no record is lost and the reported difference is exact. For the
