@@ -129,7 +129,7 @@ fn an_owners_change_is_published_atomically_during_a_policy_change() {
     world.run_until_quiet();
     let (network, mut alice) = (world.fixture().genesis.network(), Owner::new("alice"));
     let host = |label: &str| Name::parse(label, Some(alice.title())).unwrap();
-    let (www, last) = (host("www"), host("host199"));
+    let (www, last) = (host("www"), host("host1023"));
     let first = [
         alice.act_in(network, Action::Register),
         alice.act_in(network, set(alice.title(), &["www 300 A 192.0.2.1".into()])),
@@ -141,9 +141,9 @@ fn an_owners_change_is_published_atomically_during_a_policy_change() {
     let terms = world.fixture().genesis.zones[0].policy.terms;
     let act = ordered(&world, 0, 5_000, Policy { max_ttl: 120, terms, ..Policy::default() });
     (0..2).for_each(|door| world.submit(1, door, &act));
-    world.run_for(4_700);
-    // Too large for one version, so that it is still being signed when the policy takes over.
-    let records = (0..200).map(|at| format!("host{at} 300 A 192.0.2.1")).chain(["www 300 A 192.0.2.7".into()]);
+    world.run_for(4_900);
+    // More than one window of bulks, so that it is still being signed when the policy takes over.
+    let records = (0..1024).map(|at| format!("host{at} 300 A 192.0.2.1")).chain(["www 300 A 192.0.2.7".into()]);
     let change = alice.act_in(network, set(alice.title(), &records.collect::<Vec<_>>()));
     (0..2).for_each(|door| world.submit(1, door, &change));
     let ttls = Cell::new(0);
