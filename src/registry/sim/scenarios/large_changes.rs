@@ -210,8 +210,8 @@ fn a_replica_that_is_down_does_not_delay_a_large_change() {
     cluster.world.remove(3);
     // Operations that need no signature let it drop out of the live replicas without being demoted.
     for _ in 0..3 {
-        let mut stranger = Client { title: cluster.apex.child(b"nobody").unwrap(), sequence: 0, last: Digest::ZERO };
-        cluster.submit(&mut stranger, Action::Renew);
+        let mut unknown = Client { title: cluster.apex.child(b"nobody").unwrap(), sequence: 0, last: Digest::ZERO };
+        cluster.submit(&mut unknown, Action::Renew);
         cluster.world.run_until_quiet();
     }
     let mut client = cluster.register(1).remove(0);
