@@ -3,4 +3,6 @@
 #[cfg(feature = "rocksdb")]
 pub use crate::rocks::history_index::{HistoryIndex, HistoryIndexer};
 #[cfg(feature = "rocksdb")]
+pub use crate::rocks::hold::CopyHold;
+#[cfg(feature = "rocksdb")]
 pub use crate::rocks::quarantine::{Quarantined, quarantine, quarantined};

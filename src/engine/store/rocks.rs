@@ -34,6 +34,7 @@ mod generations;
 mod growth_tests;
 mod heap;
 pub(crate) mod history_index;
+pub(crate) mod hold;
 mod live;
 mod log;
 mod paths;
@@ -361,7 +362,11 @@ impl Store for RocksStore {
     }
 
     fn release_copies(&mut self, height: u64) -> Result<(), StoreError> {
-        copies(&self.home)?.into_iter().filter(|copy| *copy < height).try_for_each(|copy| self.remove_copy(copy))
+        let mut old = copies(&self.home)?.into_iter().filter(|copy| *copy < height);
+        // The largest height discards the copies of a state that was replaced, whoever reads them.
+        old.try_for_each(|copy| {
+            if height == u64::MAX { self.remove_copy(copy) } else { hold::remove_unless_held(&self.home, copy) }
+        })
     }
 
     fn copy(&self, height: u64) -> Result<Option<RocksReader>, StoreError> {

@@ -36,6 +36,7 @@ use torrens_core::throttle::Limit;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_runtime::requests::unhurried;
 use torrens_state::message::PeerMessage;
+use torrens_store::internal::CopyHold;
 use torrens_store::rocks::{RocksReader, open_copy};
 use torrens_store::serve::StateServer;
 use torrens_store::{Local, Read, StoreError};
@@ -63,6 +64,7 @@ struct Service {
 
 struct Checkpoint {
     server: Arc<StateServer<RocksReader>>,
+    _hold: CopyHold,
     opened: Instant,
     used: Instant,
 }
@@ -221,6 +223,7 @@ impl Service {
         if signed_root(reader, Local::Checkpoint)?.is_none_or(|latest| latest.head.height != height) {
             return Ok(None);
         }
+        let Some(hold) = CopyHold::take(data, height)? else { return Ok(None) };
         let Some(copy) = open_copy(data, height)? else { return Ok(None) };
         {
             // The oldest stays, so a client that asks for each new checkpoint does not interrupt a long download.
@@ -231,7 +234,7 @@ impl Service {
         }
         let server = Arc::new(StateServer::new(copy)?);
         self.checkpoints()
-            .insert(height, Checkpoint { server: Arc::clone(&server), opened: now, used: Instant::now() });
+            .insert(height, Checkpoint { server: Arc::clone(&server), _hold: hold, opened: now, used: Instant::now() });
         Ok(Some(server))
     }
 }
