@@ -1,5 +1,7 @@
 //! Counts the rounds and the writes that changes of every size need. Run with `--nocapture` to see the figures.
 
+mod interruptions;
+
 use std::ops::Range;
 use std::sync::Arc;
 
