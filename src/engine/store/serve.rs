@@ -11,7 +11,7 @@
 mod keys;
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use self::keys::Keys;
 use super::tree::{RowDigests, StateTree};
@@ -43,7 +43,7 @@ struct Index {
 struct IndexedRow {
     bucket: u16,
     table: Table,
-    /// Its position in the store, and the number of its key.
+    /// The number of its key. Within each pass, numbers follow the store's order.
     number: u32,
     bytes: u32,
 }
@@ -97,13 +97,10 @@ pub fn for_each_row_of(store: &dyn Read, table: Table, mut see: impl FnMut(&[u8]
 impl<R: Read> StateServer<R> {
     /// Reads the whole copy to build the index and the manifest.
     pub fn new(copy: R) -> Result<Self, StoreError> {
-        let (mut index, mut contents) = (Index::default(), Vec::new());
-        for_each_row(&copy, |table, key, value| {
-            index.add(table, key, value);
-            contents.push(row_content(table, key, value));
-        })?;
-        index.rows.sort_unstable_by_key(|row| (row.bucket, row.number));
-        let buckets: Vec<BucketDigest> = (0..BUCKETS).map(|bucket| index.digest(bucket, &contents)).collect();
+        let mut index = Index::default();
+        // The rows' digests are larger than the index. With two passes, only half of them are in memory at a time.
+        let mut buckets = index.extend(&copy, 0..BUCKETS / 2)?;
+        buckets.extend(index.extend(&copy, BUCKETS / 2..BUCKETS)?);
         let starts = starts(&buckets).expect("lengths of what is on one disk");
         Ok(Self { copy, index, manifest: manifest(&buckets), starts })
     }
@@ -158,13 +155,19 @@ impl<R: Read> StateServer<R> {
 }
 
 impl Index {
-    fn add(&mut self, table: Table, key: &[u8], value: &[u8]) {
-        self.rows.push(IndexedRow {
-            bucket: bucket_of(&place(table, key)) as u16,
-            table,
-            number: self.keys.push(key) as u32,
-            bytes: row_bytes(key, value) as u32,
-        });
+    /// Adds the rows of the next buckets, and returns those buckets' digests.
+    fn extend(&mut self, copy: &dyn Read, buckets: Range<usize>) -> Result<Vec<BucketDigest>, StoreError> {
+        let (first, mut contents) = (self.rows.len(), Vec::new());
+        for_each_row(copy, |table, key, value| {
+            let bucket = bucket_of(&place(table, key));
+            if buckets.contains(&bucket) {
+                let (number, bytes) = (self.keys.push(key) as u32, row_bytes(key, value) as u32);
+                self.rows.push(IndexedRow { bucket: bucket as u16, table, number, bytes });
+                contents.push(row_content(table, key, value));
+            }
+        })?;
+        self.rows[first..].sort_unstable_by_key(|row| (row.bucket, row.number));
+        Ok(buckets.map(|bucket| self.digest(bucket, |number| contents[number - first])).collect())
     }
 
     /// The rows of this bucket and the later ones.
@@ -172,11 +175,11 @@ impl Index {
         &self.rows[self.rows.partition_point(|row| usize::from(row.bucket) < bucket)..]
     }
 
-    /// `contents` has the rows' digests by number. Their places are hashed again, which halves the memory.
-    fn digest(&self, bucket: usize, contents: &[Digest]) -> BucketDigest {
+    /// `content_of` gives a row's digest by its number. Places are hashed again, which halves the memory.
+    fn digest(&self, bucket: usize, content_of: impl Fn(usize) -> Digest) -> BucketDigest {
         let (mut bytes, mut entries) = (0, BTreeMap::<Digest, Digest>::new());
         for row in self.rows_from(bucket).iter().take_while(|row| usize::from(row.bucket) == bucket) {
-            let (key, content) = (self.keys.get(row.number as usize), contents[row.number as usize]);
+            let (key, content) = (self.keys.get(row.number as usize), content_of(row.number as usize));
             bytes += u64::from(row.bytes);
             // Only the rows of a history page share a place.
             let entry = entries.entry(place(row.table, &key));
