@@ -102,6 +102,9 @@ fn a_large_file_is_set_in_batches_resumes_and_is_listed_in_pages() {
     let [unchanged, applied] = ["unchanged", "applied"].map(|field| resumed[field].as_u64().unwrap());
     assert!(unchanged > 1000 && applied > 0 && unchanged + applied == 2501, "{resumed}");
     assert_eq!(bed.json(&set, &[])["result"], "unchanged");
+    bed.run(&format!("title set {OWNER} --delete h3499 A")).ok();
+    let rest = bed.run(&set).ok();
+    assert!(rest.contains("in 1 operation; 2499 were already in place"), "{rest}");
 
     let shown = bed.json(&format!("title show {TITLE}"), &[]);
     let expected: Vec<String> = (1000..3500).map(|host| format!("h{host}.{TITLE} 3600 IN A 192.0.2.1")).collect();

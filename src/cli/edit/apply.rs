@@ -65,9 +65,10 @@ impl Applied {
     /// The outcome and the difference. `next` follows unless co-signers have yet to sign.
     pub fn report(&self, next: &str) -> Report {
         let mut text = if self.diff.is_empty() { "No records changed.\n".into() } else { self.diff.text().to_owned() };
-        if let Some(Tally { unchanged, applied, operations, .. }) = self.tally.filter(|tally| tally.operations > 1) {
+        if let Some(Tally { unchanged, applied, operations, .. }) = self.tally.filter(|tally| tally.operations > 0) {
+            let noun = if operations == 1 { "operation" } else { "operations" };
             text += &format!(
-                "Set or deleted {applied} RRsets in {operations} operations; {unchanged} were already in place.\n"
+                "Set or deleted {applied} RRsets in {operations} {noun}; {unchanged} were already in place.\n"
             );
         }
         let mut report = match &self.outcome {

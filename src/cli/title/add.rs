@@ -11,6 +11,8 @@ Records use zone file syntax, except that `;` does not start a comment. Names wi
 are relative to NAME, and @ is NAME itself. All records of one name and type share a TTL: a record
 without one takes theirs, or 3600, and a record with one changes it for all.
 
+To import a zone file, use `torrens title set --file`.
+
 Adding a record that exists changes nothing. Concurrent commands do not overwrite each other. A
 co-signed draft can, as can an owner's edit that a delegated key keeps overtaking; both then warn.
 
