@@ -176,7 +176,7 @@ impl TestbedArgs {
             self.policy.as_deref().map(config::policy::read_with_warnings).transpose()?.unwrap_or_default();
         warnings.iter().for_each(|warning| progress.warn(warning));
         if self.policy.is_none() {
-            progress.tell("registration needs no proof of work here, unlike in clusters from `torrens network plan`; use --policy to change this");
+            progress.keep("registration needs no proof of work here, unlike in clusters from `torrens network plan`; use --policy to change this");
         }
         zones.iter().try_for_each(check_portable_zone)?;
         let zones = policies.with_automatic_quota(Quota::MANAGED).assign(zones)?;
@@ -448,9 +448,9 @@ fn start_replica(args: &TestbedArgs, id: ReplicaId, home: &Path) -> anyhow::Resu
     command.spawn().with_context(|| format!("cannot start {id}"))
 }
 
-/// How a replica ended, and what it said last if it did so by itself.
+/// A replica's exit status, and the last line of its log if it exited with an error.
 fn reason(status: ExitStatus, log: &Path) -> String {
-    let said = status.code().and_then(|_| fs::read(log).ok()).unwrap_or_default();
+    let said = status.code().filter(|code| *code != 0).and_then(|_| fs::read(log).ok()).unwrap_or_default();
     let said = String::from_utf8_lossy(&said[said.len().saturating_sub(LAST_WORDS)..]).into_owned();
     let last = said.lines().rfind(|line| !line.trim().is_empty()).map(|line| format!(": {line}"));
     format!(" ({status}){}; its log is {}", last.unwrap_or_default(), log.display())
