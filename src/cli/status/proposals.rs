@@ -31,5 +31,5 @@ pub(in crate::cli) fn table_of(proposals: &[ProposalReport], names: &MemberNames
             if proposal.status.is_pending() { names.annotate(&summary) } else { summary },
         ]
     };
-    table(["id", "status", "approved by", "change"], proposals.iter().map(row))
+    table(["id", "status", "approved by seats", "change"], proposals.iter().map(row))
 }
