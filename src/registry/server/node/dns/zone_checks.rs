@@ -20,6 +20,7 @@ use torrens_client::input::durations;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_machine::machine::Snapshot;
+use torrens_registry::directory::Directory;
 use torrens_registry::directory::primary::holds::Pending;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::governance::Statement;
@@ -36,7 +37,7 @@ pub fn start(
     let (sender, changes) = watch::channel(());
     let reporter = || Reporter { me, changes: changes.clone(), snapshots: snapshots.clone(), inputs: inputs.clone() };
     let mut tasks = JoinSet::new();
-    let first = Arc::clone(&snapshots.borrow());
+    let first = Watched::of(&snapshots.borrow());
     tasks.spawn(signal_changes(first, snapshots.clone(), sender));
     if !commands.is_empty() && snapshots.borrow().rules.in_force() < WITH_PROPOSALS {
         tracing::warn!("check commands do not run until the cluster activates protocol version {WITH_PROPOSALS}");
@@ -52,18 +53,24 @@ pub fn start(
     tasks
 }
 
+/// The parts of a snapshot that are compared. Holding all of it would keep the core thread from reusing its maps of zones.
+struct Watched {
+    directory: Directory,
+    /// Covers the seats, and the upgrade that enables check commands.
+    revision: u64,
+}
+
+impl Watched {
+    fn of(snapshot: &Snapshot) -> Self {
+        Self { directory: snapshot.directory.clone(), revision: snapshot.configuration().revision }
+    }
+}
+
 /// Signals the snapshots that can concern a [`Reporter`]. There is one reporter per zone, and most snapshots concern none.
-async fn signal_changes(
-    mut last: Arc<Snapshot>,
-    mut snapshots: watch::Receiver<Arc<Snapshot>>,
-    changes: watch::Sender<()>,
-) {
+async fn signal_changes(mut last: Watched, mut snapshots: watch::Receiver<Arc<Snapshot>>, changes: watch::Sender<()>) {
     while snapshots.changed().await.is_ok() {
-        let next = Arc::clone(&snapshots.borrow_and_update());
-        // The revision covers the seats, and the upgrade that enables check commands.
-        if !next.directory.shares_holds_with(&last.directory)
-            || next.configuration().revision != last.configuration().revision
-        {
+        let next = Watched::of(&snapshots.borrow_and_update());
+        if !next.directory.shares_holds_with(&last.directory) || next.revision != last.revision {
             changes.send_replace(());
         }
         last = next;
