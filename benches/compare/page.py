@@ -42,7 +42,7 @@ def render(data: tables.Data, build: str, baseline: str) -> str:
         commands=tables.commands(data),
         scale_ed25519=tables.scale(data, "ed25519"),
         scale_ecdsa=tables.scale(data, "ecdsa"),
-        baseline=tables.baseline(data),
+        baseline=tables.baseline(data, with_times=False),
     )
 
 

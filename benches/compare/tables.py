@@ -115,12 +115,13 @@ def scale(data: Data, algorithm: str) -> str:
             seconds, cpu, peak = (steps[step][prefix + key] for key in ("seconds", "cpu_seconds", "peak_mib"))
             row += [duration(1e6 * seconds), duration(1e6 * cpu), number(peak)]
             found.append(seconds)
-        rows.append([*row, number(found[-1] / found[0]) if len(found) == len(clusters) > 1 else ""])
+        if found:
+            rows.append([*row, number(found[-1] / found[0]) if len(found) == len(clusters) > 1 else ""])
     heading = [cell for names, _ in clusters for cell in (f"{names:,} names", "CPU", "MiB")]
     return grid([LABELS[algorithm], *heading, "Time ratio"], rows)
 
 
-def baseline(data: Data) -> str:
+def baseline(data: Data, with_times: bool = True) -> str:
     """Empty if nothing was compared."""
     rows = []
 
@@ -139,4 +140,6 @@ def baseline(data: Data) -> str:
         add(f"Query, {case}: CPU", pair, "cpu_us", 1)
     for algorithm, pair in data.get("baseline-change", {}).items():
         add(f"One {LABELS[algorithm]} change, link delay: latency", pair, "p50_ms", 1000)
+    if rows and not with_times:
+        return grid(["", "Ratio"], ([row[0], row[-1]] for row in rows))
     return grid(["", "Baseline", "This build", "Ratio"], rows) if rows else ""
