@@ -71,7 +71,9 @@ pub const MAX_ZONE_RECORDS: usize = 8_000_000;
 pub const MAX_ZONE_FILE: usize = 1024 * 1024 * 1024;
 /// Records in the file of one title: twice the RRsets of the largest quota.
 pub const MAX_TITLE_FILE_RECORDS: usize = 2_000_000;
-/// Tokens in one entry of a master file: a parenthesis left open ends here.
+/// Tokens in one entry of a master file: a parenthesis left open ends here. A WKS record can list 65,536 ports.
+pub(crate) const MAX_PARSED_TOKENS: usize = 100_000;
+/// Tokens in one entry that every release can read. Exports stay below it.
 pub const MAX_ENTRY_TOKENS: usize = 4096;
 /// Prefixes of an address set that a message lists. The complement of one IPv6 address alone has 128.
 pub(crate) const MAX_SHOWN_PREFIXES: usize = 64;

@@ -1,6 +1,6 @@
 //! Tokens of a master file (RFC 1035 §5.1): entries of one logical line, without copying.
 
-use crate::limits::MAX_ENTRY_TOKENS;
+use crate::limits::MAX_PARSED_TOKENS;
 
 /// A token as written: escapes are still in it, the quotes around it are not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -113,9 +113,9 @@ impl<'a> Entries<'a> {
                     if entry.tokens.is_empty() {
                         entry.line = self.line;
                     }
-                    if entry.tokens.len() == MAX_ENTRY_TOKENS {
+                    if entry.tokens.len() == MAX_PARSED_TOKENS {
                         let message = format!(
-                            "more than {MAX_ENTRY_TOKENS} tokens in one record: check for a missing closing \
+                            "more than {MAX_PARSED_TOKENS} tokens in one record: check for a missing closing \
                              parenthesis"
                         );
                         return Err((entry.line, message));

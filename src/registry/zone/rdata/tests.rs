@@ -215,3 +215,16 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn records_with_the_most_tokens_are_read_back() {
+    let all_types: Vec<u8> = (1..=255).flat_map(|window| [window, 32].into_iter().chain([0xff; 32])).collect();
+    for (rtype, rdata) in [
+        (Rtype(11), [&[192, 0, 2, 1, 17][..], &[0xff; 8192]].concat()),
+        (Rtype::TXT, vec![0; crate::limits::MAX_RDATA]),
+        (Rtype(62), [&[0; 6][..], &all_types].concat()),
+    ] {
+        let read = wire(&rtype.to_string(), &rdata_to_text(rtype, &rdata));
+        assert_eq!(read.map(|read| read == rdata), Ok(true), "{rtype}");
+    }
+}
