@@ -115,8 +115,7 @@ def scale(data: Data, algorithm: str) -> str:
             seconds, cpu, peak = (steps[step][prefix + key] for key in ("seconds", "cpu_seconds", "peak_mib"))
             row += [duration(1e6 * seconds), duration(1e6 * cpu), number(peak)]
             found.append(seconds)
-        if found:
-            rows.append([*row, number(found[-1] / found[0]) if len(found) == len(clusters) > 1 else ""])
+        rows.append([*row, number(found[-1] / found[0]) if len(found) == len(clusters) > 1 else ""])
     heading = [cell for names, _ in clusters for cell in (f"{names:,} names", "CPU", "MiB")]
     return grid([LABELS[algorithm], *heading, "Time ratio"], rows)
 
