@@ -363,7 +363,7 @@ impl Store for RocksStore {
 
     fn release_copies(&mut self, height: u64) -> Result<(), StoreError> {
         let mut old = copies(&self.home)?.into_iter().filter(|copy| *copy < height);
-        // The largest height discards the copies of a state that was replaced, whoever reads them.
+        // Callers pass `u64::MAX` after replacing the state. That also deletes held checkpoints.
         old.try_for_each(|copy| {
             if height == u64::MAX { self.remove_copy(copy) } else { hold::remove_unless_held(&self.home, copy) }
         })
