@@ -3,10 +3,11 @@
 
 use std::process::Command;
 
+use crate::support::namespace::in_namespace;
 use crate::support::ports::Ports;
 use crate::support::process::Run;
 
-const RELEASES: [&str; 3] = ["5139d82", "a0e7fcb1", "b77f640c"];
+const RELEASES: [&str; 4] = ["5139d82", "a0e7fcb1", "b77f640c", "766affaf"];
 
 /// Runs one check of `fixture.py` in the virtual environment that `make test` creates.
 fn check(release: &str, name: &str) {
@@ -51,4 +52,16 @@ fn a_cluster_of_a0e7fcb1_runs_with_the_same_data_and_interfaces() {
 #[test]
 fn a_cluster_of_b77f640c_runs_with_the_same_data_and_interfaces() {
     check("b77f640c", "cluster");
+}
+
+#[test]
+fn a_cluster_of_766affaf_runs_with_the_same_data_and_interfaces() {
+    check("766affaf", "cluster");
+}
+
+#[test]
+fn a_machine_that_766affaf_joined_updates_and_leaves() {
+    if in_namespace("net") {
+        check("766affaf", "machine");
+    }
 }

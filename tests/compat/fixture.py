@@ -1,6 +1,8 @@
 """Checks the current binary against files that a release wrote. tests/compat.rs runs this.
 
-Usage: fixture.py RELEASE commands|config|documents|cluster BINARY PORT_BASE
+Usage: fixture.py RELEASE commands|config|documents|cluster|machine BINARY PORT_BASE
+
+The check `machine` needs a new network namespace, in which the cluster keeps its original ports.
 """
 
 import json
@@ -13,7 +15,9 @@ from typing import Any
 import authorities
 import epochs
 import exchange
+import joined
 import members
+import owners
 import prefixes
 import proposals
 import records
@@ -26,16 +30,17 @@ def archive(release: str) -> Path:
     return ROOT / f"tests/fixtures/cluster-{release}.tar.xz"
 
 
-def unpack(release: str, directory: str, port_base: int) -> tuple[Cluster, Any]:
-    """Returns the archived cluster at new ports, with replica 3 restored from its backup.
+def unpack(release: str, directory: str, port_base: int | None) -> tuple[Cluster, Any]:
+    """Returns the archived cluster, at new ports if they are given, with replica 3 restored from its backup.
 
     The clock continues from the moment the cluster stopped.
     """
     shutil.unpack_archive(archive(release), directory)
     fixture = json.loads(Path(directory, "fixture.json").read_text())
-    cluster = Cluster(directory, port_base, fixture["stopped"] + 5)
+    cluster = Cluster(directory, port_base or fixture["port_base"], fixture["stopped"] + 5)
     shutil.copytree(cluster / "backup", cluster / "replica-3")
-    cluster.move_from(fixture["port_base"])
+    if port_base:
+        cluster.move_from(fixture["port_base"])
     return cluster, fixture
 
 
@@ -101,6 +106,9 @@ def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
     step("stored data")
     records.check(cli)
     records.check_dns(cli, f"www.{records.ALICE}", "A", "192.0.2.7")
+    if "owner" in fixture:
+        step("the watcher's state, the undo journal, published keys and a delegate")
+        owners.check(cli, fixture["owner"])
     step("routes, JSON fields and metrics")
     routes = [line.split(" -> ")[0] for line in surface.read(release, "http.txt") if " -> " in line]
     eventually(lambda: surface.expect_present(release, "http.txt", surface.list_replies(cluster, routes)), 30)
@@ -118,6 +126,8 @@ def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
     records.check_write(cli, "current")
     step(f"protocol version {cli.protocol}")
     proposals.activate(cli)
+    if "owner" in fixture:
+        owners.check_keys(cli, fixture["owner"], "192.0.2.22")
     if has_proposals:
         step("resharing the archived keys")
         epochs.refresh(cli)
@@ -126,9 +136,15 @@ def check_cluster(cli: Cli, release: str, fixture: Any) -> None:
         members.check(cli)
 
 
+def check_machine(cli: Cli, fixture: Any) -> None:
+    joined.prepare_network()
+    start(cli)
+    joined.check(cli, fixture["owner"])
+
+
 def main(release: str, check: str, binary: str, port_base: str) -> None:
     with tempfile.TemporaryDirectory() as directory:
-        cluster, fixture = unpack(release, directory, int(port_base))
+        cluster, fixture = unpack(release, directory, None if check == "machine" else int(port_base))
         cli = Cli("new", binary, cluster)
         with cluster:
             {
@@ -136,6 +152,7 @@ def main(release: str, check: str, binary: str, port_base: str) -> None:
                 "config": lambda: surface.check_config_keys(cli, release),
                 "documents": lambda: surface.check_documents(release),
                 "cluster": lambda: check_cluster(cli, release, fixture),
+                "machine": lambda: check_machine(cli, fixture),
             }[check]()
 
 

@@ -1,6 +1,8 @@
 """Writes the archives and lists of a release, using only that release. `make compat-fixture` runs this.
 
 Usage: generate.py RELEASE BINARY PORT_BASE [archive] [samples] [names] [rust] [engine]
+
+The part `archive` needs root, and a new network namespace.
 """
 
 import json
@@ -17,6 +19,8 @@ import epochs
 import exchange
 import fixture
 import founding
+import joined
+import owners
 import prefixes
 import proposals
 import records
@@ -37,7 +41,7 @@ LEFT_OUT = re.compile(
 def pack(directory: Path, archive: Path) -> None:
     def anonymize(entry: tarfile.TarInfo) -> tarfile.TarInfo | None:
         entry.uid, entry.gid, entry.uname, entry.gname, entry.mtime = 0, 0, "", "", int(DATE)
-        return None if LEFT_OUT.search(entry.name) else entry
+        return None if LEFT_OUT.search(entry.name) or entry.issym() else entry
 
     with tarfile.open(archive, "w:xz", preset=9) as file:
         file.add(directory, ".", filter=anonymize)
@@ -68,6 +72,9 @@ def write_archive(cli: Cli, release: str) -> None:
     exchange.create_shared_title(cli)
     records.create_large_title(cli)
     change_keys(cli)
+    step("an owner's keys and state, and a joined machine")
+    owner = owners.create(cli)
+    joined.create(cli)
     eventually(lambda: cli("backup --dir replica-3 --out backup"))
     policy = exchange.draft_policy(cli, 5000)
     proposal = cli(f"proposal new apex {ZONE} --dir replica-0", "@ TXT archived")["id"]
@@ -75,6 +82,7 @@ def write_archive(cli: Cli, release: str) -> None:
     facts = {
         "port_base": cluster.port_base,
         "operation": exchange.draft_operation(cli, "archived"),
+        "owner": owner,
         "policy": policy,
         "approvals": [exchange.approve(cli, policy, replica) for replica in (0, 1)],
         "proposal": proposal,
@@ -129,9 +137,9 @@ def write_engine_archive(release: str) -> None:
 
 
 def main(release: str, binary: str, port_base: str, *parts: str) -> None:
-    parts = parts or ("archive", "samples", "names", "rust", "engine")
     if "archive" in parts:
         step("writing the cluster's archive")
+        joined.prepare_network()
         with tempfile.TemporaryDirectory() as directory, Cluster(directory, int(port_base), DATE) as cluster:
             write_archive(Cli("old", binary, cluster), release)
     if "samples" in parts:

@@ -20,6 +20,8 @@ STARTED = time.monotonic()
 WITH_PROPOSALS = 15
 # The protocol version that added prefix titles, claim codes, outside roots and rejoining.
 WITH_PREFIXES = 16
+# The protocol version of the release that added published keys, undo and `trust install`.
+WITH_PUBLISHED_KEYS = 17
 
 T = TypeVar("T")
 

@@ -2,6 +2,9 @@
 
 mod engine;
 #[rustfmt::skip]
+#[path = "surface/766affaf/rust/mod.rs"]
+mod api_766affaf;
+#[rustfmt::skip]
 #[path = "surface/a0e7fcb1/rust/mod.rs"]
 mod api_a0e7fcb1;
 #[rustfmt::skip]

@@ -66,6 +66,7 @@ def document(build: Build, package: str) -> Any:
     features = [f'--cfg=feature="{feature}"' for feature in library["features"]]
     folder = str(Path(library["manifest_path"]).parent)
     env = os.environ | {"RUSTC_BOOTSTRAP": "1", "CARGO_MANIFEST_DIR": folder, "CARGO_PKG_VERSION": "0.1.0"}
+    env["TORRENS_COMMIT"] = "unknown"
     with tempfile.TemporaryDirectory() as out:
         command = ["rustdoc", library["target"]["src_path"], f"--crate-name={name}", "-o", out, *features]
         subprocess.run([*command, *options.split(), *unstable.split(), *build.externs(package)], env=env, check=True)

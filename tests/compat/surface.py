@@ -1,5 +1,6 @@
 """Lists a binary's public interface, one item per line, and compares it with the lists in surface/."""
 
+import base64
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator
@@ -7,7 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness import ROOT, WITH_PREFIXES, WITH_PROPOSALS, ZONE, Cli, Cluster, eventually, expect
+import owners
+from harness import ROOT, WITH_PREFIXES, WITH_PROPOSALS, WITH_PUBLISHED_KEYS, ZONE, Cli, Cluster, eventually, expect
 from prefixes import OWNED
 from records import ALICE, LARGE, RECEIPTS, TEAM
 from workspace import git
@@ -175,7 +177,9 @@ def fields(value: Any, path: str = "") -> set[str]:
 
 def route_values(cluster: Cluster, route: str) -> dict[str, Any]:
     """Values for the parameters of a route, from the data that `records.create` wrote."""
-    state = json.loads((cluster / "expected.json").read_text())["state"]
+    expected = json.loads((cluster / "expected.json").read_text())
+    state = expected["state"]
+    owner = base64.b64decode(expected["keys"]["alice"].removeprefix("ed25519:"))
     fixture = json.loads((cluster / "fixture.json").read_text())
     names = {"/v1/zones/{name}": ZONE, "/rdap/nameserver/{name}": f"ns0.{ZONE}", RECORDS_RECEIPT: LARGE}
     return {
@@ -184,7 +188,7 @@ def route_values(cluster: Cluster, route: str) -> dict[str, Any]:
         "height": 0,
         "digest": json.loads((cluster / "registered.receipt").read_text())["subject"],
         "position": min(certificate["position"] for certificate in state["certificates"].values()),
-        "key": "A" * 43,
+        "key": owner.hex() if route == "/v1/keys/{key}/titles" else "A" * 43,
         "culprit": 1,
         "round": 1,
         "file": "1.crl" if route == "/ca-{file}" else "no-such-file",
@@ -289,6 +293,20 @@ def list_outputs(cli: Cli, label: str) -> Iterator[str]:
         commands += [
             (0, "registry assign owners.csv --key plan.registry.key --codes codes.csv"),
             (0, f"title show {OWNED}"),
+        ]
+    if cli.cluster.protocol() >= WITH_PUBLISHED_KEYS:
+        commands += [
+            (0, f"key list {owners.TITLE}"),
+            (0, f"key lookup {owners.TITLE} --for ssh-user"),
+            (0, f"key pin {owners.TITLE}"),
+            (0, f"key publish {owner} --for signing id_ed25519.pub"),
+            (0, f"key withdraw {owner} --for signing --all"),
+            (0, f"title add {owner}", "@ A 192.0.2.2"),
+            (0, f"title remove {owner}", "@ A 192.0.2.1"),
+            (0, f"title undo {owner} --list"),
+            (0, f"title undo {owner}"),
+            (0, f"title export {name}"),
+            (0, "title list --key alice.key"),
         ]
     for exit_code, words, *more in commands:
         output = eventually(partial(cli, words, *more, exit_code=exit_code), 30)

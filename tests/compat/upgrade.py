@@ -17,10 +17,11 @@ import authorities
 import epochs
 import exchange
 import founding
+import owners
 import proposals
 import records
 import refusals
-from harness import REPLICAS, WITH_PROPOSALS, ZONE, Cli, Cluster, eventually, expect, step
+from harness import REPLICAS, WITH_PROPOSALS, WITH_PUBLISHED_KEYS, ZONE, Cli, Cluster, eventually, expect, step
 
 
 class Writer:
@@ -152,6 +153,7 @@ def check_upgrade(cluster: Cluster, old: Cli, new: Cli) -> None:
     step("creating titles, certificates, revocations, an ACME account, receipts and a backup")
     records.create(old)
     exchange.create_shared_title(old)
+    owner = owners.create(old) if old.protocol >= WITH_PUBLISHED_KEYS else None
     eventually(lambda: old("backup --dir replica-3 --out backup"))
 
     writers: list[Writer] = []
@@ -167,6 +169,9 @@ def check_upgrade(cluster: Cluster, old: Cli, new: Cli) -> None:
         writer.task.result()
         writer.check(new)
         step(f"{writer.cli.name} CLI: {len(writer.confirmed)} confirmed writes kept, {writer.unconfirmed} timeouts")
+    if owner:
+        owners.check(new, owner)
+        owners.check_keys(old, owner, "192.0.2.22")
     proposals.check(old, new)
     cluster.start(0, new)
     cluster.await_ready()

@@ -54,15 +54,21 @@ async fn check_signing(client: &Client, request: &[u8]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_engine_cluster_of_a0e7fcb1_keeps_its_rows_keys_and_receipts() {
-    check_cluster("a0e7fcb1").await;
+    check_cluster("a0e7fcb1", 1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_engine_cluster_of_b77f640c_keeps_its_rows_keys_and_receipts() {
-    check_cluster("b77f640c").await;
+    check_cluster("b77f640c", 1).await;
 }
 
-async fn check_cluster(release: &str) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_engine_cluster_of_766affaf_keeps_its_rows_keys_and_receipts() {
+    check_cluster("766affaf", 2).await;
+}
+
+/// `version` is the engine's protocol version in the archive.
+async fn check_cluster(release: &str, version: u16) {
     let _reserved = reserve_addresses().await;
     let folder = tempfile::tempdir().unwrap();
     let root = folder.path();
@@ -90,10 +96,12 @@ async fn check_cluster(release: &str) {
 
     propose(root, &client, Change::refresh()).await;
     await_epoch(&nodes, 2).await;
-    assert!(nodes.iter().all(|node| node.status().version == 1));
+    assert!(nodes.iter().all(|node| node.status().version == version));
 
-    upgrade(root, &client, &nodes).await;
-    check_signing(&client, b"upgraded").await;
+    if version < 2 {
+        upgrade(root, &client, &nodes).await;
+        check_signing(&client, b"upgraded").await;
+    }
     nodes.remove(0).stop().await.unwrap();
     nodes.insert(0, start(root, MEMBERS[0]).await);
     propose(root, &client, Change::refresh()).await;

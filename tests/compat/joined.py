@@ -1,0 +1,119 @@
+"""A machine with systemd-resolved that has run `torrens trust install`.
+
+Its system directories are below `machine/`, and each command mounts them in a namespace of its own. `systemctl` only
+records its arguments, and an Unbound answers at the address of systemd-resolved. `make hosts` tests the real ones.
+"""
+
+import contextlib
+import subprocess
+from collections.abc import Iterator
+from typing import Any
+
+import owners
+import proposals
+import records
+from harness import Cli, expect
+from prefixes import OWNED_ADDRESS
+
+DIRECTORY = "var/lib/torrens-trust"
+BUNDLE = "etc/ssl/certs/ca-certificates.crt"
+UNRELATED_ROOT = "usr/local/share/ca-certificates/unrelated.crt"
+# The machine before the installation.
+BASE_FILES = {
+    "etc/ca-certificates.conf": "",
+    "etc/resolv.conf": "nameserver 127.0.0.53\noptions edns0 trust-ad\n",
+    BUNDLE: "",
+    UNRELATED_ROOT: "",
+    "usr/local/bin/torrens": "",
+    "usr/local/sbin/systemctl": '#!/bin/sh\necho "$@" >>"$HOME/systemctl.log"\n',
+}
+ENTER = """
+mount --bind "$0" machine/usr/local/bin/torrens
+mount -t tmpfs tmpfs /run
+mkdir -p /run/systemd/system
+for directory in var/lib usr/local etc; do mount --rbind "machine/$directory" "/$directory"; done
+exec env -u TORRENS_CLUSTER /usr/local/bin/torrens "$@"
+"""
+RESOLVER = """
+server:
+  interface: 127.0.0.53
+  username: ""
+  chroot: ""
+  directory: ""
+  pidfile: ""
+  use-syslog: no
+"""
+
+
+def prepare_network() -> None:
+    """The resolver needs port 53, so the caller must have entered a new network namespace."""
+    routes = subprocess.check_output(["ip", "route", "show", "table", "all"], text=True)
+    expect(routes, "", "the routes of a new network namespace")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+
+
+class Machine(Cli):
+    """Runs the binary of `cli` on the joined machine."""
+
+    def __init__(self, cli: Cli) -> None:
+        super().__init__(cli.name, cli.binary, cli.cluster)
+        self.root = cli.cluster / "machine"
+
+    def run(self, words: str, *more: str, **options: Any) -> subprocess.CompletedProcess[str]:
+        return self.cluster.run("unshare", "--mount", "sh", "-ec", ENTER, self.binary, *words.split(), *more, **options)
+
+    def trusts(self, chain: str) -> bool:
+        command = f"openssl verify -no-CApath -no-CAstore -CAfile machine/{BUNDLE} -untrusted {chain} {chain}"
+        return self.cluster.run(*command.split(), exit_code=None).returncode == 0
+
+    @contextlib.contextmanager
+    def resolver(self, configuration: str) -> Iterator[None]:
+        (self.cluster / "resolver.conf").write_text(RESOLVER + configuration)
+        with self.cluster.spawn("resolver", "unbound", "-d", "-c", "resolver.conf") as process:
+            try:
+                yield
+            finally:
+                process.kill()
+
+
+def create(cli: Cli) -> None:
+    machine = Machine(cli)
+    for directory in ("var/lib", "etc/systemd/system"):
+        (machine.root / directory).mkdir(parents=True)
+    for name, text in BASE_FILES.items():
+        path = machine.root / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+        path.chmod(0o755 if text.startswith("#!") else 0o644)
+    # update-ca-certificates never writes an empty bundle.
+    key = "-newkey ed25519 -nodes -keyout /dev/null"
+    cli.cluster.run(*f"openssl req -x509 {key} -subj /CN=Unrelated -out machine/{UNRELATED_ROOT}".split())
+    install = ("trust install cluster.toml --fingerprint", cli("trust show")["fingerprint"])
+    with machine.resolver(machine(*install, "--dry-run")["files"][f"/{DIRECTORY}/unbound.conf"]):
+        expect(machine(*install, "--yes")["settings"]["resolver"], "systemd-resolved", "the detected resolver")
+
+
+def check(cli: Cli, owner: dict[str, Any]) -> None:
+    """Looks up keys, follows the retirement of the outside root, and leaves the cluster."""
+    machine = Machine(cli)
+    chains = ("rolled.pem", f"{OWNED_ADDRESS}.pem")
+
+    def look_up() -> None:
+        options = f"--cluster /{DIRECTORY}/cluster.toml --state /{DIRECTORY}/state"
+        records.expect_within(owners.look_up(machine, owner["pin"], options), owner["keys"], "published keys")
+
+    look_up()
+    with machine.resolver((machine.root / DIRECTORY / "unbound.conf").read_text()):
+        expect(machine("trust update")["withheld"], [], "what exceeds the stored consent")
+        expect(machine("trust update")["result"], "current", "the result of a second update")
+        expect([machine.trusts(it) for it in chains], [True, True], "trust in the own and the outside root")
+        proposals.activate(cli)
+        proposals.apply(cli, "retire-root 1")
+        expect(machine("trust update")["result"], "updated", "the result after a retirement")
+        expect([machine.trusts(it) for it in chains], [True, False], "trust in the own and the retired root")
+    look_up()
+
+    machine("trust uninstall")
+    left = {str(path.relative_to(machine.root)) for path in machine.root.rglob("*") if path.is_file()}
+    expect(left, set(BASE_FILES), "files after `trust uninstall`")
+    expect([machine.trusts(it) for it in chains], [False, False], "trust after `trust uninstall`")
