@@ -1,3 +1,4 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub mod client_state;
 pub mod durable;

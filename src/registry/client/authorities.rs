@@ -29,7 +29,7 @@ use crate::{Agreed, Client, Cluster, NotConfirmed};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::rows::Table;
 use torrens_core::time::Timestamp;
-use torrens_link::internal::durable;
+use torrens_link::internal::client_state;
 use torrens_registry::ca::root::AuthorityError;
 use torrens_registry::governance::authorities::{AUTHORITIES_ROW, AuthoritySet, EXTENDED_AUTHORITIES_ROW};
 use torrens_registry::protocol::head::SignedHead;
@@ -86,9 +86,8 @@ impl Proven {
         if Self::load(path, cluster).is_some_and(|saved| saved.revision() >= self.revision()) {
             return Ok(());
         }
-        durable::create_dir_all(path.parent().unwrap_or(Path::new("")), 0o777).map_err(|error| error.to_string())?;
         let proof = serde_json::to_vec(&self.proof).expect("strings and lists always encode");
-        file::replace(path, &proof, 0o644).map_err(|error| error.to_string())
+        client_state::save(path, &proof).map_err(|error| format!("{}: {error}", path.display()))
     }
 
     /// Of the two rows with one revision, the extended one counts as newer.

@@ -37,7 +37,7 @@ mod refresh;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ use torrens_core::crypto::bls::HeadKey;
 use torrens_core::crypto::bls::sealing::SealingKey;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
-use torrens_link::internal::durable;
+use torrens_link::internal::client_state;
 use torrens_registry::governance::epochs::{KEY_REPLACEMENTS_ROW, KeyReplacements};
 use torrens_registry::governance::{Configuration, Member, Membership};
 use torrens_registry::protocol::head::Head;
@@ -242,26 +242,21 @@ impl ProvenConfiguration {
 
     /// Replaces the file atomically, unless another process has saved this revision or a later one.
     pub(crate) fn save_if_newer(&self, path: &Path, key: &HeadKey) -> Result<(), ConfigError> {
-        let lock = || -> io::Result<File> {
-            durable::create_dir_all(path.parent().unwrap_or(Path::new("")), 0o777)?;
-            let lock = File::create(path.with_extension("lock"))?;
-            lock.lock()?;
-            Ok(lock)
-        };
-        let _lock = lock().map_err(|error| ConfigError::new(path, None, format!("cannot be written: {error}")))?;
+        let unwritable = |error| ConfigError::new(path, None, format!("cannot be written: {error}"));
+        let _lock = client_state::lock(path).map_err(unwritable)?;
         match Self::read(path, key, self.head.network) {
             Ok(Some(saved)) if !self.may_follow(&saved.configuration) && !self.completes(&saved) => Ok(()),
             saved => {
-                saved.ok().flatten().map_or(Ok(()), |saved| saved.keep_if_first(path))?;
-                file::replace(path, &self.proof, 0o644)
+                saved.ok().flatten().map_or(Ok(()), |saved| saved.keep_if_first(path)).map_err(unwritable)?;
+                client_state::save(path, &self.proof).map_err(unwritable)
             }
         }
     }
 
     /// Keeps the earliest proof with each state root key. It dates a replacement that later proofs have no record of.
-    fn keep_if_first(&self, path: &Path) -> Result<(), ConfigError> {
+    fn keep_if_first(&self, path: &Path) -> io::Result<()> {
         let first = self.configuration.head_keys.0.last().map(|link| first_proof_file(path, link.epoch));
-        first.filter(|first| !first.exists()).map_or(Ok(()), |first| file::replace(&first, &self.proof, 0o644))
+        first.filter(|first| !first.exists()).map_or(Ok(()), |first| client_state::save(&first, &self.proof))
     }
 }
 

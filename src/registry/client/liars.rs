@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{MAX_EVIDENCE, MAX_INPUT_FILE};
 use torrens_core::committee::ReplicaId;
-use torrens_link::internal::durable;
+use torrens_link::internal::client_state;
 
 /// What a replica said, and why no correct one does.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -66,9 +66,7 @@ impl Liars {
         let Some(file) = &self.file else { return };
         let lies: Vec<&Lie> = known.values().collect();
         let text = serde_json::to_vec_pretty(&lies).expect("plain strings");
-        let written =
-            durable::create_dir_all(durable::parent(file), 0o777).and_then(|()| durable::replace(file, &text, 0o666));
-        if let Err(error) = written {
+        if let Err(error) = client_state::save(file, &text) {
             tracing::warn!("{}: {error}; the evidence was not saved", file.display());
         }
     }

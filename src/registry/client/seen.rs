@@ -8,7 +8,7 @@
 //! - `.unproven` has the height of the user's last change, so that a command need not wait for a signed state root. It is
 //!   deleted if a quorum stays below it until a read times out. A false height thus fails one command, not all later ones.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use super::Cluster;
 use super::head::ChainedHead;
 use torrens_core::crypto::bls::HeadKey;
 use torrens_core::crypto::digest::Digest;
-use torrens_link::internal::durable;
+use torrens_link::internal::{client_state, durable};
 use torrens_registry::protocol::head::SignedHead;
 
 /// The highest height seen. Without a file it lasts as long as this value.
@@ -111,7 +111,7 @@ impl Seen {
     /// Falls back to the proven height, if `height` is the saved unproven one. Returns whether it was.
     pub(crate) fn forget_unproven(&self, height: u64) -> bool {
         let Some(kept) = self.kept.as_ref().filter(|_| height > self.proven()) else { return false };
-        let Ok(_lock) = kept.lock() else { return false };
+        let Ok(Some(_lock)) = client_state::lock(&kept.file) else { return false };
         let is_removed = kept.read_unproven() == height && durable::remove_file(&kept.unproven()).is_ok();
         if is_removed {
             // The exchange fails if this process has seen a greater height since.
@@ -152,12 +152,12 @@ impl Kept {
 
     /// Replaces the file unless it proves a greater height.
     fn write(&self, height: u64, head: &ChainedHead) -> io::Result<()> {
-        let _lock = self.lock()?;
+        let _lock = client_state::lock(&self.file)?;
         if self.read().is_ok_and(|there| there >= height) {
             return Ok(());
         }
         let line = format!("{height} {}\n", data_encoding::BASE64.encode(&head.to_bytes()));
-        durable::replace(&self.file, line.as_bytes(), 0o666)
+        client_state::save(&self.file, line.as_bytes())
     }
 
     fn unproven(&self) -> PathBuf {
@@ -170,19 +170,12 @@ impl Kept {
     }
 
     fn write_unproven(&self, height: u64) -> io::Result<()> {
-        let _lock = self.lock()?;
+        let _lock = client_state::lock(&self.file)?;
         if self.read_unproven() >= height {
             Ok(())
         } else {
-            durable::replace(&self.unproven(), format!("{height}\n").as_bytes(), 0o666)
+            client_state::save(&self.unproven(), format!("{height}\n").as_bytes())
         }
-    }
-
-    fn lock(&self) -> io::Result<File> {
-        durable::create_dir_all(self.file.parent().unwrap_or(Path::new("")), 0o777)?;
-        let lock = File::create(self.file.with_extension("lock"))?;
-        lock.lock()?;
-        Ok(lock)
     }
 }
 

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::internal::durable;
+use crate::internal::client_state;
 use crate::limits::{MAX_ADDRESS_BOOK, MAX_REMEMBERED_ADDRESSES};
 
 type Entries = Vec<(String, SocketAddr)>;
@@ -64,8 +64,7 @@ fn read(file: &Path) -> io::Result<Entries> {
 
 fn write(path: &Path, entries: &Entries) -> io::Result<()> {
     let lines: Vec<String> = entries.iter().map(|(name, reached)| format!("{name} {reached}\n")).collect();
-    durable::create_dir_all(path.parent().unwrap_or(Path::new("")), 0o777)?;
-    durable::replace(path, lines.concat().as_bytes(), 0o644)
+    client_state::save(path, lines.concat().as_bytes())
 }
 
 #[cfg(test)]
