@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::output::Failure;
 use super::packaged;
+use super::trust::host;
+use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::internal::public_key;
 use torrens_client::seen::{Seen, folder_of_user};
 use torrens_client::shell::shell_word;
@@ -18,8 +20,8 @@ pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ClusterArgs {
-    /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`, or
-    /// the packaged replica's]
+    /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`, the
+    /// packaged replica's, or the one from `torrens trust install`]
     #[arg(long, value_name = "FILE", env = CLUSTER_FILE)]
     cluster: Option<PathBuf>,
     /// Timeout in seconds for each request to be confirmed by enough replicas
@@ -55,20 +57,44 @@ impl ClusterArgs {
             Some(folder) => Seen::in_folder(folder, &cluster),
             None => Seen::of_user(&cluster),
         };
-        Ok(Client::new(cluster, seen).with_timeout(self.timeout))
+        Ok(with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout))
     }
+
+    /// These arguments, with the joined machine's state as the default if it belongs to the same cluster.
+    pub fn or_machine_state(&self) -> Self {
+        let network = |file: &Path| Cluster::load(file).ok().map(|cluster| cluster.network);
+        let is_joined = || Some(network(Path::new(host::CLUSTER))? == network(&self.file().ok()?)?);
+        let state = self.state.clone().or_else(|| is_joined()?.then(|| host::STATE.into()));
+        Self { state, ..self.clone() }
+    }
+}
+
+/// On a joined machine, even a user without saved state starts from the current members.
+fn with_machine_configuration(client: Client) -> Client {
+    let Cluster { heads, network, .. } = client.anchor();
+    let file = Path::new(host::STATE).join(format!("{network}.configuration"));
+    if let Some(proven) = ProvenConfiguration::load(&file, heads, *network) {
+        client.follow(&proven);
+    }
+    client
+}
+
+/// Whether `torrens trust install` wrote this cluster file.
+pub fn is_installed(cluster: &Path) -> bool {
+    cluster == Path::new(host::CLUSTER)
 }
 
 /// A client for a command without --state. It needs no saved state, so a missing home directory causes no warning.
 pub fn client_with_default_state(cluster: Cluster) -> Client {
     let seen = folder_of_user().map_or_else(Seen::in_memory, |folder| Seen::in_folder(&folder, &cluster));
-    Client::new(cluster, seen)
+    with_machine_configuration(Client::new(cluster, seen))
 }
 
-/// The file that was named, the one that `torrens trust add` saved, or the packaged replica's.
+/// The file that was named, the one that `torrens trust add` saved, the packaged replica's, or the joined machine's.
 pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let taken_up = || own_file().filter(|file| file.exists());
-    named.map(Path::to_owned).or_else(taken_up).or_else(packaged::cluster_file).ok_or_else(|| {
+    let installed = || Some(PathBuf::from(host::CLUSTER)).filter(|file| file.exists());
+    named.map(Path::to_owned).or_else(taken_up).or_else(packaged::cluster_file).or_else(installed).ok_or_else(|| {
         Failure::Usage(format!(
             "no cluster is configured: run `torrens trust add URL --fingerprint …`, or pass --cluster FILE{}",
             packaged::permission_hint()
@@ -89,6 +115,7 @@ pub fn trust_file(named: Option<&Path>) -> Result<PathBuf, Failure> {
 /// Where the certificate of a cluster's authority lies for other programs.
 pub fn authority_file(cluster: &Path) -> PathBuf {
     match cluster.file_name() {
+        _ if is_installed(cluster) => cluster.with_file_name("ca.pem"),
         Some(name) if name == "cluster.toml" => cluster.with_file_name("trust/ca.pem"),
         // Beside files of other networks.
         _ => cluster.with_extension("ca.pem"),
@@ -98,6 +125,7 @@ pub fn authority_file(cluster: &Path) -> PathBuf {
 /// Where the keys of a cluster's zones lie for `delv` and BIND.
 pub fn anchors_file(cluster: &Path) -> PathBuf {
     match cluster.file_name() {
+        _ if is_installed(cluster) => cluster.with_file_name("delv.conf"),
         Some(name) if name == "cluster.toml" => cluster.with_file_name("trust/delv.conf"),
         _ => cluster.with_extension("delv.conf"),
     }

@@ -1,6 +1,6 @@
 //! `torrens trust`: selects the default cluster, shows or refreshes its configuration, and joins machines to it.
 
-mod host;
+pub(super) mod host;
 pub(super) mod roots;
 pub(super) mod source;
 
@@ -12,7 +12,7 @@ use serde_json::json;
 
 use self::source::{Source, api_address};
 use super::cluster::{
-    ClusterArgs, anchors_file, authority_file, client_with_default_state, own_file, predecessor_file,
+    ClusterArgs, anchors_file, authority_file, client_with_default_state, is_installed, own_file, predecessor_file,
 };
 use super::output::{Failure, Report, date, table};
 use super::status::authorities;
@@ -39,9 +39,12 @@ pub enum Command {
     Update(host::Update),
     /// Undo `torrens trust install`
     Uninstall(host::Uninstall),
-    /// Pass systemd-resolved's queries to the replicas
+    /// Pass a local resolver's queries to the replicas
     #[command(hide = true)]
     Relay(host::Relay),
+    /// Route the cluster's zones from systemd-resolved to the private Unbound
+    #[command(hide = true)]
+    Route(host::Route),
 }
 
 #[derive(Debug, clap::Args)]
@@ -111,6 +114,7 @@ impl Command {
             Self::Update(update) => update.run().await,
             Self::Uninstall(uninstall) => uninstall.run(),
             Self::Relay(relay) => relay.run().await,
+            Self::Route(route) => route.run(),
         }
     }
 }
@@ -125,9 +129,11 @@ impl Refresh {
         }
         explained(&client, client.refresh().await).await?;
         let set = explained(&client, client.authorities().await).await?.body;
-        let roots_changed = roots::refresh(&authority_file(&path), &set)?;
+        // Only `trust update` changes an installation, because it observes the administrator's consent.
+        let is_writable = !is_installed(&path);
+        let roots_changed = is_writable && roots::refresh(&authority_file(&path), &set)?;
         let anchors = anchors_file(&path);
-        if client.configuration().is_some() && anchors.exists() {
+        if is_writable && client.configuration().is_some() && anchors.exists() {
             let text = delv_conf(&client);
             if let Err(error) = file::replace(&anchors, text.as_bytes(), 0o644) {
                 tracing::warn!("{error}; it keeps its old trust anchors");

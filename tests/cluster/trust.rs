@@ -82,7 +82,12 @@ fn the_example_registers_a_name_and_the_relay_outvotes_a_forging_replica() {
         let refusal = example::publish(&client, &key, &name, address).await.unwrap_err().to_string();
         assert!(refusal.starts_with("refused ("), "{refusal}");
     });
+    bed.key("bob");
+    bed.run("title register bob.names.example --key bob.key").ok();
+    fs::write(bed.file("records"), "sub 300 NS ns\nns 300 A 127.0.0.9\n").unwrap();
+    bed.run("title set bob.names.example --key bob.key --file records").ok();
     (0..3).for_each(|replica| bed.await_records(replica, NAME, "A", &["192.0.2.1"]));
+    (0..3).for_each(|replica| bed.await_records(replica, "ns.bob.names.example.", "A", &["127.0.0.9"]));
 
     let port = bed.ports.base + 10;
     let addresses = [port, bed.dns(3), bed.dns(2), bed.dns(1), bed.dns(0)].map(|port| format!("127.0.0.1:{port}"));
@@ -98,5 +103,10 @@ fn the_example_registers_a_name_and_the_relay_outvotes_a_forging_replica() {
             assert_ne!(dig(bed.dns(3), &query), dig(bed.dns(0), &query));
             assert_eq!(dig(port, &query), dig(bed.dns(0), &query));
         }
+        assert_eq!(dig(port, &format!("+nocookie {transport} www.sub.bob.names.example")).status, "SERVFAIL");
+    }
+    bed.kill_replica(1);
+    for id in 4..8 {
+        assert_eq!(dig(port, &format!("+dnssec +nocookie +qid={id} {NAME} A")).status, "SERVFAIL");
     }
 }

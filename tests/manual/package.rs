@@ -105,6 +105,8 @@ fn the_systemd_units_are_sandboxed() {
         "torrens-backup.service",
         "torrens-agent.service",
         "torrens-watch@.service",
+        "torrens-trust-relay.service",
+        "torrens-trust-unbound.service",
     ] {
         let unit = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy").join(unit);
         // It fails if the exposure is above 2.0 of 10.

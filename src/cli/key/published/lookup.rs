@@ -109,13 +109,17 @@ impl PinArgs {
 
 /// Other commands ignore a saved configuration that they cannot load. That would let former members answer a lookup.
 fn client(args: &ClusterArgs) -> Result<Client, Failure> {
+    let args = args.or_machine_state();
     let client = args.client()?;
     if let Some(folder) = args.state.as_ref().filter(|_| client.configuration().is_none())
         && let Some(file) = Seen::in_folder(folder, client.anchor()).beside("configuration")
         && file.try_exists().unwrap_or(true)
     {
         let file = file.display();
-        return Err(Failure::Usage(format!("{file} is unreadable or damaged, so the current members are unknown")));
+        return Err(Failure::Usage(format!(
+            "{file} is unreadable or damaged, so the current members are unknown. On a joined machine, \
+             `sudo torrens trust update` repairs it"
+        )));
     }
     if let Some(folder) = args.state.as_ref().filter(|folder| !folder.exists()) {
         return Err(Failure::Usage(format!(

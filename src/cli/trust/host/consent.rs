@@ -19,6 +19,12 @@ pub(super) enum Grant {
     OutsideRoot(String),
     /// Such a server can be the resolver or the relay itself. Unbound allows loopback servers only for all domains.
     LocalServers,
+    /// A fallback of a top-level zone, such as `corp.example.org` for `corp`. Unlike a longer one, it may be in use.
+    Block(Name),
+}
+
+fn is_top_level(zone: &Name) -> bool {
+    !zone.to_host().contains('.')
 }
 
 fn is_local(server: &SocketAddr) -> bool {
@@ -48,6 +54,9 @@ impl fmt::Display for Grant {
             Self::CertifyNames(zone) => write!(f, "certificates for {zone} and below"),
             Self::CertifyAddresses(range) => write!(f, "certificates for the addresses {range}"),
             Self::OutsideRoot(digest) => write!(f, "an outside root, which may certify ANY name (sha256 {digest})"),
+            Self::Block(name) => {
+                write!(f, "blocking {name} and below, which the search list makes of the cluster's names")
+            }
             Self::LocalServers => {
                 f.write_str("name servers at local addresses (Unbound may then query loopback for ANY domain)")
             }
@@ -69,6 +78,8 @@ impl Consent {
             }
         }
         consent.0.extend(offer.servers.iter().any(is_local).then_some(Grant::LocalServers));
+        let top_level = offer.zones.iter().filter(|zone| is_top_level(&zone.name));
+        consent.0.extend(top_level.flat_map(|zone| zone.fallbacks.iter().cloned().map(Grant::Block)));
         consent
     }
 
@@ -81,6 +92,9 @@ impl Consent {
         let mut missing = Self::required_by(offer).0;
         missing.retain(|grant| !self.covers(grant));
         offer.zones.retain(|zone| self.covers(&Grant::Resolve(zone.name.clone())));
+        for zone in offer.zones.iter_mut().filter(|zone| is_top_level(&zone.name)) {
+            zone.fallbacks.retain(|name| self.covers(&Grant::Block(name.clone())));
+        }
         offer.roots.retain(|root| root.grants.iter().all(|grant| self.covers(grant)));
         offer.servers.retain(|server| !is_local(server) || self.covers(&Grant::LocalServers));
         missing

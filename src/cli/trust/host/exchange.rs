@@ -28,9 +28,14 @@ async fn over_udp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
     socket.connect(server).await?;
     socket.send(query).await?;
     let mut response = vec![0; MAX_DATAGRAM];
-    let length = socket.recv(&mut response).await?;
-    response.truncate(length);
-    Ok(response)
+    loop {
+        let length = socket.recv(&mut response).await?;
+        // A late response to an earlier query can arrive at a reused port.
+        if response[..length].get(..2) == query.get(..2) {
+            response.truncate(length);
+            return Ok(response);
+        }
+    }
 }
 
 async fn over_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {

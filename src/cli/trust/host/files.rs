@@ -1,6 +1,7 @@
 //! The paths and contents of the installed files. This module performs no I/O.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -8,19 +9,31 @@ use serde::{Deserialize, Serialize};
 use super::offer::Offer;
 use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::signing::keyring::TrustAnchor;
+use torrens_zone::name::Name;
 
 pub(super) const DIRECTORY: &str = "/var/lib/torrens-trust";
-pub(super) const CLUSTER: &str = "/var/lib/torrens-trust/cluster.toml";
-pub(super) const STATE: &str = "/var/lib/torrens-trust/state";
+pub(in crate::cli) const CLUSTER: &str = "/var/lib/torrens-trust/cluster.toml";
+pub(in crate::cli) const STATE: &str = "/var/lib/torrens-trust/state";
 pub(super) const RELAY_SETTINGS: &str = "/var/lib/torrens-trust/relay.env";
 pub(super) const RESOLVED_ANCHORS: &str = "/etc/dnssec-trust-anchors.d/torrens.positive";
 pub(super) const UNBOUND_SETTINGS: &str = "/etc/unbound/unbound.conf.d/torrens.conf";
+/// Unbound's AppArmor profile allows no other directory. The machine's own Unbound does not read this file.
+pub(super) const VALIDATOR_SETTINGS: &str = "/etc/unbound/torrens-trust.conf";
 pub(super) const ROOTS: &str = "/usr/local/share/ca-certificates";
 pub(super) const UNITS: &str = "/etc/systemd/system";
 
 pub(super) const SERVICE: &str = "torrens-trust.service";
 pub(super) const TIMER: &str = "torrens-trust.timer";
 pub(super) const RELAY: &str = "torrens-trust-relay.service";
+pub(super) const ROUTE: &str = "torrens-trust-route.service";
+pub(super) const VALIDATOR: &str = "torrens-trust-unbound.service";
+
+/// The units create this interface and these two addresses.
+pub(super) const INTERFACE: &str = "torrens0";
+pub(super) const VALIDATOR_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 4)), 753);
+pub(super) const RELAY_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 5)), 753);
+/// Where systemd-resolved listens.
+pub(super) const STUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 53);
 
 const HEADER: &str = "# Written by `torrens trust`, which overwrites any change.\n";
 
@@ -47,7 +60,8 @@ pub(super) fn unit_path(name: &str) -> PathBuf {
     Path::new(UNITS).join(name)
 }
 
-pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer) -> Files {
+/// Without `can_relay`, the machine's own Unbound queries the replicas directly.
+pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can_relay: bool) -> Files {
     let unit = |name: &str, text: &str| (unit_path(name), text.replace("/usr/bin/torrens", &settings.program));
     let own = |name: &str| Path::new(DIRECTORY).join(name);
     let mut files = Files::from([
@@ -55,7 +69,8 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer) -> 
         (own("ca.pem"), offer.roots.iter().map(|root| to_pem(&root.certificate)).collect()),
         (own("bind.conf"), bind(offer)),
         (own("dnsmasq.conf"), dnsmasq(offer)),
-        (own("unbound.conf"), unbound(offer)),
+        (own("unbound.conf"), unbound(offer, &offer.servers, Caching::Off)),
+        (own("delv.conf"), configuration(bind_anchors(offer))),
         unit(SERVICE, include_str!("../../../../deploy/torrens-trust.service")),
         unit(TIMER, include_str!("../../../../deploy/torrens-trust.timer")),
     ]);
@@ -65,16 +80,39 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer) -> 
             files.insert(format!("{ROOTS}/torrens-root-{}.crt", root.number).into(), to_pem(&root.certificate));
         }
     }
+    let relay = [
+        unit(RELAY, include_str!("../../../../deploy/torrens-trust-relay.service")),
+        (RELAY_SETTINGS.into(), relay(offer)),
+    ];
     match settings.resolver {
-        Resolver::SystemdResolved if !offer.zones.is_empty() => files.extend([
-            unit(RELAY, include_str!("../../../../deploy/torrens-trust-relay.service")),
-            (RELAY_SETTINGS.into(), relay(offer)),
-            (RESOLVED_ANCHORS.into(), configuration(anchors(offer).map(ds_record))),
-        ]),
-        Resolver::Unbound => files.extend([(PathBuf::from(UNBOUND_SETTINGS), unbound(offer))]),
+        Resolver::SystemdResolved if !offer.zones.is_empty() => files.extend(relay.into_iter().chain([
+            unit(ROUTE, include_str!("../../../../deploy/torrens-trust-route.service")),
+            unit(VALIDATOR, include_str!("../../../../deploy/torrens-trust-unbound.service")),
+            (VALIDATOR_SETTINGS.into(), private_unbound(offer)),
+            (RESOLVED_ANCHORS.into(), configuration(anchors(offer).map(ds_record)).replacen('#', ";", 1)),
+        ])),
+        Resolver::Unbound => {
+            let servers = if can_relay { &[RELAY_ADDRESS][..] } else { &offer.servers };
+            files.insert(UNBOUND_SETTINGS.into(), unbound(offer, servers, Caching::Off));
+            files.extend(relay.into_iter().filter(|_| can_relay));
+        }
         Resolver::SystemdResolved | Resolver::None => {}
     }
     files
+}
+
+/// Keeps the units of release 766affaf, in which systemd-resolved queries the relay, if `installed` has them.
+pub(super) fn postpone_validator(wanted: &mut Files, installed: &Files) {
+    if let Some(relay) = installed.get(&unit_path(RELAY)).filter(|_| !installed.contains_key(&unit_path(ROUTE))) {
+        wanted.retain(|path, _| ![unit_path(ROUTE), unit_path(VALIDATOR), VALIDATOR_SETTINGS.into()].contains(path));
+        wanted.insert(unit_path(RELAY), relay.clone());
+    }
+}
+
+/// The zones that these files configure.
+pub(super) fn zones(files: &Files) -> Vec<Name> {
+    let lines = files.get(&Path::new(DIRECTORY).join("unbound.conf")).into_iter().flat_map(|text| text.lines());
+    lines.filter_map(|line| Name::parse(line.strip_prefix("  name: ")?.trim_matches('"'), None).ok()).collect()
 }
 
 /// Instructions for the programs that an installation does not configure.
@@ -82,12 +120,13 @@ pub(super) fn manual_steps(offer: &Offer) -> String {
     let mut text = format!(
         "Programs with their own configuration need these steps, again whenever the files change:\n  \
          BIND: copy {DIRECTORY}/bind.conf to /etc/bind/torrens.conf, include it in named.conf, and restart\n  \
-         dnsmasq: enable DNSSEC with the root anchors, add `conf-file={DIRECTORY}/dnsmasq.conf`, and restart\n"
+         dnsmasq: enable DNSSEC with the root anchors, add `conf-file={DIRECTORY}/dnsmasq.conf`, and restart. \
+         It cannot follow delegations or DNAMEs\n"
     );
     for root in &offer.roots {
         let (alias, file) = (format!("torrens-root-{}", root.number), format!("{DIRECTORY}/root-{}.pem", root.number));
         text += &format!(
-            "  Java: keytool -importcert -cacerts -alias {alias} -file {file}\n  \
+            "  Java: keytool -importcert -keystore torrens.p12 -alias {alias} -file {file}\n  \
              Chromium: certutil -d sql:$HOME/.pki/nssdb -A -t C,, -n {alias} -i {file}\n  \
              Firefox: import {file} under Settings, Certificates, Authorities\n"
         );
@@ -113,26 +152,67 @@ fn ds_record(anchor: &TrustAnchor) -> String {
 }
 
 fn relay(offer: &Offer) -> String {
-    let domains: Vec<_> = offer.zones.iter().map(|zone| format!("~{}", zone.name.to_host())).collect();
+    let domains: Vec<_> = offer.routed_domains().iter().map(|domain| format!("~{domain}")).collect();
     let servers: Vec<_> = offer.servers.iter().map(ToString::to_string).collect();
     configuration([format!("DOMAINS=\"{}\"", domains.join(" ")), format!("SERVERS=\"{}\"", servers.join(" "))])
 }
 
-fn unbound(offer: &Offer) -> String {
+#[derive(Clone, Copy, PartialEq)]
+enum Caching {
+    On,
+    /// For an Unbound that validates from the root. Version 1.17 applies the root's cached proof that a private top-level
+    /// domain does not exist even to a stub zone. The other remedies would affect all domains.
+    Off,
+}
+
+fn unbound(offer: &Offer, servers: &[SocketAddr], caching: Caching) -> String {
     let mut lines = vec!["server:".to_owned()];
-    if offer.servers.iter().any(|server| server.ip().is_loopback()) {
+    if servers.iter().any(|server| server.ip().is_loopback()) {
         lines.push("  do-not-query-localhost: no".into());
     }
     lines.extend(anchors(offer).map(|anchor| format!("  trust-anchor: \"{}\"", ds_record(anchor))));
     for zone in &offer.zones {
         // Unbound has built-in empty zones, such as home.arpa, and may be set to filter private addresses.
         lines.push(format!("  local-zone: \"{0}\" transparent\n  private-domain: \"{0}\"", zone.name));
+        lines.extend(zone.fallbacks.iter().map(|name| format!("  local-zone: \"{name}\" always_nxdomain")));
     }
     for zone in &offer.zones {
         lines.push(format!("stub-zone:\n  name: \"{}\"", zone.name));
-        lines.extend(offer.servers.iter().map(|server| format!("  stub-addr: {}@{}", server.ip(), server.port())));
+        lines.extend(servers.iter().map(|server| format!("  stub-addr: {}@{}", server.ip(), server.port())));
+        lines.extend((caching == Caching::Off).then(|| "  stub-no-cache: yes".into()));
     }
     configuration(lines)
+}
+
+fn private_unbound(offer: &Offer) -> String {
+    let (address, port) = (VALIDATOR_ADDRESS.ip(), VALIDATOR_ADDRESS.port());
+    unbound(offer, &[RELAY_ADDRESS], Caching::On)
+        + &format!(
+            r#"server:
+  interface: {address}@{port}
+  ip-freebind: yes
+  access-control: {address}/32 allow
+  username: ""
+  chroot: ""
+  use-syslog: no
+  val-log-level: 2
+  # systemd-resolved sets the CD bit, which would let invalid answers through.
+  ignore-cd-flag: yes
+  module-config: "validator iterator"
+  qname-minimisation: no
+  trust-anchor-signaling: no
+  unblock-lan-zones: yes
+  infra-host-ttl: 60
+  val-bogus-ttl: 5
+  do-not-query-localhost: no
+remote-control:
+  control-enable: no
+# The targets of aliases and the servers of delegations can be in any domain.
+forward-zone:
+  name: "."
+  forward-addr: {STUB_ADDRESS}
+"#
+        )
 }
 
 fn bind(offer: &Offer) -> String {
@@ -146,12 +226,15 @@ fn bind(offer: &Offer) -> String {
         format!("type forward; forward only; forwarders {{ {} }};", servers.join(" "))
     };
     let zones = offer.zones.iter().map(|zone| format!("zone \"{}\" {{ {source} }};", zone.name));
-    let keys = anchors(offer).filter_map(|anchor| {
+    configuration(zones.chain(bind_anchors(offer)))
+}
+
+fn bind_anchors(offer: &Offer) -> impl Iterator<Item = String> {
+    anchors(offer).filter_map(|anchor| {
         let rdata = ds_rdata(anchor);
         let (fields, digest) = rdata.rsplit_once(' ')?;
         Some(format!("trust-anchors {{ \"{}\" static-ds {fields} \"{digest}\"; }};", anchor.zone))
-    });
-    configuration(zones.chain(keys))
+    })
 }
 
 fn dnsmasq(offer: &Offer) -> String {

@@ -1,27 +1,29 @@
 //! `torrens trust install`.
 
-use std::fs;
 use std::io::{self, IsTerminal};
-use std::path::Path;
 
 use anyhow::Context;
 use serde_json::json;
 
 use super::consent::Consent;
-use super::files::{self, CLUSTER, Files, RELAY, Resolver, SERVICE, STATE, Settings, TIMER};
+use super::files::{
+    self, CLUSTER, Files, INTERFACE, RELAY, RELAY_ADDRESS, ROUTE, Resolver, SERVICE, Settings, TIMER, VALIDATOR,
+};
 use super::installation::{self, Installation, describe};
 use super::offer::Offer;
-use super::{failure, self_test, system};
+use super::state::WorkingCopy;
+use super::{failure, packages, route, self_test, system};
 use crate::cli::output::{Failure, Report, readable};
 use crate::cli::trust::source::Source;
-use torrens_client::seen::Seen;
-use torrens_client::{Client, Cluster};
+use torrens_client::Cluster;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Shows the changes and asks first. It then tests the result, and undoes the changes if the test fails. It needs root and
 systemd. A timer follows new keys, roots and members. If the cluster gains a zone or root beyond what you accepted, run
 this command again, without a URL.
+
+Unbound validates the answers. With systemd-resolved, the command offers to install it, and runs a private instance.
 
 Examples:
   torrens trust install https://torrens.example.org:5304 --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
@@ -46,7 +48,7 @@ pub struct Install {
     /// Show the changes without making them; with --json, also the contents of the files
     #[arg(long)]
     dry_run: bool,
-    /// Accept all of the cluster's current zones and roots without asking
+    /// Accept all of the cluster's current zones and roots, and install missing packages, without asking
     #[arg(long)]
     yes: bool,
 }
@@ -65,20 +67,25 @@ impl Install {
         let source = Source::new(self.source.as_deref().unwrap_or(CLUSTER));
         let (cluster, cluster_file) = self.cluster(&source, previous.as_ref()).await?;
         // The client works on a copy of its state until the changes are accepted.
-        let state = tempfile::tempdir().context("cannot create a temporary directory").map_err(failure)?;
-        copy_state(Path::new(STATE), state.path()).map_err(failure)?;
-        let seen = Seen::in_folder(state.path(), &cluster);
-        let client = Client::new(cluster, seen);
+        let state = WorkingCopy::new().map_err(failure)?;
+        let client = state.client(cluster);
         source.update(&client).await;
-        let offer = Offer::fetch(&client).await?;
+        let offer = Offer::fetch(&client, &settings.resolver.search_domains()).await?;
 
-        let wanted = files::render(&settings, &cluster_file, &offer);
+        if settings.resolver == Resolver::SystemdResolved && !self.dry_run {
+            route::check_global(&offer.routed_domains()).map_err(failure)?;
+        }
+        let wanted = files::render(&settings, &cluster_file, &offer, system::can_add_addresses());
+        let packages = packages::missing(settings.resolver);
         let mut installation =
             previous.clone().unwrap_or_else(|| Installation::new(client.anchor().fingerprint(), settings.clone()));
         installation.settings = settings;
         installation.consent = Consent::required_by(&offer);
         let changes = installation.changes(&wanted).map_err(failure)?;
-        let plan = plan(&installation, previous.as_ref(), &describe(&changes, &wanted), &warnings);
+        let steps = packages.iter().map(|it| format!("  install the package {it}, without starting a service\n"));
+        let steps: String = steps.chain([describe(&changes, &wanted)]).collect();
+        warnings.extend(installation.dropped_zones(&offer));
+        let plan = plan(&installation, previous.as_ref(), &wanted, &steps, &warnings);
         let manual_steps = files::manual_steps(&offer);
         let json = json!({
             "result": if self.dry_run { "dry-run" } else { "installed" },
@@ -87,6 +94,7 @@ impl Install {
             "consent": installation.consent,
             "changes": changes,
             "files": wanted,
+        "packages": packages,
             "warnings": warnings,
         });
         if self.dry_run {
@@ -97,8 +105,9 @@ impl Install {
             return Ok(Report::refused("declined", "nothing was changed"));
         }
 
+        packages::install(&packages).map_err(failure)?;
         let previous_files = installation.read_files();
-        if let Err(error) = install(&mut installation, &wanted, &offer, client.anchor(), state.path()).await {
+        if let Err(error) = install(&mut installation, &wanted, &offer, &state).await {
             return Err(Failure::Usage(match roll_back(installation, previous, &previous_files) {
                 Ok(()) => format!("{error:#}. The changes were undone"),
                 Err(second) => format!(
@@ -137,21 +146,39 @@ impl Install {
     }
 }
 
-fn plan(next: &Installation, previous: Option<&Installation>, changes: &str, warnings: &[String]) -> String {
+fn plan(
+    next: &Installation,
+    previous: Option<&Installation>,
+    wanted: &Files,
+    changes: &str,
+    warnings: &[String],
+) -> String {
     let mut text = format!("The cluster {} asks to be trusted for:\n", next.fingerprint);
     for grant in &next.consent.0 {
         let is_new = previous.is_some_and(|previous| !previous.consent.covers(grant));
         text += &format!("  {grant}{}\n", if is_new { " (NEW)" } else { "" });
     }
+    if next.settings.roots {
+        text += "\n\
+            Not every program enforces these limits on certificates. A holder of the cluster's issuing key could\n\
+            impersonate ANY site to some programs, including curl. More than a third of the members together can obtain\n\
+            that key, as could the dealer of an RSA key. --no-roots keeps the roots out of the system's store.\n";
+    }
     text += &format!("\nChanges to this machine:\n{changes}");
     text +=
         if next.settings.roots { "  run update-ca-certificates\n" } else { "  add no root to the system's store\n" };
     match next.settings.resolver.service() {
-        Some((unit, _)) => text += &format!("  restart {unit}, now and whenever its configuration changes\n"),
+        Some((unit, _)) => text += &format!("  reload or restart {unit}, now and whenever its configuration changes\n"),
         None => text += "  configure no resolver\n",
     }
-    if next.settings.resolver == Resolver::SystemdResolved {
-        text += &format!("  enable {RELAY}, which adds the local network interface {}\n", system::INTERFACE);
+    for (unit, effect) in [
+        (VALIDATOR, "validates the cluster's zones".to_owned()),
+        (ROUTE, format!("adds the interface {INTERFACE}, and moves search domains within those zones to it")),
+        (RELAY, format!("compares the replicas' answers, at the local address {}", RELAY_ADDRESS.ip())),
+    ] {
+        if wanted.contains_key(&files::unit_path(unit)) {
+            text += &format!("  enable {unit}, which {effect}\n");
+        }
     }
     text += &format!("  enable {TIMER}, which runs {} as root\n", next.settings.program);
     warnings.iter().fold(text, |text, warning| text + &format!("Warning: {warning}\n"))
@@ -171,15 +198,10 @@ async fn install(
     installation: &mut Installation,
     wanted: &Files,
     offer: &Offer,
-    cluster: &Cluster,
-    state: &Path,
+    state: &WorkingCopy,
 ) -> anyhow::Result<()> {
     eprintln!("Installing...");
-    // Any user who can open the client's lock file could hold it, and so stop all updates.
-    if let Some(lock) = Seen::in_folder(Path::new(STATE), cluster).beside("lock") {
-        installation::write(&lock, b"", 0o600)?;
-    }
-    copy_state(state, Path::new(STATE))?;
+    state.publish()?;
     installation.apply(wanted)?;
     system::enable(wanted)?;
     eprintln!("Testing...");
@@ -196,19 +218,4 @@ fn roll_back(mut installation: Installation, previous: Option<Installation>, fil
     installation.consent = previous.consent;
     installation.apply(files)?;
     system::enable(files)
-}
-
-fn copy_state(from: &Path, to: &Path) -> anyhow::Result<()> {
-    if !from.exists() {
-        return Ok(());
-    }
-    for entry in fs::read_dir(from).with_context(|| from.display().to_string())? {
-        let entry = entry?;
-        let path = entry.path();
-        if path.is_file() && path.extension().is_some_and(|extension| extension != "lock") {
-            let bytes = fs::read(&path).with_context(|| path.display().to_string())?;
-            installation::write(&to.join(entry.file_name()), &bytes, 0o644)?;
-        }
-    }
-    Ok(())
 }

@@ -13,7 +13,8 @@ use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::consent::Consent;
-use super::files::{DIRECTORY, Files, Settings};
+use super::files::{self, DIRECTORY, Files, Settings};
+use super::offer::Offer;
 use super::system;
 use torrens_client::files::file;
 use torrens_client::internal::durable;
@@ -70,6 +71,15 @@ impl Installation {
     /// The installed files as they are on disk.
     pub(super) fn read_files(&self) -> Files {
         self.files.iter().filter_map(|path| Some((path.clone(), fs::read_to_string(path).ok()?))).collect()
+    }
+
+    /// A warning for each installed zone that no zone of `offer` contains.
+    pub(super) fn dropped_zones(&self, offer: &Offer) -> Vec<String> {
+        let mut zones = files::zones(&self.read_files());
+        zones.retain(|old| !offer.zones.iter().any(|zone| old.is_within(&zone.name)));
+        let effect =
+            "is no longer validated: the cluster has removed it, so its queries go to the ordinary DNS servers";
+        zones.iter().map(|zone| format!("{zone} {effect}")).collect()
     }
 
     /// The paths that [`Self::apply`] would write or remove. Fails if one of them belongs to someone else.

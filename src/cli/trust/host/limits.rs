@@ -9,6 +9,11 @@ pub(super) const SELF_TEST_PAUSE: Duration = Duration::from_millis(250);
 pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Datagrams, and as many connections, that the relay serves at once.
 pub(super) const MAX_RELAYED: usize = 256;
+/// How often the relay asks while a zone changes so fast that no two replicas agree.
+pub(super) const RELAY_ATTEMPTS: usize = 3;
+/// After more than f replicas were silent, the relay waits only `OUTAGE_WAIT` for a further response, for this long.
+pub(super) const OUTAGE_MEMORY: Duration = Duration::from_secs(15);
+pub(super) const OUTAGE_WAIT: Duration = Duration::from_millis(150);
 pub(super) const RELAY_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bytes of a DNS message over UDP. Replicas send at most 1,232.
 pub(super) const MAX_DATAGRAM: usize = 4096;

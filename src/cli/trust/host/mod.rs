@@ -3,7 +3,11 @@
 //! [`offer`] reads what the cluster asks to be trusted for, and [`consent`] limits that to what the administrator has
 //! accepted. [`files`] turns the rest into configuration, which [`installation`] writes and [`system`] activates.
 //! Torrens only adds files of its own, so removing them restores the machine.
+//!
+//! Unbound validates every answer, and reaches the replicas through the [`relay`]. If the machine's resolver is
+//! systemd-resolved, [`route`] sends the cluster's zones to a private Unbound.
 
+mod command;
 mod consent;
 mod exchange;
 mod files;
@@ -11,14 +15,20 @@ mod install;
 mod installation;
 mod limits;
 mod offer;
+mod packages;
 mod relay;
+mod resolver;
+mod route;
 mod self_test;
+mod state;
 mod system;
 mod uninstall;
 mod update;
 
+pub(in crate::cli) use self::files::{CLUSTER, STATE};
 pub use self::install::Install;
 pub use self::relay::Relay;
+pub use self::route::Route;
 pub use self::uninstall::Uninstall;
 pub use self::update::Update;
 use crate::cli::output::Failure;

@@ -9,6 +9,7 @@ use torrens_registry::signing::keyring::TrustAnchor;
 use torrens_registry::signing::keyring::report::KeysReport;
 use torrens_registry::signing::rrsig::key_tag;
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Prefix;
 
 pub(super) struct Offer {
     pub zones: Vec<Zone>,
@@ -20,6 +21,8 @@ pub(super) struct Zone {
     pub name: Name,
     /// Never empty, because resolvers would accept any answer.
     pub anchors: Vec<TrustAnchor>,
+    /// The zone's name followed by each search domain. glibc tries these after a rejected answer, so they are blocked.
+    pub fallbacks: Vec<Name>,
 }
 
 pub(super) struct Root {
@@ -30,7 +33,7 @@ pub(super) struct Root {
 }
 
 impl Offer {
-    pub(super) async fn fetch(client: &Client) -> Result<Self, NotConfirmed> {
+    pub(super) async fn fetch(client: &Client, search_domains: &[Name]) -> Result<Self, NotConfirmed> {
         client.refresh().await?;
         // A quorum cannot hide a change. During an outage, what f + 1 replicas prove is still better than older data.
         let authorities = match client.authorities_from_quorum().await {
@@ -43,16 +46,21 @@ impl Offer {
             zones: cluster
                 .zones
                 .iter()
-                .filter_map(|zone| Zone::new(&zone.name, &client.dnskeys(zone), &reports))
+                .filter_map(|zone| Zone::new(&zone.name, &client.dnskeys(zone), &reports, search_domains))
                 .collect(),
             roots: authorities.trusted_roots().map(|root| Root::new(root, &authorities)).collect(),
             servers: cluster.replicas.iter().map(|replica| replica.dns).collect(),
         })
     }
+
+    /// The domains that only the validator may answer for.
+    pub(super) fn routed_domains(&self) -> Vec<String> {
+        self.zones.iter().flat_map(|zone| [&zone.name].into_iter().chain(&zone.fallbacks)).map(Name::to_host).collect()
+    }
 }
 
 impl Zone {
-    fn new(name: &Name, dnskeys: &[Vec<u8>], reports: &[KeysReport]) -> Option<Self> {
+    fn new(name: &Name, dnskeys: &[Vec<u8>], reports: &[KeysReport], search_domains: &[Name]) -> Option<Self> {
         if !is_configurable(name) {
             tracing::warn!("the zone {name} is left out, because it is the root or has special characters");
             return None;
@@ -65,7 +73,9 @@ impl Zone {
         if anchors.iter().any(is_wanted) {
             anchors.retain(is_wanted);
         }
-        (!anchors.is_empty()).then(|| Self { name: name.clone(), anchors })
+        let fallbacks = search_domains.iter().filter_map(|domain| Name::parse(&name.to_host(), Some(domain)).ok());
+        let fallbacks = fallbacks.filter(|it| is_configurable(it) && Prefix::of_name(name).is_none()).collect();
+        (!anchors.is_empty()).then(|| Self { name: name.clone(), anchors, fallbacks })
     }
 }
 

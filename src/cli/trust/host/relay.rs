@@ -1,28 +1,33 @@
-//! `torrens trust relay`: passes systemd-resolved's queries to the replicas.
+//! `torrens trust relay`: asks every replica, and passes on the response that f + 1 of them have sent.
 //!
-//! The resolver validates each response, but does not try another server after an invalid one. So that one Byzantine
-//! replica cannot deny service, the relay asks all of them and prefers a response that more than a third have sent. This
-//! vote affects only availability.
+//! Unbound follows referrals and aliases before it validates them. If one leads nowhere, Unbound fails without trying
+//! another server. The vote keeps one Byzantine replica from denying service in that way. It does not authenticate
+//! anything, because an attacker on the path can answer for every replica.
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Instant;
 
+use arc_swap::ArcSwapOption;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::op::{Header, Message, MessageType, Metadata, ResponseCode};
+use hickory_proto::serialize::binary::BinDecodable;
+use rand_core::{OsRng, RngCore};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::exchange::{Transport, exchange, read_message, write_message};
-use super::limits::{MAX_DATAGRAM, MAX_RELAYED, RELAY_IDLE_TIMEOUT};
+use super::limits::{MAX_DATAGRAM, MAX_RELAYED, OUTAGE_MEMORY, OUTAGE_WAIT, RELAY_ATTEMPTS, RELAY_IDLE_TIMEOUT};
 use crate::cli::output::{Failure, Report};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-torrens-trust-relay.service runs this command. It does not validate responses.
+torrens-trust-relay.service runs this command. It does not validate responses. It answers SERVFAIL to a referral, or
+unless more than a third of the servers send the same response.
 
 Example:
   torrens trust relay --listen 127.0.0.1:1053 192.0.2.1:53 192.0.2.2:53 192.0.2.3:53 192.0.2.4:53")]
@@ -30,9 +35,15 @@ pub struct Relay {
     /// Address to listen on. Only queries from the same IP address are answered
     #[arg(long, value_name = "ADDRESS:PORT")]
     listen: SocketAddr,
+    /// Also pass on referrals, and any response if the servers disagree, to a validating resolver on this machine
+    #[arg(long)]
+    for_validator: bool,
     /// DNS addresses of the replicas
     #[arg(value_name = "SERVER", required = true)]
     servers: Vec<SocketAddr>,
+    /// When a vote last failed because more than f servers were silent, while another answered.
+    #[arg(skip)]
+    outage: ArcSwapOption<Instant>,
 }
 
 impl Relay {
@@ -52,7 +63,7 @@ impl Relay {
         loop {
             let permit = Arc::clone(&permits).acquire_owned().await;
             let (length, client) = socket.recv_from(&mut buffer).await?;
-            if client.ip() != self.listen.ip() {
+            if !self.serves(client) {
                 continue;
             }
             let (relay, socket, query) = (Arc::clone(self), Arc::clone(&socket), buffer[..length].to_vec());
@@ -69,7 +80,7 @@ impl Relay {
         loop {
             let permit = Arc::clone(&permits).acquire_owned().await;
             let (mut stream, client) = listener.accept().await?;
-            if client.ip() != self.listen.ip() {
+            if !self.serves(client) {
                 continue;
             }
             let relay = Arc::clone(self);
@@ -86,25 +97,87 @@ impl Relay {
     }
 
     async fn resolve(&self, query: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
+        let mut outcome = self.vote(query, transport).await;
+        for _ in 1..RELAY_ATTEMPTS {
+            if outcome.as_ref().is_err_and(|responses| responses.len() > self.threshold()) {
+                outcome = self.vote(query, transport).await;
+            }
+        }
+        match outcome {
+            Ok(response) if self.for_validator || !is_referral(&response) => Ok(response),
+            // The choice is random, so that the validator's next attempt can get another replica's response.
+            Err(mut responses) if self.for_validator && !responses.is_empty() => {
+                Ok(responses.swap_remove(OsRng.next_u32() as usize % responses.len()))
+            }
+            _ => server_failure(query),
+        }
+    }
+
+    /// f + 1.
+    fn threshold(&self) -> usize {
+        self.servers.len().div_ceil(3)
+    }
+
+    /// Returns the agreed response, or else all responses that are not errors.
+    async fn vote(&self, query: &[u8], transport: Transport) -> Result<Vec<u8>, Vec<Vec<u8>>> {
         let mut pending = FuturesUnordered::new();
         for server in &self.servers {
             pending.push(exchange(*server, query, transport));
         }
-        let mut responses: Vec<(Vec<u8>, usize)> = Vec::new();
-        while let Some(response) = pending.next().await {
-            let Ok(response) = response else { continue };
-            let votes = 1 + responses.iter().filter(|(earlier, _)| *earlier == response).count();
-            if votes >= self.servers.len().div_ceil(3) && is_answer(&response) {
+        let is_outage = self.outage.load().as_ref().is_some_and(|seen| seen.elapsed() < OUTAGE_MEMORY);
+        let (mut responses, mut silent) = (Vec::new(), 0);
+        while let Some(response) = if is_outage && !responses.is_empty() {
+            timeout(OUTAGE_WAIT, pending.next()).await.ok().flatten()
+        } else {
+            pending.next().await
+        } {
+            silent += usize::from(response.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::TimedOut));
+            let Some(response) = response.ok().filter(|response| is_answer(response)) else { continue };
+            if 1 + responses.iter().filter(|earlier| **earlier == response).count() >= self.threshold() {
                 return Ok(response);
             }
-            responses.push((response, votes));
+            responses.push(response);
         }
-        let best = responses.into_iter().max_by_key(|(response, votes)| (is_answer(response), *votes));
-        best.map(|(response, _)| response).ok_or_else(|| io::ErrorKind::TimedOut.into())
+        if self.for_validator && silent >= self.threshold() && !responses.is_empty() {
+            self.outage.store(Some(Arc::new(Instant::now())));
+        }
+        Err(responses)
+    }
+
+    /// Whether the query comes from this machine. Unbound's `outgoing-interface` can select any local address.
+    fn serves(&self, client: SocketAddr) -> bool {
+        let source_towards_client = || {
+            let socket = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+            socket.connect(client)?;
+            socket.local_addr()
+        };
+        client.ip() == self.listen.ip()
+            || (self.for_validator && source_towards_client().is_ok_and(|source| source.ip() == client.ip()))
     }
 }
 
+fn metadata(message: &[u8]) -> Option<Metadata> {
+    Header::from_bytes(message).ok().map(|header| header.metadata)
+}
+
 fn is_answer(response: &[u8]) -> bool {
-    Message::from_vec(response)
-        .is_ok_and(|message| matches!(message.metadata.response_code, ResponseCode::NoError | ResponseCode::NXDomain))
+    use ResponseCode::{NXDomain, NoError, YXDomain};
+    metadata(response).is_some_and(|it| matches!(it.response_code, NoError | NXDomain | YXDomain))
+}
+
+fn is_referral(response: &[u8]) -> bool {
+    metadata(response).is_some_and(|it| !it.authoritative && !it.truncation)
+}
+
+fn server_failure(query: &[u8]) -> io::Result<Vec<u8>> {
+    let mut message = Message::from_vec(query).map_err(io::Error::other)?;
+    if message.metadata.message_type != MessageType::Query {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    message.metadata = Metadata::response_from_request(&message.metadata);
+    message.metadata.response_code = ResponseCode::ServFail;
+    if let Some(edns) = &mut message.edns {
+        *edns.options_mut() = Default::default();
+    }
+    message.to_vec().map_err(io::Error::other)
 }

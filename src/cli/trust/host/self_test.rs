@@ -9,9 +9,10 @@ use rand_core::{OsRng, RngCore};
 use tokio::time::{Instant, sleep};
 
 use super::exchange::{Transport, exchange};
-use super::files::Settings;
+use super::files::{Resolver, Settings};
 use super::limits::{SELF_TEST_PAUSE, SELF_TEST_TIMEOUT};
 use super::offer::Offer;
+use super::route;
 use crate::cli::trust::roots::certificates;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
@@ -28,6 +29,9 @@ pub(super) async fn run(settings: &Settings, offer: &Offer) -> Result<()> {
             ensure!(trusted.contains(&root.certificate), "root {} is missing from {BUNDLE}", root.number);
         }
     }
+    if settings.resolver == Resolver::SystemdResolved {
+        route::check_global(&offer.routed_domains())?;
+    }
     let Some((unit, address)) = settings.resolver.service() else { return Ok(()) };
     for zone in &offer.zones {
         let deadline = Instant::now() + SELF_TEST_TIMEOUT;
@@ -35,7 +39,7 @@ pub(super) async fn run(settings: &Settings, offer: &Offer) -> Result<()> {
             ensure!(
                 Instant::now() < deadline,
                 "{unit} does not validate {}: {error:#}. Check this machine's clock, its access to the replicas' DNS \
-                 ports, and `journalctl -u {unit}`",
+                 ports, and `journalctl -u {unit} -u 'torrens-trust-*'`",
                 zone.name
             );
             sleep(SELF_TEST_PAUSE).await;

@@ -1,79 +1,32 @@
-//! Inspects and controls systemd, the resolver and the root store.
+//! Controls systemd, the resolvers and the root store.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{Seek, Write};
-use std::net::Ipv4Addr;
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
+use socket2::{Domain, Socket, Type};
 
+use super::command::{filter, has_program, output, run};
 use super::files::{
-    Files, RELAY, RELAY_SETTINGS, RESOLVED_ANCHORS, ROOTS, Resolver, SERVICE, Settings, TIMER, UNBOUND_SETTINGS, UNITS,
-    unit_path,
+    Files, INTERFACE, RELAY, RELAY_ADDRESS, RELAY_SETTINGS, RESOLVED_ANCHORS, ROOTS, ROUTE, Resolver, SERVICE,
+    STUB_ADDRESS, Settings, TIMER, UNBOUND_SETTINGS, UNITS, VALIDATOR, VALIDATOR_SETTINGS, unit_path,
 };
+use super::{packages, route};
 use torrens_client::shell::shell_word;
 
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 const PARTIAL_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt.new";
 const ROOT_HOOKS: &str = "/etc/ca-certificates/update.d";
-/// The interface that the relay's unit creates.
-pub(super) const INTERFACE: &str = "torrens0";
-
-impl Resolver {
-    /// The running resolver to which programs send their queries.
-    pub(super) fn detect() -> Result<Self> {
-        let is_used = |resolver: &Self| {
-            resolver
-                .service()
-                .is_some_and(|(unit, address)| is_active(unit) && name_servers().contains(&address.to_string()))
-        };
-        [Self::SystemdResolved, Self::Unbound].into_iter().find(is_used).context(
-            "/etc/resolv.conf names neither a running systemd-resolved nor a local Unbound. Set up one of them, or add \
-             `--resolver none` to get files for another resolver",
-        )
-    }
-
-    /// Its unit and address.
-    pub(super) fn service(self) -> Option<(&'static str, Ipv4Addr)> {
-        match self {
-            Self::SystemdResolved => Some(("systemd-resolved", Ipv4Addr::new(127, 0, 0, 53))),
-            Self::Unbound => Some(("unbound", Ipv4Addr::LOCALHOST)),
-            Self::None => None,
-        }
-    }
-
-    /// The ways in which /etc/resolv.conf keeps programs from relying on this resolver.
-    pub(super) fn warnings(self) -> Vec<String> {
-        let Some((unit, address)) = self.service() else { return Vec::new() };
-        let others = name_servers().into_iter().filter(|server| *server != address.to_string() && server != "::1");
-        let mut warnings: Vec<_> = others
-            .map(|server| format!("/etc/resolv.conf names {server}, whose answers {unit} does not validate"))
-            .collect();
-        if !resolv_conf("options").iter().any(|option| option == "trust-ad") {
-            warnings
-                .push("ssh does not trust SSHFP records until /etc/resolv.conf has `options edns0 trust-ad`".into());
-        }
-        warnings
-    }
-}
-
-fn name_servers() -> Vec<String> {
-    resolv_conf("nameserver")
-}
-
-fn resolv_conf(keyword: &str) -> Vec<String> {
-    let text = fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    let values = text.lines().filter_map(|line| line.split(['#', ';']).next()?.strip_prefix(keyword));
-    values.flat_map(str::split_whitespace).map(str::to_owned).collect()
-}
+/// In the order in which they start. The relay is last, because systemd-resolved may still be querying it directly.
+const DAEMONS: [&str; 3] = [VALIDATOR, ROUTE, RELAY];
 
 /// Fails unless the machine has everything that `settings` needs.
 pub(super) fn check(settings: &Settings) -> Result<()> {
     ensure!(
-        Path::new("/run/systemd/system").exists(),
+        runs_systemd(),
         "this machine does not run systemd. `torrens trust add` saves the roots and trust anchors for a manual setup"
     );
     ensure!(
@@ -90,11 +43,21 @@ pub(super) fn check(settings: &Settings) -> Result<()> {
         ensure!(is_active(unit), "{unit} is not running");
     }
     match settings.resolver {
-        Resolver::SystemdResolved => ensure!(has_program("ip"), "ip is missing: install the package iproute2"),
+        Resolver::SystemdResolved => {
+            ensure!(has_program("ip"), "ip is missing: install the package iproute2");
+            ensure!(
+                packages::has_unbound() || has_program("apt-get"),
+                "/usr/sbin/unbound is missing: install Unbound, without enabling its service"
+            );
+        }
         Resolver::Unbound => run("unbound-checkconf", &[])?,
         Resolver::None => {}
     }
     Ok(())
+}
+
+fn runs_systemd() -> bool {
+    Path::new("/run/systemd/system").exists()
 }
 
 /// Whether only root can replace the program, any user can run it, and its path needs no quoting in a unit.
@@ -104,50 +67,105 @@ fn is_system_program(path: &str) -> bool {
         && Path::new(path).ancestors().all(is_protected)
 }
 
-/// Stops the units whose files are about to be removed.
+/// Whether the relay can get its address. A container may lack the privilege.
+pub(super) fn can_add_addresses() -> bool {
+    const NET_ADMIN: u64 = 1 << 12;
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let bounds = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapBnd:")?.trim(), 16).ok());
+    has_program("ip") && bounds.is_some_and(|bounds| bounds & NET_ADMIN != 0)
+}
+
+/// Stops the units whose files are about to be removed, and removes their interface and address.
 pub(super) fn stop_removed_units(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> {
-    for unit in [TIMER, SERVICE, RELAY] {
+    let is_removed = |path: &Path| changes.contains(path) && !wanted.contains_key(path);
+    for unit in [TIMER, SERVICE].into_iter().chain(DAEMONS) {
         let path = unit_path(unit);
-        if !changes.contains(&path) || wanted.contains_key(&path) {
-            continue;
-        }
-        if path.exists() {
-            run("systemctl", &["disable", "--now", unit])?;
+        if is_removed(&path) && path.exists() {
+            run("systemctl", &["disable", unit])?;
+            if runs_systemd() {
+                run("systemctl", &["stop", unit])?;
+            }
             reset(unit);
         }
-        if unit == RELAY && run("ip", &["link", "show", INTERFACE]).is_ok() {
-            run("ip", &["link", "delete", INTERFACE])?;
+    }
+    if is_removed(Path::new(RESOLVED_ANCHORS)) && run("ip", &["link", "show", INTERFACE]).is_ok() {
+        run("ip", &["link", "delete", INTERFACE])?;
+        if let Err(error) = route::restore_domains() {
+            tracing::warn!("{error:#}. Reconnect the network to restore its search domains");
         }
+    }
+    if is_removed(&unit_path(RELAY)) {
+        // The address is absent if the relay never started.
+        let _ = run("ip", &["address", "delete", &format!("{}/32", RELAY_ADDRESS.ip()), "dev", "lo"]);
     }
     Ok(())
 }
 
-/// Makes the changed files take effect.
+/// Makes the changed files take effect. It continues after a failure, which must not keep a withdrawn key in use.
 pub(super) fn activate(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> {
     let has_changed = |prefix: &str| changes.iter().any(|path| path.starts_with(prefix));
+    let mut results = Vec::new();
     if has_changed(UNITS) {
-        run("systemctl", &["daemon-reload"])?;
+        results.push(run("systemctl", &["daemon-reload"]));
     }
-    // A failure here must not keep a withdrawn key in the resolver.
     let roots = if has_changed(ROOTS) { update_root_store(changes, wanted) } else { Ok(()) };
+    for unit in DAEMONS.into_iter().filter(|unit| wanted.contains_key(&unit_path(unit))) {
+        if changes.contains(&unit_path(unit)) {
+            results.extend([run("systemctl", &["enable", unit]), control("restart", unit)]);
+        } else if has_changed(if unit == VALIDATOR { VALIDATOR_SETTINGS } else { RELAY_SETTINGS }) {
+            results.push(control("reload-or-restart", unit));
+        }
+    }
     if has_changed(UNBOUND_SETTINGS) && has_program("unbound-checkconf") {
-        run("unbound-checkconf", &[])?;
-        restart_unless_stopped("unbound")?;
+        results.push(reload_unbound());
     }
     if has_changed(RESOLVED_ANCHORS) {
-        restart_unless_stopped("systemd-resolved")?;
+        results.push(restart_resolved());
     }
-    if wanted.contains_key(&unit_path(RELAY)) && (has_changed(RELAY_SETTINGS) || changes.contains(&unit_path(RELAY))) {
-        reset(RELAY);
-        run("systemctl", &["restart", RELAY])?;
+    match results.into_iter().collect::<Result<()>>() {
+        // A resolver that is broken for another reason must not prevent the removal of the package.
+        Err(error) if wanted.is_empty() => {
+            tracing::warn!("{error:#}. Correct that, and restart the resolver");
+            roots
+        }
+        services => roots.and(services),
     }
-    roots
 }
 
 /// Starts the installed units, now and at each boot.
 pub(super) fn enable(files: &Files) -> Result<()> {
-    let mut units = [RELAY, TIMER].into_iter().filter(|unit| files.contains_key(&unit_path(unit)));
+    let mut units = DAEMONS.into_iter().chain([TIMER]).filter(|unit| files.contains_key(&unit_path(unit)));
     units.try_for_each(|unit| run("systemctl", &["enable", "--now", unit]))
+}
+
+/// Restarts the installed daemons that are down, or whose program an upgrade has replaced.
+pub(super) fn restart_outdated(files: &Files) -> Result<()> {
+    let is_current = |unit: &str| {
+        let program = property(unit, "MainPID").ok().and_then(|pid| fs::read_link(format!("/proc/{pid}/exe")).ok());
+        is_active(unit)
+            && (unit != ROUTE || route::is_interface_up())
+            && !program.is_some_and(|program| program.to_string_lossy().ends_with(" (deleted)"))
+    };
+    let outdated = DAEMONS.into_iter().filter(|unit| files.contains_key(&unit_path(unit)) && !is_current(unit));
+    let results: Vec<_> = outdated.map(|unit| control("restart", unit)).collect();
+    results.into_iter().collect()
+}
+
+/// A reload keeps the sockets open, but in a chroot it would read an old copy of the configuration.
+fn reload_unbound() -> Result<()> {
+    run("unbound-checkconf", &[])?;
+    let is_confined = !output("unbound-checkconf", &["-o", "chroot"])?.is_empty();
+    control_unless_stopped(if is_confined { "restart" } else { "reload-or-restart" }, "unbound")
+}
+
+/// systemd-resolved reads trust anchors only when it starts. A query to its closed port would fail at once, so a second
+/// socket holds the port meanwhile, and clients retry after their timeout.
+fn restart_resolved() -> Result<()> {
+    let _placeholder = Socket::new(Domain::IPV4, Type::DGRAM, None).and_then(|socket| {
+        socket.set_reuse_address(true)?;
+        socket.bind(&SocketAddr::from((STUB_ADDRESS, 53)).into()).map(|()| socket)
+    });
+    control_unless_stopped("restart", "systemd-resolved")
 }
 
 fn update_root_store(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> {
@@ -165,21 +183,26 @@ fn update_root_store(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> 
     run("update-ca-certificates", &["--fresh"])?;
     let mut list = tempfile::tempfile()?;
     removed.iter().try_for_each(|stem| writeln!(list, "-/etc/ssl/certs/{stem}.pem"))?;
-    for hook in output("run-parts", &["--test", ROOT_HOOKS], Stdio::null()).unwrap_or_default().lines() {
+    for hook in output("run-parts", &["--test", ROOT_HOOKS]).unwrap_or_default().lines() {
         list.rewind()?;
-        if let Err(error) = output(hook, &[], list.try_clone()?.into()) {
+        if let Err(error) = filter(hook, &[], list.try_clone()?.into()) {
             tracing::warn!("{error:#}. Its store may still contain {}", removed.join(", "));
         }
     }
     Ok(())
 }
 
-fn restart_unless_stopped(unit: &str) -> Result<()> {
-    if output("systemctl", &["show", "--value", "--property=ActiveState", unit], Stdio::null())?.trim() == "inactive" {
-        return Ok(());
-    }
+fn control_unless_stopped(verb: &str, unit: &str) -> Result<()> {
+    if property(unit, "ActiveState")? == "inactive" { Ok(()) } else { control(verb, unit) }
+}
+
+fn control(verb: &str, unit: &str) -> Result<()> {
     reset(unit);
-    run("systemctl", &["restart", unit])
+    run("systemctl", &[verb, unit])
+}
+
+fn property(unit: &str, name: &str) -> Result<String> {
+    output("systemctl", &["show", "--value", &format!("--property={name}"), unit])
 }
 
 /// Clears the unit's failure and its start rate limit, if it is loaded.
@@ -187,22 +210,6 @@ pub(super) fn reset(unit: &str) {
     let _ = run("systemctl", &["reset-failed", unit]);
 }
 
-fn is_active(unit: &str) -> bool {
+pub(super) fn is_active(unit: &str) -> bool {
     run("systemctl", &["is-active", unit]).is_ok()
-}
-
-fn has_program(name: &str) -> bool {
-    PATH.split(':').any(|directory| Path::new(directory).join(name).exists())
-}
-
-fn run(program: &str, arguments: &[&str]) -> Result<()> {
-    output(program, arguments, Stdio::null()).map(drop)
-}
-
-fn output(program: &str, arguments: &[&str], input: Stdio) -> Result<String> {
-    let output = Command::new(program).args(arguments).env("PATH", PATH).stdin(input).output();
-    let output = output.with_context(|| format!("cannot run {program}"))?;
-    let command = format!("{program} {}", arguments.join(" "));
-    ensure!(output.status.success(), "`{}` failed: {}", command.trim(), String::from_utf8_lossy(&output.stderr).trim());
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -10,6 +10,7 @@ use crate::cli::output::{Failure, Report};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Removes the roots, the resolver's configuration, the timer and /var/lib/torrens-trust. It does not contact the cluster.
+Packages that `torrens trust install` added stay installed.
 
 Examples:
   torrens trust uninstall --dry-run

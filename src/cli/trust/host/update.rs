@@ -1,22 +1,25 @@
 //! `torrens trust update`.
 
-use std::path::Path;
-
 use serde_json::json;
 
-use super::files::{self, CLUSTER, STATE};
+use super::files::{self, CLUSTER, Resolver, VALIDATOR};
 use super::installation::{self, Installation, describe};
 use super::offer::Offer;
-use super::{failure, self_test, system};
+use super::state::WorkingCopy;
+use super::{failure, packages, resolver, self_test, system};
 use crate::cli::output::{Exit, Failure, Report};
 use crate::cli::trust::source::Source;
-use torrens_client::Client;
-use torrens_client::seen::Seen;
+
+const NO_VALIDATOR: &str = "Unbound is missing, and without it this machine cannot reject forged DNS answers for the \
+    cluster's zones. Run `sudo torrens trust install`, which offers to install it";
+const NO_NSS_MODULE: &str = "names below a DNAME do not resolve, because /etc/nsswitch.conf does not use libnss-resolve. \
+    `sudo torrens trust install` offers to install it";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 torrens-trust.timer runs this command every ten minutes. It leaves out any zone or root beyond what you have accepted,
-and then exits with status 1 until you run `torrens trust install` again.
+and then exits with status 1 until you run `torrens trust install` again. It does the same if Unbound is missing. It
+also repairs the shared state, and restarts the services whose programs have been upgraded.
 
 Example:
   torrens trust update")]
@@ -29,27 +32,67 @@ impl Update {
             return Err(Failure::Usage("no cluster is installed: see `torrens trust install --help`".into()));
         };
         let (cluster, cluster_file) = Source::new(CLUSTER).read(Some(&installation.fingerprint)).await?;
-        let seen = Seen::in_folder(Path::new(STATE), &cluster);
-        let mut offer = Offer::fetch(&Client::new(cluster, seen)).await.map_err(|error| {
+        let (resolver, installed) = (installation.settings.resolver, installation.read_files());
+        let lacks_unbound = resolver == Resolver::SystemdResolved && !packages::has_unbound();
+        let mut warnings = Vec::new();
+        // A warning is printed at once, because a later step can fail.
+        let mut warn = |warning: String| {
+            eprintln!("torrens: warning: {warning}");
+            warnings.push(warning);
+        };
+        resolver.warnings().into_iter().for_each(&mut warn);
+        if lacks_unbound {
+            warn(NO_VALIDATOR.into());
+        } else if resolver == Resolver::SystemdResolved && !resolver::uses_nss_module() {
+            warn(NO_NSS_MODULE.into());
+        }
+
+        // These repairs come first, because they do not need the cluster.
+        let restarted = system::restart_outdated(&installed);
+        let state = WorkingCopy::new().map_err(failure)?;
+        let repaired = state.publish().map_err(failure)?;
+        let fetched = Offer::fetch(&state.client(cluster), &resolver.search_domains()).await;
+        state.publish().map_err(failure)?;
+        let mut offer = fetched.map_err(|error| {
+            if resolver == Resolver::SystemdResolved && !installed.contains_key(&files::unit_path(VALIDATOR)) {
+                warn("this machine cannot reject forged DNS answers until an update has succeeded".into());
+            }
             Failure::NotConfirmed(format!(
                 "{error}. To give this installation a new address, run `torrens trust install URL`"
             ))
         })?;
+
         let withheld = installation.consent.restrict(&mut offer);
-        let wanted = files::render(&installation.settings, &cluster_file, &offer);
+        let mut wanted = files::render(&installation.settings, &cluster_file, &offer, system::can_add_addresses());
+        if lacks_unbound && wanted.contains_key(&files::unit_path(VALIDATOR)) {
+            files::postpone_validator(&mut wanted, &installed);
+        }
         let changes = installation.changes(&wanted).map_err(failure)?;
+        installation.dropped_zones(&offer).into_iter().for_each(&mut warn);
         // A failure is not rolled back, because that would restore keys that the cluster has withdrawn.
         if !changes.is_empty() {
             installation.apply(&wanted).map_err(failure)?;
         }
-        if changes.contains(&files::unit_path(files::RELAY)) {
-            system::enable(&wanted).map_err(failure)?;
+        restarted.or_else(|_| system::restart_outdated(&wanted)).map_err(failure)?;
+        if !lacks_unbound {
+            self_test::run(&installation.settings, &offer).await.map_err(failure)?;
         }
-        self_test::run(&installation.settings, &offer).await.map_err(failure)?;
 
-        let result = if changes.is_empty() { "current" } else { "updated" };
-        let text = format!("The installation is {result}.\n{}", describe(&changes, &wanted));
-        let mut report = Report::accepted(text, json!({ "result": result, "changes": changes, "withheld": withheld }));
+        let result = if changes.is_empty() && repaired.is_empty() { "current" } else { "updated" };
+        let mut text = if lacks_unbound {
+            format!("The roots and members are {result}, but the installation needs Unbound.\n")
+        } else {
+            format!("The installation is {result}.\n")
+        };
+        text += &describe(&changes, &wanted);
+        text.extend(repaired.iter().map(|path| format!("  repair {}\n", path.display())));
+        let json = json!({
+            "result": result, "changes": changes, "withheld": withheld, "repaired": repaired, "warnings": warnings,
+        });
+        let mut report = Report::accepted(text, json);
+        if lacks_unbound {
+            report.exit = Exit::Faulty;
+        }
         if !withheld.is_empty() {
             let grants: Vec<_> = withheld.iter().map(ToString::to_string).collect();
             report.text += &format!(
