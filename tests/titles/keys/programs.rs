@@ -29,8 +29,10 @@ fn stock_programs_use_published_keys() {
             "$ORIGIN other.example.\n@ 300 SOA ns.example.org. hostmaster 1 3h 1h 2w 5m\n@ 300 NS ns.example.org.\n";
         fs::write(bed.file("other.example.zone"), zone).unwrap();
         bed.pass("add-zone other.example.zone", &[]);
-        signatures(&bed);
-        dane(&bed, &unbound);
+        bed.run("title register other.names.example --key alice.key").ok();
+        let pins = [ALICE, "other.names.example"].map(|name| pin(&bed, name));
+        signatures(&bed, &pins);
+        dane(&bed, &unbound, &pins);
         logins(&bed);
     }
 }
@@ -44,13 +46,29 @@ fn recipe(bed: &Testbed, section: &str) -> String {
         .replace("torrens-pin:…", &pin(bed, ALICE))
 }
 
-/// Runs ssh and sshd in a mount namespace with accounts and a resolver of its own.
+/// Runs a section's lookup, which fills the file that its other commands read.
+fn look_up(bed: &Testbed, section: &Page, pin: &str) -> Run {
+    let command = section
+        .command("torrens")
+        .replace("torrens key lookup", &format!("{} {LOOKUP}", env!("CARGO_BIN_EXE_torrens")))
+        .replace("/var/lib/torrens-trust/state", ".")
+        .replace("/var/lib/torrens-trust", "bed")
+        .replace("torrens-pin:…", pin);
+    shell(bed.folder.path(), &command)
+}
+
 fn ssh(bed: &Testbed, options: &str) -> Run {
+    ssh_to(bed, options, HOST)
+}
+
+/// Runs ssh and sshd in a mount namespace with accounts and a resolver of its own.
+fn ssh_to(bed: &Testbed, options: &str, host: &str) -> Run {
     let script = format!(
         "mount --bind passwd /etc/passwd; mount -t tmpfs -o mode=755 tmpfs /run
          mkdir /run/sshd; cp -a torrens-trust /run; touch /run/torrens; mount --bind {} /run/torrens
+         mount -t tmpfs tmpfs /etc/ssh; cp ssh_known_hosts /etc/ssh
          mount --bind resolv.conf /etc/resolv.conf || install -D resolv.conf /run/systemd/resolve/stub-resolv.conf
-         ssh -o BatchMode=yes -o \"ProxyCommand=$(command -v sshd) -ie -f $PWD/sshd_config\" {options} alice@{HOST} id -un",
+         ssh -o BatchMode=yes -o \"ProxyCommand=$(command -v sshd) -ie -f $PWD/sshd_config\" {options} alice@{host} id -un",
         env!("CARGO_BIN_EXE_torrens")
     );
     fs::write(bed.file("login"), script).unwrap();
@@ -73,17 +91,21 @@ fn logins(bed: &Testbed) {
         ("passwd", accounts.to_owned()),
         ("resolv.conf", "nameserver 127.0.0.1\noptions edns0 trust-ad\n".into()),
         ("sshd_config", format!("HostKey {}\n{}", bed.file("host"), recipe(bed, "SSH logins"))),
-        ("pinned", recipe(bed, "SSH host keys")),
-        ("sshfp", "VerifyHostKeyDNS yes\nStrictHostKeyChecking yes\nUserKnownHostsFile /dev/null\n".into()),
+        ("pinned", format!("Host early\nHostName {HOST}\n{}Host late\nHostName {HOST}\n", recipe(bed, "SSH host keys"))),
+        ("lax", format!("Include {}\nHost * !late\nStrictHostKeyChecking no\n", bed.file("pinned"))),
+        ("ssh_known_hosts", format!("* {}", fs::read_to_string(bed.file("host.pub")).unwrap())),
+        ("sshfp", "VerifyHostKeyDNS yes\nStrictHostKeyChecking yes\nUserKnownHostsFile /dev/null\nGlobalKnownHostsFile /dev/null\n".into()),
     ] {
         fs::write(bed.file(file), text).unwrap();
     }
     eventually("a saved configuration", || {
-        bed.run("trust refresh --state torrens-trust/state").ok();
+        // Root's umask must not lock the lookup account out.
+        let refresh = "trust refresh --cluster bed/cluster.toml --state torrens-trust/state";
+        shell(folder, &format!("umask 077; {} {refresh}", env!("CARGO_BIN_EXE_torrens"))).ok();
         let run = shell(folder, "ls torrens-trust/state/*.configuration");
         if run.code == 0 { Ok(()) } else { Err(run.err) }
     });
-    shell(folder, "cp bed/cluster.toml torrens-trust; chmod -R u=rwX,go=rX torrens-trust passwd").ok();
+    shell(folder, "cp bed/cluster.toml torrens-trust; chmod u=rwX,go=rX torrens-trust torrens-trust/* passwd").ok();
     let host_key =
         |verb: &str, file: &str| bed.run(&format!("key {verb} {HOST} --key alice.key --for ssh-host {file}")).ok();
     as_alice(bed, "key publish", "--for ssh-user laptop.pub desktop.pub").ok();
@@ -92,7 +114,17 @@ fn logins(bed: &Testbed) {
     for config in ["pinned", "sshfp"] {
         is_denied(ssh(bed, &format!("-F {config} -i laptop")), "Host key verification failed");
     }
+    // The machine's known_hosts has the server's key, so a spelling that escapes the recipe would log in.
+    let spellings = [HOST, &HOST.to_uppercase(), "early", "late"];
+    for host in spellings.into_iter().chain([&*format!("{HOST}.")]) {
+        is_denied(ssh_to(bed, "-F lax -i laptop", host), "Host key verification failed");
+    }
     host_key("publish", "host.pub");
+    for host in spellings {
+        assert_eq!(ssh_to(bed, "-F lax -i laptop", host).ok(), "alice\n");
+    }
+    as_alice(bed, "key publish", "--for signing signer.pub").ok();
+    is_denied(ssh(bed, "-F pinned -i signer"), "Permission denied");
     eventually("a login that relies on SSHFP", || {
         let run = ssh(bed, "-F sshfp -i laptop");
         if run.out == "alice\n" { Ok(()) } else { Err(run.err) }
@@ -115,7 +147,7 @@ fn logins(bed: &Testbed) {
     is_denied(ssh(bed, "-F sshfp -o VerifyHostKeyDNS=no -o StrictHostKeyChecking=no -i desktop"), "Permission denied");
 }
 
-fn signatures(bed: &Testbed) {
+fn signatures(bed: &Testbed, [pin, wrong_pin]: &[String; 2]) {
     let folder = bed.folder.path();
     for name in ["signer", "other"] {
         ssh_key(folder, name, "ed25519");
@@ -125,9 +157,15 @@ fn signatures(bed: &Testbed) {
                 echo data > release.tar; ssh-keygen -Y sign -f signer -n file release.tar";
     shell(folder, sign).ok();
     let recipe = Page::read("docs/relying.md").section("Signatures");
-    for (verb, files, is_valid) in [("publish", "signer.pub other.pub", true), ("withdraw", "signer.pub", false)] {
-        as_alice(bed, &format!("key {verb}"), &format!("--for signing {files}")).ok();
-        fs::write(bed.file("allowed_signers"), lookup(bed, ALICE, "signing").ok()).unwrap();
+    for (verb, keys, pinned, is_valid) in [
+        ("publish", "signing other.pub", pin, false),
+        ("publish", "ssh-user signer.pub", pin, false),
+        ("publish", "signing signer.pub", pin, true),
+        ("withdraw", "ssh-user signer.pub", wrong_pin, false),
+        ("withdraw", "signing signer.pub", pin, false),
+    ] {
+        as_alice(bed, &format!("key {verb}"), &format!("--for {keys}")).ok();
+        assert_eq!(look_up(bed, &recipe, pinned).code == 0, pinned == pin);
         for program in ["git", "ssh-keygen"] {
             let run = shell(folder, &format!("{} 2>&1", recipe.command(program)));
             assert_eq!(
@@ -137,9 +175,24 @@ fn signatures(bed: &Testbed) {
             );
         }
     }
+
+    let commit = "git -c user.name=Other -c user.email=other@example.org commit -q --allow-empty -m other";
+    let with_openpgp = format!(
+        "trap 'gpgconf --kill gpg-agent' EXIT; gpg --batch --passphrase '' --quick-generate-key other@example.org ed25519
+         {commit} -Sother@example.org; git verify-commit HEAD"
+    );
+    for (forgery, program) in [
+        (commit, "git"),
+        (&with_openpgp, "git"),
+        ("rm *.sig; ssh-keygen -Y sign -f other -n git release.tar", "ssh-keygen"),
+        ("rm *.sig; ssh-keygen -Y sign -f other -n file release.tar; echo more >> release.tar", "ssh-keygen"),
+    ] {
+        shell(folder, forgery).ok();
+        assert_ne!(shell(folder, &recipe.command(program)).code, 0, "{forgery}");
+    }
 }
 
-fn dane(bed: &Testbed, unbound: &Unbound) {
+fn dane(bed: &Testbed, unbound: &Unbound, [pin, wrong_pin]: &[String; 2]) {
     let folder = bed.folder.path();
     for name in ["served", "spare"] {
         let key = format!("-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout {name}.key");
@@ -148,10 +201,13 @@ fn dane(bed: &Testbed, unbound: &Unbound) {
     let mut server = Command::new("openssl");
     server.args("s_server -www -accept 127.0.0.1:443 -cert served.pem -key served.key".split(' '));
     let _server = Process::start(server.current_dir(folder).stdout(Stdio::null()), &folder.join("openssl.log"));
-    let command = Page::read("docs/relying.md").section("TLS").command("sed");
+    let recipe = Page::read("docs/relying.md").section("TLS");
+    let command = recipe.command("sed").replace(&format!("{ALICE}:443"), "127.0.0.1:443");
+    // The certificate is also trusted as a root, so only the TLSA records can reject it.
+    let command = format!("export SSL_CERT_FILE=served.pem; {command}");
     let connect = || {
-        fs::write(bed.file("tlsa"), lookup(bed, ALICE, "tls").ok()).unwrap();
-        shell(folder, &command.replace(&format!("{ALICE}:443"), "127.0.0.1:443"))
+        look_up(bed, &recipe, pin).ok();
+        shell(folder, &command)
     };
     as_alice(bed, "key publish", "--for tls served.pem spare.pem").ok();
     eventually("a verified connection", || {
@@ -162,6 +218,7 @@ fn dane(bed: &Testbed, unbound: &Unbound) {
         let reply = unbound.ask(&format!("_443._tcp.{ALICE}"), "TLSA");
         if reply.is_authentic() && reply.data("TLSA").len() == 2 { Ok(()) } else { Err(format!("{reply:?}")) }
     });
+    assert!(look_up(bed, &recipe, wrong_pin).code != 0 && shell(folder, &command).code != 0);
     lookup(bed, ALICE, "tls --port 25").refused("no-such-key");
     as_alice(bed, "key withdraw", "--for tls --port 25 served.pem").refused("no-such-key");
     as_alice(bed, "key withdraw", "--for tls served.pem").ok();
