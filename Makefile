@@ -14,6 +14,7 @@
 #   make deny            check the licences, sources and advisories of the dependencies
 #   make chaos-short     test the chaos checker and disks, and run two short seeds
 #   make drills-short    check that the drills cover the manual, and run a few of them
+#   make forgery-short   run the forgery table against systemd-resolved on Debian 12, as root
 #   make docs            regenerate the manual's tables of limits, errors, metrics and alerts
 #   make golden          regenerate the golden files after an intended protocol change
 #   make compat-fixture  write the files of the latest release that `make test` checks
@@ -29,7 +30,8 @@
 #   make compat          upgrade clusters from earlier releases under load (needs the git history; options: RELEASES=COMMIT, BINARY=FILE)
 #   make chaos           inject seeded faults into real replicas, as root (options: SEED=N, SEEDS=N, REPLICAS=N, JOBS=N, BINARY=FILE)
 #   make drills          run the manual's recovery procedures on real replicas, as root (options: FILTER=REGEX, JOBS=N, BINARY=FILE)
-#   make hosts           test founding and `trust install` in Debian 12 containers with systemd, as root (options: BINARY=FILE)
+#   make hosts           test founding and `trust install` in containers with systemd, as root (options: BINARY=FILE)
+#   make forgery         send forged DNS answers to every resolver configuration, as root (options: FILTER=REGEX, BINARY=FILE)
 #
 # Measure:
 #   make bench           run the microbenchmarks
@@ -45,7 +47,7 @@ BUNDLED ?= $(shell command -v apt-get >/dev/null || pkg-config --atleast-version
 PACKAGES := build-essential $(if $(BUNDLED),,librocksdb-dev) clang libclang-dev pkg-config bind9-dnsutils bind9-utils openssl curl procps
 TEST_PACKAGES := git knot-dnsutils knot-dnssecutils ldnsutils iproute2 zsh groff-base chromium systemd lego apache2-bin acme-tiny \
   uacme dehydrated gnutls-bin libnss3-tools openssh-client pebble python3-venv softhsm2 tpm2-tools faketime golang-cfssl golang-go \
-  default-jdk-headless xz-utils easy-rsa ca-certificates
+  default-jdk-headless xz-utils easy-rsa ca-certificates gpg gpg-agent
 TEST_SERVERS := unbound bind9 nsd knot pdns-server pdns-backend-bind prometheus certbot python3-certbot-dns-rfc2136 caddy \
   nginx swtpm fish openssh-server
 
@@ -76,6 +78,7 @@ RELEASES := 766affaf b77f640c a0e7fcb1 5139d82
 COMPAT_PORT_BASE ?= 25000
 
 .PHONY: help setup demo build release deb dist platforms check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
+.PHONY: forgery forgery-short
 .PHONY: chaos chaos-short drills drills-short drills-coverage hosts lint-release lint-builds lint-scripts deny fuzz soak timing docs
 
 help:
@@ -88,12 +91,12 @@ WANTED = $(PACKAGES) $(call for,test test-long compat compat-fixture,$(TEST_PACK
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
   $(call for,drills drills-short,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
-  $(call for,hosts,python3 iproute2 mount systemd debootstrap dpkg-dev) \
+  $(call for,hosts forgery forgery-short,python3-venv iproute2 mount systemd debootstrap dpkg-dev faketime ldnsutils) \
   $(call for,lint-scripts,python3-venv $(shell command -v npm >/dev/null || echo npm)) \
   $(call for,compare,dnsperf pebble python3-acme)
 SERVERS = $(call for,demo chaos chaos-short,unbound) $(call for,test test-long compat compat-fixture,$(TEST_SERVERS)) \
   $(call for,drills drills-short,unbound knot prometheus) $(call for,compare,bind9 knot nsd) \
-  $(call for,hosts,systemd-container dnsmasq-base)
+  $(call for,hosts,systemd-container dnsmasq-base) $(call for,forgery forgery-short,systemd-container nsd unbound)
 setup:
 	@if command -v apt-get >/dev/null; then \
 	  .ci/setup install $(WANTED) && .ci/setup unpack $(SERVERS); \
@@ -202,11 +205,18 @@ drills drills-short: drills-coverage $(if $(BINARY),setup,debug-binary)
 drills-coverage:
 	$(DRILLS) --coverage
 
-HOSTS = PYTHONPATH=tests python3 -B -m hosts --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --cache $(TARGET_DIR)/tmp/hosts
+CONTAINERS = --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --cache $(TARGET_DIR)/tmp/hosts
+# The release whose installations have no private Unbound.
+JOINED_BY = --release "$$(tests/compat/build_release.sh 766affaf)"
+FORGERY = PYTHONPATH=tests $(PYTHON)/bin/python -B -m forgery $(CONTAINERS)
+forgery forgery-short: $(if $(BINARY),setup,debug-binary) $(PYTHON)/ready
+	$(FORGERY) $(if $(filter forgery,$@),$(JOINED_BY) '$(FILTER)',--zone names.example debian12-systemd-resolved)
+
+HOSTS = PYTHONPATH=tests python3 -B -m hosts $(CONTAINERS) $(JOINED_BY)
 hosts: $(if $(BINARY),setup,debug-binary)
 	$(HOSTS) --scenario founding --algorithm ecdsap256sha256
 	$(HOSTS) --algorithm ed25519
-	$(HOSTS) --algorithm ecdsap256sha256
+	$(HOSTS) --algorithm ecdsap256sha256 --debian 13
 
 # Prints a line for each detected bug. `src/engine/core/mutants.rs` explains how to select a subset.
 mutants: setup

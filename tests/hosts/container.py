@@ -13,6 +13,7 @@ from lab import sandbox, wait
 from lab.lab import Lab, Process, Result, stop
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
+_REAL_CLOCK = {"LD_PRELOAD": ""}
 
 # systemd-nspawn gets its own control group, and sees a unified hierarchy even if the machine has a hybrid one.
 _ISOLATE = """
@@ -69,7 +70,9 @@ class Container:
         options = ["--boot", "--register=no", "--keep-unit", "--resolv-conf=off", "--link-journal=no", "--timezone=off"]
         options += [f"--directory={self.root}", f"--machine={self.name}"]
         options += [f"--network-namespace-path=/run/netns/m{self.machine.number}", "--capability=CAP_NET_ADMIN"]
-        self._nspawn = self.lab.spawn(self.name, "sh", "-ec", _ISOLATE, self._cgroup, "systemd-nspawn", *options)
+        self._nspawn = self.lab.spawn(
+            self.name, "sh", "-ec", _ISOLATE, self._cgroup, "systemd-nspawn", *options, env=_REAL_CLOCK
+        )
         self._init = wait.until(f"systemd to start on {self.name}", self._find_init)
         wait.until(f"{self.name} to boot", self._has_booted, 300)
 
@@ -94,7 +97,7 @@ class Container:
         return [*enter, "env", "-i", f"PATH={PATH}", "HOME=/root", "bash", "-eo", "pipefail", "-c", script]
 
     def run(self, script: str, check: bool = True) -> Result:
-        return self.lab.run(*self.wrap(script), check=check)
+        return self.lab.run(*self.wrap(script), env=_REAL_CLOCK, check=check)
 
     def _mount_overlay(self, lower: Path, target: Path) -> None:
         upper, work = (self.root.with_name(f"{target.name}-{part}") for part in ("upper", "work"))

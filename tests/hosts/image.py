@@ -6,11 +6,13 @@ import shutil
 import subprocess
 from pathlib import Path
 
-SUITE = "bookworm"
+SUITES = {12: "bookworm", 13: "trixie"}
 PACKAGES = (
     "systemd,systemd-sysv,dbus,systemd-resolved,unbound,ca-certificates,curl,iproute2,openssh-client,openssh-server,"
-    "bind9-dnsutils,librocksdb7.8,dnsmasq-base,bind9"
+    "bind9-dnsutils,dnsmasq-base,bind9,libnss-resolve,libgflags2.2,libsnappy1v5"
 )
+# The binary is built for Debian 12, so every image gets this package from that release.
+ROCKSDB = "librocksdb7.8"
 # Each test enables those that it needs.
 DISABLED = (
     "systemd-resolved",
@@ -31,9 +33,10 @@ def mirror() -> str:
     return found[0]
 
 
-def build(cache: Path) -> Path:
+def build(cache: Path, debian: int) -> Path:
     """Returns the image, which is built unless `cache` has it."""
-    image = cache.resolve() / f"{SUITE}-{hashlib.sha256(repr((PACKAGES, DISABLED)).encode()).hexdigest()[:12]}"
+    suite, donor = SUITES[debian], None if debian == 12 else build(cache, 12)
+    image = cache.resolve() / f"{suite}-{hashlib.sha256(repr((PACKAGES, DISABLED)).encode()).hexdigest()[:12]}"
     cache.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (cache / "debootstrap.log").open("a") as log:
         fcntl.flock(log, fcntl.LOCK_EX)
@@ -41,8 +44,13 @@ def build(cache: Path) -> Path:
             print(f"building {image}, which takes a few minutes; see {log.name}", flush=True)
             partial = image.with_suffix(".partial")
             shutil.rmtree(partial, ignore_errors=True)
-            options = ["--variant=minbase", f"--include={PACKAGES}", SUITE, str(partial), mirror()]
+            packages = PACKAGES if donor else f"{PACKAGES},{ROCKSDB}"
+            options = ["--variant=minbase", f"--include={packages}", suite, str(partial), mirror()]
             subprocess.run(["unshare", "--mount", "debootstrap", *options], stdout=log, stderr=log, check=True)
+            if donor:
+                (archive,) = donor.glob(f"var/cache/apt/archives/{ROCKSDB}_*.deb")
+                shutil.copy(archive, partial / "tmp/rocksdb.deb")
+                subprocess.run(["chroot", partial, "dpkg", "-i", "/tmp/rocksdb.deb"], stdout=log, check=True)
             subprocess.run(["systemctl", f"--root={partial}", "disable", *DISABLED], stderr=log, check=True)
             (partial / "etc/resolv.conf").unlink()
             (partial / "etc/machine-id").write_text("")

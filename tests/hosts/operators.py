@@ -1,6 +1,7 @@
 """Changes that a cluster's operators make."""
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 
 from lab import wait
@@ -9,16 +10,36 @@ from lab.cluster import Cluster, Member
 _FINGERPRINT = r"(?:[0-9a-f]{4}-){9}[0-9a-f]{4}"
 
 
+def _keys(cluster: Cluster) -> set[str]:
+    return set(cluster.lab.dig(cluster.members[0].address, "+short", cluster.zone, "DNSKEY").splitlines())
+
+
+def roll_key_as_planned(cluster: Cluster, update: Callable[[], None]) -> None:
+    """Calls `update` once the new key is published, and again once the old one is gone."""
+
+    def confirm_ds() -> None:
+        file = cluster.directory / "parent.ds"
+        file.write_text("".join(f"{cluster.zone}. 1 DS {' '.join(it.split()[-4:])}\n" for it in cluster.ds_records()))
+        cluster.pass_proposal("confirm-ds", cluster.zone, file)
+
+    old, old_ds = _keys(cluster), set(cluster.ds_records())
+    confirm_ds()
+    cluster.pass_proposal("key-policy", cluster.zone, "--propagation-delay=2s", "--replay-window=40s")
+    cluster.pass_proposal("roll-key", cluster.zone)
+    wait.until("the new key to be published", lambda: _keys(cluster) > old, 300, 1)
+    update()
+    wait.until("the new DS record", lambda: not old_ds & set(cluster.ds_records()), 300, 2)
+    confirm_ds()
+    wait.until("the old key to be removed", lambda: (now := _keys(cluster)) and not old & now, 300, 1)
+    update()
+
+
 def roll_key(cluster: Cluster) -> None:
     """Replaces the zone's key, and waits until the old one is gone."""
-
-    def keys() -> set[str]:
-        return set(cluster.lab.dig(cluster.members[0].address, "+short", cluster.zone, "DNSKEY").splitlines())
-
-    old = keys()
+    old = _keys(cluster)
     cluster.pass_proposal("key-policy", cluster.zone, "--trust=anchor", "--propagation-delay=2s", "--replay-window=0")
     cluster.pass_proposal("roll-key", cluster.zone, "--emergency")
-    wait.until("the old key to be revoked", lambda: (now := keys()) and not old & now, 300, 1)
+    wait.until("the old key to be revoked", lambda: (now := _keys(cluster)) and not old & now, 300, 1)
 
 
 def replace_member(cluster: Cluster, seat: int) -> Member:
@@ -58,3 +79,31 @@ def add_root(cluster: Cluster, name: str) -> Path:
     certificate = lab.directory / name / "root.pem"
     cluster.pass_proposal("add-root", certificate)
     return certificate
+
+
+def certify_issuer(cluster: Cluster, name: str, number: int) -> None:
+    """Has the root from `add_root(cluster, name)` sign the issuing CA."""
+    lab, directory = cluster.lab, f"{name}-signing"
+    lab.run("torrens", "root", "request", directory, f"--root={number}")
+    request = lab.json("root", "show", directory, "--check")["fingerprint"]
+    for _ in range(6):
+        for seat, member in enumerate(cluster.members):
+            options = (f"--share={name}-{seat}.key", f"--fingerprint={request}")
+            lab.run("torrens", "root", "sign", directory, *options, on=member.machine, check=False)
+    cluster.members[0].run("root", "submit", directory)
+
+
+def advance_clocks(cluster: Cluster, seconds: int) -> None:
+    """Restarts one replica at a time. The containers keep the real time, so the zone needs enough `backdating`."""
+    lab = cluster.lab
+
+    def restart(member: Member) -> None:
+        member.stop()
+        member.start()
+        wait.until("DNS service", lambda: " 3600 600 " in lab.dig(member.address, "+short", cluster.zone, "SOA"))
+
+    lab.clock_offset = seconds
+    for member in cluster.members:
+        restart(member)
+    for member in cluster.members:
+        member.await_ready()

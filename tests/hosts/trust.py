@@ -1,17 +1,19 @@
 """Takes one workstation for each resolver through the life of a `torrens trust install`."""
 
 import contextlib
-import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable
 from pathlib import Path
 
 from drills import terminal
 from drills.checks import concurrently, contains, equal, eventually
 from hosts import operators
 from hosts.container import Container
-from hosts.workstation import DIRECTORY, RESOLVERS, Workstation
-from lab.cluster import HTTP_PORT, Cluster, Member
-from lab.lab import Lab, stop
+from hosts.traffic import uninterrupted
+from hosts.upgrade import UpgradedWorkstation
+from hosts.workstation import DIRECTORY, RESOLVERS, Workstation, blocked_dns
+from lab import clock
+from lab.cluster import HTTP_PORT, Cluster
+from lab.lab import Lab
 from lab.network import CLIENT
 from lab.resolver import Answer
 
@@ -19,15 +21,16 @@ NAME = "alice.names.example"
 INSTALL = "torrens trust install"
 # What the network's own resolver answers for every name.
 UPSTREAM = Answer("NOERROR", False, ["192.0.2.99"])
-FORGED = "192.0.2.66"
+AS_USER = "setpriv --reuid=nobody --regid=nogroup --clear-groups env -u HOME"
 
 
 class Scenario:
-    def __init__(self, lab: Lab, image: Path, algorithm: str, containers: contextlib.ExitStack) -> None:
+    def __init__(self, lab: Lab, image: Path, algorithm: str, containers: contextlib.ExitStack, release: Path) -> None:
         self.lab, self.algorithm = lab, algorithm
         self.cluster = Cluster(lab)
         self.server = containers.enter_context(Container(lab, image, "server"))
         self.hosts = [containers.enter_context(Workstation(lab, image, resolver)) for resolver in RESOLVERS]
+        self.upgraded = containers.enter_context(UpgradedWorkstation(lab, image, release))
         self.genuine = Answer("NOERROR", True, [self.server.address])
         self.snapshots: dict[str, set[str]] = {}
         self.command = ""
@@ -41,25 +44,29 @@ class Scenario:
             self.killed_installation,
             self.install,
             self.key_lookup,
-            self.other_resolvers,
-            self.forged_answers,
+            self.search_domains,
+            self.upgrade,
+            self.shared_state,
+            self.planned_rollovers,
+            self.purge,
             self.reboot,
             self.timer_follows_rollover,
             self.roots_and_zones_need_consent,
+            self.removed_zone,
             self.replaced_member,
             self.change_options,
             self.uninstall,
         ]
 
     def start_cluster(self) -> None:
-        self.cluster.found(algorithm=self.algorithm, policy="max-ttl = 2")
+        self.cluster.found(algorithm=self.algorithm, policy='max-ttl = 2\nnotice = "0s"\nbackdating = "2d"')
         self.cluster.start_all()
         url = f"https://{self.cluster.members[0].address}:{HTTP_PORT}"
         self.command = f"{INSTALL} {url} --fingerprint '{self.cluster.fingerprint()}'"
 
     def start_machines(self) -> None:
         lab, server = self.lab, self.server
-        concurrently(Container.boot, [server, *self.hosts])
+        concurrently(Container.boot, [server, self.upgraded, *self.hosts])
         dnsmasq = ["dnsmasq", "-d", "-C/dev/null", "--no-resolv", "--no-hosts", "--local=/#/", "--log-queries"]
         lab.spawn("upstream", *dnsmasq, f"--address=/#/{UPSTREAM.records[0]}", f"--listen-address={CLIENT.address}")
 
@@ -79,12 +86,12 @@ class Scenario:
         owner = (NAME, "--key=alice.key", "--timeout=200")
         lab.run("torrens", "title", "register", *owner)
         lab.run("torrens", "title", "set", *owner, *records)
-        lab.run("torrens", "cert", "issue", *owner, "--csr", server.path("/csr"), "--out", server.path("/chain"))
-        server.run("systemd-run openssl s_server -www -port 443 -key /tls.key -cert /chain -cert_chain /chain")
+        self.serve_new_certificate(days=1)
 
         login_keys = ""
-        for host in self.hosts:
+        for host in [*self.hosts, self.upgraded]:
             login_keys += host.output("ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub")
+        for host in self.hosts:
             host.run(f"systemctl enable --now {host.name}")
             self.expect(host, NAME, UPSTREAM)
             self.snapshots[host.name] = host.snapshot()
@@ -92,15 +99,16 @@ class Scenario:
         server.run("systemctl start ssh")
 
     def refusals_change_nothing(self) -> None:
-        as_user = "setpriv --reuid=nobody --regid=nogroup --clear-groups"
         theirs = "/usr/local/share/ca-certificates/torrens-root-0.crt"
         for host in self.hosts:
-            contains(host.output(f"{self.command} --dry-run"), f"restart {host.name}", "names.example.", theirs)
-            contains(host.output(f"{as_user} {self.command} --dry-run"), "BIND", "dnsmasq", "Java", "Firefox")
+            contains(
+                host.output(f"{self.command} --dry-run"), f"restart {host.name}", "names.example.", "ANY site", theirs
+            )
+            contains(host.output(f"{AS_USER} {self.command} --dry-run"), "BIND", "dnsmasq", "Java", "Firefox")
             host.fails(self.command, "add --yes")
             host.fails(f'echo n | script -qec "{self.command}" /dev/null', "declined")
             host.fails(f"{self.command}0 --yes", "Nothing was changed")
-            host.fails(f"{as_user} {self.command} --yes", "sudo")
+            host.fails(f"{AS_USER} {self.command} --yes", "sudo")
             host.fails(f"ln /usr/local/bin/torrens /var/tmp; /var/tmp/{self.command} --yes", "only root can change")
             host.fails("torrens trust update", "no cluster is installed")
             host.write(theirs, "theirs")
@@ -143,37 +151,100 @@ class Scenario:
     def key_lookup(self) -> None:
         key = self.hosts[0].path("/root/.ssh/id_ed25519.pub")
         self.lab.run("torrens", "key", "publish", NAME, "--key=alice.key", "--for=ssh-user", key)
-        program = "setpriv --reuid=nobody --regid=nogroup --clear-groups env -u HOME torrens key"
+        program = f"{AS_USER} torrens key"
         options = f"{NAME} --cluster {DIRECTORY}/cluster.toml --state {DIRECTORY}/state"
         for host in self.hosts:
-            pin = host.output(f"{program} pin {options}").strip()
+            pin = host.output(f"{program} pin {NAME}").strip()
             found = host.run(f"{program} lookup {options} --for ssh-user --pin {pin}")
             equal((found.stdout.split()[:2], found.stderr), (key.read_text().split()[:2], ""), "the lookup")
 
-    def other_resolvers(self) -> None:
-        host = self.hosts[0]
-        options = 'listen-on port 5301 { 127.0.0.1; }; listen-on-v6 { none; }; dnssec-validation yes; directory "/tmp";'
-        options += f" forward only; forwarders {{ {CLIENT.address}; }};"
-        host.write("/srv/named.conf", f'options {{ {options} }};\ninclude "{DIRECTORY}/bind.conf";\n')
-        dnsmasq = f"dnsmasq -d --port=5301 --no-resolv --dnssec --conf-file={DIRECTORY}/dnsmasq.conf"
-        dnsmasq += " --conf-file=/usr/share/dnsmasq-base/trust-anchors.conf"
-        for command in ("named -g -c /srv/named.conf", dnsmasq):
-            host.run(f"systemd-run --unit=other --collect {command}")
-            self.expect(host, f"@127.0.0.1 -p 5301 {NAME}", self.genuine)
-            host.run("systemctl stop other")
+    def search_domains(self) -> None:
+        """The network's resolver answers for every name, so it must never be asked for one of the cluster's."""
+        resolved, unbound = self.hosts
+        resolved.run(f"resolvectl dns eth0 {CLIENT.address}; resolvectl domain eth0 lan {NAME} '~any.{NAME}'")
+        eventually(lambda: equal(resolved.output("resolvectl domain eth0").split()[3:], ["lan"], "eth0's domains"))
+        self.expect(resolved, f"moved.any.{NAME}", self.genuine)
+        contains(resolved.output("cat /etc/resolv.conf"), NAME)
+        resolved.fails(f"getent ahostsv4 absent.{NAME}")
 
-    def forged_answers(self) -> None:
-        honest, *others = self.cluster.members
-        with self.forging(others[:1], honest):
-            for host in self.hosts:
-                for number in range(10):
-                    equal(host.query(f"{number}.any.{NAME}"), self.genuine, f"{host.name} with one forger")
-        with self.forging(others, honest):
-            for host in self.hosts:
-                with blocked_dns(host, honest.address):
-                    self.expect(host, f"{NAME} TXT", Answer("NOERROR", True, ['"genuine"']))
-                    self.check_rejected(host)
-                    self.expect(host, "elsewhere.example", UPSTREAM)
+        resolved.run("cp /etc/nsswitch.conf /srv; sed -i 's/^hosts:.*/hosts: files dns/' /etc/nsswitch.conf")
+        unbound.run("echo search lan >>/etc/resolv.conf")
+        for host in self.hosts:
+            contains(host.output(f"getent ahostsv4 absent.{NAME}"), UPSTREAM.records[0])
+            equal(host.update(), "0", "the service's exit status")
+            host.fails(f"getent ahostsv4 absent.{NAME}")
+            self.expect(host, "printer.lan", UPSTREAM)
+        unbound.run("sed -i /^search/d /etc/resolv.conf")
+        resolved.run("cp /srv/nsswitch.conf /etc; resolvectl revert eth0; resolvectl revert torrens0")
+        self.expect(resolved, f"reverted.any.{NAME}", self.genuine)
+
+        resolved.run("ip link set torrens1 down; torrens trust update")
+        self.expect(resolved, f"repaired.any.{NAME}", self.genuine)
+        resolved.run(f"{INSTALL} --yes --resolver none")
+        contains(resolved.output("resolvectl domain eth0"), NAME)
+        resolved.run(f"resolvectl revert eth0; {INSTALL} --yes --resolver systemd-resolved")
+
+        resolved.write("/etc/systemd/resolved.conf.d/test.conf", "[Resolve]\nDomains=names.example\n")
+        resolved.fails("systemctl restart systemd-resolved; torrens trust update", "global DNS servers", "Domains=")
+        resolved.run("rm -r /etc/systemd/resolved.conf.d; systemctl restart systemd-resolved")
+
+    def upgrade(self) -> None:
+        host = self.upgraded
+        host.join_and_upgrade(self.command)
+        self.check_works(host)
+        self.second_root = operators.add_root(self.cluster, "same-zones")
+        assert host.update() == "1" and host.trusts(self.second_root)
+        host.migrate()
+        self.check_works(host)
+
+    def shared_state(self) -> None:
+        """The cluster has just gained a root, and now gains a zone. Neither is in the machines' state."""
+        operators.add_zone(self.cluster, "sub.names.example")
+        state, lookup = f"{DIRECTORY}/state", f"torrens key lookup {NAME} --for ssh-user --timeout 60"
+        listing = f"find {DIRECTORY} -type f -printf '%p %m %i\\n'"
+        for host in self.hosts:
+            before = host.output(listing)
+            for reader in (lookup, f"torrens key pin {NAME}", f"torrens title show {NAME}", "torrens trust refresh"):
+                host.output(f"umask 077; {reader} --state {state}")
+            equal(host.output(listing), before, "the installation after root has read it")
+            equal(host.update(), "0", "the service's exit status")
+            for damage in (f"chmod 600 {state}/*", f"chmod 700 {state}", f"truncate -s 9 {state}/*.configuration"):
+                host.fails(f"{damage}; {AS_USER} {lookup}", "torrens trust update")
+                equal(host.update(), "0", "the service's exit status")
+                host.output(f"{AS_USER} {lookup}")
+
+    def planned_rollovers(self) -> None:
+        hosts, first_root = [*self.hosts, self.upgraded], self.cluster.members[0].directory / "trust/ca.pem"
+
+        def update() -> None:
+            equal(concurrently(Workstation.update, hosts), ["0"] * len(hosts), "the services' exit statuses")
+
+        with uninterrupted(hosts, NAME):
+            operators.certify_issuer(self.cluster, "same-zones", 1)
+            # The option skips the hour in which the machines' timers fetch the new root.
+            self.cluster.pass_proposal("retire-root", "0", "--planned", "--switch-now")
+            update()
+            assert all(host.trusts(first_root) for host in hosts)
+            operators.roll_key_as_planned(self.cluster, update)
+            operators.advance_clocks(self.cluster, 15 * 60)
+            update()
+        # The test's web server cannot reload without a gap.
+        self.serve_new_certificate(days=7)
+
+        def check_retired() -> None:
+            update()
+            assert not any(host.trusts(first_root) for host in hosts)
+
+        with uninterrupted(hosts, NAME):
+            assert all(host.trusts(first_root) for host in hosts)
+            operators.advance_clocks(self.cluster, clock.DAY + 3600)
+            eventually(check_retired, 200)
+        for host in hosts:
+            host.output(f"curl -fsS https://{NAME}; ssh {NAME} true")
+
+    def purge(self) -> None:
+        self.upgraded.purge()
+        self.expect(self.upgraded, NAME, UPSTREAM)
 
     def reboot(self) -> None:
         for host in self.hosts:
@@ -199,20 +270,19 @@ class Scenario:
             equal(host.run(f"grep -rl {old} /etc", check=False).stdout, "", "files with the old anchor")
 
     def roots_and_zones_need_consent(self) -> None:
-        same = operators.add_root(self.cluster, "same-zones")
-        operators.add_zone(self.cluster, "sub.names.example")
+        same = operators.add_root(self.cluster, "spare")
         for host in self.hosts:
             equal(host.update(), "0", "the service's exit status")
             assert host.trusts(same) and host.query("sub.names.example SOA").validated
 
         operators.add_zone(self.cluster, "corp.test")
         wider = operators.add_root(self.cluster, "more-zones")
-        self.cluster.pass_proposal("retire-root", "1")
+        self.cluster.pass_proposal("retire-root", "2")
         for host in self.hosts:
             equal(host.update(), "1", "the service's exit status")
             host.fails("torrens trust update", "DNS answers for corp.test.", "certificates for corp.test.")
             assert not host.trusts(wider) and not host.trusts(same) and not host.query("corp.test SOA").validated
-            contains(host.output("cat /var/log/root-changes"), "-/etc/ssl/certs/torrens-root-1.pem")
+            contains(host.output("cat /var/log/root-changes"), "-/etc/ssl/certs/torrens-root-2.pem")
             with blocked_dns(host):
                 host.fails(f"{INSTALL} --yes", "The changes were undone")
             self.check_works(host)
@@ -221,13 +291,17 @@ class Scenario:
             contains(terminal.run(host.wrap(INSTALL)).text, "corp.test. and below (NEW)", "Installed and tested")
             assert host.update() == "0" and host.trusts(wider) and host.query("corp.test SOA").validated
 
+    def removed_zone(self) -> None:
+        self.cluster.pass_proposal("remove-zone", "corp.test")
+        for host in self.hosts:
+            contains(host.output("torrens trust update 2>&1"), "corp.test. is no longer validated")
+
     def replaced_member(self) -> None:
         former = self.cluster.members[3]
         newcomer = operators.replace_member(self.cluster, 3)
         for host in self.hosts:
             equal(host.update(), "0", "the service's exit status")
-            show = f"torrens trust show --cluster {DIRECTORY}/cluster.toml --state {DIRECTORY}/state"
-            for text in (host.output(f"setpriv --reuid=nobody {show}"), host.output(f"cat {DIRECTORY}/unbound.conf")):
+            for text in (host.output(f"{AS_USER} torrens trust show"), host.output(f"cat {DIRECTORY}/unbound.conf")):
                 assert newcomer.address in text and former.address not in text, text
             with blocked_dns(host, *(member.address for member in self.cluster.members[:3])):
                 self.expect(host, f"new.any.{NAME}", self.genuine)
@@ -253,6 +327,14 @@ class Scenario:
             self.check_restored(host)
             contains(host.output("torrens trust uninstall"), "No cluster is installed")
 
+    def serve_new_certificate(self, days: int) -> None:
+        server = self.server
+        files = (f"--days={days}", "--csr", server.path("/csr"), "--out", server.path("/new-chain"))
+        self.lab.run("torrens", "cert", "issue", NAME, "--key=alice.key", "--timeout=200", *files)
+        web = "openssl s_server -www -port 443 -key /tls.key -cert /chain -cert_chain /chain"
+        server.run(f"mv /new-chain /chain; systemctl restart web || systemd-run --unit=web {web}")
+        eventually(lambda: contains(server.run("ss -ltn").stdout, ":443"))
+
     def check_works(self, host: Workstation) -> None:
         self.expect(host, NAME, self.genuine)
         contains(eventually(lambda: host.output(f"curl -fsS https://{NAME}")), "s_server")
@@ -273,27 +355,3 @@ class Scenario:
     @staticmethod
     def expect(host: Workstation, question: str, answer: Answer) -> None:
         eventually(lambda: equal(host.query(question), answer, f"{question} on {host.name}"))
-
-    @contextlib.contextmanager
-    def forging(self, members: Sequence[Member], honest: Member) -> Iterator[None]:
-        forgers = []
-        for member in members:
-            member.stop()
-            arguments = (member.address, honest.address, self.server.address, FORGED)
-            script = Path(__file__).resolve().with_name("forger.py")
-            forgers.append(self.lab.spawn("forger", sys.executable, script, *arguments, on=member.machine))
-            self.expect(self.hosts[0], f"@{member.address} {NAME}", Answer("NOERROR", False, [FORGED]))
-        yield
-        for member, forger in zip(members, forgers, strict=True):
-            stop(forger)
-            member.start()
-        concurrently(Member.await_ready, members)
-
-
-@contextlib.contextmanager
-def blocked_dns(host: Workstation, *servers: str) -> Iterator[None]:
-    """Blocks port 53 of these servers, or of all other machines."""
-    rules = [f"to {server} dport 53 prohibit" for server in servers or [f"{CLIENT.address}/24"]]
-    host.run("; ".join(f"ip rule add {rule}" for rule in rules))
-    yield
-    host.run("; ".join(f"ip rule delete {rule}" for rule in rules))

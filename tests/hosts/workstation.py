@@ -1,5 +1,7 @@
 """A container whose user relies on the cluster."""
 
+import contextlib
+from collections.abc import Iterator
 from pathlib import Path
 
 from drills.checks import contains
@@ -13,17 +15,18 @@ DIRECTORY = "/var/lib/torrens-trust"
 
 
 class Workstation(Container):
-    """Is named after its resolver, which forwards to the test's own machine."""
+    """Its resolver forwards to the test's own machine."""
 
-    def __init__(self, lab: Lab, image: Path, resolver: str) -> None:
-        super().__init__(lab, image, resolver)
+    def __init__(self, lab: Lab, image: Path, resolver: str, name: str = "") -> None:
+        super().__init__(lab, image, name or resolver)
+        self.resolver = resolver
         self.copy(lab.directory / "bin/torrens", "/usr/local/bin/torrens")
         self.write("/etc/ssh/ssh_config.d/test.conf", "VerifyHostKeyDNS yes\nBatchMode yes\n")
         self.write("/etc/ca-certificates/update.d/test", "#!/bin/sh\ncat >>/var/log/root-changes\n", 0o755)
         # The timer fires once after its start. Later updates happen only when a step asks for them.
         timer = "[Timer]\nOnCalendar=\nOnActiveSec=0\nRandomizedDelaySec=0\nAccuracySec=1s\n"
         self.write("/etc/systemd/system/torrens-trust.timer.d/test.conf", timer)
-        if resolver == "unbound":
+        if resolver != "systemd-resolved":
             self.path("/etc/unbound/unbound.conf.d/root-auto-trust-anchor-file.conf").unlink()
             settings = "server:\n val-bogus-ttl: 1\n infra-host-ttl: 2\n"
             self.write(
@@ -34,6 +37,17 @@ class Workstation(Container):
         else:
             self.write("/etc/systemd/resolved.conf", f"[Resolve]\nDNS={CLIENT.address}\nFallbackDNS=\nLLMNR=no\n")
             self.path("/etc/resolv.conf").symlink_to("../run/systemd/resolve/stub-resolv.conf")
+
+    @contextlib.contextmanager
+    def running(self, release: Path) -> Iterator[None]:
+        """Has an earlier release until the end of the block."""
+        self.run("mv /usr/local/bin/torrens /srv/torrens")
+        self.copy(release, "/usr/local/bin/torrens")
+        yield
+        self.run("systemctl stop torrens-trust; mv /srv/torrens /usr/local/bin/torrens")
+
+    def clear_caches(self) -> None:
+        self.run(f"systemctl reset-failed; systemctl try-restart 'torrens-trust-unbound*' {self.resolver}")
 
     def update(self) -> str:
         """Runs the timer's service, and returns its exit status."""
@@ -66,3 +80,12 @@ class Workstation(Container):
             systemctl list-units --all --no-legend 'torrens*'
         """
         return set(self.output(script).splitlines())
+
+
+@contextlib.contextmanager
+def blocked_dns(host: Workstation, *servers: str) -> Iterator[None]:
+    """Blocks port 53 of these servers, or of all other machines."""
+    rules = [f"to {server} dport 53 prohibit" for server in servers or [f"{CLIENT.address}/24"]]
+    host.run("; ".join(f"ip rule add {rule}" for rule in rules))
+    yield
+    host.run("; ".join(f"ip rule delete {rule}" for rule in rules))

@@ -96,11 +96,19 @@ class Cluster:
         name = f"ns{machine.number}"
         return Member(self.lab, machine, name, f"{name}.{self.zone}", self.directory / name)
 
-    def found(self, size: int = 4, algorithm: str = "ed25519", policy: str = "", records: str = "") -> None:
+    def found(
+        self,
+        size: int = 4,
+        algorithm: str = "ed25519",
+        policy: str = "",
+        records: str = "",
+        other_zones: Mapping[str, str] | None = None,
+    ) -> None:
         """Runs the founding ceremony and selects the cluster for later commands. Starts no replica.
 
-        `policy` has more lines for the `[default]` table, and `records` more lines for the zone file. Members that
-        are already in `members` are used. Their host names stay in /etc/hosts until `Resolver.take_over`.
+        `policy` has more lines for the `[default]` table, and `records` more lines for the zone file. `other_zones`
+        has the lines of further zones. Members that are already in `members` are used. Their host names stay in
+        /etc/hosts until `Resolver.take_over`.
         """
         self.members += [self.new_member() for _ in range(size - len(self.members))]
         self.lab.set_hosts({member.host: member.address for member in self.members})
@@ -112,7 +120,12 @@ class Cluster:
         zone_file.write_text(f"$ORIGIN {self.zone}.\n$TTL 5\n{soa}\n{servers}{records}\n")
         policy_file.write_text(f'[default]\nalgorithm = "{algorithm}"\n{policy}\n')
         cards = [f"--member={member.card}" for member in self.members]
-        self.lab.run("torrens", "network", "plan", *cards, "--zone", zone_file, "--policy", policy_file, "--out", plan)
+        zones = [f"--zone={zone_file}"]
+        for zone, lines in (other_zones or {}).items():
+            servers = "".join(f"@ NS {member.host}.\n" for member in self.members)
+            (self.directory / zone).write_text(f"$ORIGIN {zone}.\n$TTL 5\n{soa}\n{servers}{lines}\n")
+            zones.append(f"--zone={self.directory / zone}")
+        self.lab.run("torrens", "network", "plan", *cards, *zones, "--policy", policy_file, "--out", plan)
         self.join(plan)
 
     def join(self, plan: Path) -> None:

@@ -1,5 +1,6 @@
 """Machines on one bridge, each with its own network namespace and address."""
 
+import ctypes
 import subprocess
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -19,6 +20,12 @@ class Machine:
     def prefix(self) -> list[str]:
         """What to put before a command to run it on this machine. The command keeps the process id."""
         return ["nsenter", f"--net=/run/netns/m{self.number}"] if self.number >= 0 else []
+
+    def enter(self) -> None:
+        """Moves the calling thread to this machine's network namespace."""
+        if self.number >= 0:
+            with open(f"/run/netns/m{self.number}") as namespace:
+                assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
 
 
 # The machine of the test itself, its clients and the resolver.
