@@ -31,6 +31,11 @@ ENTER = """
 mount --bind "$0" machine/usr/local/bin/torrens
 mount -t tmpfs tmpfs /run
 mkdir -p /run/systemd/system
+mkdir /run/sbin
+cp -L /usr/sbin/update-ca-certificates "$(command -v ip)" /run/sbin
+ln -s /bin/true /run/sbin/resolvectl
+[ ! -e has-unbound ] || touch /run/sbin/unbound
+mount --bind /run/sbin /usr/sbin
 for directory in var/lib usr/local etc; do mount --rbind "machine/$directory" "/$directory"; done
 exec env -u TORRENS_CLUSTER /usr/local/bin/torrens "$@"
 """
@@ -94,7 +99,7 @@ def create(cli: Cli) -> None:
 
 
 def check(cli: Cli, owner: dict[str, Any]) -> None:
-    """Looks up keys, follows the retirement of the outside root, and leaves the cluster."""
+    """Looks up keys, migrates, follows the retirement of the outside root, and leaves the cluster."""
     machine = Machine(cli)
     chains = ("rolled.pem", f"{OWNED_ADDRESS}.pem")
 
@@ -104,7 +109,12 @@ def check(cli: Cli, owner: dict[str, Any]) -> None:
 
     look_up()
     with machine.resolver((machine.root / DIRECTORY / "unbound.conf").read_text()):
+        validator = machine.root / "etc/systemd/system/torrens-trust-unbound.service"
+        (warning,) = machine("trust update", exit_code=1)["warnings"]
+        expect(("trust install" in warning, validator.exists()), (True, False), "the update without Unbound")
+        (cli.cluster / "has-unbound").touch()
         expect(machine("trust update")["withheld"], [], "what exceeds the stored consent")
+        expect(validator.exists(), True, "the migration to a private Unbound")
         expect(machine("trust update")["result"], "current", "the result of a second update")
         expect([machine.trusts(it) for it in chains], [True, True], "trust in the own and the outside root")
         proposals.activate(cli)
