@@ -3,6 +3,7 @@
 mod outside;
 mod renewing;
 mod resharing;
+mod retirement;
 mod serving;
 
 use std::fs;

@@ -90,7 +90,12 @@ def check(old: Cli, new: Cli) -> None:
     new("root submit overlap --dir replica-1")
     issue_p256(new, "overlap")
 
-    apply(new, "retire-root 0")
-    new(f"cert issue {records.BOB} --key bob.key --csr tls.csr --out retired.pem")
-    verify = "openssl verify -x509_strict -CAfile new-root/root.pem -untrusted retired.pem retired.pem"
-    cluster.run(*verify.split())
+    for options, is_trusted in (("--planned --switch-now", True), ("--compromised", False)):
+        step(f"retire-root {options}")
+        apply(new, f"retire-root 0 {options}")
+        for cli in (old, new) if old.protocol >= WITH_PROPOSALS else (new,):
+            cli(f"cert issue {records.BOB} --key bob.key --csr tls.csr --out retired.pem")
+            verify = "openssl verify -x509_strict -CAfile new-root/root.pem -untrusted retired.pem retired.pem"
+            cluster.run(*verify.split())
+            root = cli("trust show")["authorities"]["roots"][0]
+            expect(root["retired"] is None, is_trusted, f"the {cli.name} client's trust in root 0")

@@ -162,6 +162,7 @@ class Api(unittest.TestCase):
         special["/v1/titles/{name}/records/receipt"] = "/v1/titles/{name}/records/receipt?at={name}"
         special["/v1/keys/{key}/titles"] = f"/v1/keys/{public(self.owner).hex()}/titles"
         special["/v1/revision"] = f"/v1/revision?setting=apex&zone={ZONE}"
+        special["/v1/roots/{number}"] = "/v1/roots/0"
         special["/v1/proposals/{id}"] = f"/v1/proposals/{os.environ['TORRENS_PROPOSAL']}"
         # The page begins with the checkpoint: a presence byte, the cluster's digest, and then epoch and height as varints.
         page = self.request("/v1/log")[2]

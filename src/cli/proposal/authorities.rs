@@ -10,7 +10,7 @@ use torrens_core::text::pem;
 use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{
-    ActivateIssuer, AddRoot, IssuerRevocationReason, RetireRoot, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
+    ActivateIssuer, AddRoot, IssuerRevocationReason, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
 };
 use torrens_registry::governance::root_holders::RootReshared;
 use torrens_registry::internal::RootSharing;
@@ -123,24 +123,6 @@ impl AddRootArgs {
             return Err(InputError::new(&self.file, None, "has several certificates: give only the new root").into());
         };
         Ok(Change::AddRoot(AddRoot { certificate }))
-    }
-}
-
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-The root leaves the trust bundle and the certificate chains. Do this after all clients trust another root.
-
-Example:
-  torrens proposal new retire-root 0")]
-pub struct RetireRootArgs {
-    /// The root's number in `torrens status`
-    #[arg(value_name = "NUMBER")]
-    root: u32,
-}
-
-impl RetireRootArgs {
-    pub fn change(self) -> Change {
-        Change::RetireRoot(RetireRoot { root: self.root })
     }
 }
 

@@ -56,7 +56,7 @@ pub(super) fn ask_approval(member: ReplicaId, choices: &str) -> Option<bool> {
 }
 
 /// `None` at the end of the input.
-fn ask(question: &str) -> Option<String> {
+pub(super) fn ask(question: &str) -> Option<String> {
     eprint!("{question} ");
     let mut answer = String::new();
     let length = io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer).ok()?;

@@ -15,6 +15,8 @@ pub(super) struct Context<'a> {
     pub client: &'a Client,
     pub members: &'a [MemberReport],
     pub author: ReplicaId,
+    /// Whether the operator wants no questions.
+    pub yes: bool,
     /// Loads the replica's block-signing key, which signs statements.
     pub block_key: &'a dyn Fn() -> Result<Approver, Failure>,
 }
@@ -89,8 +91,8 @@ pub(super) enum Kind {
     RestoreRevocations(super::restore_revocations::Args),
     /// Add a root CA to the trust bundle
     AddRoot(super::authorities::AddRootArgs),
-    /// Remove a root CA from the trust bundle
-    RetireRoot(super::authorities::RetireRootArgs),
+    /// Remove a root CA from the trust bundle, at once or when its certificates have expired
+    RetireRoot(super::retire_root::Args),
     /// Record that a root has been passed to the current members
     RootReshared(super::authorities::RootResharedArgs),
     /// Install issuer certificates and CRLs that a root has signed
@@ -142,7 +144,7 @@ impl Kind {
             Self::RevokeIssuer(args) => Ok(args.change()),
             Self::RestoreRevocations(args) => args.change(context).await,
             Self::AddRoot(args) => args.change(),
-            Self::RetireRoot(args) => Ok(args.change()),
+            Self::RetireRoot(args) => args.change(context).await,
             Self::RootReshared(args) => Ok(args.change()),
             Self::RootSigned(args) => args.change(context),
             Self::RootCrlLifetime(args) => Ok(args.change()),

@@ -25,6 +25,7 @@ mod registry_key;
 mod rejoin;
 mod reserved_names;
 mod restore_revocations;
+mod retire_root;
 mod review;
 mod settings;
 mod show;

@@ -45,7 +45,7 @@ pub struct Proposer {
     draft: bool,
     #[command(flatten)]
     reason: Reason,
-    /// Accepted for uniformity; this command does not ask for confirmation
+    /// Ask no question; only `retire-root` has one
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -88,7 +88,8 @@ impl Proposer {
         let author =
             approver.as_ref().map_or_else(|| self.approver.member(dir, members), |approver| Ok(approver.member))?;
         let block_key = || self.approver.block_key(dir, members);
-        let change = change(&Context { client: &client, members, author, block_key: &block_key }).await?;
+        let change =
+            change(&Context { client: &client, members, author, yes: self.yes, block_key: &block_key }).await?;
         sign::check_supported(&change)?;
         // An upgrade can be drafted before the release is installed everywhere. Submitting it makes the check.
         if !(self.draft && matches!(change, Change::Upgrade(_))) {

@@ -1,9 +1,12 @@
 //! The roots and issuing CAs in `torrens status` and `torrens trust`.
 
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use super::sections::{Read, Section};
 use crate::cli::output::{date, table};
+use crate::limits::ROOT_USAGE_TIMEOUT;
+use torrens_client::internal::RootUsage;
 use torrens_client::{Client, local_time};
 use torrens_registry::ca::Algorithm;
 use torrens_registry::ca::outside::subject_text;
@@ -24,6 +27,13 @@ pub(super) async fn section(client: &Client) -> Read {
         text.extend(warnings.iter().map(|warning| format!("{warning}\n")));
         json["timestamp_root"] = json!(root);
         json["chain_warnings"] = json!(warnings);
+    }
+    let in_use = certifying_roots(&set, set.active());
+    for root in set.trusted_roots().map(|root| root.number).filter(|root| !in_use.contains(root)) {
+        if let Ok(Ok(Some(at))) = timeout(ROOT_USAGE_TIMEOUT, RootUsage::retirement(client, root)).await {
+            text += &format!("Root {root} retires at {at}, when the certificates delivered with it have expired.\n");
+            json["roots"][root as usize]["retires"] = json!(at);
+        }
     }
     Ok(Some(Section { key: "authorities", json, text, troubles: Vec::new() }))
 }
@@ -46,6 +56,7 @@ pub(in crate::cli) fn text(set: &AuthoritySet) -> String {
             Some(subject) => ("outside", subject),
             None => ("trusted", format!("for {}", [zones(root), ranges(set, root)].concat().join(" "))),
         };
+        let status = if set.is_retiring(root.number) { "retiring" } else { status };
         [format!("root {}", root.number), status.into(), root_algorithm(root).unwrap_or_default(), until, notes]
     });
     let issuers = set.issuers.iter().filter(|issuer| issuer.status != IssuerStatus::Retired).map(|issuer| {
@@ -92,6 +103,7 @@ pub(in crate::cli) fn to_json(set: &AuthoritySet) -> Value {
             "outside": outside_subject(set, root),
             "expires": root.certificate.lifetime.not_after,
             "crl_expires": root.crl.as_ref().map(|crl| crl.lifetime.not_after),
+            "retiring": set.is_retiring(root.number),
             "retired": root.retired,
         })
     };

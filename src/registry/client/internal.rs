@@ -3,6 +3,7 @@
 pub mod public_key;
 pub mod sheet;
 
+pub use crate::authorities::root_usage::{DependentCertificate, RootUsage};
 pub use crate::description::{describe, new_owner};
 pub use crate::health::condition::{Condition, Outage};
 pub use crate::health::problem::{Problem, Rank, Triage};

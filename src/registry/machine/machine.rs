@@ -217,7 +217,7 @@ impl Machine {
     }
 
     /// The consensus time of the next timer: a signature renewal, heartbeat, key or issuer step, CRL, title expiry,
-    /// policy change, proposal deadline, epoch deadline or beacon.
+    /// policy change, proposal deadline, root retirement, epoch deadline or beacon.
     pub fn next_due(&self) -> Option<Timestamp> {
         let zones = self.zones.next_due().into_iter().chain(self.next_key_due());
         let zones =
@@ -225,7 +225,7 @@ impl Machine {
         let beacon = self.directory.next_beacon().filter(|_| self.rules.in_force() >= WITH_BEACONS);
         let policy = self.directory.policies().next_due();
         let others = [self.next_list_due(), self.directory.next_end(), policy, beacon, self.governance.next_due()];
-        zones.chain(others.into_iter().flatten()).min()
+        zones.chain(self.issuers.retirements.next_due()).chain(others.into_iter().flatten()).min()
     }
 
     /// The zones that are signing their first version or a large one, each with its finished and its total signatures.

@@ -74,6 +74,10 @@ pub const MAX_KEY_CHANGES_PER_TITLE: usize = 32;
 pub const CRL_VALIDITY_S: u64 = 48 * 3600;
 /// Seconds for which a new issuer publishes its CRL before it issues. Any file of CRLs without it has expired by then.
 pub const CRL_PREPUBLICATION_S: u64 = CRL_VALIDITY_S;
+/// Seconds after a root is added before a planned retirement switches chains. Joined machines update every ten minutes.
+pub const ROOT_PREPUBLICATION_S: u64 = 3600;
+/// Seconds after that switch in which a client with cached CAs may still attach the old chain to a new certificate.
+pub const CHAIN_SWITCH_GRACE_S: u64 = 600;
 /// Certificates in a list.
 pub const MAX_CRL_ENTRIES: usize = 100_000;
 /// Entries in one `restore-revocations` proposal. They fit in [`MAX_PROPOSAL`].

@@ -400,6 +400,8 @@ pub const AUDIT_FINDINGS: usize = 16;
 /// Queries of one network of clients that wait at a replica while it has [`MAX_TIME_STAMPS_AT_ONCE`] under way: with
 /// those, as many as a network may send at once. If more were under way, they would wait where nobody has turns.
 pub const MAX_TIME_STAMPS_WAITING: usize = 16;
+/// Certificates that one page of `/v1/roots/{number}` searches.
+pub(crate) const ROOT_USAGE_PER_PAGE: usize = 50;
 /// Milliseconds that a client waits for its time-stamp: later, it is not signed any more.
 pub const TIME_STAMP_WAIT_MS: u64 = 20_000;
 /// Submissions that a time-stamp costs as much as: a threshold RSA signature takes replicas some milliseconds each.

@@ -198,6 +198,7 @@ fn an_openssl_root_certifies_the_issuer_and_its_successor() {
 
     steps.next("a rollover without the cluster's root");
     site.follow("torrens proposal new retire-root 0");
+    bed.pass("retire-root 0 --compromised", &[]);
     eventually("a healthy cluster", || succeeded(bed.run("status")));
     bed.pass("roll-issuer", &[]);
     site.certify();
@@ -371,6 +372,7 @@ fn prefixes_and_the_outside_chain_survive_an_epoch_change_a_restore_and_a_succes
     bed.pass("certified-addresses 192.0.2.0/24", &[]);
     site.install_chain();
     site.follow("torrens proposal new retire-root 0");
+    bed.pass("retire-root 0 --compromised", &[]);
     let works = |host: &str| {
         bed.run_with(&format!("title set {PREFIX} --key alice.key"), &[&format!("{ADDRESS} PTR {host}")]).ok();
         bed.await_records(1, "70.2.0.192.in-addr.arpa", "PTR", &[host]);

@@ -15,7 +15,7 @@ use crate::support::testbed::{Testbed, torrens};
 use crate::support::{Steps, eventually};
 use torrens::ca::certificate::from_pem;
 
-const NEW_ROOT: &str = "new-root/root.pem";
+pub const NEW_ROOT: &str = "new-root/root.pem";
 
 fn agent_roots(site: &Site) -> String {
     format!(".local/state/torrens/agent-{}/acme/ca.pem", site.bed.ports.base + 10)

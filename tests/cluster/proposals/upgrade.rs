@@ -1,4 +1,4 @@
-//! A cluster on the previous protocol version activates the newest one by proposal.
+//! A cluster on an earlier protocol version activates the newest one by proposal.
 
 use std::fs;
 use std::process::Stdio;

@@ -204,6 +204,15 @@ impl Certificates {
         self.by_position.get_next(&positions.start).is_some_and(|(position, _)| *position < positions.end)
     }
 
+    pub(super) fn positions_from(&self, from: u64) -> impl Iterator<Item = u64> {
+        self.by_position.range(from..).map(|(position, _)| *position)
+    }
+
+    /// When the last certificate expires whose position is selected, signed or not.
+    pub(super) fn last_expiry(&self, is_selected: impl Fn(u64) -> bool) -> Option<Timestamp> {
+        self.by_expiry.iter().rev().find(|(_, position)| is_selected(*position)).map(|(expires, _)| *expires)
+    }
+
     /// The number of signed certificates.
     pub fn count(&self) -> usize {
         self.by_position.len() - self.waiting.len() - self.queue.len() + self.early.len()

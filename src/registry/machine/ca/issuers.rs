@@ -1,5 +1,6 @@
 //! The state machine's copy of the [`AuthoritySet`], with its certificates parsed, and the TSA certificates in signing.
 
+mod retirements;
 mod rollover;
 pub(crate) mod root_holders;
 mod schedule;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::retirements::Retirements;
 use self::schedule::Schedule;
 pub(crate) use self::time_stamp_root::TimeStampRoot;
 use crate::genesis::Genesis;
@@ -48,6 +50,7 @@ pub(crate) struct Issuers {
     certifying: BTreeMap<u32, Certifying>,
     signing_request: Option<signing_request::Signing>,
     pub schedule: Schedule,
+    pub retirements: Retirements,
     pub time_stamp_root: TimeStampRoot,
 }
 
@@ -96,6 +99,7 @@ impl Issuers {
             certifying: BTreeMap::new(),
             signing_request: None,
             schedule: Schedule::default(),
+            retirements: Retirements::default(),
             time_stamp_root: TimeStampRoot::default(),
         };
         issuers.parse()?;
@@ -113,6 +117,7 @@ impl Issuers {
             self.certifying = codec::decode(row, usize::MAX).ok()?;
         }
         self.schedule = Schedule::load(meta)?;
+        self.retirements = Retirements::load(meta)?;
         self.time_stamp_root = TimeStampRoot::load(meta)?;
         self.signing_request = signing_request::Signing::load(meta)?;
         self.parse().ok()

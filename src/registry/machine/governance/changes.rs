@@ -18,6 +18,7 @@ mod registry_key;
 mod rejoin;
 mod reserved_names;
 mod restore_revocations;
+mod root_retirement;
 mod safeguards;
 mod upgrade;
 mod zone_keys;
@@ -85,6 +86,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::RevokeIssuer(change) => change,
         Change::AddRoot(change) => change,
         Change::RetireRoot(change) => change,
+        Change::PlannedRetirement(change) => change,
         Change::RootSigned(change) => change,
         Change::RootReshared(change) => change,
         Change::RootSharing(change) => &change.reshared,

@@ -63,7 +63,7 @@
 //! | Key rings | running timers restart at T; replicas observe the parent's DS RRset again |
 //! | Certificates | revoked as superseded if their notBefore is after T |
 //! | CRL | reissued under the next number, with the entries restored that were dropped as expired |
-//! | Roots and issuers | revocations and requests are dated T at the latest; a retired issuer stays retired |
+//! | Roots and issuers | revocations, requests and chain switches are dated T at the latest; what is retired stays retired |
 //! | ACME authorizations | removed; deactivations stay |
 //! | Time-stamps | unfetched tokens are discarded, and the next one is dated from T |
 //! | parts of staged updates | dropped |

@@ -122,6 +122,7 @@ impl Machine {
             Box::new(self.zone_set.clone()),
             Box::new(self.issuers.set().clone()),
             Box::new(self.issuers.schedule.clone()),
+            Box::new(self.issuers.retirements.clone()),
             Box::new(self.issuers.time_stamp_root),
             Box::new(self.resharings.clone()),
             Box::new(crate::governance::time_recovery::Upgraded(self.recovery.upgraded())),

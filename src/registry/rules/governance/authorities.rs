@@ -26,6 +26,7 @@ mod documents;
 mod extension;
 pub(crate) mod installation;
 mod outside;
+pub(crate) mod retirement;
 mod urls;
 
 use std::cmp::Reverse;
@@ -37,13 +38,14 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-pub use self::changes::{ActivateIssuer, AddRoot, RetireRoot, RevokeIssuer, RollIssuer, RootSigned};
+pub use self::changes::{ActivateIssuer, AddRoot, RevokeIssuer, RollIssuer, RootSigned};
 pub use self::coverage::{Coverage, outermost};
 pub use self::crl_lifetime::RootCrlLifetime;
 pub use self::documents::{Document, DocumentSubject};
 use self::extension::Extension;
 pub use self::extension::{EXTENDED_AUTHORITIES_ROW, SigningRequest};
 pub use self::outside::{Installed, IssuerChain, IssuerCsr};
+pub use self::retirement::RetireRoot;
 pub use self::urls::{CrlName, issuer_crl_url, root_crl_url};
 pub use crate::ca::certificate::public_key_of;
 use crate::ca::constraints::Subjects;
@@ -400,14 +402,17 @@ impl AuthoritySet {
         if root.certificate() == der { Ok(root) } else { Authority::issued_by(&root, der) }
     }
 
-    /// The issuer's certificates from roots that are not retired.
+    /// The issuer's certificates for which [`Self::is_trusted`] holds.
     pub fn trusted_certificates<'a>(&'a self, issuer: &'a Issuer) -> impl Iterator<Item = &'a IssuerCertificate> {
         issuer.certificates.iter().filter(move |it| self.is_trusted(issuer, it))
     }
 
-    /// Whether its root is not retired, and no later outside chain has replaced it.
+    /// Whether its root is not retired, and it was neither withdrawn by a planned retirement nor replaced by a later
+    /// outside chain.
     pub fn is_trusted(&self, issuer: &Issuer, certified: &IssuerCertificate) -> bool {
-        self.root(certified.root).is_some_and(|root| root.retired.is_none()) && !self.is_replaced(issuer, certified)
+        self.root(certified.root).is_some_and(|root| root.retired.is_none())
+            && !certified.is_withdrawn()
+            && !self.is_replaced(issuer, certified)
     }
 
     /// When the last of those expires.

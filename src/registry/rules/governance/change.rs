@@ -5,9 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::rules::{
-    WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_LOST_CERTIFICATES, WITH_OUTSIDE_ROOTS, WITH_PREFIX_TITLES,
-    WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_TOLERANT_CHAINS,
-    WITH_ZONE_SAFEGUARDS,
+    WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_LOST_CERTIFICATES, WITH_OUTSIDE_ROOTS, WITH_PLANNED_RETIREMENT,
+    WITH_PREFIX_TITLES, WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS,
+    WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
@@ -107,6 +107,7 @@ changes! {
     RootSharing(super::root_sharing::RootSharing) "root-reshared";
     Quota(super::quota::QuotaChange) "policy";
     ChainInstallation(super::authorities::installation::ChainInstallation) "issuer-chain";
+    PlannedRetirement(super::authorities::retirement::PlannedRetirement) "retire-root";
 }
 
 impl Change {
@@ -119,6 +120,7 @@ impl Change {
         match self {
             Self::Quota(_) => WITH_QUOTA_PROPOSALS,
             Self::ChainInstallation(_) => WITH_TOLERANT_CHAINS,
+            Self::PlannedRetirement(_) => WITH_PLANNED_RETIREMENT,
             Self::Rejoin(_) => WITH_REJOIN,
             Self::RootReshared(_) => WITH_ROOT_HOLDERS,
             Self::RootSharing(_) => WITH_ROOT_SHARINGS,

@@ -3,6 +3,7 @@
 mod early;
 mod lost;
 mod outside;
+mod retirement;
 mod support;
 mod takeover;
 

@@ -23,6 +23,7 @@ mod proposals;
 mod protections;
 mod registration;
 mod rejoining;
+mod retirement;
 mod retries;
 mod safeguards;
 mod staging;
@@ -356,12 +357,14 @@ fn write_log() -> (Genesis, Vec<Step>) {
     rejoining::rejoining(&mut log);
     prefixes::prefixes(&mut log);
     approvals::approvals(&mut log);
+    retirement::plan(&mut log);
     proposals::proposals(&mut log);
     for minutes in [10, 24 * 60] {
         log.time += minutes * MINUTE;
         log.settle();
     }
     retries::retries(&mut log);
+    retirement::finish(&mut log);
     (Genesis::clone(&log.fixture.genesis), log.steps)
 }
 

@@ -51,6 +51,7 @@ impl Machine {
             self.change_authorities(executed, |_| {});
         }
         self.record_first_tsa_certificate(executed);
+        self.step_retirements(executed);
         self.step_pending(executed);
         self.step_signing_request(executed);
         let (set, now) = (Arc::clone(self.issuers.set()), self.core.progress.agreed_time);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::Retirements;
 use crate::limits::{CERTIFICATE_BACKDATE_S, CRL_PREPUBLICATION_S};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::codec;
@@ -86,15 +87,18 @@ impl Snapshot {
         self.attachment::<Schedule>().takeover(self.authorities())
     }
 
-    /// When a chain that was delivered with the certificate at `position` became outdated: its root was retired, or
-    /// its issuer was superseded or certified again.
+    /// When a chain that was delivered with the certificate at `position` became outdated: its root was retired or began
+    /// to retire, or its issuer was superseded or certified again.
     #[doc(hidden)]
     pub fn chain_outdated(&self, position: u64) -> Option<Timestamp> {
         let set = self.authorities();
         let issuer = set.issuer_at(position);
         let issued = begins(self.certificates.issued(position)?)?.later_by(CERTIFICATE_BACKDATE_S);
+        let plans = &self.attachment::<Retirements>().plans;
+        let switched = issuer.certificates.iter().filter_map(|it| plans.get(&it.root));
+        let switched = switched.filter(|plan| position <= plan.position).map(|plan| plan.switched);
         let retired = issuer.certificates.iter().filter_map(|it| set.root(it.root)?.retired);
         let replaced = self.attachment::<Schedule>().replaced.get(&issuer.number).copied();
-        retired.chain(replaced).filter(|at| issued <= *at).min()
+        retired.chain(replaced).filter(|at| issued <= *at).chain(switched).min()
     }
 }

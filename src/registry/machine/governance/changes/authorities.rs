@@ -3,7 +3,6 @@
 //! None has a notice period: they take no right from an owner, and a compromised issuer must be revocable at once.
 
 use super::{Kind, invalid};
-use crate::ca::issuers::TimeStampRoot;
 use crate::limits::{CRL_PREPUBLICATION_S, MAX_CERTIFICATE_DAYS};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
@@ -14,11 +13,10 @@ use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::directory::rules::{WITH_CRL_AFTER_RENEWAL, WITH_CRL_PREPUBLICATION, WITH_PREFIX_TITLES};
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::authorities::{
-    ActivateIssuer, AddRoot, AuthoritySet, IssuerKey, RetireRoot, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
+    ActivateIssuer, AddRoot, AuthoritySet, IssuerKey, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
 };
 use torrens_registry::internal::CaCertificate;
 use torrens_registry::signing::keys::{KeyAlgorithm, KeyNumber};
-use torrens_zone::prefix::Titles;
 
 const SIGN: &str = "with `torrens root sign`";
 
@@ -34,7 +32,7 @@ impl Machine {
     }
 
     /// Stores the result of a change that has just passed its check.
-    pub(super) fn apply_to_authorities<T>(
+    pub(crate) fn apply_to_authorities<T>(
         &mut self,
         executed: &mut Executed,
         change: impl FnOnce(&mut AuthoritySet, &mut Self) -> Result<T, String>,
@@ -103,7 +101,7 @@ impl Kind for RollIssuer {
             ));
             preview.note("P-256 signing needs 2f + 1 correct replicas.");
         }
-        for root in set.trusted_roots() {
+        for root in set.current_roots() {
             preview.note(match root.can_certify(now) && (!self.keep_key || set.suits_own_roots(set.active())) {
                 _ if set.is_outside(root.number) => format!(
                     "The outside root {} must sign the CSR from `torrens cert issuer-csr`, for `issuer-chain`.",
@@ -113,7 +111,7 @@ impl Kind for RollIssuer {
                 false => format!("Root {} cannot sign it: clients must trust another root.", root.number),
             });
         }
-        if set.trusted_roots().any(|root| root.can_certify(now)) {
+        if set.current_roots().any(|root| root.can_certify(now)) {
             preview.note("The certificate is valid for ten years, or until its root expires.");
         }
         preview
@@ -226,47 +224,6 @@ impl Kind for AddRoot {
                 (false, true) => preview.note(format!("Names in {zone} can then get certificates under this root.")),
                 (_, false) => preview.note(format!("Its name constraints exclude {zone}.")),
                 (true, true) => {}
-            }
-        }
-        preview
-    }
-}
-
-impl Kind for RetireRoot {
-    fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
-        RetireRoot::apply(self, &mut machine.authorities().clone(), now)
-    }
-
-    fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let now = machine.core.progress.agreed_time;
-        machine.apply_to_authorities(executed, |set, _| RetireRoot::apply(self, set, now));
-    }
-
-    fn preview(&self, snapshot: &Snapshot) -> Preview {
-        let (before, mut after) = (snapshot.authorities(), snapshot.authorities().clone());
-        if let Err(reason) = RetireRoot::apply(self, &mut after, snapshot.progress.agreed_time) {
-            return invalid(&reason);
-        }
-        let mut preview = Preview::default();
-        preview.remove(format!("root {}", self.root));
-        preview.note("It leaves the trust bundle and the chains. Clients that trust only this root reject new chains.");
-        preview.note("Its key stays trusted by every client that has not removed it.");
-        let zones =
-            snapshot.directory.zones().keys().filter(|zone| snapshot.directory.titles_of(zone) == Titles::Names);
-        for zone in zones.filter(|zone| before.permits_zone(zone) && !after.permits_zone(zone)) {
-            preview.note(format!("Names in {zone} can no longer get certificates."));
-        }
-        let lost = before.permitted_addresses().difference(&after.permitted_addresses());
-        let lost = lost.intersection(&snapshot.directory.certified_ranges().iter().collect());
-        if !lost.is_empty() {
-            preview.note(format!("Addresses in {lost} can no longer get certificates."));
-        }
-        let (now, chosen) = (snapshot.progress.agreed_time, *snapshot.attachment::<TimeStampRoot>());
-        let defaults = [before, &after].map(|set| set.default_root(set.active(), now));
-        let time_stamps = [before, &after].map(|set| chosen.chain(set, set.active(), now).map(|it| it.root));
-        for (what, roots) in [("the default chain leads to root", defaults), ("timestamps lead to root", time_stamps)] {
-            if let [Some(old), Some(new)] = roots {
-                preview.replace(what, old, new);
             }
         }
         preview

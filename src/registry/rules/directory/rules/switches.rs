@@ -7,7 +7,7 @@
 pub const OLDEST: u16 = 7;
 /// The newest supported protocol version, which new clusters start with. Any change to replicated behaviour needs a new
 /// version and must preserve the earlier ones; the golden-log test checks this.
-pub const NEWEST: u16 = 17;
+pub const NEWEST: u16 = 18;
 
 /// Defines one documented constant per row, and checks at compile time that its version is supported.
 macro_rules! switches {
@@ -117,4 +117,6 @@ switches! {
     17 WITH_PASSKEY_ORIGINS              "a passkey of `torrens.localhost` signs only from the reserved ports";
     17 WITH_STRICT_SUCCESSION            "an operation on a protected title can require that no other overtakes it";
     17 WITH_THRESHOLD_HISTORY            "the history records a new threshold of the owner keys as a change of owners";
+
+    18 WITH_PLANNED_RETIREMENT           "a root can leave the chains first, and retire when its certificates have expired";
 }

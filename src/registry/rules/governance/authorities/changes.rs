@@ -42,11 +42,6 @@ pub struct AddRoot {
     pub certificate: Vec<u8>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct RetireRoot {
-    pub root: u32,
-}
-
 /// Installs documents with [`AuthoritySet::install`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RootSigned {
@@ -114,16 +109,6 @@ impl Describe for AddRoot {
     }
 }
 
-impl Describe for RetireRoot {
-    fn subject(&self) -> Subject {
-        Subject::of_cluster("root-retirement")
-    }
-
-    fn summary(&self) -> String {
-        format!("retire root {}", self.root)
-    }
-}
-
 impl Describe for RootSigned {
     fn subject(&self) -> Subject {
         Subject::of_member("root-documents", self.member)
@@ -157,9 +142,9 @@ impl RollIssuer {
         mut new_key: impl FnMut() -> IssuerKey,
     ) -> Result<(), String> {
         set.check_capacity()?;
-        let roots = set.roots.iter().filter(|root| root.can_certify(now));
+        let roots = set.current_roots().filter(|root| root.can_certify(now));
         let requests: Vec<_> = roots.map(|root| root.request(crl_urls, now)).collect();
-        let has_outside_root = set.trusted_roots().any(|root| set.is_outside(root.number));
+        let has_outside_root = set.current_roots().any(|root| set.is_outside(root.number));
         let requests = if self.keep_key && !set.suits_own_roots(set.active()) { Vec::new() } else { requests };
         if requests.is_empty() && !has_outside_root {
             let cause = match set.trusted_roots().all(|root| root.path_length == 0) {
@@ -257,30 +242,6 @@ impl AddRoot {
     }
 }
 
-impl RetireRoot {
-    pub fn apply(&self, set: &mut AuthoritySet, now: Timestamp) -> Result<(), String> {
-        let (number, was_usable) = (self.root, set.is_usable(set.active(), now));
-        let root = set.roots.get_mut(number as usize);
-        let root = root.ok_or_else(|| format!("there is no root {number}: `torrens status` lists them"))?;
-        if let Some(retired) = root.retired {
-            return Err(format!("root {number} was already retired at {retired}"));
-        }
-        root.retired = Some(now);
-        if set.trusted_roots().next().is_none() {
-            return Err(format!("root {number} is the only root: first run `torrens proposal new add-root`"));
-        }
-        if was_usable && !set.is_usable(set.active(), now) {
-            return Err(format!(
-                "only root {number} has certified the active issuer: first have another root certify it or its successor"
-            ));
-        }
-        for issuer in &mut set.issuers {
-            issuer.withdrawn.extend(issuer.requests.extract_if(.., |request| request.root == number));
-        }
-        Ok(())
-    }
-}
-
 impl Root {
     pub(super) fn request(&self, crl_urls: &[String], approved: Timestamp) -> CertificateRequest {
         let crl_urls = crl_urls.iter().map(|url| root_crl_url(url, self.number)).collect();
@@ -341,10 +302,11 @@ impl AuthoritySet {
     #[doc(hidden)]
     pub fn request_crl_urls(&mut self, crl_urls: &[String], now: Timestamp) -> Result<Vec<(u32, u32)>, String> {
         self.check_capacity()?;
+        let roots: Vec<_> = self.current_roots().filter(|root| root.can_certify(now)).cloned().collect();
         let mut requested = Vec::new();
         for number in self.certifiable() {
             let issuer = &mut self.issuers[number];
-            for root in self.roots.iter().filter(|root| root.can_certify(now)) {
+            for root in &roots {
                 let request = root.request(crl_urls, now);
                 if issuer.crl_urls_under(root.number).as_ref() != Some(&request.crl_urls) {
                     issuer.withdrawn.extend(issuer.requests.extract_if(.., |request| request.root == root.number));

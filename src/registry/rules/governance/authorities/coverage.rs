@@ -17,8 +17,8 @@ use torrens_zone::prefix::Prefix;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Coverage {
     /// The zones that contain hosts. Reverse zones do not.
-    required_zones: Vec<Name>,
-    required_ranges: Vec<Prefix>,
+    pub(super) required_zones: Vec<Name>,
+    pub(super) required_ranges: Vec<Prefix>,
     zones: Vec<Name>,
     /// The addresses of the zones whose titles are prefixes.
     pub ranges: Vec<Prefix>,

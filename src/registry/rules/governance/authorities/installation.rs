@@ -222,7 +222,7 @@ impl AuthoritySet {
         if has_own_root(issuer) || !issuer.requests.is_empty() || has_outside_default && !loses_own_root {
             return Ok(false);
         }
-        let roots = self.roots.iter().filter(|root| root.can_certify(context.now));
+        let roots = self.current_roots().filter(|root| root.can_certify(context.now));
         let requests: Vec<_> = roots.map(|root| root.request(context.crl_urls, context.now)).collect();
         if requests.is_empty() || !Identity::of(authority).has_derived_key_identifier(authority.public_key()) {
             return installed.replaces.map_or(Ok(false), |(_, part)| {
@@ -280,6 +280,7 @@ impl AuthoritySet {
         }
         match self.root_of(der) {
             Some(Root { number, retired: Some(at), .. }) => Err(format!("root {number} was retired at {at}")),
+            Some(&Root { number, .. }) if self.is_retiring(number) => Err(format!("root {number} is retiring")),
             Some(root) => Ok(root.number),
             None => {
                 let lifetime = CaCertificate::parse(der).ok_or("the root is malformed")?.lifetime;

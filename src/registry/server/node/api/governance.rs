@@ -29,7 +29,7 @@ use serde::Deserialize;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use super::Api;
+use super::{Api, root_usage};
 use crate::http::{NoReceipt, Problem, Rates, Source, Unreadable, found, state_routes};
 use crate::limits::{HEAD_PATIENCE_MS, PROPOSALS_PER_PAGE, RECEIPT_PAUSE_MS};
 use crate::node::ca::authorities;
@@ -74,6 +74,7 @@ pub(crate) fn router(api: Arc<Api>, reads: Arc<Rates>) -> Router {
         .route("/v1/proposals/history", get(history))
         .route("/v1/proposals/{id}", get(detail))
         .route("/v1/revision", get(revision))
+        .route("/v1/roots/{number}", get(root_usage::page))
         .route("/v1/safeguards", get(safeguards));
     state_routes(routes, api, reads)
 }

@@ -22,11 +22,11 @@ fn csr(ca: &Ca) -> Vec<u8> {
     csr
 }
 
-fn order<'a>(ca: &Ca, csr: &'a [u8]) -> Order<'a> {
+pub(super) fn order<'a>(ca: &Ca, csr: &'a [u8]) -> Order<'a> {
     Order { csr, renamed: None, now: ca.now(), days: 365 }
 }
 
-fn with_csr(seed: u64) -> (Ca, OutsideCa, Vec<u8>) {
+pub(super) fn with_csr(seed: u64) -> (Ca, OutsideCa, Vec<u8>) {
     let mut ca = Ca::new(quiet_fixture(), seed, &ALL);
     ca.pass(Change::IssuerCsr(IssuerCsr));
     let (outside, csr) = (OutsideCa::new("Root", None, ca.now()), csr(&ca));
@@ -37,7 +37,7 @@ fn alternate(certificates: Vec<Vec<u8>>) -> Change {
     Change::IssuerChain(IssuerChain { certificates, is_alternate: true, allows_unconstrained: false })
 }
 
-fn restart(ca: &mut Ca) {
+pub(super) fn restart(ca: &mut Ca) {
     let before = ca.set();
     ALL.into_iter().for_each(|id| ca.world.crash(0, id, Some(50)));
     ca.wait(1000);

@@ -7,8 +7,8 @@ use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
     WITH_BACKGROUND_BULKS, WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET,
     WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_NOTES,
-    WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0,
-    WITH_SIGNING_WINDOW, WITH_TERMS, WITH_TIME_STAMPS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
+    WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PLANNED_RETIREMENT, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION,
+    WITH_SIG0, WITH_SIGNING_WINDOW, WITH_TERMS, WITH_TIME_STAMPS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -149,6 +149,8 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_constraints = of_constraints.iter().filter(|_| rules >= WITH_TOLERANT_CHAINS);
     let of_approvals = values![MAX_PROPOSAL_REASON KEY_PROOF_SKEW_S MAX_CARRIED_CONSENTS MAX_EARLIER_ACCOUNTS];
     let of_approvals = of_approvals.iter().filter(|_| rules >= WITH_NOTES);
+    let of_retirement = values![ROOT_PREPUBLICATION_S CHAIN_SWITCH_GRACE_S];
+    let of_retirement = of_retirement.iter().filter(|_| rules >= WITH_PLANNED_RETIREMENT);
     let of_lost = values![MAX_RESTORED_REVOCATIONS];
     let of_lost = of_lost.iter().filter(|_| rules >= WITH_LOST_CERTIFICATES);
     let of_safeguards = values![HISTORY_ENTRY_OVERHEAD MAX_RDATA_FIELDS];
@@ -175,6 +177,7 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_packs)
         .chain(of_chains)
         .chain(of_constraints)
+        .chain(of_retirement)
         .chain(of_lost)
         .chain(of_approvals)
         .chain(of_safeguards)
