@@ -39,6 +39,13 @@ pub fn verdicts(ca: &Path, chain: &Path, key: &Path, host: &str) -> Verdicts {
     }
 }
 
+/// Presents the chain with its key on loopback, and returns whether curl accepts it for each host.
+pub fn accepted_by_curl<const N: usize>(ca: &Path, chain: &Path, key: &Path, hosts: [&str; N]) -> [bool; N] {
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let port = runtime.block_on(serve(chain, key));
+    hosts.map(|host| curl_accepts(ca, host, port))
+}
+
 fn openssl_accepts(ca: &Path, chain: &Path, host: &str) -> bool {
     let (ca, chain) = (ca.display(), chain.display());
     let options = "-x509_strict -purpose sslserver";

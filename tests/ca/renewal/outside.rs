@@ -1,5 +1,6 @@
 //! The issuer under a root of OpenSSL or CFSSL, and certificates for addresses.
 
+mod constraints;
 mod products;
 mod selection;
 
