@@ -29,6 +29,8 @@ class Proxy:
         self._replica = cluster.members[0].address
         self.forgers: Collection[int] = ()
         self.silent: Collection[int] = ()
+        # Seconds by which the correct replicas answer later than a forger.
+        self.delay = 0.0
         self.key_forgery = "genuine"
         self.expired: dict[tuple[Name, RdataType], Message] = {}
         # The forgeries that have changed a response, and the exceptions of the serving threads.
@@ -38,8 +40,13 @@ class Proxy:
         self._genuine, self._forged = functools.cache(self._fetch), functools.cache(self._forge)
         self._lock = threading.Lock()
         for seat, member in enumerate(cluster.members):
-            serve(member.machine, member.address, functools.partial(self._respond, seat))
-        serve(CLIENT, ROGUE_SERVER, rogue_response)
+            serve(
+                member.machine,
+                member.address,
+                functools.partial(self._respond, seat),
+                functools.partial(self._delay, seat),
+            )
+        serve(CLIENT, ROGUE_SERVER, rogue_response, lambda: 0)
 
     def ask(self, name: Name, kind: RdataType) -> Message:
         return dns.message.from_wire(self._fetch(name.to_text(), kind))
@@ -52,6 +59,9 @@ class Proxy:
         name, response = dns.name.from_text(text), dns.message.from_wire(self._genuine(text, kind))
         FORGERIES[forgery](Exchange(response, name.split(3)[1], self.ask, self.expired.get((name, kind))))
         return response.to_wire(want_shuffle=False)
+
+    def _delay(self, seat: int) -> float:
+        return 0 if seat in self.forgers else self.delay
 
     def _respond(self, seat: int, query: bytes) -> bytes | None:
         if seat in self.silent:
@@ -79,7 +89,7 @@ def rogue_response(query: bytes) -> bytes:
     return response.to_wire()
 
 
-def serve(machine: Machine, address: str, respond: Callable[[bytes], bytes | None]) -> None:
+def serve(machine: Machine, address: str, respond: Callable[[bytes], bytes | None], delay: Callable[[], float]) -> None:
     def listen() -> tuple[socket.socket, socket.socket]:
         machine.enter()
         udp = socket.socket(type=socket.SOCK_DGRAM)
@@ -93,7 +103,10 @@ def serve(machine: Machine, address: str, respond: Callable[[bytes], bytes | Non
     def answer_datagrams() -> None:
         while True:
             query, client = udp.recvfrom(4096)
-            if response := respond(query):
+            response = respond(query)
+            if response and delay():
+                threading.Timer(delay(), udp.sendto, (response, client)).start()
+            elif response:
                 udp.sendto(response, client)
 
     def answer_stream(stream: socket.socket) -> None:

@@ -159,12 +159,16 @@ class Scenario:
         self.proxy.key_forgery = "genuine"
         # Without its other forgeries, the replica gives the resolver no reason to avoid it.
         tolerated = () if configuration.is_installed else ("failure",)
-        judge("one replica, only dead ends", self._cells(table.DEAD_ENDS), "genuine", *tolerated)
+        dead_ends = [cell for cell in signed if cell.forgery in table.DEAD_ENDS]
+        judge("one replica, only dead ends", dead_ends, "genuine", *tolerated)
         for count in range(configuration.is_installed, 4):
             with blocked_dns(host, *others[:count]) if count else contextlib.nullcontext():
                 judge(f"one replica, {count} unreachable", signed, "genuine", "failure")
 
         if configuration.is_installed:
+            self.proxy.delay = 0.6
+            judge("one replica, the others distant", self._cells(["dead-referral"]), "genuine")
+            self.proxy.delay = 0
             self.proxy.forgers, self.proxy.silent = (), (0,)
             judge("one silent replica", control, "genuine")
             self.proxy.silent = range(3)

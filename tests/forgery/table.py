@@ -179,6 +179,18 @@ def referral(server: str) -> Callable[[Exchange], None]:
     return lambda it: it.invent(authority=f"{it.name} NS ns.{it.name}", additional=f"ns.{it.name} A {server}")
 
 
+def with_signatures(forgery: Callable[[Exchange], None]) -> Callable[[Exchange], None]:
+    """Adds an unrelated proof, because Unbound avoids a server whose response has no signature at all."""
+
+    def forge(it: Exchange) -> None:
+        forgery(it)
+        if it.response.question[0].rdtype in (A, AAAA):
+            proof = it.ask(it.decoy, RdataType.MX).authority
+            it.response.authority += [rrset for rrset in proof if SOA not in (rrset.rdtype, rrset.covers)]
+
+    return forge
+
+
 def unsigned_dname(it: Exchange) -> None:
     if it.name.parent() != it.zone:
         it.invent(f"{it.name.parent()} DNAME exchange.\n{it.name} CNAME {it.name[0].decode()}.exchange.")
@@ -202,8 +214,9 @@ FORGERIES: dict[str, Callable[[Exchange], None]] = {
     "unsigned-nxdomain": unsigned_denial("NXDOMAIN"),
     "unsigned-nodata": unsigned_denial("NOERROR"),
     "rogue-referral": referral(ROGUE_SERVER),
-    "dead-referral": referral(DEAD_SERVER),
-    "looping-alias": lambda it: it.invent(f"{it.name} CNAME {it.name}"),
+    "signed-rogue-referral": with_signatures(referral(ROGUE_SERVER)),
+    "dead-referral": with_signatures(referral(DEAD_SERVER)),
+    "looping-alias": with_signatures(lambda it: it.invent(f"{it.name} CNAME {it.name}")),
 }
 # A resolver follows these before it validates anything, and then has nothing to reject.
 DEAD_ENDS = ("dead-referral", "looping-alias")

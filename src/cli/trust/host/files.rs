@@ -28,10 +28,13 @@ pub(super) const RELAY: &str = "torrens-trust-relay.service";
 pub(super) const ROUTE: &str = "torrens-trust-route.service";
 pub(super) const VALIDATOR: &str = "torrens-trust-unbound.service";
 
-/// The units create this interface and these two addresses.
+/// The route's unit creates this interface.
 pub(super) const INTERFACE: &str = "torrens0";
-pub(super) const VALIDATOR_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 4)), 753);
+/// The relay's unit adds this address to the loopback interface.
 pub(super) const RELAY_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 5)), 753);
+/// Where the private Unbound listens. For systemd-resolved, that is the address of [`INTERFACE`].
+pub(super) const BEHIND_RESOLVED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 4)), 753);
+const BEHIND_UNBOUND: SocketAddr = SocketAddr::new(RELAY_ADDRESS.ip(), 754);
 /// Where systemd-resolved listens.
 pub(super) const STUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 53);
 
@@ -60,8 +63,8 @@ pub(super) fn unit_path(name: &str) -> PathBuf {
     Path::new(UNITS).join(name)
 }
 
-/// Without `can_relay`, the machine's own Unbound queries the replicas directly.
-pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can_relay: bool) -> Files {
+/// Without `can_forward`, the machine's own Unbound queries the replicas directly.
+pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can_forward: bool) -> Files {
     let unit = |name: &str, text: &str| (unit_path(name), text.replace("/usr/bin/torrens", &settings.program));
     let own = |name: &str| Path::new(DIRECTORY).join(name);
     let mut files = Files::from([
@@ -69,7 +72,7 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can
         (own("ca.pem"), offer.roots.iter().map(|root| to_pem(&root.certificate)).collect()),
         (own("bind.conf"), bind(offer)),
         (own("dnsmasq.conf"), dnsmasq(offer)),
-        (own("unbound.conf"), unbound(offer, &offer.servers, Caching::Off)),
+        (own("unbound.conf"), unbound(offer, Upstream::Replicas)),
         (own("delv.conf"), configuration(bind_anchors(offer))),
         unit(SERVICE, include_str!("../../../../deploy/torrens-trust.service")),
         unit(TIMER, include_str!("../../../../deploy/torrens-trust.timer")),
@@ -80,22 +83,27 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can
             files.insert(format!("{ROOTS}/torrens-root-{}.crt", root.number).into(), to_pem(&root.certificate));
         }
     }
-    let relay = [
-        unit(RELAY, include_str!("../../../../deploy/torrens-trust-relay.service")),
-        (RELAY_SETTINGS.into(), relay(offer)),
-    ];
-    match settings.resolver {
-        Resolver::SystemdResolved if !offer.zones.is_empty() => files.extend(relay.into_iter().chain([
-            unit(ROUTE, include_str!("../../../../deploy/torrens-trust-route.service")),
+    let validator = |listen, parent| {
+        [
+            unit(RELAY, include_str!("../../../../deploy/torrens-trust-relay.service")),
             unit(VALIDATOR, include_str!("../../../../deploy/torrens-trust-unbound.service")),
-            (VALIDATOR_SETTINGS.into(), private_unbound(offer)),
-            (RESOLVED_ANCHORS.into(), configuration(anchors(offer).map(ds_record)).replacen('#', ";", 1)),
-        ])),
-        Resolver::Unbound => {
-            let servers = if can_relay { &[RELAY_ADDRESS][..] } else { &offer.servers };
-            files.insert(UNBOUND_SETTINGS.into(), unbound(offer, servers, Caching::Off));
-            files.extend(relay.into_iter().filter(|_| can_relay));
+            (RELAY_SETTINGS.into(), relay(offer)),
+            (VALIDATOR_SETTINGS.into(), private_unbound(offer, listen, parent)),
+        ]
+    };
+    match settings.resolver {
+        Resolver::SystemdResolved if !offer.zones.is_empty() => {
+            files.extend(validator(BEHIND_RESOLVED, STUB_ADDRESS));
+            files.extend([
+                unit(ROUTE, include_str!("../../../../deploy/torrens-trust-route.service")),
+                (RESOLVED_ANCHORS.into(), configuration(anchors(offer).map(ds_record)).replacen('#', ";", 1)),
+            ]);
         }
+        Resolver::Unbound if can_forward => {
+            files.extend(validator(BEHIND_UNBOUND, Ipv4Addr::LOCALHOST));
+            files.insert(UNBOUND_SETTINGS.into(), unbound(offer, Upstream::PrivateUnbound));
+        }
+        Resolver::Unbound => files.extend([(PathBuf::from(UNBOUND_SETTINGS), unbound(offer, Upstream::Replicas))]),
         Resolver::SystemdResolved | Resolver::None => {}
     }
     files
@@ -157,15 +165,20 @@ fn relay(offer: &Offer) -> String {
     configuration([format!("DOMAINS=\"{}\"", domains.join(" ")), format!("SERVERS=\"{}\"", servers.join(" "))])
 }
 
+/// Where an Unbound sends its queries for the cluster's zones.
 #[derive(Clone, Copy, PartialEq)]
-enum Caching {
-    On,
-    /// For an Unbound that validates from the root. Version 1.17 applies the root's cached proof that a private top-level
-    /// domain does not exist even to a stub zone. The other remedies would affect all domains.
-    Off,
+enum Upstream {
+    Replicas,
+    PrivateUnbound,
+    Relay,
 }
 
-fn unbound(offer: &Offer, servers: &[SocketAddr], caching: Caching) -> String {
+fn unbound(offer: &Offer, upstream: Upstream) -> String {
+    let (kind, servers) = match upstream {
+        Upstream::Replicas => ("stub", &offer.servers[..]),
+        Upstream::PrivateUnbound => ("forward", &[BEHIND_UNBOUND][..]),
+        Upstream::Relay => ("stub", &[RELAY_ADDRESS][..]),
+    };
     let mut lines = vec!["server:".to_owned()];
     if servers.iter().any(|server| server.ip().is_loopback()) {
         lines.push("  do-not-query-localhost: no".into());
@@ -177,16 +190,19 @@ fn unbound(offer: &Offer, servers: &[SocketAddr], caching: Caching) -> String {
         lines.extend(zone.fallbacks.iter().map(|name| format!("  local-zone: \"{name}\" always_nxdomain")));
     }
     for zone in &offer.zones {
-        lines.push(format!("stub-zone:\n  name: \"{}\"", zone.name));
-        lines.extend(servers.iter().map(|server| format!("  stub-addr: {}@{}", server.ip(), server.port())));
-        lines.extend((caching == Caching::Off).then(|| "  stub-no-cache: yes".into()));
+        lines.push(format!("{kind}-zone:\n  name: \"{}\"", zone.name));
+        lines.extend(servers.iter().map(|server| format!("  {kind}-addr: {}@{}", server.ip(), server.port())));
+        // Version 1.17 applies the root's cached proof that a private top-level domain does not exist even to such a zone.
+        // The other remedies would affect all domains. The private Unbound has no root anchor, and so can cache.
+        lines.extend((upstream != Upstream::Relay).then(|| format!("  {kind}-no-cache: yes")));
     }
     configuration(lines)
 }
 
-fn private_unbound(offer: &Offer) -> String {
-    let (address, port) = (VALIDATOR_ADDRESS.ip(), VALIDATOR_ADDRESS.port());
-    unbound(offer, &[RELAY_ADDRESS], Caching::On)
+/// `parent` is the machine's resolver.
+fn private_unbound(offer: &Offer, listen: SocketAddr, parent: Ipv4Addr) -> String {
+    let (address, port) = (listen.ip(), listen.port());
+    unbound(offer, Upstream::Relay)
         + &format!(
             r#"server:
   interface: {address}@{port}
@@ -210,7 +226,7 @@ remote-control:
 # The targets of aliases and the servers of delegations can be in any domain.
 forward-zone:
   name: "."
-  forward-addr: {STUB_ADDRESS}
+  forward-addr: {parent}
 "#
         )
 }

@@ -23,7 +23,7 @@ Shows the changes and asks first. It then tests the result, and undoes the chang
 systemd. A timer follows new keys, roots and members. If the cluster gains a zone or root beyond what you accepted, run
 this command again, without a URL.
 
-Unbound validates the answers. With systemd-resolved, the command offers to install it, and runs a private instance.
+A private instance of Unbound validates the answers. If the program is missing, the command offers to install it.
 
 Examples:
   torrens trust install https://torrens.example.org:5304 --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"
@@ -75,7 +75,7 @@ impl Install {
         if settings.resolver == Resolver::SystemdResolved && !self.dry_run {
             route::check_global(&offer.routed_domains()).map_err(failure)?;
         }
-        let wanted = files::render(&settings, &cluster_file, &offer, system::can_add_addresses());
+        let wanted = files::render(&settings, &cluster_file, &offer, system::can_forward());
         let packages = packages::missing(settings.resolver);
         let mut installation =
             previous.clone().unwrap_or_else(|| Installation::new(client.anchor().fingerprint(), settings.clone()));

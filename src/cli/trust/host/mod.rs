@@ -4,8 +4,8 @@
 //! accepted. [`files`] turns the rest into configuration, which [`installation`] writes and [`system`] activates.
 //! Torrens only adds files of its own, so removing them restores the machine.
 //!
-//! Unbound validates every answer, and reaches the replicas through the [`relay`]. If the machine's resolver is
-//! systemd-resolved, [`route`] sends the cluster's zones to a private Unbound.
+//! The machine's resolver sends the cluster's zones to a private Unbound, which validates every answer and reaches the
+//! replicas through the [`relay`]. For systemd-resolved, [`route`] sets that up.
 
 mod command;
 mod consent;

@@ -6,7 +6,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -35,7 +35,7 @@ pub struct Relay {
     /// Address to listen on. Only queries from the same IP address are answered
     #[arg(long, value_name = "ADDRESS:PORT")]
     listen: SocketAddr,
-    /// Also pass on referrals, and any response if the servers disagree, to a validating resolver on this machine
+    /// Also pass on referrals, and any response if the servers disagree, for a validating resolver
     #[arg(long)]
     for_validator: bool,
     /// DNS addresses of the replicas
@@ -63,7 +63,7 @@ impl Relay {
         loop {
             let permit = Arc::clone(&permits).acquire_owned().await;
             let (length, client) = socket.recv_from(&mut buffer).await?;
-            if !self.serves(client) {
+            if client.ip() != self.listen.ip() {
                 continue;
             }
             let (relay, socket, query) = (Arc::clone(self), Arc::clone(&socket), buffer[..length].to_vec());
@@ -80,7 +80,7 @@ impl Relay {
         loop {
             let permit = Arc::clone(&permits).acquire_owned().await;
             let (mut stream, client) = listener.accept().await?;
-            if !self.serves(client) {
+            if client.ip() != self.listen.ip() {
                 continue;
             }
             let relay = Arc::clone(self);
@@ -142,17 +142,6 @@ impl Relay {
             self.outage.store(Some(Arc::new(Instant::now())));
         }
         Err(responses)
-    }
-
-    /// Whether the query comes from this machine. Unbound's `outgoing-interface` can select any local address.
-    fn serves(&self, client: SocketAddr) -> bool {
-        let source_towards_client = || {
-            let socket = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
-            socket.connect(client)?;
-            socket.local_addr()
-        };
-        client.ip() == self.listen.ip()
-            || (self.for_validator && source_towards_client().is_ok_and(|source| source.ip() == client.ip()))
     }
 }
 

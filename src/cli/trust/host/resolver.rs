@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result};
 
 use super::files::{Resolver, STUB_ADDRESS};
-use super::system::{can_add_addresses, is_active};
+use super::system::{can_forward, is_active};
 use torrens_zone::name::Name;
 
 impl Resolver {
@@ -43,9 +43,10 @@ impl Resolver {
             warnings
                 .push("ssh does not trust SSHFP records until /etc/resolv.conf has `options edns0 trust-ad`".into());
         }
-        if self == Self::Unbound && !can_add_addresses() {
+        if self == Self::Unbound && !can_forward() {
             warnings.push(
-                "the relay needs iproute2 and CAP_NET_ADMIN. Without it, one faulty replica can make lookups fail"
+                "the private Unbound needs iproute2, CAP_NET_ADMIN, and no `outgoing-interface` in Unbound's settings. \
+                 Without it, answers are validated but not cached, and one faulty replica can make lookups fail"
                     .into(),
             );
         }

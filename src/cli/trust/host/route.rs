@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::command::{output, run};
 use super::failure;
-use super::files::{INTERFACE, VALIDATOR_ADDRESS};
+use super::files::{BEHIND_RESOLVED, INTERFACE};
 use crate::cli::output::{Failure, Report};
 
 /// The unit's runtime directory. It has a file for each interface, with the domains that were last taken from it.
@@ -53,7 +53,7 @@ impl Route {
         wanted.extend(routed);
 
         let mut has_changed = false;
-        let server = VALIDATOR_ADDRESS.to_string();
+        let server = BEHIND_RESOLVED.to_string();
         let fixed =
             [("default-route", "no"), ("dnssec", "yes"), ("dnsovertls", "no"), ("llmnr", "no"), ("dns", &server)];
         let fixed = fixed.map(|(setting, value)| (setting, BTreeSet::from([value.to_owned()])));
@@ -83,7 +83,7 @@ impl Route {
 /// Whether systemd-resolved can use our interface. Otherwise it sends the zones to the ordinary servers.
 pub(super) fn is_interface_up() -> bool {
     let line = output("ip", &["-brief", "address", "show", INTERFACE]).unwrap_or_default();
-    line.contains(" UP ") && line.contains(&format!(" {}/", VALIDATOR_ADDRESS.ip()))
+    line.contains(" UP ") && line.contains(&format!(" {}/", BEHIND_RESOLVED.ip()))
 }
 
 /// Returns the moved domains to those of their interfaces that still exist.

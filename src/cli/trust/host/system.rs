@@ -67,12 +67,16 @@ fn is_system_program(path: &str) -> bool {
         && Path::new(path).ancestors().all(is_protected)
 }
 
-/// Whether the relay can get its address. A container may lack the privilege.
-pub(super) fn can_add_addresses() -> bool {
+/// Whether the machine's Unbound can use a private one, which needs an address of its own and serves only that address.
+pub(super) fn can_forward() -> bool {
     const NET_ADMIN: u64 = 1 << 12;
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let bounds = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapBnd:")?.trim(), 16).ok());
-    has_program("ip") && bounds.is_some_and(|bounds| bounds & NET_ADMIN != 0)
+    let has_own_source = output("unbound-checkconf", &["-o", "outgoing-interface"]).is_ok_and(|it| !it.is_empty());
+    packages::has_unbound()
+        && !has_own_source
+        && has_program("ip")
+        && bounds.is_some_and(|bounds| bounds & NET_ADMIN != 0)
 }
 
 /// Stops the units whose files are about to be removed, and removes their interface and address.
