@@ -87,7 +87,7 @@ async fn dependent_certificates(client: &Client, root: u32) -> String {
         _ => {
             let more = next.map(|from| format!("The list continues at /v1/roots/{root}?from={from} on any replica.\n"));
             let table = table(["name", "serial", "expires"], rows);
-            format!("{effect}\nThese certificates were offered with such a chain:\n{table}{}", more.unwrap_or_default())
+            format!("{effect}\nThese certificates may have such a chain:\n{table}{}", more.unwrap_or_default())
         }
     }
 }

@@ -28,8 +28,7 @@ pub(super) async fn section(client: &Client) -> Read {
         json["timestamp_root"] = json!(root);
         json["chain_warnings"] = json!(warnings);
     }
-    let in_use = certifying_roots(&set, set.active());
-    for root in set.trusted_roots().map(|root| root.number).filter(|root| !in_use.contains(root)) {
+    for root in set.trusted_roots().map(|root| root.number).filter(|root| set.is_retiring(*root)) {
         if let Ok(Ok(Some(at))) = timeout(ROOT_USAGE_TIMEOUT, RootUsage::retirement(client, root)).await {
             text += &format!("Root {root} retires at {at}, when the certificates delivered with it have expired.\n");
             json["roots"][root as usize]["retires"] = json!(at);

@@ -104,7 +104,8 @@ fn a_planned_retirement_switches_every_chain_and_breaks_no_server() {
     steps.next("a compromise ends the wait");
     let command = documented("Compromised root");
     let listed = bed.as_operator(0, &format!("new {command} --draft"), &[]).err;
-    assert!(lists(&listed, "old.pem") && !lists(&listed, "renewed.pem"), "{listed}");
+    // Just after the switch, a client with cached CAs could still have attached the old chain.
+    assert!(lists(&listed, "old.pem") && lists(&listed, "renewed.pem"), "{listed}");
     assert_eq!(bed.pass(&command, &[])["status"], "applied");
     eventually("the root's removal", || if machine_accepts(&site, "old.pem") { Err("trusted".into()) } else { Ok(()) });
     assert!(machine_accepts(&site, "renewed.pem"));

@@ -87,7 +87,7 @@ impl Machine {
         } else {
             Timestamp(now.0.saturating_add(1000 * CERTIFICATE_VALIDITY_S))
         };
-        self.change_retirements(executed, |retirements| retirements.cover(expires, now));
+        self.change_retirements(executed, |retirements| retirements.cover(position, expires, now));
         let to_be_signed = issuable.into_tbs();
         if self.rules.in_force() >= WITH_CERTIFICATE_QUEUE {
             executed.rows.push(self.certificates.enqueue(position, title, expires, to_be_signed));

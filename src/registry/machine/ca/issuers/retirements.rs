@@ -30,7 +30,9 @@ pub(crate) struct Plan {
     pub switched: Timestamp,
     /// The last position before the switch.
     pub position: u64,
-    /// When the last certificate expires that may have been delivered with the root.
+    /// The last position whose certificate may have been delivered with the root.
+    pub last_covered: u64,
+    /// When the last of those certificates expires.
     pub due: Timestamp,
 }
 
@@ -51,9 +53,9 @@ impl Retirements {
     }
 
     /// Accounts for a certificate that is ordered at `now`.
-    pub fn cover(&mut self, expires: Timestamp, now: Timestamp) {
+    pub fn cover(&mut self, position: u64, expires: Timestamp, now: Timestamp) {
         for plan in self.plans.values_mut().filter(|plan| now < plan.switched.later_by(CHAIN_SWITCH_GRACE_S)) {
-            plan.due = plan.due.max(expires);
+            (plan.last_covered, plan.due) = (position, plan.due.max(expires));
         }
     }
 
@@ -68,11 +70,7 @@ impl Retirements {
     /// the future.
     fn reconcile(&mut self, set: &AuthoritySet, now: Timestamp) {
         self.newest_root = self.newest_root(set, now);
-        self.plans.retain(|number, _| {
-            let current = [set.active()].into_iter().chain(set.pending());
-            set.trusted_roots().any(|root| root.number == *number)
-                && current.flat_map(|issuer| set.trusted_certificates(issuer)).all(|it| it.root != *number)
-        });
+        self.plans.retain(|root, _| set.is_retiring(*root));
         for plan in self.plans.values_mut().filter(|plan| plan.switched > now) {
             plan.switched = now;
             plan.due = plan.due.min(now.later_by(u64::from(MAX_CERTIFICATE_DAYS) * 86_400 + CHAIN_SWITCH_GRACE_S));
@@ -98,20 +96,18 @@ impl Machine {
         let has_chain = |position| set.has_had_chain(set.issuer_at(position), root, Subjects::Names(&[]));
         let earliest = progress.agreed_time.later_by(CHAIN_SWITCH_GRACE_S);
         let due = self.certificates.last_expiry(has_chain).map_or(earliest, |last| last.max(earliest));
-        let plan = Plan { switched: progress.agreed_time, position: progress.position, due };
+        let plan =
+            Plan { switched: progress.agreed_time, position: progress.position, last_covered: progress.position, due };
         self.change_retirements(executed, |retirements| _ = retirements.plans.insert(root, plan));
     }
 
     /// Retires the roots whose wait is over.
     pub(super) fn step_retirements(&mut self, executed: &mut Executed) {
         let (set, now) = (Arc::clone(self.issuers.set()), self.core.progress.agreed_time);
-        let mut due = None;
-        self.change_retirements(executed, |retirements| {
-            retirements.reconcile(&set, now);
-            // One in each commit, because a retirement can return another root to service.
-            due = retirements.plans.extract_if(.., |_, plan| plan.due <= now).next();
-        });
-        if let Some((root, _)) = due {
+        self.change_retirements(executed, |retirements| retirements.reconcile(&set, now));
+        let mut due = Vec::new();
+        self.change_retirements(executed, |it| due.extend(it.plans.extract_if(.., |_, plan| plan.due <= now)));
+        for (root, _) in due {
             self.apply_to_authorities(executed, |set, _| RetireRoot { root }.apply(set, now));
         }
     }
@@ -124,10 +120,10 @@ impl Snapshot {
         Some(self.attachment::<Retirements>().plans.get(&root)?.due)
     }
 
-    /// Unstable: the stored certificates from position `from`, up to the switch of chains if `root` is retiring.
+    /// Unstable: the stored certificates from position `from`, except those that are too new for a retiring `root`.
     #[doc(hidden)]
-    pub fn positions_before_switch(&self, root: u32, from: u64) -> impl Iterator<Item = u64> {
-        let last = self.attachment::<Retirements>().plans.get(&root).map_or(u64::MAX, |plan| plan.position);
+    pub fn positions_under(&self, root: u32, from: u64) -> impl Iterator<Item = u64> {
+        let last = self.attachment::<Retirements>().plans.get(&root).map_or(u64::MAX, |plan| plan.last_covered);
         self.certificates.positions_from(from).take_while(move |position| *position <= last)
     }
 }

@@ -12,17 +12,19 @@ use torrens_zone::prefix::Titles;
 
 impl Kind for RetireRoot {
     fn check(&self, machine: &Machine, now: Timestamp) -> Result<(), String> {
-        RetireRoot::apply(self, &mut machine.authorities().clone(), now)
+        self.apply_with_fallback(&mut machine.authorities().clone(), &Coverage::of(&machine.directory), &[], now)
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         let now = machine.core.progress.agreed_time;
-        machine.apply_to_authorities(executed, |set, _| RetireRoot::apply(self, set, now));
+        let (coverage, urls) = (Coverage::of(&machine.directory), machine.configuration().crl_urls.clone());
+        machine.apply_to_authorities(executed, |set, _| self.apply_with_fallback(set, &coverage, &urls, now));
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
         let (before, mut after) = (snapshot.authorities(), snapshot.authorities().clone());
-        if let Err(reason) = RetireRoot::apply(self, &mut after, snapshot.progress.agreed_time) {
+        let coverage = Coverage::of(&snapshot.directory);
+        if let Err(reason) = self.apply_with_fallback(&mut after, &coverage, &[], snapshot.progress.agreed_time) {
             return invalid(&reason);
         }
         let mut preview = Preview::default();
@@ -45,6 +47,9 @@ impl Kind for RetireRoot {
         }
         for root in after.current_roots().filter(|root| before.is_retiring(root.number)) {
             preview.note(format!("Root {} returns to service, which cancels its planned retirement.", root.number));
+            if after.trusted_certificates(after.active()).all(|it| it.root != root.number) {
+                preview.note("That root has no chain until it has certified the active issuer.");
+            }
         }
         show_switch(&mut preview, snapshot, &after);
         preview

@@ -3,10 +3,11 @@
 //! A *retiring* root is still in the trust bundle, but new chains no longer lead to it. Clients and agents select chains
 //! themselves, from a row whose encoding is released. The set therefore records the root's certificates for the current
 //! issuers as having ended at [`WITHDRAWN`], so that every release passes over them. Their DER is unchanged.
+//! A root may have no such certificate, so it is itself marked by a withdrawn request with that date, which no root can sign.
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthoritySet, Coverage, Issuer, IssuerCertificate, IssuerStatus, Root};
+use super::{AuthoritySet, CertificateRequest, Coverage, Issuer, IssuerCertificate, IssuerStatus, Root};
 use crate::ca::constraints::Subjects;
 use crate::ca::lifetime::Lifetime;
 use crate::ca::outside::Chain;
@@ -57,14 +58,35 @@ impl RetireRoot {
         let (number, was_usable) = (self.root, set.is_usable(set.active(), now));
         set.check_retirable(number)?;
         set.roots[number as usize].retired = Some(now);
-        // The successor of a retiring root can be stolen too, and its removal must not wait for a third root.
-        if !set.has_valid_chain(now) {
-            set.restore_chains();
-        }
         if was_usable && !set.is_usable(set.active(), now) {
             return Err(only_certifier(number));
         }
         set.withdraw_requests_to(number);
+        Ok(())
+    }
+
+    /// Unstable: like [`Self::apply`], but returns the retiring roots to service if servers could otherwise not renew. Their
+    /// successor can be stolen too, and its removal must not wait for another root. `crl_urls` are the configured ones.
+    #[doc(hidden)]
+    pub fn apply_with_fallback(
+        &self,
+        set: &mut AuthoritySet,
+        coverage: &Coverage,
+        crl_urls: &[String],
+        now: Timestamp,
+    ) -> Result<(), String> {
+        set.check_retirable(self.root)?;
+        let mut after = set.clone();
+        after.roots[self.root as usize].retired = Some(now);
+        after.withdraw_requests_to(self.root);
+        let can_renew = after.has_valid_chain(now) && lost_coverage(set, &after, coverage).is_none();
+        if can_renew || !after.roots.iter().any(|root| after.is_retiring(root.number)) {
+            return self.apply(set, now);
+        }
+        after.restore_chains();
+        // Issuers from after the switch lack a certificate from those roots. A full set must not block the retirement.
+        let _ = after.request_crl_urls(crl_urls, now);
+        *set = after;
         Ok(())
     }
 }
@@ -84,19 +106,29 @@ impl PlannedRetirement {
             }
         }
         set.withdraw_requests_to(number);
+        set.issuers[0].withdrawn.push(retirement_mark(number));
         if !set.has_valid_chain(now) {
             return Err(only_certifier(number));
         }
-        let zone = coverage.required_zones.iter().find(|zone| before.permits_zone(zone) && !set.permits_zone(zone));
-        let certified: AddressSet = coverage.required_ranges.iter().collect();
-        let addresses = certified.intersection(&before.permitted_addresses()).difference(&set.permitted_addresses());
-        match zone.map(ToString::to_string).or_else(|| (!addresses.is_empty()).then(|| addresses.to_string())) {
+        match lost_coverage(&before, set, coverage) {
             Some(lost) => Err(format!(
                 "only root {number} covers {lost}, whose servers could not renew: first add a root that covers it"
             )),
             None => Ok(()),
         }
     }
+}
+
+/// A zone or certified addresses that the active issuer's chains permit only `before`.
+fn lost_coverage(before: &AuthoritySet, after: &AuthoritySet, coverage: &Coverage) -> Option<String> {
+    let zone = coverage.required_zones.iter().find(|zone| before.permits_zone(zone) && !after.permits_zone(zone));
+    let certified: AddressSet = coverage.required_ranges.iter().collect();
+    let addresses = certified.intersection(&before.permitted_addresses()).difference(&after.permitted_addresses());
+    zone.map(ToString::to_string).or_else(|| (!addresses.is_empty()).then(|| addresses.to_string()))
+}
+
+fn retirement_mark(root: u32) -> CertificateRequest {
+    CertificateRequest { root, approved: WITHDRAWN, crl_urls: Vec::new() }
 }
 
 fn only_certifier(root: u32) -> String {
@@ -113,7 +145,8 @@ impl AuthoritySet {
     /// Unstable: whether the root is in the trust bundle, but its chains are withdrawn.
     #[doc(hidden)]
     pub fn is_retiring(&self, root: u32) -> bool {
-        self.withdrawn_chains().any(|it| it.root == root)
+        self.root(root).is_some_and(|root| root.retired.is_none())
+            && self.issuers[0].withdrawn.contains(&retirement_mark(root))
     }
 
     /// Unstable: the trusted roots that are not retiring. Only these certify issuers.
@@ -157,6 +190,7 @@ impl AuthoritySet {
 
     /// Returns the retiring roots to service.
     fn restore_chains(&mut self) {
+        self.issuers[0].withdrawn.retain(|request| *request != retirement_mark(request.root));
         for certified in Vec::from_iter(self.withdrawn_chains().cloned()) {
             let lifetime = if self.is_outside(certified.root) {
                 let path = [self.path(&certified), vec![&self.roots[certified.root as usize].certificate.der]].concat();

@@ -33,7 +33,7 @@ pub(super) async fn page(
     };
     Ok(Json(api.answer(|snapshot| {
         let is_trusted = snapshot.authorities().trusted_roots().any(|it| it.number == root);
-        let mut positions = snapshot.positions_before_switch(root, from).take_while(|_| is_trusted);
+        let mut positions = snapshot.positions_under(root, from).take_while(|_| is_trusted);
         let searched = positions.by_ref().take(ROOT_USAGE_PER_PAGE);
         let certificates = searched.filter_map(|position| dependent(snapshot, root, position)).collect();
         RootUsage { retires: snapshot.root_retirement(root), certificates, next: positions.next() }

@@ -7,6 +7,7 @@ use super::outside::{order, restart, with_csr};
 use super::support::{Ca, DAY, OfflineRoot, listed, roll};
 use super::{ALL, ZONES, retire, revoke, start};
 use crate::limits::{CHAIN_SWITCH_GRACE_S, ROOT_PREPUBLICATION_S};
+use crate::outside_ca::Order;
 use crate::scenarios::fixture::with_genesis;
 use crate::scenarios::proposals::assert_restarts_change_nothing;
 use torrens_core::time::Timestamp;
@@ -65,6 +66,7 @@ fn chains_switch_after_an_hour_and_the_root_retires_with_its_last_certificate() 
     let in_grace = ca.issue(3);
     ca.wait(CHAIN_SWITCH_GRACE_S * 1000);
     let position = ca.request("late", 30).unwrap();
+    assert_eq!([0, 1].map(|root| ca.snapshot().positions_under(root, 0).count()), [3, 4]);
     ca.wait(expiry(&in_grace).0 - ca.now().0 - MINUTE);
     assert_eq!((bundle(&ca), ca.snapshot().chain_outdated(position)), (vec![0, 1], None));
     ca.wait(MINUTE);
@@ -98,6 +100,42 @@ fn either_root_can_be_retired_at_once_before_and_after_the_switch() {
         let leaf = ca.issue(7);
         assert_eq!([bundle(&ca), ca.valid_under(&leaf)], [[1 - stolen]; 2]);
     }
+}
+
+#[test]
+fn the_old_root_replaces_a_stolen_successor_despite_a_new_issuer_or_a_narrow_third_root() {
+    for has_new_issuer in [false, true] {
+        let (mut ca, first) = start(8, &ALL);
+        let second = add_root(&mut ca, &ZONES);
+        ca.issue(1);
+        ca.pass(switch_now(0));
+        if has_new_issuer {
+            ca.pass(roll(false));
+            ca.sign_with(&second);
+        } else {
+            add_root(&mut ca, &["other.example."]);
+        }
+        ca.pass(retire(1));
+        assert_eq!((ca.snapshot().root_retirement(0), ca.request("www", 1).is_err()), (None, has_new_issuer));
+        ca.certify(&first);
+        let leaf = ca.issue(1);
+        assert_eq!((ca.valid_under(&leaf), ca.set().is_retiring(0)), (vec![0], false));
+    }
+}
+
+#[test]
+fn a_root_that_certified_only_an_earlier_issuer_retires_too() {
+    let (mut ca, outside, csr) = with_csr(9);
+    let leaf = ca.issue(1);
+    ca.pass(outside.chain(Order { renamed: Some("Renamed"), ..order(&ca, &csr) }));
+    assert_eq!(ca.set().active().number, 1);
+    ca.issue(7);
+    ca.pass(switch_now(0));
+    assert_eq!((ca.set().is_retiring(0), ca.valid_under(&leaf)), (true, vec![0]));
+    ca.pass(roll(false));
+    assert_eq!(ca.set().pending().unwrap().requests, []);
+    ca.wait(DAY);
+    assert_eq!(bundle(&ca), [1]);
 }
 
 #[test]
