@@ -201,7 +201,8 @@ class Scenario:
         """The cluster has just gained a root, and now gains a zone. Neither is in the machines' state."""
         operators.add_zone(self.cluster, "sub.names.example")
         state, lookup = f"{DIRECTORY}/state", f"torrens key lookup {NAME} --for ssh-user --timeout 60"
-        listing = f"find {DIRECTORY} -type f -printf '%p %m %i\\n'"
+        # A journal is private to the user who names the directory, and no lookup reads it.
+        listing = f"find {DIRECTORY} -name '*.journal' -prune -o -type f -printf '%p %m %i\\n'"
         for host in self.hosts:
             before = host.output(listing)
             for reader in (lookup, f"torrens key pin {NAME}", f"torrens title show {NAME}", "torrens trust refresh"):
