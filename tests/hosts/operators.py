@@ -84,10 +84,10 @@ def add_root(cluster: Cluster, name: str) -> Path:
 def certify_issuer(cluster: Cluster, name: str, number: int) -> None:
     """Has the root from `add_root(cluster, name)` sign the issuing CA."""
     lab, directory = cluster.lab, f"{name}-signing"
-    lab.run("torrens", "root", "request", directory, f"--root={number}")
+    lab.run("torrens", "root", "request", directory, f"--root={number}", "--signers=0,1,2")
     request = lab.json("root", "show", directory, "--check")["fingerprint"]
     for _ in range(6):
-        for seat, member in enumerate(cluster.members):
+        for seat, member in enumerate(cluster.quorum()):
             options = (f"--share={name}-{seat}.key", f"--fingerprint={request}")
             lab.run("torrens", "root", "sign", directory, *options, on=member.machine, check=False)
     cluster.members[0].run("root", "submit", directory)

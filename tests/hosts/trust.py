@@ -49,6 +49,7 @@ class Scenario:
             self.shared_state,
             self.planned_rollovers,
             self.purge,
+            self.silent_delegation,
             self.reboot,
             self.timer_follows_rollover,
             self.roots_and_zones_need_consent,
@@ -308,7 +309,23 @@ class Scenario:
                 self.expect(host, f"new.any.{NAME}", self.genuine)
             self.check_works(host)
 
+    def silent_delegation(self) -> None:
+        """Its timeouts must not count against the rest of the zone."""
+        silent = self.lab.network.add_machine()
+        records = ("silent NS ns.silent", f"ns.silent A {silent.address}")
+        self.lab.run("torrens", "title", "add", NAME, "--key=alice.key", "--timeout=200", *records)
+
+        def check(host: Workstation) -> None:
+            self.lab.network.drop(host.machine, [silent])
+            host.fails(f"timeout 45 sh -c 'until getent ahostsv4 www.silent.{NAME}; do sleep 1; done'")
+            host.output(f"getent ahostsv4 healthy.any.{NAME}")
+
+        concurrently(check, self.hosts)
+
     def change_options(self) -> None:
+        host = self.hosts[1]
+        host.run(f"systemctl start systemd-resolved; {INSTALL} --yes --resolver systemd-resolved")
+        host.run(f"{INSTALL} --yes --resolver unbound; systemctl stop systemd-resolved")
         for host in self.hosts:
             host.run(f"{INSTALL} --yes --resolver none --no-roots")
             equal(host.update(), "0", "the service's exit status")

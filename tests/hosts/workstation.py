@@ -28,7 +28,7 @@ class Workstation(Container):
         self.write("/etc/systemd/system/torrens-trust.timer.d/test.conf", timer)
         if resolver != "systemd-resolved":
             self.path("/etc/unbound/unbound.conf.d/root-auto-trust-anchor-file.conf").unlink()
-            settings = "server:\n log-servfail: yes\n val-bogus-ttl: 1\n infra-host-ttl: 2\n"
+            settings = "server:\n log-servfail: yes\n"
             self.write(
                 "/etc/unbound/unbound.conf.d/test.conf",
                 f"{settings}forward-zone:\n name: .\n forward-addr: {CLIENT.address}\n",

@@ -63,8 +63,8 @@ pub(super) fn unit_path(name: &str) -> PathBuf {
     Path::new(UNITS).join(name)
 }
 
-/// Without `can_forward`, the machine's own Unbound queries the replicas directly.
-pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can_forward: bool) -> Files {
+/// Without `forwarding` options, the machine's own Unbound queries the replicas directly.
+pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, forwarding: Option<String>) -> Files {
     let unit = |name: &str, text: &str| (unit_path(name), text.replace("/usr/bin/torrens", &settings.program));
     let own = |name: &str| Path::new(DIRECTORY).join(name);
     let mut files = Files::from([
@@ -83,24 +83,24 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, can
             files.insert(format!("{ROOTS}/torrens-root-{}.crt", root.number).into(), to_pem(&root.certificate));
         }
     }
-    let validator = |listen, parent| {
+    let validator = |listen, parent, options: &str| {
         [
             unit(RELAY, include_str!("../../../../deploy/torrens-trust-relay.service")),
             unit(VALIDATOR, include_str!("../../../../deploy/torrens-trust-unbound.service")),
             (RELAY_SETTINGS.into(), relay(offer)),
-            (VALIDATOR_SETTINGS.into(), private_unbound(offer, listen, parent)),
+            (VALIDATOR_SETTINGS.into(), private_unbound(offer, listen, parent, options)),
         ]
     };
     match settings.resolver {
         Resolver::SystemdResolved if !offer.zones.is_empty() => {
-            files.extend(validator(BEHIND_RESOLVED, STUB_ADDRESS));
+            files.extend(validator(BEHIND_RESOLVED, STUB_ADDRESS, ""));
             files.extend([
                 unit(ROUTE, include_str!("../../../../deploy/torrens-trust-route.service")),
                 (RESOLVED_ANCHORS.into(), configuration(anchors(offer).map(ds_record)).replacen('#', ";", 1)),
             ]);
         }
-        Resolver::Unbound if can_forward => {
-            files.extend(validator(BEHIND_UNBOUND, Ipv4Addr::LOCALHOST));
+        Resolver::Unbound if let Some(options) = &forwarding => {
+            files.extend(validator(BEHIND_UNBOUND, Ipv4Addr::LOCALHOST, options));
             files.insert(UNBOUND_SETTINGS.into(), unbound(offer, Upstream::PrivateUnbound));
         }
         Resolver::Unbound => files.extend([(PathBuf::from(UNBOUND_SETTINGS), unbound(offer, Upstream::Replicas))]),
@@ -200,7 +200,7 @@ fn unbound(offer: &Offer, upstream: Upstream) -> String {
 }
 
 /// `parent` is the machine's resolver.
-fn private_unbound(offer: &Offer, listen: SocketAddr, parent: Ipv4Addr) -> String {
+fn private_unbound(offer: &Offer, listen: SocketAddr, parent: Ipv4Addr, options: &str) -> String {
     let (address, port) = (listen.ip(), listen.port());
     unbound(offer, Upstream::Relay)
         + &format!(
@@ -221,7 +221,7 @@ fn private_unbound(offer: &Offer, listen: SocketAddr, parent: Ipv4Addr) -> Strin
   infra-host-ttl: 60
   val-bogus-ttl: 5
   do-not-query-localhost: no
-remote-control:
+{options}remote-control:
   control-enable: no
 # The targets of aliases and the servers of delegations can be in any domain.
 forward-zone:

@@ -75,7 +75,7 @@ impl Install {
         if settings.resolver == Resolver::SystemdResolved && !self.dry_run {
             route::check_global(&offer.routed_domains()).map_err(failure)?;
         }
-        let wanted = files::render(&settings, &cluster_file, &offer, system::can_forward());
+        let wanted = files::render(&settings, &cluster_file, &offer, system::forwarding_options());
         let packages = packages::missing(settings.resolver);
         let mut installation =
             previous.clone().unwrap_or_else(|| Installation::new(client.anchor().fingerprint(), settings.clone()));

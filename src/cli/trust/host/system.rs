@@ -79,6 +79,16 @@ pub(super) fn can_forward() -> bool {
         && bounds.is_some_and(|bounds| bounds & NET_ADMIN != 0)
 }
 
+/// What the private Unbound needs behind the machine's Unbound, or `None` unless [`can_forward`].
+///
+/// The machine's Unbound counts each missing response against the whole zone. So the private one must answer in the end,
+/// even for a delegation whose servers are silent. Older versions lack these options.
+pub(super) fn forwarding_options() -> Option<String> {
+    let options = [("discard-timeout", 0), ("infra-cache-max-rtt", 10_000)].into_iter();
+    let supported = options.filter(|(name, _)| run("unbound-checkconf", &["-o", name]).is_ok());
+    can_forward().then(|| supported.map(|(name, milliseconds)| format!("  {name}: {milliseconds}\n")).collect())
+}
+
 /// Stops the units whose files are about to be removed, and removes their interface and address.
 pub(super) fn stop_removed_units(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> {
     let is_removed = |path: &Path| changes.contains(path) && !wanted.contains_key(path);
@@ -114,7 +124,8 @@ pub(super) fn activate(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()
     }
     let roots = if has_changed(ROOTS) { update_root_store(changes, wanted) } else { Ok(()) };
     for unit in DAEMONS.into_iter().filter(|unit| wanted.contains_key(&unit_path(unit))) {
-        if changes.contains(&unit_path(unit)) {
+        // A change of resolver moves the validator to another address, which a reload would not apply.
+        if changes.contains(&unit_path(unit)) || changes.contains(&unit_path(ROUTE)) {
             results.extend([run("systemctl", &["enable", unit]), control("restart", unit)]);
         } else if has_changed(if unit == VALIDATOR { VALIDATOR_SETTINGS } else { RELAY_SETTINGS }) {
             results.push(control("reload-or-restart", unit));

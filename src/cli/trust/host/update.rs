@@ -63,7 +63,7 @@ impl Update {
         })?;
 
         let withheld = installation.consent.restrict(&mut offer);
-        let mut wanted = files::render(&installation.settings, &cluster_file, &offer, system::can_forward());
+        let mut wanted = files::render(&installation.settings, &cluster_file, &offer, system::forwarding_options());
         if lacks_unbound && wanted.contains_key(&files::unit_path(VALIDATOR)) {
             files::postpone_validator(&mut wanted, &installed);
         }
