@@ -1,14 +1,13 @@
 //! A thread that serves state sync from the stored checkpoints (*copies* of the state).
 //!
 //! The first request for a copy reads all of it to build an index. The copy is closed after [`STATE_IDLE`] without a
-//! request. The core thread does not delete a copy that is in use, for up to [`STATE_HELD`]. Two copies can be open and
+//! request. A [`CopyHold`] keeps it on the disk meanwhile, for up to [`STATE_HELD`]. Two copies can be open and
 //! each peer uses one, so a peer that keeps asking for the newest cannot interrupt another's sync from an older one.
 //!
 //! Peers are served round-robin ([`super::requests`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use super::requests::{self, Next, Requests};
@@ -19,6 +18,7 @@ use torrens_driver::sync;
 use torrens_link::peer::{MeshHandle, SendError};
 use torrens_state::message::{PeerMessage, StatePart};
 use torrens_store::StoreError;
+use torrens_store::internal::CopyHold;
 use torrens_store::rocks::RocksReader;
 use torrens_store::serve::StateServer;
 
@@ -30,8 +30,6 @@ type OpenCopy = dyn Fn(u64) -> Result<Option<RocksReader>, StoreError> + Send;
 /// The core thread's handle to the service.
 pub struct StateService {
     requests: Arc<Requests<Wanted>>,
-    /// Height of the lowest copy in use; [`u64::MAX`] if there is none.
-    in_use: Arc<AtomicU64>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
@@ -42,11 +40,10 @@ impl StateService {
         mesh: MeshHandle,
     ) -> std::io::Result<Self> {
         let requests = Arc::new(Requests::new(Limit::PeerStateQueue, STATE_REQUESTS_PER_PEER));
-        let in_use = Arc::new(AtomicU64::new(u64::MAX));
-        let server = Server { open: Box::new(open), mesh, in_use: Arc::clone(&in_use), copies: Copies::default() };
+        let server = Server { open: Box::new(open), mesh, copies: Copies::default() };
         let received = Arc::clone(&requests);
         let thread = std::thread::Builder::new().name("state".into()).spawn(move || server.run(&received))?;
-        Ok(Self { requests, in_use, thread: Some(thread) })
+        Ok(Self { requests, thread: Some(thread) })
     }
 
     /// Queues a request, or drops it if the peer's queue is full. Peers retry.
@@ -54,9 +51,9 @@ impl StateService {
         self.requests.push(to, (height, part));
     }
 
-    /// Lowers `below` so that no copy under the returned height is in use.
+    /// Returns `below`, because the store itself skips the copies in use. Kept for callers of earlier releases.
     pub fn releasable(&self, below: u64) -> u64 {
-        below.min(self.in_use.load(Ordering::Relaxed))
+        below
     }
 }
 
@@ -73,8 +70,7 @@ impl Drop for StateService {
 struct Server {
     open: Box<OpenCopy>,
     mesh: MeshHandle,
-    in_use: Arc<AtomicU64>,
-    copies: Copies<StateServer<RocksReader>>,
+    copies: Copies,
 }
 
 impl Server {
@@ -90,86 +86,88 @@ impl Server {
 
     fn close(&mut self) {
         self.copies = Copies::default();
-        self.in_use.store(u64::MAX, Ordering::Relaxed);
     }
 
     fn answer(&mut self, to: ReplicaId, (height, part): Wanted) {
-        let (open_copy, in_use) = (&self.open, &self.in_use);
-        let open = || {
-            // Set before the copy is opened, so that the core thread does not delete it meanwhile.
-            in_use.fetch_min(height, Ordering::Relaxed);
-            let Some(copy) = open_copy(height)? else { return Ok(None) };
-            tracing::info!(height, "serving state sync to a replica");
-            StateServer::new(copy).map(Some)
-        };
-        let server = self.copies.request(to, height, Instant::now(), open);
+        let server = self.copies.request(to, height, Instant::now(), &self.open);
         let answer = server.and_then(|server| sync::answer(server, height, part)).unwrap_or_else(|error| {
             tracing::error!(height, %error, "cannot serve state sync");
             self.close();
             PeerMessage::StateRefusal { height }
         });
-        self.in_use.store(self.copies.lowest(Instant::now()), Ordering::Relaxed);
         if let Err(SendError::Message(error)) = self.mesh.send(to, &answer) {
             tracing::error!(peer_id = to.0, %error, "outgoing message exceeds its size limits");
         }
     }
 }
 
+struct Served {
+    server: StateServer<RocksReader>,
+    opened: Instant,
+    hold: Option<CopyHold>,
+}
+
 /// The copies that are open, and which of them each peer asked for last.
-struct Copies<T> {
-    open: BTreeMap<u64, (Instant, T)>,
+#[derive(Default)]
+struct Copies {
+    open: BTreeMap<u64, Served>,
     users: BTreeMap<ReplicaId, (u64, Instant)>,
 }
 
-impl<T> Default for Copies<T> {
-    fn default() -> Self {
-        Self { open: BTreeMap::new(), users: BTreeMap::new() }
-    }
-}
-
-impl<T> Copies<T> {
+impl Copies {
     /// Records that `peer` uses the copy of `height`. Returns `None` if there is no such copy, or too many are open.
     fn request(
         &mut self,
         peer: ReplicaId,
         height: u64,
         now: Instant,
-        open: impl FnOnce() -> Result<Option<T>, StoreError>,
-    ) -> Result<Option<&T>, StoreError> {
+        open: impl FnOnce(u64) -> Result<Option<RocksReader>, StoreError>,
+    ) -> Result<Option<&StateServer<RocksReader>>, StoreError> {
         self.users.insert(peer, (height, now));
         self.users.retain(|_, (_, asked)| now.duration_since(*asked) <= STATE_IDLE);
         let users = &self.users;
         self.open.retain(|height, _| users.values().any(|(used, _)| used == height));
+        for copy in self.open.values_mut().filter(|copy| now.duration_since(copy.opened) > STATE_HELD) {
+            copy.hold = None;
+        }
         if self.open.len() < STATE_COPIES_OPEN
             && !self.open.contains_key(&height)
-            && let Some(copy) = open()?
+            && let Some(copy) = open(height)?
         {
-            self.open.insert(height, (now, copy));
+            tracing::info!(height, "serving state sync to a replica");
+            // State sync must also work on a file system without locks.
+            let hold = CopyHold::of(&copy).ok().flatten();
+            self.open.insert(height, Served { server: StateServer::new(copy)?, opened: now, hold });
         }
-        Ok(self.open.get(&height).map(|(_, copy)| copy))
-    }
-
-    /// The height of the lowest copy that is to be kept; [`u64::MAX`] if there is none.
-    fn lowest(&self, now: Instant) -> u64 {
-        let kept = self.open.iter().filter(|(_, (since, _))| now.duration_since(*since) <= STATE_HELD);
-        kept.map(|(height, _)| *height).next().unwrap_or(u64::MAX)
+        Ok(self.open.get(&height).map(|copy| &copy.server))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use torrens_core::crypto::digest::Digest;
+    use torrens_store::Store;
+    use torrens_store::rocks::{RocksStore, open_copy};
 
     #[test]
-    fn requests_for_new_copies_do_not_close_one_that_is_in_use() {
+    fn a_copy_in_use_outlasts_newer_ones_for_a_limited_time() {
+        let data = tempfile::tempdir().unwrap();
+        let mut store = RocksStore::create(data.path(), Digest::ZERO, b"genesis").unwrap();
         let (joiner, byzantine, now) = (ReplicaId(1), ReplicaId(3), Instant::now());
-        let mut copies = Copies::default();
-        let mut asked = |peer, height| copies.request(peer, height, now, || Ok(Some(height))).unwrap().copied();
-        for newest in 11..100 {
-            assert_eq!(asked(joiner, 10), Some(10));
-            assert_eq!(asked(byzantine, newest), Some(newest));
+        let (mut copies, open) = (Copies::default(), |height| open_copy(data.path(), height));
+        let mut serves = |peer, height, now| copies.request(peer, height, now, open).unwrap().is_some();
+        let stored = || (1..=5).filter(|height| open(*height).unwrap().is_some()).collect::<Vec<_>>();
+        (1..=5).for_each(|height| store.keep_copy(height).unwrap());
+        for newer in 2..=4 {
+            assert!(serves(joiner, 1, now) && serves(byzantine, newer, now));
         }
-        assert_eq!(asked(ReplicaId(2), 200), None, "no more than two are open");
-        assert_eq!((copies.lowest(now), copies.lowest(now + STATE_HELD + STATE_IDLE)), (10, u64::MAX));
+        assert!(!serves(ReplicaId(2), 5, now), "no more than two are open");
+        store.release_copies(5).unwrap();
+        assert_eq!(stored(), [1, 4, 5]);
+
+        assert!(serves(joiner, 1, now + STATE_HELD + STATE_IDLE));
+        store.release_copies(5).unwrap();
+        assert_eq!(stored(), [5]);
     }
 }

@@ -8,7 +8,7 @@ use std::io;
 use std::path::Path;
 
 use super::paths::copy_path;
-use super::reader::io_error;
+use super::reader::{RocksReader, io_error};
 use crate::StoreError;
 
 /// While this exists, [`crate::Store::release_copies`] skips the copy. State sync still deletes it.
@@ -17,9 +17,18 @@ pub struct CopyHold(File);
 impl CopyHold {
     /// Call this before opening the copy. Returns `None` if it does not exist or is being deleted.
     pub fn take(home: &Path, height: u64) -> Result<Option<Self>, StoreError> {
-        match lock(&copy_path(home, height), File::try_lock_shared) {
+        Self::at(&copy_path(home, height))
+    }
+
+    /// Holds a copy that is already open. Returns `None` if its deletion has begun.
+    pub fn of(copy: &RocksReader) -> Result<Option<Self>, StoreError> {
+        Self::at(&copy.path)
+    }
+
+    fn at(path: &Path) -> Result<Option<Self>, StoreError> {
+        match lock(path, File::try_lock_shared) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            locked => Ok(locked.map_err(|error| io_error(home, &error))?.map(Self)),
+            locked => Ok(locked.map_err(|error| io_error(path, &error))?.map(Self)),
         }
     }
 }
