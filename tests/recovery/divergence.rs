@@ -29,7 +29,7 @@ impl Fork {
     /// Replicas 1 to 3 run a history in which `BOB` has another owner than in that of replica 0, which is stopped. Each
     /// keeps its database of the lost history as `lost`.
     ///
-    /// They need no `--skip-startup-check`: they form a quorum, and none of them knows of a later block.
+    /// They need no `--skip-startup-check`: unlike a backup, a copy of a database looks intact.
     fn new() -> Self {
         let mut fork = Self { running: BTreeMap::new(), bed: Testbed::start(&[]) };
         fork.bed.stop();
@@ -227,4 +227,17 @@ fn a_replica_with_a_conflicting_state_root_stays_up_until_it_is_replaced() {
     fork.has_diverged(0);
     fork.start(0, &["--lost-disk"]);
     fork.serves(0, CURRENT);
+}
+
+#[test]
+fn a_panic_in_the_comparison_does_not_stop_consensus() {
+    let mut fork = Fork { running: BTreeMap::new(), bed: Testbed::start(&[]) };
+    fork.bed.stop();
+    fs::write(fork.bed.path("replica-0/planted-panic"), "compare-histories").unwrap();
+    (0..3).for_each(|replica| fork.start(replica, &[]));
+    (0..3).for_each(|replica| fork.is_ready(replica));
+    fork.register("first", CURRENT);
+    fork.serves(0, CURRENT);
+    fork.stop(0);
+    assert!(fork.bed.text("replica-0/log").contains("planted in the divergence monitor"));
 }

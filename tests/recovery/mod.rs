@@ -11,4 +11,5 @@ mod halting;
 mod lost_certificates;
 mod migrate;
 mod operator;
+mod restores;
 mod successor;

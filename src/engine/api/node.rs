@@ -51,7 +51,7 @@ use crate::limits::SCRUB_PAUSE;
 use torrens_core::committee::ReplicaId;
 use torrens_core::metrics::{Gauges, encode};
 use torrens_core::time::Timestamp;
-pub use torrens_driver::Absence;
+pub use torrens_driver::{Absence, StartupWait};
 use torrens_ledger::{Change, GenesisError, NEWEST_VERSION, Proposal, Snapshot};
 use torrens_link::net::Binding;
 use torrens_link::peer::MeshHandle;
@@ -151,6 +151,8 @@ pub struct Status {
     pub seat: Option<ReplicaId>,
     /// Why the cluster cannot count on this replica yet.
     pub absence: Option<Absence>,
+    /// The members that it waits for before it takes part in consensus.
+    pub startup_wait: Option<StartupWait>,
     /// Whether it has a seat and the shares of the current epoch, is neither absent nor paused, has a
     /// confirmed clock, has not lost its next keys, and the service's keys exist.
     pub is_ready: bool,

@@ -57,6 +57,22 @@ fixed_bugs! {
     CheckpointCopyOverwritten
         => a_restart_with_sealed_operations_pending_keeps_the_copy_of_the_checkpoint,
 
+    // --- restores ---
+    /// A restored backup keeps its own record, so two restores and a lagging replica fork the log.
+    RestoredRecordTrusted
+        => no_number_of_restores_causes_an_equivocation
+        => restored_replicas_wait_and_name_the_members_that_they_need,
+    /// A replica that has lost blocks answers start-up queries, so restored replicas vouch for each other.
+    RestoredReplicaAnswers
+        => no_number_of_restores_causes_an_equivocation
+        => restored_replicas_wait_and_name_the_members_that_they_need,
+    /// A replica that has lost blocks counts towards its own quorum, so a Byzantine member can make it equivocate.
+    RestoredReplicaCountsItself
+        => a_byzantine_member_cannot_make_a_restored_one_equivocate,
+    /// Outcomes are published before they are durable, so a power failure can undo a quorum confirmation.
+    PublishedBeforeDurable
+        => a_published_outcome_survives_a_power_failure,
+
     // --- epoch changes ---
     /// Announced keys take effect without confirmation, so two restores during an epoch change stop a cluster of four.
     MemberKeysUnconfirmed

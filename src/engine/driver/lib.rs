@@ -61,5 +61,5 @@ pub use self::host::Host;
 #[doc(hidden)]
 pub use self::internals::Internals;
 pub use self::replica::Replica;
-pub use self::starting::{Absence, FoundingShares, Launch, Tuning, tuning_like, untuned};
+pub use self::starting::{Absence, FoundingShares, Launch, StartupWait, Tuning, tuning_like, untuned};
 pub use self::sync_control::FarBehind;

@@ -10,11 +10,13 @@ use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_order::evidence::ACCUSATIONS;
+use torrens_order::startup::own_record;
 use torrens_order::{
     BlockFault, BlockRef, CLOSING_BLOCKS_KEY, CURSOR_KEY, OrderPublic, Recovered, RecoveryError, VerifiedBlock,
 };
 use torrens_state::progress::{DamagedState, PROGRESS_ROW, Progress};
 use torrens_state::{Epochal, Machine};
+use torrens_store::internal::lost_at;
 use torrens_store::serve::for_each_row_of;
 use torrens_store::tree::{RowDigests, StateTree};
 use torrens_store::{Batch, Durability, Local, Store, StoreError};
@@ -95,9 +97,9 @@ pub trait Loader<M> {
 pub struct Recovery<M> {
     pub machine: M,
     pub order: Recovered,
-    /// The round of this replica's last block, from its own record, or `None` if that record was lost with a disk.
+    /// The round of this replica's last block, from its own record, or `None` after a lost disk or a restore.
     pub own_last: Option<u64>,
-    /// Whether the state was lost or discarded, and restarted from the genesis.
+    /// Whether the state was ever lost, discarded or restored from a backup.
     pub forgot: bool,
     /// The boot number of this start, which is above any that this replica has had ordered.
     pub boot: u64,
@@ -167,9 +169,9 @@ fn read_history<S: Store>(store: &S) -> Result<History, RecoverError> {
         return Err(RecoverError::Diverged { ours: Box::new(ours), theirs: Box::new(theirs) });
     }
     let own = store.own_last()?.round;
-    let disk_was_lost = store.local(Local::Lost)?.is_some();
-    let own_last = (own > 0 || !disk_was_lost).then_some(own);
-    let forgot = disk_was_lost || store.local(Local::GivenUp)?.is_some();
+    let lost_at = lost_at(store)?;
+    let own_last = own_record(own, lost_at);
+    let forgot = lost_at.is_some() || store.local(Local::GivenUp)?.is_some();
     let heads = read_heads(store)?;
     // The last batch of the genesis has the progress row and the sum, and is written before any message is sent.
     let was_begun = heads.newest.is_some() || store.local(Local::Sum)?.is_some() || own > 0 && !forgot;

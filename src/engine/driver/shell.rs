@@ -6,8 +6,8 @@
 //! 1. *Persist, then send.* An own block is written in one batch with everything before it. The replica is told only when
 //!    that batch is durable ([`Replica::persisted`]), and only then asks for the block to be sent. No peer therefore sees a
 //!    block that its author could forget. Likewise, only durable state is signed ([`Replica::durable`]).
-//! 2. *Other writes wait* for the next sync, or until something may look for them in the store: a copy of the state,
-//!    a reader, or an answer to a peer.
+//! 2. *Other writes wait* for the next sync, or until something may look for them in the store: a copy of the state
+//!    or an answer to a peer. Rows are synced before readers see them, so that no power failure undoes a confirmation.
 //! 3. The effects that follow from an effect come after all that are already queued.
 //! 4. When a replica ends, its remaining effects are dropped. Its successor never performs them.
 

@@ -52,6 +52,16 @@ pub enum Absence {
     Returning,
 }
 
+/// The members that a starting replica waits for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct StartupWait {
+    /// The peer ids of the members whose replies or blocks are missing. Any that complete a quorum suffice.
+    pub peers: ReplicaSet,
+    /// Whether its database was lost or restored. It then needs a quorum of other members that kept theirs.
+    pub has_lost_blocks: bool,
+}
+
 /// Adjusts the parameters of consensus in every epoch. Only tests and simulations change any.
 pub type Tuning = Arc<dyn Fn(OrderPublic) -> OrderPublic + Send + std::marker::Sync>;
 
@@ -209,6 +219,14 @@ impl<H: Host> Replica<H> {
         if self.started { waiting().or_else(returning) } else { Some(Absence::Asking) }
     }
 
+    /// The members that this replica waits for, during [`Absence::Asking`] and [`Absence::Waiting`].
+    pub fn startup_wait(&self) -> Option<StartupWait> {
+        let startup = self.startup.as_ref().filter(|_| self.sync.is_none())?;
+        let peers: ReplicaSet =
+            self.order.awaited_at_start(startup).iter().filter_map(|seat| self.peer_at(seat)).collect();
+        (!peers.is_empty()).then(|| StartupWait { peers, has_lost_blocks: startup.has_lost_blocks() })
+    }
+
     /// Skips the start-up rule, at the risk of equivocation: [`Startup::speak_at_once`].
     pub fn speak_at_once(&mut self) {
         self.speaks_at_once = true;
@@ -266,7 +284,8 @@ impl<H: Host> Replica<H> {
     }
 
     pub(super) fn startup_answer(&self, to: ReplicaId, nonce: [u8; 32]) -> Option<Effect<H::Notice>> {
-        let asker = self.seat_of(to).filter(|_| self.is_voting())?;
+        let may_answer = self.is_voting() && self.order.may_answer_start(self.startup.as_ref()?);
+        let asker = self.seat_of(to).filter(|_| may_answer)?;
         let answer = self.order.answer_start(Question { asker, nonce });
         Some(Effect::Send { to, message: PeerMessage::StartupAnswer(codec::encode(&answer)) })
     }

@@ -157,11 +157,11 @@ pub mod limits;
 mod proposal;
 mod public;
 mod recovery;
+#[cfg(test)]
+mod restore_model;
 mod rewind;
 mod sequence;
 pub mod startup;
-#[cfg(test)]
-mod startup_model;
 #[cfg(test)]
 mod succession_model;
 mod suspended;

@@ -10,7 +10,7 @@ use super::dag::{Dag, Handle};
 use super::startup::{Answer, Outcome, Question, Startup};
 use super::{Effect, Order, sequence};
 use crate::limits::{CATCH_UP_ROUNDS, MAX_PAYLOAD};
-use torrens_core::committee::ReplicaId;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::coin::CoinSecret;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::mutants::{Mutant, planted};
@@ -180,7 +180,23 @@ impl Order {
         *first_allowed = round.max(*first_allowed);
     }
 
-    /// Replies to a peer's start-up query. This replica's own start-up need not have finished.
+    /// Whether this replica may reply to start-up queries. One that has lost blocks must propose first.
+    pub fn may_answer_start(&self, startup: &Startup) -> bool {
+        self.own.has_proposed || startup.fence.may_answer()
+    }
+
+    /// Unstable: the members whose replies or blocks the start-up rule waits for. Not all of them need be necessary.
+    #[doc(hidden)]
+    pub fn awaited_at_start(&self, startup: &Startup) -> ReplicaSet {
+        let committee = &self.public.committee;
+        if self.own.first_allowed.is_none() {
+            return startup.fence.awaited(committee, self.dag.quorum_round());
+        }
+        let lags = |id| self.awaits().is_some_and(|round| self.seen(id) + 1 < round);
+        committee.ids().filter(|&id| !self.own.is(id) && lags(id)).collect()
+    }
+
+    /// Replies to a peer's start-up query. The caller must check [`Self::may_answer_start`].
     ///
     /// # Panics
     /// Without keys.

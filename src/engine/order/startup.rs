@@ -1,23 +1,22 @@
 //! The start-up rule: how a starting replica avoids equivocating against blocks that it proposed earlier.
 //!
-//! A replica's own block is durable before it is disclosed, so an intact disk has the latest one. A lost disk does not,
-//! nor does one rolled back to an older copy. At *every* start, the replica (the *requester*) therefore queries the
-//! others with a fresh nonce, and proposes nothing until the responders and the requester together form a quorum. Each
-//! reply is signed and bound to the cluster, epoch, requester and nonce. It contains (a) the round of the responder's
-//! latest block and (b) the requester's highest block that the responder has at hand. The block itself is sent, because
-//! a bare round number would let one Byzantine replica silence every replica that starts.
+//! A replica's own block is durable before it is disclosed, so an intact disk has the latest one. A replaced disk or a
+//! restored backup may not, and has no valid own record. At *every* start, the replica (the *requester*) queries the
+//! others with a fresh nonce. Each reply is signed and bound to the cluster, epoch, requester and nonce. It contains (a)
+//! the round of the responder's latest block and (b) the requester's highest block that the responder has at hand. The
+//! block itself is sent, because a bare round number would let one Byzantine replica silence every replica that starts.
 //!
-//! - If the requester's own record is present and no responder has a later block of the requester, it continues.
-//! - If the record is missing, or older than a block that a responder has, the requester resumes two rounds above the
-//!   highest reported round, with a block marked as a *gap*. The others advance to that round, and continue until the
-//!   gap block is ordered.
+//! - If the own record is valid and no responder has a later block of the requester, the requester continues as soon as
+//!   it forms a quorum with the responders.
+//! - Otherwise it has *lost blocks*. It answers no query until it has proposed, and needs replies from a quorum that
+//!   excludes itself. It then resumes two rounds above the highest reported round, with a block marked as a *gap*. The
+//!   others advance to that round, and continue until the gap block is ordered.
 //!
-//! **A lost record causes no equivocation.** Suppose the requester proposed a block of round x that it has lost. That
-//! block has a quorum of parents in round x − 1. The responders and the requester also form a quorum, so the two share
-//! a member outside the faulty set. A requester with a lost disk counts as faulty until its gap block is ordered, so
-//! this member is another replica with an intact record. It proposed in round x − 1 before the requester proposed in x,
-//! and its reply, bound to a nonce of this start, came later. It therefore reports at least x − 1. So x is at most one
-//! above the highest reply, and the round in which the requester resumes, two above, is unused.
+//! **Lost records cause no equivocation, however many there are.** Suppose the requester proposed a block of round x
+//! that it has lost. That block has a quorum of parents in round x − 1. The responders also form a quorum, so the two
+//! share a member that is not Byzantine. That member replied, so it either kept its record or, by induction, resumed
+//! above all its lost blocks. Its reply is bound to a nonce of this start, and therefore reports at least x − 1. So x is
+//! at most one above the highest reply, and the round in which the requester resumes, two above, is unused.
 //!
 //! **No replica can silence the requester.** A responder can claim any number as its latest round. A reply therefore
 //! counts for the rule above only once the requester's DAG has a quorum of the round before the claimed one. That
@@ -27,7 +26,8 @@
 //!
 //! **An intact record causes no equivocation.** Nothing was lost, and a block that was made durable is sent again.
 //!
-//! **A rolled-back disk** has a record, but there is a lost block of a later round x. If a kernel of the other replicas
+//! **A disk that is rolled back to a snapshot** has a record that looks valid, but there is a lost block of a later
+//! round x. If a kernel of the other replicas
 //! has that block, every quorum of replies includes one of them, and the requester resumes as for a lost disk. So
 //! whatever the age of the copy, the requester never contradicts a block that a kernel of the others had when they
 //! replied. The remaining case is a block that was persisted and then reached no replica, which is harmless, or reached
@@ -36,7 +36,7 @@
 //! This case cannot be eliminated without storage outside the disk, because responders cannot distinguish it from a
 //! slow replica with an intact disk. If the requester waited for more than a quorum, one crashed replica would silence
 //! it. If it always resumed above the others' rounds, replicas that all lost power together would wait for each other.
-//! The model checker finds both failures. A rolled-back replica therefore counts towards f like a Byzantine one.
+//! A rolled-back replica therefore counts towards f like a Byzantine one.
 //! Consensus tolerates f equivocators, and a block that at most f others had has no certificate. The exposure is also
 //! kept small: a late reply that arrives before the requester's first block is still taken into account, as are its own
 //! blocks when peers send them back, and it never proposes in a round at or below an own block that it has seen.
@@ -58,8 +58,12 @@
 //! This terminates whatever is claimed. One announcement yields at most two rounds beyond the current one, since no
 //! correct replica waits for more, and a replica that repeats it indefinitely could equally start those rounds itself.
 //!
-//! **Beyond f, safety takes priority.** If more disks are lost or rolled back at once than the cluster tolerates, the
-//! affected replicas wait for rounds that the others are too few to complete. They wait until an operator allows them
+//! **A member of every quorum**, as in a cluster of fewer than four, cannot wait for the others to complete a round. It
+//! waits for replies from all of them, and resumes after the latest block that any has. This is safe if none is
+//! Byzantine. A cluster of one continues from its backup, but not from an empty disk.
+//!
+//! **Beyond f, safety takes priority.** If the members that kept their records are not a quorum, the others get too few
+//! replies. They wait until an operator allows them to answer queries and
 //! to propose *immediately* ([`Startup::speak_at_once`]), in the round after their latest block known to a quorum of
 //! replies. The risk is that a replica contradicts a block that none of these responders has seen. No responder has
 //! executed anything based on that block, but an offline replica may have. If that replica's DAG has twins from more
@@ -67,13 +71,10 @@
 //! state root. Operators should therefore first start every replica that can run. The safety argument of consensus
 //! ([`super`]) is per round: up to f equivocating authors in each round, including Byzantine ones, are harmless.
 //!
-//! These claims are model-checked at n = 4 for all schedules of a few rounds (the `startup_model` test). The model
-//! covers the requester crashing at any point with its disk intact, lost or rolled back; messages in flight being lost
-//! or delayed; all replicas crashing together; one replica permanently down; and disks lost in succession, with or
-//! without work in between. The same checker finds the failures of deliberately broken rules.
+//! The tests `restore_model` and `succession_model` check these claims at n = 4, for all schedules of a few rounds.
 //!
 //! A replica that has never run has the record "round 0", which only the key ceremony writes. A missing record
-//! therefore always means a lost disk.
+//! therefore always means a lost disk or a restore.
 //!
 //! The rule applies again in each epoch. An intact record below the epoch's base round means that the replica has not
 //! proposed in it. A missing record stays missing.
@@ -81,10 +82,17 @@
 //! A Byzantine responder cannot stop a replica with an intact record from continuing, because the requester's blocks
 //! carry the requester's own signature.
 
+mod fence;
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::fence::Fence;
+#[doc(hidden)]
+pub use self::fence::own_record;
+#[cfg(test)]
+pub(crate) use self::fence::resume_round;
 use super::block::VerifiedBlock;
 use super::epoch::epoch_of;
 use super::public::OrderPublic;
@@ -92,7 +100,6 @@ use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::{SecretKey, Signature};
-use torrens_core::mutants::{Mutant, planted};
 
 /// A starting replica's query for its peers' latest rounds, and for its own latest block.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -144,8 +151,8 @@ pub enum AnswerFault {
 }
 
 impl Answer {
-    /// Signs the reply of `me` to `question`. `own_last` is the round of its latest block. A replica replies at any
-    /// time, even during its own start-up. See [`super::Order::answer_start`].
+    /// Signs the reply of `me` to `question`. `own_last` is the round of its latest block. See
+    /// [`super::Order::answer_start`].
     pub fn new(
         public: &OrderPublic,
         me: ReplicaId,
@@ -180,33 +187,27 @@ impl Answer {
 pub struct Startup {
     public: Arc<OrderPublic>,
     question: Question,
-    /// The own record, or `None` if it is missing.
-    record: Option<u64>,
-    /// The latest round that each responder claims.
-    claimed: Vec<Option<u64>>,
-    /// The highest round of a requester's block that a responder has, or the base round.
-    held: u64,
-    /// Whether the operator has accepted the risk of [`Self::speak_at_once`].
-    at_once: bool,
+    pub(super) fence: Fence,
 }
 
 impl Startup {
     /// See [`super::Order::begin_start`].
     pub(super) fn new(public: Arc<OrderPublic>, me: ReplicaId, record: Option<u64>, nonce: [u8; 32]) -> Self {
         let question = Question { asker: me, nonce };
-        let claimed = vec![None; public.committee.len()];
-        Self { public, question, record, claimed, held: 0, at_once: false }
+        let fence = Fence::new(&public.committee, me, record);
+        Self { public, question, fence }
     }
 
     /// For a graph with this base round. A record must not be below it.
-    pub(super) fn above(self, base: u64) -> Self {
-        Self { held: base, ..self }
+    pub(super) fn above(mut self, base: u64) -> Self {
+        self.fence.held = base;
+        self
     }
 
     /// Lets a replica that lost blocks propose without waiting for a safe round. Use it only if more disks were lost or
     /// rolled back at once than the cluster tolerates. The module documentation describes the risk.
     pub fn speak_at_once(&mut self) {
-        self.at_once = true;
+        self.fence.is_forced = true;
     }
 
     pub fn receive(&mut self, answer: &Answer) -> Result<(), AnswerFault> {
@@ -225,8 +226,7 @@ impl Startup {
             return Err(AnswerFault::Signature(answerer));
         }
         let held = held_of_asker.as_deref().map_or(Ok(0), |bytes| self.own_round(bytes))?;
-        self.claimed[answerer.index()] = Some(claim.own_last);
-        self.held = self.held.max(held);
+        self.fence.note(answerer, claim.own_last, held);
         Ok(())
     }
 
@@ -243,43 +243,20 @@ impl Startup {
 
     /// The peers that have not replied yet.
     pub fn unanswered(&self) -> ReplicaSet {
-        self.public.committee.everybody().difference(self.who_answered(|_| true))
+        self.fence.unanswered(&self.public.committee)
     }
 
-    /// The requester, and the responders whose claimed round satisfies `counts`.
-    fn who_answered(&self, counts: impl Fn(u64) -> bool) -> ReplicaSet {
-        let counts = |id: &ReplicaId| *id == self.question.asker || self.claimed[id.index()].is_some_and(&counts);
-        self.public.committee.ids().filter(counts).collect()
-    }
-
-    /// The outcome, once the requester and the responders whose replies count form a quorum. `reached` is the quorum
-    /// round of the requester's DAG. Further replies can change the outcome from continuing to resuming, or raise its
-    /// round, so pass each outcome to [`super::Order::start`].
+    /// The outcome, once enough replies count. `reached` is the quorum round of the requester's DAG. Further replies can
+    /// change the outcome from continuing to resuming, or raise its round, so pass each outcome to
+    /// [`super::Order::start`].
     pub fn outcome(&self, reached: u64) -> Option<Outcome> {
-        let is_reached = |own_last: u64| own_last <= reached + 1 || planted(Mutant::ClaimsUnproven);
-        let highest =
-            self.claimed.iter().flatten().copied().filter(|own_last| is_reached(*own_last)).max().unwrap_or(0);
-        let known = self.record.unwrap_or(0).max(self.held);
-        let outcome = rule(self.record, self.held, highest.max(known));
-        let answered = match outcome {
-            Outcome::GoOn { .. } => self.who_answered(|_| true),
-            Outcome::Resume { .. } => self.who_answered(is_reached),
-        };
-        let fewer = planted(Mutant::FenceByKernel) && self.public.committee.is_kernel(answered);
-        if !self.public.committee.is_quorum(answered) && !fewer {
-            return None;
-        }
-        let forgot = matches!(outcome, Outcome::Resume { .. });
-        Some(if forgot && self.at_once { Outcome::Resume { round: known + 1 } } else { outcome })
+        self.fence.outcome(&self.public.committee, reached)
     }
-}
 
-/// The start-up rule, for a quorum of replies. `record` is the own record, `held` the highest round of a requester's
-/// block that a responder has, and `highest` the highest round in the record or any reply.
-pub(super) fn rule(record: Option<u64>, held: u64, highest: u64) -> Outcome {
-    match record {
-        Some(record) if record >= held => Outcome::GoOn { last: record },
-        _ => Outcome::Resume { round: highest + 2 - u64::from(planted(Mutant::ResumeAtNextRound)) },
+    /// Unstable: whether the record is missing or outdated. This is meaningful only until the replica proposes.
+    #[doc(hidden)]
+    pub fn has_lost_blocks(&self) -> bool {
+        self.fence.has_lost_blocks()
     }
 }
 

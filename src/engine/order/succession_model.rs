@@ -1,13 +1,13 @@
 //! Successive disk losses at n = 4 and f = 1, under all schedules (checked with `stateright`). Rounds advance only on
 //! demand, so the cluster may be idle at each loss.
 //!
-//! [`super::startup_model`] checks for equivocation. Here every block reaches every replica, and the property is that
+//! [`super::restore_model`] checks for equivocation. Here every block reaches every replica, and the property is that
 //! all replicas propose again. A payload or a gap block takes [`TO_ORDER`] rounds to be ordered. A replica fails only
 //! when all others report that they have recovered. Failures and payloads are finite, so every schedule ends.
 
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
-use super::startup::{Outcome, rule};
+use super::startup::resume_round;
 
 const REPLICAS: usize = 4;
 /// Rounds from a proposal until it is ordered. Fewer than in the real protocol, which only shrinks the state space.
@@ -75,9 +75,8 @@ impl Replica {
 
     /// The resume round of a recovering replica, once it is known.
     fn awaits(&self) -> Option<u8> {
-        let Phase::Forgetful { answered: 3.., highest } = self.phase else { return None };
-        let Outcome::Resume { round } = rule(None, 0, highest.into()) else { return None };
-        Some(round as u8)
+        let Phase::Forgetful { answered: 4, highest } = self.phase else { return None };
+        Some(resume_round(highest.into()) as u8)
     }
 
     fn is_forgetful(&self) -> bool {

@@ -1,8 +1,8 @@
 //! Backups: copies of a replica's directory, made while the replica runs or is stopped.
 //!
 //! A replica writes each commit to its database before it reports the result, and [`PinnedDatabase`] copies every
-//! earlier write. A replica restored from a backup detects the rollback and asks its peers for the blocks that it
-//! signed since ([`torrens_order::startup`]). Until then it counts as faulty, and the original must not run too.
+//! earlier write. The copy is marked as a backup, so a replica that starts from it does not trust its own record
+//! ([`torrens_order::startup`]). The original must not run too.
 
 mod checksums;
 
@@ -20,6 +20,7 @@ use crate::limits::STORE_RESUME_ROOM;
 use crate::shares;
 use torrens_link::internal::durable;
 use torrens_state::head::SignedHead;
+use torrens_store::internal::mark_restored;
 use torrens_store::rocks::{PinnedDatabase, RocksStore, free_space};
 use torrens_store::{Local, Read, Store, StoreError};
 
@@ -109,6 +110,7 @@ impl Draft {
         let checkpoint = store.local(Local::Checkpoint)?.and_then(|bytes| SignedHead::from_bytes(&bytes));
         store.release_copies(checkpoint.map_or(0, |signed| signed.head.height))?;
         drop(store);
+        mark_restored(&self.path().join(DATA))?;
         checksums::write(self.path()).map_err(cannot("write", "the checksums"))?;
         self.rename()
     }
@@ -150,6 +152,8 @@ pub fn restore(backup: &Path, home: &Path, last: &str, lock: &str) -> Result<(),
     // The checksums stop matching as soon as the replica runs.
     let copied = copy(backup, &copying).and_then(|_| durable::remove_file(&copying.join(checksums::FILE)));
     copied.inspect_err(|_| drop(fs::remove_dir_all(&copying))).map_err(cannot("copy", backup.display()))?;
+    // Backups of earlier releases have no mark.
+    mark_restored(&copying.join(DATA))?;
     let install = || {
         // A lock file in the backup must not replace the one that is held.
         if copying.join(lock).exists() {
@@ -164,6 +168,20 @@ pub fn restore(backup: &Path, home: &Path, last: &str, lock: &str) -> Result<(),
         durable::sync(home)
     };
     install().map_err(failed())
+}
+
+/// Unstable: marks the database `data` if `home` is an unused copy of a backup, which earlier releases did not mark.
+///
+/// The checksums stay in such a directory for good, but every start changes the database's durability marker.
+#[doc(hidden)]
+pub fn recognize_restore(home: &Path, data: &Path) -> Result<(), StoreError> {
+    match checksums::matches(home, "data/durable", &data.join("durable")) {
+        Ok(true) => mark_restored(data),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(StoreError::Io { path: home.into(), what: format!("cannot compare {}: {error}", checksums::FILE) })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The entries that an interrupted [`restore`] has moved into `home`. Fails if it has any other content.

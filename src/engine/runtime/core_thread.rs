@@ -54,7 +54,7 @@ use crate::workers::Workers;
 use torrens_core::committee::ReplicaId;
 use torrens_core::throttle::Limit;
 use torrens_driver::internal::state_tree;
-use torrens_driver::shell::{Shell, Todo};
+use torrens_driver::shell::{Shell, Todo, defaults};
 use torrens_driver::{Effect, Effects, Host, Replica};
 use torrens_link::peer::{MeshHandle, PeerEvent, Slot};
 use torrens_state::Machine;
@@ -387,8 +387,7 @@ where
     /// Publishes the commits since the last call. A new own block has usually taken them to the disk already.
     fn publish_changes(&mut self) -> CoreResult<P> {
         let Some((_, signatures)) = self.unpublished.take() else { return Ok(()) };
-        self.flush()?;
-        self.publish(signatures)
+        defaults::show(self, signatures)
     }
 }
 

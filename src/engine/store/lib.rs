@@ -31,6 +31,7 @@ mod journal;
 #[doc(hidden)]
 pub mod limits;
 pub mod memory;
+mod restored;
 #[cfg(feature = "rocksdb")]
 pub mod rocks;
 #[cfg_attr(not(feature = "rocksdb"), allow(dead_code))]
@@ -114,7 +115,7 @@ pub enum Local {
     /// [`tree::StateTree::published_sum`].
     Published,
     /// Present if an earlier disk was lost. The state then restarted from the genesis, and an own record of round 0
-    /// does not prove that the replica never proposed.
+    /// does not prove that the replica never proposed. Also present after a restore, with the backup's own round.
     Lost,
     /// Present if a damaged state was discarded, and restarted from the genesis.
     GivenUp,
@@ -262,6 +263,12 @@ pub trait Store: Read {
         let boot = self.boot()? + 1;
         self.commit(Batch { boot: Some(boot), ..Batch::default() }, Durability::Sync)?;
         Ok(boot)
+    }
+
+    /// Unstable: makes all committed rows durable. A store may skip the sync if they already are.
+    #[doc(hidden)]
+    fn sync_rows(&mut self) -> Result<(), StoreError> {
+        self.commit(Batch::default(), Durability::Sync)
     }
 
     /// Unstable: adds [`Table::History`] to the digests of all other tables, if that is possible without reading all of it.

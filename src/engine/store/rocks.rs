@@ -14,6 +14,7 @@
 //! staged/rocks, …/durable       a state sync in progress
 //! copies/HEIGHT/                hard-linked snapshot at a signed state root, served to other replicas
 //! history-index                 a cache that shortens start-up
+//! restored                      present in a backup, until the database is opened for writing
 //! damaged-N/                    generation N and its copies, kept until its replacement has caught up
 //! ```
 //!
@@ -40,6 +41,7 @@ mod log;
 mod paths;
 pub(crate) mod quarantine;
 mod reader;
+pub(crate) mod restored;
 mod service;
 mod space;
 mod table_format;
@@ -91,6 +93,8 @@ pub struct RocksStore {
     counters: Counters,
     /// The round below which block files can be deleted, once the batch that pruned them is durable.
     prune_when_durable: Option<u64>,
+    /// Whether a power failure could lose rows.
+    has_lazy_rows: bool,
     failed: bool,
     /// Whether `reader` is read-only because the disk is full.
     is_paused: bool,
@@ -173,6 +177,7 @@ impl RocksStore {
     fn open_after(service: Option<&str>, path: &Path, previous: Option<&Self>) -> Result<Self, StoreError> {
         let generation = current_generation(path)?;
         let mut store = Self::open_at(service, path, generation, &generation_path(path, generation), previous)?;
+        restored::apply_mark(&mut store)?;
         remove_other_generations(path, generation).map_err(|error| io_error(path, &error))?;
         remove_partial_copies(path).map_err(|error| io_error(path, &error))?;
         let staged = staged_path(path);
@@ -204,6 +209,7 @@ impl RocksStore {
             mark,
             counters,
             prune_when_durable: None,
+            has_lazy_rows: false,
             failed: false,
             is_paused: false,
             closing: None,
@@ -258,6 +264,7 @@ impl RocksStore {
     }
 
     fn write(&mut self, batch: Batch, durability: Durability) -> Result<(), StoreError> {
+        self.has_lazy_rows |= !batch.rows.is_empty();
         let pruned = batch.prune_blocks_below;
         self.prune_when_durable = self.prune_when_durable.max(pruned);
         self.write_through(self.reader.encode(batch), durability)
@@ -268,6 +275,7 @@ impl RocksStore {
         if durability == Durability::Lazy {
             return Ok(());
         }
+        self.has_lazy_rows = false;
         let sequence = self.reader.database.latest_sequence_number();
         self.mark.note(sequence).map_err(|error| io_error(&self.reader.path, &error))?;
         if let Some(below) = self.prune_when_durable.take() {
@@ -341,6 +349,10 @@ impl Store for RocksStore {
             self.commit(Batch { boot: Some(self.counters.boot + 1), ..Batch::default() }, Durability::Sync)?;
         }
         Ok(self.counters.boot)
+    }
+
+    fn sync_rows(&mut self) -> Result<(), StoreError> {
+        if self.has_lazy_rows { self.commit(Batch::default(), Durability::Sync) } else { Ok(()) }
     }
 
     fn add_indexed_history(&self, digests: &mut RowDigests) -> Result<bool, StoreError> {

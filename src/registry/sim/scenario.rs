@@ -8,6 +8,7 @@ mod epochs;
 pub mod features;
 mod prefixes;
 mod proposals;
+mod restores;
 mod workloads;
 
 use self::chaos::Chaos;
@@ -127,6 +128,7 @@ impl Cluster {
         }
         self.run_until("the network has healed", |cluster| cluster.is_healed())?;
         self.fail_disks_in_turn()?;
+        self.restore_several()?;
         self.recover_by_force()?;
         self.finish()
     }

@@ -6,6 +6,7 @@ mod coverage;
 mod epochs;
 mod features;
 mod regressions;
+mod restores;
 mod script;
 
 use std::sync::OnceLock;

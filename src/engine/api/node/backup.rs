@@ -47,7 +47,7 @@ pub fn verify_backup<S: Service>(backup: &Path) -> Result<Backup, NodeError> {
 ///
 /// `directory` may be a mount point. No node starts from an interrupted restore, and the call can be repeated.
 ///
-/// A node that starts there catches up from its peers, and counts as faulty until it is [ready](super::Node::ready). The
+/// A node that starts there becomes [ready](super::Node::ready) once a quorum of intact peers has answered it. The
 /// original node must never run again, because the two could sign conflicting blocks.
 pub fn restore_backup<S: Service>(backup: &Path, directory: &Path) -> Result<Backup, NodeError> {
     let verified = verify_backup::<S>(backup)?;

@@ -274,6 +274,7 @@ impl Directory {
                 Ok(RocksStore::create_after_loss_for(service, path, network, &genesis.to_bytes())?)
             })?;
         }
+        torrens_runtime::backup::recognize_restore(&self.path, &data)?;
         Ok(RocksStore::open_for(service, &data, network)?)
     }
 

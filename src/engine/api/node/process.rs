@@ -262,6 +262,7 @@ fn report_status<S: Service>(core: &Core<S>) {
         epoch: machine.membership().epoch,
         seat: replica.seat(),
         absence,
+        startup_wait: replica.startup_wait(),
         is_ready: replica.is_voting() && absence.is_none() && takes_requests && !has_fault,
         signed_epoch: process.head.map(|head| head.epoch),
         link_epoch: process.links.membership.epoch,

@@ -4,6 +4,7 @@ use super::{Queued, Shell, Todo};
 use crate::{BlocksAnswer, Effect, Effects, Host, Replica};
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::FixedBug;
 use torrens_state::message::StatePart;
 use torrens_store::serve::StateServer;
 use torrens_store::{Durability, Local, Store};
@@ -16,6 +17,9 @@ fn enqueue<H: Host, E: Queued<H>, S: Shell<H, E>>(shell: &mut S, effects: Effect
 /// [`Shell::show`].
 pub fn show<H: Host, E: Queued<H>, S: Shell<H, E>>(shell: &mut S, signatures: bool) -> Result<(), S::Error> {
     shell.flush()?;
+    if !FixedBug::PublishedBeforeDurable.is_planted() {
+        shell.store().sync_rows()?;
+    }
     shell.publish(signatures)
 }
 

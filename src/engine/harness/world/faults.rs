@@ -74,7 +74,7 @@ fn fail_disk<S: Simulator>(sim: &mut S, id: NodeId, fault: DiskFault, downtime: 
             let Some((_, backup)) = node.backups.pop() else { return sim.count("no backup to restore") };
             if node.restores_directory {
                 sim.count("restored from a backup");
-                sim.restore(id, backup);
+                sim.restore_backup(id, backup);
             } else {
                 let backup = Backup { store: backup.store, ..node.backup() };
                 sim.restore(id, backup);

@@ -8,6 +8,7 @@ use crate::faults::cut_power;
 use torrens_driver::Replica;
 use torrens_state::Epochal;
 use torrens_store::Store;
+use torrens_store::internal::invalidate_own_record;
 use torrens_store::memory::MemoryStore;
 
 /// How long a replica is down after it has found damage on its disk.
@@ -68,6 +69,8 @@ pub trait Lifecycle: Simulator {
     fn connect(&mut self, a: NodeId, b: NodeId) {
         if self.may_link(a, b) && !self.net.links.is_up(a.index(), b.index()) {
             self.net.links.up(a.index(), b.index());
+            self.on_link(a, b.peer);
+            self.on_link(b, a.peer);
             enqueue(self, a, Input::Connected(b.peer));
             enqueue(self, b, Input::Connected(a.peer));
         }
@@ -82,13 +85,16 @@ pub trait Lifecycle: Simulator {
         node.backups.clear();
     }
 
-    /// Restores the directory of a node that is down.
+    /// Restores a backup on a node that is down. The replica knows that it was restored, and must not equivocate.
+    fn restore_backup(&mut self, id: impl Into<NodeId>, mut backup: Backup) {
+        invalidate_own_record(&mut backup.store).expect("a store in memory does not fail");
+        self.node_mut(id).replace_directory(backup);
+    }
+
+    /// Rolls a node that is down back to a snapshot, which the replica may not notice.
     fn restore(&mut self, id: impl Into<NodeId>, backup: Backup) {
         let id = id.into();
-        let node = self.node_mut(id);
-        assert!(node.replica.is_none(), "the node is down");
-        Backup { store: node.store, shares: node.shares, membership: node.membership } = backup;
-        (node.proven, node.unproven) = (None, None);
+        self.node_mut(id).replace_directory(backup);
         self.excuse_equivocation(id.peer);
     }
 

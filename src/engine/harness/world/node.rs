@@ -98,7 +98,7 @@ pub struct Node<S: Simulator> {
     pub clock_error: i64,
     /// Whether it takes a backup at every tick, for [`DiskFault::SetBack`](crate::faults::DiskFault::SetBack).
     pub takes_backups: bool,
-    /// Whether that fault restores the whole directory, and not only the database.
+    /// Whether that fault restores a backup of the directory, rather than a snapshot of the database.
     pub restores_directory: bool,
     /// Whether it skips the start-up check after each disk fault.
     pub forces_recovery: bool,
@@ -182,6 +182,12 @@ impl<S: Simulator> Node<S> {
     /// Copies what is durable.
     pub fn backup(&self) -> Backup {
         Backup { store: self.store.durable_copy(), shares: self.shares.clone(), membership: self.membership.clone() }
+    }
+
+    pub(super) fn replace_directory(&mut self, backup: Backup) {
+        assert!(self.replica.is_none(), "the node is down");
+        Backup { store: self.store, shares: self.shares, membership: self.membership } = backup;
+        (self.proven, self.unproven) = (None, None);
     }
 
     pub(super) fn describe(&self) -> String {

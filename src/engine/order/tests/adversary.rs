@@ -384,7 +384,8 @@ fn the_start_up_rule_needs_a_quorum_including_the_requester() {
 
     for record in [None, Some(0), Some(2)] {
         let (mut startup, question) = start(record);
-        for id in [1, 3] {
+        for id in [1, 2, 3] {
+            assert_eq!(startup.outcome(3), None, "the requester does not count itself");
             startup.receive(&replica(id).answer_start(question)).unwrap();
         }
         assert_eq!(startup.outcome(1), None, "nothing proves that there is a round 3");
@@ -423,8 +424,9 @@ pub fn a_claimed_round_that_the_graph_does_not_prove_counts_for_nothing() {
     let question = startup.question();
     startup.receive(&Answer::new(&keys.public, r(1), &keys.identity(r(1)), question, 1 << 40, None)).unwrap();
     startup.receive(&Answer::new(&keys.public, r(2), &keys.identity(r(2)), question, 7, None)).unwrap();
-    assert_eq!(startup.outcome(7), None, "two of four, the liar not counted");
     startup.receive(&Answer::new(&keys.public, r(3), &keys.identity(r(3)), question, 8, None)).unwrap();
+    assert_eq!(startup.outcome(7), None, "the unproven claim does not count");
+    startup.receive(&Answer::new(&keys.public, r(1), &keys.identity(r(1)), question, 0, None)).unwrap();
     assert_eq!(startup.outcome(7), Some(Outcome::Resume { round: 10 }));
 }
 

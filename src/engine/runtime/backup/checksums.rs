@@ -62,6 +62,13 @@ pub fn verify(backup: &Path) -> Result<bool, BackupError> {
     }
 }
 
+/// Whether `file` has the checksum that the list in `backup` gives for `name`.
+pub(super) fn matches(backup: &Path, name: &str, file: &Path) -> io::Result<bool> {
+    let list = fs::read(backup.join(FILE))?;
+    let expected = format!("{}  {name}", checksum(file)?);
+    Ok(String::from_utf8_lossy(&list).lines().any(|line| line == expected))
+}
+
 fn checksum(path: &Path) -> io::Result<String> {
     let mut hash = Sha256::new();
     io::copy(&mut File::open(path)?, &mut hash)?;

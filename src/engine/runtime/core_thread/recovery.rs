@@ -7,7 +7,7 @@ use super::{CoreError, CoreResult, CoreThread, LaunchError, Process, Started};
 use crate::takeover::{Prepared, Preparing};
 use torrens_driver::Effects;
 use torrens_driver::internal::is_intact;
-use torrens_driver::shell::Shell;
+use torrens_driver::shell::{Shell, defaults};
 use torrens_state::Machine;
 use torrens_state::head::Head;
 use torrens_store::{Store, StoreError};
@@ -139,6 +139,6 @@ where
         self.quarantined = quarantine::list(&self.store);
         self.process.replacing_replica();
         self.take_over(started, self.mesh.connected())?;
-        self.publish(true)
+        defaults::show(self, true)
     }
 }

@@ -9,13 +9,13 @@ use rustix::process::setpriority_process;
 use super::{CoreError, CoreResult, CoreThread, Input, Process, Started};
 use crate::limits::NICE_OF_CERTIFICATES;
 use torrens_core::committee::ReplicaId;
-use torrens_driver::shell::{Shell, Todo};
-use torrens_driver::{BlocksAnswer, Effect, Host, Replica};
+use torrens_driver::shell::{Shell, Todo, defaults};
+use torrens_driver::{BlocksAnswer, Effect, Effects, Host, Replica};
 use torrens_link::peer::SendError;
 use torrens_state::head::Head;
 use torrens_state::message::{PeerMessage, StatePart};
+use torrens_store::Local;
 use torrens_store::rocks::RocksStore;
-use torrens_store::{Local, Store};
 use torrens_threshold::RsaJob;
 
 impl<P: Process> Shell<P::Host> for CoreThread<P>
@@ -83,10 +83,6 @@ where
         Ok(())
     }
 
-    fn release_copies(&mut self, below: u64) -> CoreResult<P> {
-        Ok(self.store.release_copies(self.states.releasable(below))?)
-    }
-
     /// Uses a thread of low priority, so that RSA does not slow down consensus or readers.
     fn compute(&mut self, job: RsaJob) -> CoreResult<P> {
         let ((done, computed), inputs) = (sync_channel(1), self.handle.inputs.clone());
@@ -109,10 +105,15 @@ where
     fn show(&mut self, signatures: bool) -> CoreResult<P> {
         let (since, before) = self.unpublished.unwrap_or((Instant::now(), false));
         self.unpublished = Some((since, before || signatures));
-        if P::MAX_PUBLICATION_DELAY.is_some_and(|delay| since.elapsed() > delay) {
-            self.publish_changes()
-        } else {
-            Ok(())
+        Ok(())
+    }
+
+    fn perform(&mut self, effects: Effects<P::Host>) -> CoreResult<P> {
+        defaults::perform(self, effects)?;
+        // While effects are queued, the replica's state can be ahead of its writes.
+        match self.unpublished.zip(P::MAX_PUBLICATION_DELAY) {
+            Some(((since, _), delay)) if since.elapsed() > delay => self.publish_changes(),
+            _ => Ok(()),
         }
     }
 

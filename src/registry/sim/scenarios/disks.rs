@@ -99,7 +99,7 @@ fn a_cluster_restored_from_staggered_backups_resumes_after_a_forced_recovery() {
             world.start(id);
         }
         world.run_for(10_000);
-        let waits = |world: &World, id| matches!(world.replica(id).absence(), Some(Absence::Waiting(_)));
+        let waits = |world: &World, id| world.replica(id).startup_wait().is_some_and(|wait| wait.has_lost_blocks);
         let waiting: Vec<u8> = (0..4).filter(|&id| waits(&world, id)).collect();
         assert!(waiting.len() > 1, "seed {seed}: {waiting:?}");
 

@@ -98,6 +98,39 @@ async fn a_backup_after_an_epoch_change_has_the_new_keys() {
 }
 
 #[tokio::test]
+async fn restored_members_wait_for_a_quorum_that_kept_its_data() {
+    let (mut cluster, folder) = (Cluster::start().await, tempfile::tempdir().unwrap());
+    let path = |kind: &str, member: usize| folder.path().join(format!("{kind}-{member}"));
+    cluster.take(3).kill().await;
+    for member in [1, 2] {
+        create_backup::<Store>(&cluster.directory(member), &path("backup", member)).unwrap();
+    }
+    cluster.put(0, b"confirmed", b"1").await;
+    for member in 0..3 {
+        cluster.take(member).kill().await;
+    }
+    for member in [1, 2] {
+        fs::rename(cluster.directory(member), path("original", member)).unwrap();
+        restore_backup::<Store>(&path("backup", member), &cluster.directory(member)).unwrap();
+    }
+    for member in 1..4 {
+        cluster.run(member, false).await.unwrap();
+    }
+    let wait = || cluster.node(1).status().startup_wait.map(|wait| (wait.has_lost_blocks, wait.peers));
+    eventually(|| wait() == Some((true, [0, 2].map(ReplicaId).into_iter().collect()))).await;
+
+    cluster.take(2).kill().await;
+    fs::remove_dir_all(cluster.directory(2)).unwrap();
+    fs::rename(path("original", 2), cluster.directory(2)).unwrap();
+    for member in [0, 2] {
+        cluster.run(member, false).await.unwrap();
+    }
+    soon(cluster.node(1).ready()).await.unwrap();
+    cluster.put(1, b"later", b"2").await;
+    assert_eq!(cluster.node(1).snapshot().unwrap().get(b"confirmed"), Some(&b"1"[..]));
+}
+
+#[tokio::test]
 async fn two_members_restored_during_an_epoch_change_keep_their_seats() {
     let (mut cluster, folder) = (Cluster::start().await, tempfile::tempdir().unwrap());
     let key = cluster.sign(1).await;

@@ -41,6 +41,7 @@ use crate::node::members::membership::Membership;
 use crate::node::members::superseded::FoundingShares;
 use crate::node::monitor::jobs::{Executed, Jobs};
 use crate::node::monitor::metrics::{self, Latencies};
+use crate::node::monitor::startup_wait;
 use crate::node::process::core::{CoreHandle, Input, Request};
 use crate::node::process::{clock, halted};
 use crate::peer::MeshHandle;
@@ -449,7 +450,11 @@ impl Backend for Api {
         }
         clock::confirmed().map_err(|unconfirmed| unconfirmed.to_string())?;
         if let Some(absence) = *self.absence.borrow() {
-            return Err(absence.to_string());
+            return Err(startup_wait::explain(
+                absence,
+                self.jobs.startup_wait(),
+                &self.membership.active().configuration,
+            ));
         }
         let snapshot = self.snapshot();
         match snapshot.serials.iter().find(|(_, serial)| serial.is_none()) {

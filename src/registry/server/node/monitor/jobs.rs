@@ -10,6 +10,7 @@ use crate::limits::JOB_LOG_INTERVAL;
 use crate::node::divergence::Divergence;
 use crate::node::maintenance::backup::Freshness;
 use torrens_client::report::jobs::{Job, Kind};
+use torrens_driver::StartupWait;
 use torrens_machine::host::Replica;
 use torrens_registry::protocol::progress::Progress;
 use torrens_registry::signing::ecdsa;
@@ -27,6 +28,7 @@ pub struct Jobs {
 #[derive(Default)]
 struct State {
     has_joined: bool,
+    startup_wait: Option<StartupWait>,
     executed: Executed,
     jobs: BTreeMap<Id, Underway>,
 }
@@ -79,6 +81,7 @@ impl Jobs {
             Executed { progress: machine.progress(), pending: scheduler.pending(), ecdsa: scheduler.ecdsa_status() };
         let mut state = self.state();
         state.executed = executed;
+        state.startup_wait = replica.startup_wait();
         state.has_joined |= replica.is_voting() && replica.absence().is_none();
         let is_over = |(kind, zone): &&Id| {
             let is_ours = matches!(kind, Kind::Signing | Kind::Copying);
@@ -93,6 +96,10 @@ impl Jobs {
     /// Whether this process has ever taken part in consensus.
     pub fn has_joined(&self) -> bool {
         self.state().has_joined
+    }
+
+    pub(crate) fn startup_wait(&self) -> Option<StartupWait> {
+        self.state().startup_wait
     }
 
     pub fn executed(&self) -> Executed {

@@ -7,3 +7,4 @@ pub(crate) mod jobs;
 pub(crate) mod metrics;
 pub(crate) mod proposals;
 pub(crate) mod stalls;
+pub(crate) mod startup_wait;

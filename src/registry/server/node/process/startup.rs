@@ -15,6 +15,7 @@ use super::options::Conduct;
 use crate::config::streamed_inheritance::{self, StreamedInheritance};
 use crate::config::{ReplicaConfig, SecretBundle, inherited};
 use crate::limits::{HEAD_INTERVAL_MS, NONCES_AHEAD};
+use crate::node::compat::backups;
 use crate::node::founding::ceremony::GENESIS_FILE;
 use crate::node::members::membership::saved_configuration;
 use crate::node::monitor::disk;
@@ -88,6 +89,12 @@ pub(crate) async fn open(
     lost_disk: bool,
     prefers_read_only: bool,
 ) -> anyhow::Result<RocksStore> {
+    while !lost_disk && let Err(error) = backups::recognize(home, &config.data) {
+        if !matches!(error, StoreError::Full { .. }) {
+            return Err(error.into());
+        }
+        disk::wait_for_space(&config.data, &error.into()).await;
+    }
     if prefers_read_only && let Ok(store) = RocksStore::open_paused(&config.data) {
         return Ok(store);
     }

@@ -19,6 +19,7 @@ use crate::node::members::membership::read_genesis;
 use crate::node::process::privileges::as_owner;
 use torrens_link::internal::durable;
 use torrens_runtime::backup::DATA;
+use torrens_store::internal::mark_restored;
 use torrens_store::rocks::{RocksStore, is_in_use};
 
 impl Examination {
@@ -82,6 +83,8 @@ impl Examination {
     fn install_database(&self, from: &Path, bar: &ProgressBar) -> anyhow::Result<Option<PathBuf>> {
         let data = ReplicaConfig::read(&self.home.join("replica.toml"))?.data;
         let part = self.stage(from, &data, bar)?;
+        // Backups of earlier releases have no mark.
+        as_owner(&self.home, || mark_restored(&part).map_err(io::Error::other))?;
         ensure!(!is_in_use(&data), "a replica is using {}: stop it, and run the command again", data.display());
         let aside = (1..).map(|number| data.with_extension(format!("lost-{number}"))).find(|path| !path.exists());
         let aside = aside.filter(|_| data.exists());

@@ -1,0 +1,25 @@
+//! Names the members that a starting replica waits for.
+
+use torrens_core::committee::ReplicaId;
+use torrens_driver::StartupWait;
+use torrens_machine::host::Absence;
+use torrens_registry::governance::Configuration;
+
+/// The reason for `/readyz`. Clients recognize a lost database by the phrase `--skip-startup-check`.
+pub(crate) fn explain(absence: Absence, wait: Option<StartupWait>, configuration: &Configuration) -> String {
+    let Some(wait) = wait.filter(|_| matches!(absence, Absence::Asking | Absence::Waiting(_))) else {
+        return absence.to_string();
+    };
+    // Members choose their own names, which could contain such a phrase.
+    let label =
+        |peer: ReplicaId| configuration.seat_of(peer).map_or(format!("peer {}", peer.0), |seat| seat.to_string());
+    let peers = wait.peers.iter().map(label).collect::<Vec<_>>().join(", ");
+    if absence == Absence::Asking && wait.has_lost_blocks {
+        format!(
+            "this replica's disk was lost or rolled back, so it needs a quorum of members that kept their data. If too few \
+             did, see --skip-startup-check in `torrens replica --help`. Waiting for {peers}"
+        )
+    } else {
+        format!("{absence}. Waiting for {peers}")
+    }
+}
