@@ -78,6 +78,16 @@ pub trait Simulator: DerefMut<Target = World<Self>> + Sized {
     /// Passes an input to the node's replica, which is running.
     fn on_input(&mut self, id: NodeId, input: Self::Input) -> Effects<Self::Host>;
 
+    /// Unstable: whether a message that has arrived goes to the replica. [`EventLoop::deliver`] can pass it on later.
+    #[doc(hidden)]
+    fn admits(&mut self, id: NodeId, from: ReplicaId, bytes: &Arc<[u8]>) -> bool {
+        true
+    }
+
+    /// Unstable: the node has a new link, which its replica learns next.
+    #[doc(hidden)]
+    fn on_link(&mut self, id: NodeId, peer: ReplicaId) {}
+
     /// Called once per [`TICK`].
     fn on_poll(&mut self) {}
 

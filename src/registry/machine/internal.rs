@@ -10,3 +10,12 @@ pub use crate::storage::replay::{HistoryChanges, Replay, SplitState, stored_bloc
 pub use crate::storage::signed_data::{SignedZones, read_crls, read_zones};
 pub use crate::storage::state_header::StateHeader;
 pub use crate::storage::unexecuted::UnexecutedRequest;
+
+/// The comparison of histories, for the server, the simulator and the fuzzer.
+pub mod divergence {
+    pub use crate::divergence::gate::Gate;
+    pub use crate::divergence::history::{Committees, History};
+    pub use crate::divergence::monitor::{Monitor, Reaction};
+    pub use crate::divergence::tally::{Members, Verdict};
+    pub use crate::divergence::wire::{Answer, Message, PROBE, REFUSAL, is_comparison};
+}

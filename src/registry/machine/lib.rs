@@ -25,6 +25,7 @@
 
 mod ca;
 mod compat;
+mod divergence;
 #[cfg(any(test, debug_assertions))]
 #[doc(hidden)]
 pub mod fixture;

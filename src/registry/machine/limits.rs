@@ -3,6 +3,28 @@
 pub use torrens_driver::limits::*;
 pub use torrens_registry::limits::*;
 
+// --- Comparing histories ---
+
+/// Polls for which a nonce, and an answer to it, stay fresh.
+pub(crate) const HISTORY_FRESH_POLLS: usize = 10;
+/// Consecutive answers in which a conflicting member must report that a quorum shares its history. The first ones can
+/// predate its own comparisons.
+pub(crate) const HISTORY_CONFIRMATIONS: u32 = 3;
+/// Queries and answers that are examined per peer and poll. A correct peer sends two, and more when a link comes up.
+pub(crate) const HISTORY_MESSAGES_PER_POLL: u32 = 8;
+/// Rounds whose ordered blocks a summary lists. A late leader orders nothing in its last two.
+pub(crate) const HISTORY_ROUNDS: u64 = 4;
+/// Bytes of a query or answer: 64 for each ordered block, and a state root.
+pub(crate) const MAX_HISTORY_MESSAGE: usize = 64 * HISTORY_ROUNDS as usize * MAX_REPLICAS + 1024;
+/// Own state roots that are kept for comparison: at least half an hour of them, in 500 KB.
+pub(crate) const HISTORY_ROOTS: usize = 4096;
+/// Messages that wait per peer for the first comparison. They hold slots of the link, which must have some left.
+#[doc(hidden)]
+pub const HISTORY_DEFERRED: usize = 16;
+/// Bytes of those messages.
+#[doc(hidden)]
+pub const HISTORY_DEFERRED_BYTES: usize = MAX_FRAME / 2;
+
 // --- Imports ---
 
 /// Titles, and warnings, that the preview of a zone of prefixes lists: enough for every address of a /24.

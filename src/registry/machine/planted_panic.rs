@@ -1,10 +1,11 @@
-//! Lets tests of a debug build put a bug into execution or into the loader.
+//! Lets tests of a debug build put a bug into execution, the loader or the divergence monitor.
 
 use std::sync::OnceLock;
 
 static TRIGGER: OnceLock<String> = OnceLock::new();
 
 /// Makes this process panic when it has executed a request, or loads a title, that contains `trigger`.
+/// With `compare-histories`, it panics on each summary from a peer.
 pub fn plant_panic(trigger: &str) {
     if !trigger.is_empty() {
         TRIGGER.get_or_init(|| trigger.into());

@@ -16,23 +16,9 @@ pub(crate) const PROPOSAL_POLL: Duration = Duration::from_millis(100);
 
 /// How often a replica asks its peers to compare histories.
 pub(crate) const HISTORY_POLL: Duration = Duration::from_secs(1);
-/// Polls for which a nonce, and an answer to it, stay fresh.
-pub(crate) const HISTORY_FRESH_POLLS: usize = 10;
-/// Consecutive answers in which a conflicting member must report that a quorum shares its history. The first ones can
-/// predate its own comparisons.
-pub(crate) const HISTORY_CONFIRMATIONS: u32 = 3;
-/// Queries and answers that are examined per peer and poll. A correct peer sends two, and more when a link comes up.
-pub(crate) const HISTORY_MESSAGES_PER_POLL: u32 = 8;
-/// How long such a message may wait before it is dropped. It holds a slot of its link, which consensus needs too.
+/// How long a query or answer may wait before it is dropped. It holds a slot of its link, which consensus needs too.
 pub(crate) const HISTORY_MESSAGE_WAIT: Duration = Duration::from_secs(5);
-/// Rounds whose ordered blocks a summary lists. A late leader orders nothing in its last two.
-pub(crate) const HISTORY_ROUNDS: u64 = 4;
-/// Bytes of a query or answer: 64 for each ordered block, and a state root.
-pub(crate) const MAX_HISTORY_MESSAGE: usize = 64 * HISTORY_ROUNDS as usize * MAX_REPLICAS + 1024;
-/// Own state roots that are kept for comparison: at least half an hour of them, in 500 KB.
-pub(crate) const HISTORY_ROOTS: usize = 4096;
-/// Messages that wait per peer for the first comparison. They hold slots of the link, which must have some left.
-pub(crate) const HISTORY_DEFERRED: usize = INBOUND_MESSAGES / 4;
+const _: () = assert!(4 * HISTORY_DEFERRED <= INBOUND_MESSAGES && 4 * HISTORY_DEFERRED_BYTES <= INBOUND_BYTES);
 
 // --- Certificates and ACME ---
 

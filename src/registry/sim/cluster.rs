@@ -1,6 +1,7 @@
 //! A cluster of the registry on the [event loop](torrens_harness::world), with its owners, operators and checks.
 
 mod hooks;
+mod monitors;
 mod observed;
 pub mod operators;
 mod owners;
@@ -54,6 +55,7 @@ pub struct Cluster {
     pub chaos: Option<Chaos>,
     pub features: Features,
     cheats: BTreeMap<ReplicaId, Cheat>,
+    monitors: BTreeMap<NodeId, monitors::Comparing>,
     primary: Option<Primary>,
     tuning: Tuning,
     checks: Checks,
@@ -81,6 +83,7 @@ impl Cluster {
             chaos: None,
             features: Features::default(),
             cheats: BTreeMap::new(),
+            monitors: BTreeMap::new(),
             primary: Primary::new(&plan, genesis, has_epochs),
             tuning: tuning(&plan, founders.order()),
             checks: Checks::of_registry(&plan, has_epochs),

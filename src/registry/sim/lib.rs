@@ -19,6 +19,7 @@
 //! | Byzantine replicas | One of the [`adversary::STRATEGIES`] each, including twins. They act in every epoch, with its keys and seats |
 //! | Network and processes | Adversarial schedules, duplicates, partitions, crashes, power cuts, pauses, slow disks and wrong clocks |
 //! | Disks | Loss, damage, rollback, restore from an old backup, and recovery with `--skip-startup-check` |
+//! | Divergence monitor | In one run of 2: it filters all peer messages, and Byzantine replicas lie to it |
 //! | Owners | Plain and sealed registrations, some for the same name, record changes and certificates |
 //! | Workloads | In one run of 20: an ACME order, the recovery of a protected title, or a staged update |
 //! | Protocol versions | In one run of 6: a genesis of an older version, from 15, and activations up to the newest |
@@ -35,6 +36,7 @@
 //! explains why). The operators choose changes that keep these within the budget of each epoch. Crashes and power cuts that
 //! leave the disk intact do not count, and may affect every replica. One fault exceeds the budget: an idle cluster without
 //! Byzantine replicas may lose f + 1 databases at once, and must then recover as the manual describes.
+//! It may also restore any number of backups at once, and must then wait until a quorum has its data again.
 //!
 //! # Checks
 //!

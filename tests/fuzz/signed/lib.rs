@@ -8,6 +8,7 @@
 mod acme;
 mod adversary;
 mod cluster;
+mod comparison;
 mod examples;
 mod generator;
 mod input;

@@ -16,6 +16,7 @@ use torrens_registry::protocol::envelope;
 use crate::Coverage;
 use crate::adversary::{Attack, Fuzzer};
 use crate::cluster::{BYZANTINE, Cluster, FIXTURE};
+use crate::comparison;
 use crate::examples::{self, key, name};
 use crate::input::Input;
 use crate::requests::{approved, next_operation, next_proposal};
@@ -38,10 +39,12 @@ pub fn run(bytes: &[u8]) -> Coverage {
         let proposal = next_proposal(gateway(cluster).machine(), Change::Epoch(examples::refresh()));
         approved(&FIXTURE, proposal).into_iter().for_each(|request| order(cluster, request));
     }
+    let mut summaries = Input::new(rest);
     while !script.is_empty() {
         arm(cluster, &mut attack.lock().unwrap());
         step(cluster, &mut script);
         check(cluster.run_for(300 * MS));
+        comparison::attack(cluster, GATEWAY, &mut summaries, &mut attack.lock().unwrap().coverage);
     }
 
     // The correct replicas must continue by themselves, one of them from its disk.
@@ -56,7 +59,7 @@ pub fn run(bytes: &[u8]) -> Coverage {
 
 /// What a sample of inputs must reach.
 pub fn expected() -> Coverage {
-    let altered = ["start-up answer", "statement", "state root", "state sync answer"];
+    let altered = ["start-up answer", "statement", "state root", "state sync answer", "history summary"];
     altered.iter().map(|what| format!("altered a {what}")).chain(["forged a valid block".into()]).collect()
 }
 

@@ -122,7 +122,9 @@ pub trait EventLoop: Simulator {
         match event {
             Event::Deliver { from, to, link, bytes } if world.net.delivers(from.index(), to.index(), link) => {
                 world.trace.update(&bytes);
-                enqueue(self, to, Input::Message { from: from.peer, bytes });
+                if self.admits(to, from.peer, &bytes) {
+                    self.deliver(to, from.peer, bytes);
+                }
             }
             Event::Deliver { .. } => world.count("message lost"),
             Event::Timer { id, life, timer } if world.node(id).life == life => fire(self, id, timer),
@@ -171,6 +173,12 @@ pub trait EventLoop: Simulator {
     /// Passes an input to [`Simulator::on_input`] once the node is free. It is lost if the node is not running.
     fn input(&mut self, id: impl Into<NodeId>, input: Self::Input) {
         enqueue(self, id.into(), Input::Service(input));
+    }
+
+    /// Unstable: passes a peer's encoded message to the node's replica once the node is free.
+    #[doc(hidden)]
+    fn deliver(&mut self, id: NodeId, from: ReplicaId, bytes: Arc<[u8]>) {
+        enqueue(self, id, Input::Message { from, bytes });
     }
 
     /// Calls the node's replica at once, if it is running. Then performs the effects and creates the blocks that are due.

@@ -129,6 +129,14 @@ impl<S: Simulator> World<S> {
         }
     }
 
+    /// Unstable: sends a periodic message, which does not keep the cluster from counting as idle.
+    #[doc(hidden)]
+    pub fn send_in_background(&mut self, from: NodeId, to: ReplicaId, message: &PeerMessage) {
+        let (bytes, last_message) = (self.encode(message), self.last_message);
+        self.transmit(from, to, &bytes);
+        self.last_message = last_message;
+    }
+
     /// Each of two twins is nearer to half of the peers, and they swap halves every second. Otherwise all peers would get
     /// the same twin's blocks first, and never build on the other's.
     fn twin_delay(&self, from: NodeId, to: NodeId) -> Micros {

@@ -88,7 +88,7 @@ fn check_one_history(survivors: &[Survivor<'_>]) -> anyhow::Result<()> {
             home.display()
         );
         let configuration = store.get(Table::Meta, CONFIGURATION_ROW)?.and_then(|row| Configuration::from_row(&row));
-        let committees = Committees::new(&genesis.committee, configuration.as_ref());
+        let committees = Committees::new(&genesis.committee, configuration.as_deref());
         for other in survivors[..index].iter().chain(&survivors[index + 1..]) {
             let both = format!("{} and {}", home.display(), other.home.display());
             let compare = || {

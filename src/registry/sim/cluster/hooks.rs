@@ -6,6 +6,7 @@ use super::Cluster;
 use crate::adversary::dealers::Cheat;
 use crate::adversary::{AdversaryState, Behavior, RegistryTarget, Secrets};
 use crate::check::{Seats, Sight};
+use torrens_core::committee::ReplicaId;
 use torrens_driver::{FoundingShares, Launch};
 use torrens_harness::verify::VerifyOnce;
 use torrens_harness::world::{LaunchError, Launched, Lifecycle, NodeId, Simulator};
@@ -73,6 +74,7 @@ impl Simulator for Cluster {
             verifier: if self.plan.real { Arc::new(VerifyEach) } else { memoized },
             rng,
         });
+        self.start_monitor(id);
         self.see(&Sight::Started { by: peer_id, remembers: true });
         #[cfg(debug_assertions)]
         let launched = (self.instrument(id, launched.0), launched.1);
@@ -109,7 +111,16 @@ impl Simulator for Cluster {
         Vec::new()
     }
 
+    fn admits(&mut self, id: NodeId, from: ReplicaId, bytes: &Arc<[u8]>) -> bool {
+        self.passes_gate(id, from, bytes)
+    }
+
+    fn on_link(&mut self, id: NodeId, peer: ReplicaId) {
+        self.compare_on_new_link(id, peer);
+    }
+
     fn on_poll(&mut self) {
+        self.poll_monitors();
         self.check_state_roots();
         self.check_resources();
         self.check_deadline();
@@ -158,6 +169,7 @@ impl Simulator for Cluster {
     }
 
     fn on_crash(&mut self, id: NodeId) {
+        self.monitors.remove(&id);
         self.primary.iter_mut().for_each(|primary| primary.forget(id));
     }
 

@@ -38,11 +38,13 @@ pub struct Features {
     /// The versions still to activate, in order, each with its earliest time.
     pub upgrades: Vec<(Micros, u16)>,
     pub workload: Option<Workload>,
+    /// Whether the nodes run the divergence monitor. Services on the engine have none.
+    pub compares_histories: bool,
 }
 
 impl Default for Features {
     fn default() -> Self {
-        Self { version: NEWEST, upgrades: Vec::new(), workload: None }
+        Self { version: NEWEST, upgrades: Vec::new(), workload: None, compares_histories: false }
     }
 }
 
@@ -59,7 +61,8 @@ impl Features {
                 upgrades.push((rng.below(plan.heal_at * 2 / 3), next));
             }
         }
-        Self { version, upgrades, workload }
+        let compares_histories = Stream::new(plan.seed, "monitors", 0).chance(1, 2);
+        Self { version, upgrades, workload, compares_histories }
     }
 
     /// The operations that they add to a run. A recovery may also wait several seconds for consensus time.

@@ -113,3 +113,23 @@ fn seeds_with_epoch_changes_have_restores_and_forced_recoveries() {
     let totals = crate::epochs::run_many(0, 1, Some(4), keyring(), &|totals, given| has_all(totals) || given == 60);
     assert!(totals.failed.is_empty() && has_all(&totals), "{totals:?}");
 }
+
+#[test]
+fn seeds_restore_several_members_and_run_the_divergence_monitor() {
+    let options = Options { replicas: Some(4), ..Options::default() };
+    let is_wanted = |seed: &u64| {
+        let scenario = Scenario::draw(*seed, &options).with_features(&options);
+        scenario.steps.is_empty() && scenario.features.compares_histories
+    };
+    let mut missing =
+        vec!["several restores at once", "histories compared", "conflict claimed", "message deferred by the gate"];
+    for seed in (1..200).filter(is_wanted) {
+        let report = crate::run::run(seed, &options, keyring());
+        super::assert_sound(&report, &options);
+        missing.retain(|name| !report.counts.contains_key(name));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no seed has {missing:?}");
+}

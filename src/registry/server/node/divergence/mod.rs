@@ -1,43 +1,21 @@
-//! Detects that this replica's history conflicts with that of its peers, as after a forced recovery that it missed.
-//!
-//! Every second, a replica sends each peer a nonce and a summary of its history, and both check the other's summary. This
-//! needs only the database and the links, so it continues while the replica is paused.
-//!
-//! Signatures cannot decide a conflict, because those of a lost history still verify. Only what the current members say
-//! now counts: see [`Verdict`].
+//! Runs the [comparison of histories](torrens_machine::internal::divergence), and reports and stores its verdict.
 
-mod gate;
 mod guard;
-mod history;
 mod monitor;
-mod tally;
-#[cfg(test)]
-mod tests;
-mod wire;
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use self::guard::refusal;
-pub(crate) use self::history::{Committees, History};
 pub(crate) use self::monitor::{Inbox, Parts};
 use crate::config::file;
 use torrens_client::report::health::Finding;
 use torrens_link::internal::durable;
+pub(crate) use torrens_machine::internal::divergence::{Committees, History, Verdict};
 
 /// Present in the data directory while the verdict is [`Verdict::Diverged`].
 const MARKER_FILE: &str = "diverged";
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(crate) enum Verdict {
-    #[default]
-    Consistent,
-    /// At least f + 1 members have a conflicting history. Either side may be right, so the replica pauses but answers.
-    Disputed,
-    /// A quorum shares a conflicting history. The replica pauses and stops answering.
-    Diverged,
-}
 
 /// The current verdict, which the monitor shares with the other threads.
 #[derive(Default)]

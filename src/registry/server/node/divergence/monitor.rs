@@ -1,6 +1,5 @@
 //! The thread that exchanges summaries with the peers, and applies the verdict.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::mem::take;
 use std::path::PathBuf;
@@ -12,18 +11,16 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
-use super::gate::Gate;
-use super::history::{Committees, History, Summary};
-use super::tally::{Members, Tally};
-use super::wire::{self, Answer, Message, Nonce};
 use super::{Verdict, save};
-use crate::limits::{HISTORY_MESSAGE_WAIT, HISTORY_MESSAGES_PER_POLL, HISTORY_POLL, RETRY_INTERVAL};
+use crate::limits::{HISTORY_MESSAGE_WAIT, HISTORY_POLL, RETRY_INTERVAL};
 use crate::node::members::membership::Active;
 use crate::node::monitor::jobs::Jobs;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_dns::ViewHandle;
 use torrens_link::peer::{MeshHandle, PeerEvent, Sink, Slot};
+use torrens_machine::internal::divergence::{Committees, Gate, Members, Monitor, PROBE, Reaction, is_comparison};
 use torrens_runtime::core_thread::fresh_randomness;
+use torrens_runtime::internal::catch_panic;
 use torrens_state::message::PeerMessage;
 use torrens_store::rocks::RocksReader;
 use torrens_zone::view::View;
@@ -72,12 +69,12 @@ impl Inbox {
         let ((sender, events), gate) = (channel(), SharedGate::default());
         let inbox = Self { sender: sender.clone(), events, gate: gate.clone(), core: Arc::clone(&core) };
         let sink = move |event| match event {
-            PeerEvent::Message { message: wire::PROBE, .. } => true,
-            PeerEvent::Message { from, message, slot } if wire::is_comparison(&message) => {
+            PeerEvent::Message { message: PROBE, .. } => true,
+            PeerEvent::Message { from, message, slot } if is_comparison(&message) => {
                 sender.send(Event::Message(from, message, slot, Instant::now())).is_ok()
             }
             PeerEvent::Message { from, message, slot } => {
-                let admitted = gate.lock().admit(from, message, slot);
+                let admitted = catch_panic(|| gate.lock().admit(from, message, slot)).unwrap_or_default();
                 admitted.is_none_or(|(message, slot)| core(PeerEvent::Message { from, message, slot }))
             }
             PeerEvent::Connected(peer) => {
@@ -95,7 +92,7 @@ impl Inbox {
     /// Runs the monitor until the result is dropped.
     pub fn start(self, parts: Parts, reader: Arc<ArcSwap<RocksReader>>, mesh: MeshHandle) -> io::Result<Running> {
         let Self { sender, events, gate, core } = self;
-        let mut monitor = Monitor {
+        let mut worker = Worker {
             saved: parts.jobs.divergence.verdict(),
             logged: Verdict::Consistent,
             parts,
@@ -103,13 +100,10 @@ impl Inbox {
             mesh,
             core,
             gate,
-            instance: fresh_randomness(),
-            history: History::default(),
-            tally: Tally::default(),
-            examined: BTreeMap::new(),
+            monitor: Monitor::new(fresh_randomness()),
         };
-        monitor.judge();
-        let thread = thread::Builder::new().name("divergence".into()).spawn(move || monitor.run(&events))?;
+        worker.judge();
+        let thread = thread::Builder::new().name("divergence".into()).spawn(move || worker.run(&events))?;
         Ok(Running { sender, thread: Some(thread) })
     }
 }
@@ -129,108 +123,62 @@ impl Drop for Running {
     }
 }
 
-struct Monitor {
+struct Worker {
     parts: Parts,
     reader: Arc<ArcSwap<RocksReader>>,
     mesh: MeshHandle,
     core: Sink,
     gate: SharedGate,
-    instance: Nonce,
-    history: History,
-    tally: Tally,
-    /// The number of messages of each peer during this poll.
-    examined: BTreeMap<ReplicaId, u32>,
+    monitor: Monitor,
     logged: Verdict,
     saved: Verdict,
 }
 
-impl Monitor {
+impl Worker {
+    /// A panic must not end this thread, because the links and the gate depend on it. The panic hook logs it.
     fn run(&mut self, events: &Receiver<Event>) {
         let mut polled: Option<Instant> = None;
         loop {
-            if polled.is_none_or(|polled| polled.elapsed() >= HISTORY_POLL) || self.tally.nonce().is_none() {
+            if polled.is_none_or(|polled| polled.elapsed() >= HISTORY_POLL) || self.monitor.tally.nonce().is_none() {
                 polled = Some(Instant::now());
-                self.poll();
+                self.monitor.begin_poll(fresh_randomness());
+                self.mesh.connected().iter().for_each(|peer| self.exchange(peer, None));
             }
             match events.recv_timeout(RETRY_INTERVAL) {
                 Ok(Event::Message(.., received)) if received.elapsed() > HISTORY_MESSAGE_WAIT => {}
-                Ok(Event::Message(from, message, _slot, _)) if self.has_budget(from) => self.receive(from, &message),
-                Ok(Event::Connected(peer)) if self.has_budget(peer) => self.ask(peer),
+                Ok(Event::Message(from, message, _slot, _)) => self.exchange(from, Some(&message)),
+                Ok(Event::Connected(peer)) => self.exchange(peer, None),
                 Ok(Event::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(_) => continue,
                 // This samples the state roots faster than they become due.
-                Err(RecvTimeoutError::Timeout) => drop(self.history.sample(&**self.reader.load())),
+                Err(RecvTimeoutError::Timeout) => {
+                    drop(catch_panic(|| self.monitor.history.sample(&**self.reader.load())))
+                }
             }
-            self.judge();
+            drop(catch_panic(|| self.judge()));
         }
     }
 
-    fn poll(&mut self) {
-        self.examined.clear();
-        self.tally.begin_poll(fresh_randomness());
-        self.mesh.connected().iter().for_each(|peer| self.ask(peer));
-    }
-
-    fn has_budget(&mut self, peer: ReplicaId) -> bool {
-        let count = self.examined.entry(peer).or_default();
-        *count = count.saturating_add(1);
-        *count <= HISTORY_MESSAGES_PER_POLL
-    }
-
-    fn summarize(&mut self) -> anyhow::Result<Summary> {
-        self.history.summarize(&**self.reader.load())
-    }
-
-    fn ask(&mut self, peer: ReplicaId) {
-        // A replica with a damaged database needs its peers' messages to repair it.
-        let Ok(summary) = self.summarize() else { return self.compared(peer, false) };
-        let Some(nonce) = self.tally.nonce() else { return };
-        self.send(peer, &Message { nonce, summary, answer: None }.encode());
-        self.send(peer, &wire::PROBE);
-    }
-
-    fn receive(&mut self, from: ReplicaId, message: &PeerMessage) {
-        // The peer has refused, or uses the format of a later release.
-        let Some(Message { nonce, summary: theirs, answer }) = Message::decode(message) else {
-            return self.compared(from, false);
-        };
-        let (members, store) = (self.members(), self.reader.load_full());
-        let Ok(ours) = self.history.summarize(&*store) else { return self.send(from, &wire::REFUSAL) };
-        let active = Arc::clone(&self.parts.configurations.borrow());
-        let committees = Committees::new(&self.parts.founders, Some(&active.configuration));
-        // The scrubber and the core thread report a damaged database.
-        let conflicts = self.history.contradicts(&*store, committees, &ours, &theirs).unwrap_or(false);
-        if let Some(mut answer) = answer {
-            answer.conflicts |= conflicts;
-            let is_ahead = theirs.progress.height > ours.progress.height;
-            if let Some(conflicts) = self.tally.record(from, nonce, answer, is_ahead) {
-                self.compared(from, conflicts);
-            }
-        } else {
-            let answer = Answer { instance: self.instance, conflicts, has_quorum: self.tally.has_quorum(&members) };
-            self.send(from, &Message { nonce, summary: ours, answer: Some(answer) }.encode());
-        }
-    }
-
-    fn send(&self, to: ReplicaId, message: &PeerMessage) {
+    /// Handles a peer's message, or without one queries the peer.
+    fn exchange(&mut self, peer: ReplicaId, message: Option<&PeerMessage>) {
+        let (store, active) = (self.reader.load_full(), Arc::clone(&self.parts.configurations.borrow()));
+        let (members, committees) =
+            (self.members(), Committees::new(&self.parts.founders, Some(&active.configuration)));
+        // The monitor is kept after a panic. Otherwise one peer could erase the answers of the others.
+        let reaction = catch_panic(|| match message {
+            Some(message) => self.monitor.receive(&*store, &members, committees, peer, message),
+            None => self.monitor.ask(&*store, peer),
+        });
+        let Reaction { send, conflicts } = reaction.unwrap_or_else(|_| Reaction::unable());
         // The peer may have left the cluster.
-        let _ = self.mesh.send(to, message);
-    }
-
-    fn compared(&self, from: ReplicaId, conflicts: bool) {
-        let released = self.gate.lock().compared(from, conflicts);
-        for (message, slot) in released {
-            (self.core)(PeerEvent::Message { from, message, slot });
+        send.iter().for_each(|message| drop(self.mesh.send(peer, message)));
+        let released = conflicts.map(|conflicts| self.gate.lock().compared(peer, conflicts));
+        for (message, slot) in released.unwrap_or_default() {
+            (self.core)(PeerEvent::Message { from: peer, message, slot });
         }
     }
 
     fn members(&self) -> Members {
-        let active = self.parts.configurations.borrow();
-        Members {
-            committee: active.configuration.committee.as_ref().unwrap_or(&self.parts.founders).clone(),
-            peers: active.configuration.members.iter().map(|member| member.peer_id).collect(),
-            me: self.parts.me,
-        }
+        Members::new(self.parts.me, &self.parts.founders, &self.parts.configurations.borrow().configuration)
     }
 
     /// Updates the verdict, and applies it.
@@ -238,15 +186,20 @@ impl Monitor {
         let (members, mesh, Parts { jobs, view, data, .. }) = (self.members(), &self.mesh, &self.parts);
         let mut state = jobs.divergence.state();
         if take(&mut state.is_reloaded) {
-            (self.instance, self.history, self.tally) = (fresh_randomness(), History::default(), Tally::default());
+            self.monitor = Monitor::new(fresh_randomness());
         }
         if take(&mut state.has_new_conflict) {
-            self.tally.expire();
+            self.monitor.tally.expire();
         }
-        let verdict = self.tally.verdict(&members, state.verdict);
+        let verdict = self.monitor.tally.verdict(&members, state.verdict);
         state.verdict = verdict;
-        state.dissenters =
-            self.tally.dissenters(&members).iter().map(|seat| mesh.label(members.peers[seat.index()])).collect();
+        state.dissenters = self
+            .monitor
+            .tally
+            .dissenters(&members)
+            .iter()
+            .map(|seat| mesh.label(members.peers[seat.index()]))
+            .collect();
         drop(state);
 
         if verdict == Verdict::Diverged && !view.load().withheld {

@@ -14,20 +14,19 @@
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
-use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
+use crate::internal::stored_time_resets;
 use crate::limits::{HISTORY_ROOTS, HISTORY_ROUNDS, MAX_BLOCKS_ANSWER, MAX_HEAD_MESSAGE, MAX_META_ROW};
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
-use torrens_driver::recovery::stored_progress;
-use torrens_machine::internal::stored_time_resets;
+use torrens_driver::recovery::{RecoverError, stored_progress};
 use torrens_order::{base_round, epoch_of};
-use torrens_registry::governance::Configuration;
 use torrens_state::head::Head;
-use torrens_state::progress::Progress;
+use torrens_state::membership::Membership;
+use torrens_state::progress::{DamagedState, Progress};
 use torrens_store::{Local, Read};
 
 /// The end of a history.
@@ -86,13 +85,13 @@ impl Summary {
 #[derive(Clone, Copy)]
 pub struct Committees<'a> {
     pub(super) founders: &'a Committee,
-    /// The current epoch and its committee, after the first epoch change.
+    /// The current epoch and its committee, if they are known.
     pub(super) current: Option<(u64, &'a Committee)>,
 }
 
 impl<'a> Committees<'a> {
-    pub fn new(founders: &'a Committee, configuration: Option<&'a Configuration>) -> Self {
-        Self { founders, current: configuration.and_then(|it| Some((it.epoch, it.committee.as_ref()?))) }
+    pub fn new(founders: &'a Committee, membership: Option<&'a Membership>) -> Self {
+        Self { founders, current: membership.map(|it| (it.epoch, it.committee.as_ref().unwrap_or(founders))) }
     }
 
     fn of_epoch(self, epoch: u64) -> Option<&'a Committee> {
@@ -112,7 +111,7 @@ pub struct History {
 
 impl History {
     /// Reads the end of the history, and remembers its state root.
-    pub fn summarize(&mut self, store: &impl Read) -> anyhow::Result<Summary> {
+    pub fn summarize(&mut self, store: &impl Read) -> Result<Summary, RecoverError> {
         let mut summary = self.sample(store)?;
         for (ordered, round) in summary.rounds.iter_mut().zip((1..=summary.progress.round).rev()) {
             *ordered = ordered_in(store, round)?;
@@ -121,11 +120,12 @@ impl History {
     }
 
     /// Remembers the latest state root. The result lacks the ordered blocks, which take a scan per round.
-    pub fn sample(&mut self, store: &impl Read) -> anyhow::Result<Summary> {
+    pub fn sample(&mut self, store: &impl Read) -> Result<Summary, RecoverError> {
         let time_resets = stored_time_resets(store);
         let progress = stored_progress(store)?;
         let time_resets = time_resets.filter(|_| time_resets == stored_time_resets(store));
-        let root = store.local(Local::Due)?.map(|root| codec::decode(&root, MAX_HEAD_MESSAGE)).transpose()?;
+        let root = store.local(Local::Due)?.map(|root| codec::decode(&root, MAX_HEAD_MESSAGE)).transpose();
+        let root = root.map_err(|error| DamagedState(format!("due state root: {error}")))?;
         let summary = Summary { progress, time_resets, root, rounds: Default::default() };
         if let Some(span) = summary.span() {
             if self.spans.back().is_some_and(|last| last.root == span.root) {
@@ -145,7 +145,7 @@ impl History {
         committees: Committees<'_>,
         ours: &Summary,
         theirs: &Summary,
-    ) -> anyhow::Result<bool> {
+    ) -> Result<bool, RecoverError> {
         let roots_differ = theirs.span().is_some_and(|span| self.spans.iter().any(|own| own.conflicts_with(&span)));
         if roots_differ || ours.overtakes(theirs) || theirs.overtakes(ours) {
             return Ok(true);
@@ -164,11 +164,12 @@ impl History {
 }
 
 /// The rows of [`Table::Emitted`] for one round, without those of skipped twins, which have longer keys.
-fn ordered_in(store: &impl Read, round: u64) -> anyhow::Result<Vec<Ordered>> {
+fn ordered_in(store: &impl Read, round: u64) -> Result<Vec<Ordered>, RecoverError> {
     let mut ordered = Vec::new();
     for (key, value) in store.scan(Table::Emitted, &round.to_be_bytes())? {
         if let Some(&[author]) = key.get(size_of::<u64>()..) {
-            let (height, digest) = codec::decode(&value, MAX_META_ROW).context("unreadable row of an ordered block")?;
+            let (height, digest) =
+                codec::decode(&value, MAX_META_ROW).map_err(|error| DamagedState(format!("ordered block: {error}")))?;
             ordered.push(Ordered { author: ReplicaId(author), height, digest });
         }
     }
@@ -182,7 +183,7 @@ fn never_ordered(
     progress: &Progress,
     round: u64,
     blocks: &[Ordered],
-) -> anyhow::Result<bool> {
+) -> Result<bool, RecoverError> {
     if blocks.is_empty() {
         return Ok(false);
     }

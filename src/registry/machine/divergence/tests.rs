@@ -2,9 +2,9 @@
 
 use proptest::prelude::*;
 
-use super::Verdict::{self, Consistent, Disputed, Diverged};
 use super::gate::Gate;
 use super::history::{Committees, History};
+use super::tally::Verdict::{self, Consistent, Disputed, Diverged};
 use super::tally::{Members, Tally};
 use super::wire::{Answer, Message};
 use crate::limits::{HISTORY_CONFIRMATIONS, HISTORY_DEFERRED, HISTORY_FRESH_POLLS};
@@ -143,7 +143,7 @@ fn stored_twins_are_judged_by_the_committee_of_their_epoch() {
 #[test]
 fn the_encoding_is_frozen() {
     let bytes = Log { height: 4, rows_from: 4, ..LOG }.answer().encode().encode().unwrap();
-    let golden = include_str!("../../../../../tests/golden/history-answer.hex");
+    let golden = include_str!("../../../../tests/golden/history-answer.hex");
     assert_eq!(data_encoding::HEXLOWER.encode(&bytes), golden.trim_end());
 }
 

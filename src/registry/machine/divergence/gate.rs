@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::limits::{HISTORY_DEFERRED, INBOUND_BYTES};
+use crate::limits::{HISTORY_DEFERRED, HISTORY_DEFERRED_BYTES};
 use torrens_core::committee::ReplicaId;
 use torrens_state::message::PeerMessage;
 
@@ -39,7 +39,7 @@ impl<S> Gate<S> {
                 let deferred = self.deferred.entry(from).or_default();
                 deferred.push((message, slot));
                 while deferred.len() > HISTORY_DEFERRED
-                    || deferred.iter().map(|(message, _)| message.size()).sum::<usize>() > INBOUND_BYTES / 4
+                    || deferred.iter().map(|(message, _)| message.size()).sum::<usize>() > HISTORY_DEFERRED_BYTES
                 {
                     // An idle peer does not repeat its latest block, from which the earlier ones can be fetched.
                     let latest = deferred.iter().rposition(|(message, _)| matches!(message, PeerMessage::Block(_)));

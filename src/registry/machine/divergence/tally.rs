@@ -2,10 +2,20 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::Verdict;
 use super::wire::{Answer, Nonce};
 use crate::limits::{HISTORY_CONFIRMATIONS, HISTORY_FRESH_POLLS};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_state::membership::Membership;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Verdict {
+    #[default]
+    Consistent,
+    /// At least f + 1 members have a conflicting history. Either side may be right, so the replica pauses but answers.
+    Disputed,
+    /// A quorum shares a conflicting history. The replica pauses and stops answering.
+    Diverged,
+}
 
 /// The current members.
 pub struct Members {
@@ -14,6 +24,13 @@ pub struct Members {
     pub peers: Vec<ReplicaId>,
     /// This replica's peer id.
     pub me: ReplicaId,
+}
+
+impl Members {
+    pub fn new(me: ReplicaId, founders: &Committee, membership: &Membership) -> Self {
+        let committee = membership.committee.as_ref().unwrap_or(founders).clone();
+        Self { committee, peers: membership.members.iter().map(|member| member.peer_id).collect(), me }
+    }
 }
 
 #[derive(Default)]
