@@ -45,7 +45,8 @@ def describe(options: argparse.Namespace, seed: int) -> str:
     drawn = plan.draw(seed, options.replicas, options.rounds, options.faults)
     rounds = (f"\n  {step}\n    with {work}" for step, work in zip(drawn.rounds, drawn.workloads, strict=True))
     upgrade = "" if drawn.upgrade_round is None else f", version {plan.OLDER_VERSION} until round {drawn.upgrade_round}"
-    return f"  {drawn.replicas} replicas, {drawn.algorithm}{upgrade}" + "".join(rounds)
+    restores = f"\n  {drawn.restores}" if drawn.restores else ""
+    return f"  {drawn.replicas} replicas, {drawn.algorithm}{upgrade}" + "".join(rounds) + restores
 
 
 def software_faults(log: Path) -> list[str]:

@@ -95,6 +95,10 @@ class Host:
         self.is_restoring = True
         self.disk.sync()
 
+    def is_waiting_after_restore(self) -> bool:
+        reason = self.member.get("/readyz")[1]
+        return "lost or rolled back" in reason and "Waiting for replica" in reason
+
     def restore_keys(self, backup: Path) -> None:
         shutil.rmtree(self.member.directory)
         self.member.directory.mkdir(mode=0o700)

@@ -86,6 +86,18 @@ class Workload:
 
 
 @dataclass(frozen=True)
+class Restores:
+    """After the last round, more than f members restore their backups at once."""
+
+    restored: tuple[str, ...]
+    # These are off from the backups on, and keep their data.
+    lagging: tuple[str, ...]
+
+    def __str__(self) -> str:
+        return f"restore of {' '.join(self.restored)} at once; lagging: {' '.join(self.lagging) or 'none'}"
+
+
+@dataclass(frozen=True)
 class Plan:
     seed: int
     replicas: int
@@ -95,6 +107,7 @@ class Plan:
     workloads: tuple[Workload, ...]
     # If set, the cluster starts at OLDER_VERSION, and this round activates the newest version.
     upgrade_round: int | None
+    restores: Restores | None
 
 
 def tolerated(members: int) -> int:
@@ -108,7 +121,8 @@ def draw(seed: int, replicas: int, rounds: int, kinds: Sequence[str]) -> Plan:
     workloads = tuple(_workloads(random.Random(f"{seed} workloads"), rounds))
     rng = random.Random(f"{seed} version")
     upgrade_round = rng.randrange(rounds) if rounds and rng.random() < 0.5 else None
-    return Plan(seed, replicas, ALGORITHMS[seed % 2], steps, workloads, upgrade_round)
+    restores = planner.restores() if "restore" in kinds else None
+    return Plan(seed, replicas, ALGORITHMS[seed % 2], steps, workloads, upgrade_round, restores)
 
 
 def _workloads(rng: random.Random, rounds: int) -> Iterator[Workload]:
@@ -163,6 +177,14 @@ class _Planner:
         # Closing takes only a few commits.
         delay = round(delay + rng.uniform(0, 0.05 if moment == "closing" else 0.4), 2)
         return Round(change, joining, leaving, moment, delay, seconds, faults, late_newcomer)
+
+    def restores(self) -> Restores | None:
+        # A member with unnoticed damage may be unable to make a backup.
+        if self._damaged in self._members:
+            return None
+        members, f = self._rng.sample(self._members, len(self._members)), tolerated(len(self._members))
+        count = self._rng.randint(f + 1, len(members))
+        return Restores(tuple(members[:count]), tuple(members[count:-1][:f]))
 
     def _faults(self, running: list[str], staying: list[str], f: int) -> tuple[Fault, ...]:
         rng = self._rng

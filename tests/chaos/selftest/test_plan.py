@@ -29,6 +29,10 @@ class PlanTest(unittest.TestCase):
     def test_one_short_seed_upgrades(self) -> None:
         self.assertEqual({plan.draw(seed, 4, 2, KINDS).upgrade_round is None for seed in (741, 742)}, {True, False})
 
+    def test_twenty_seeds_restore_two_three_and_four_members_at_once(self) -> None:
+        drawn = [plan.draw(seed, 4, 3, KINDS).restores for seed in range(20)]
+        self.assertLessEqual({(2, 1), (3, 0), (4, 0)}, {(len(it.restored), len(it.lagging)) for it in drawn if it})
+
     def test_at_most_f_members_have_destroyed_data(self) -> None:
         for seed in range(500):
             size = (4, 7)[seed % 2]
