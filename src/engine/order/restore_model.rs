@@ -314,6 +314,17 @@ fn restarts_and_power_failures_need_no_operator() {
     }
 }
 
+#[test]
+fn a_restored_member_of_every_quorum_resumes_once_all_others_have_answered() {
+    let committee = Committee::weighted(&[2, 1, 1, 1], 1).unwrap();
+    let mut fence = Fence::new(&committee, ReplicaId(0), own_record(3, Some(3)));
+    for (peer, held) in [(1, 5), (2, 5), (3, 6)] {
+        assert_eq!(fence.outcome(&committee, 5), None);
+        fence.note(ReplicaId(peer), 6, held);
+    }
+    assert_eq!(fence.outcome(&committee, 5), Some(Outcome::Resume { round: 7 }));
+}
+
 #[cfg(feature = "mutants")]
 #[test]
 fn the_restore_model_finds_each_planted_bug() {

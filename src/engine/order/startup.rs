@@ -58,9 +58,9 @@
 //! This terminates whatever is claimed. One announcement yields at most two rounds beyond the current one, since no
 //! correct replica waits for more, and a replica that repeats it indefinitely could equally start those rounds itself.
 //!
-//! **A member of every quorum**, as in a cluster of fewer than four, cannot wait for the others to complete a round. It
+//! **A member of every quorum**, such as one with a large weight, cannot wait for the others to complete a round. It
 //! waits for replies from all of them, and resumes after the latest block that any has. This is safe if none is
-//! Byzantine. A cluster of one continues from its backup, but not from an empty disk.
+//! Byzantine.
 //!
 //! **Beyond f, safety takes priority.** If the members that kept their records are not a quorum, the others get too few
 //! replies. They wait until an operator allows them to answer queries and

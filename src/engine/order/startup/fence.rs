@@ -71,7 +71,7 @@ impl Fence {
             return suffices(with_me).then_some(Outcome::GoOn { last: known });
         }
         let is_indispensable = !committee.is_quorum(committee.everybody().difference(me));
-        if self.is_forced || is_indispensable && awaited.is_empty() && reached > 0 {
+        if self.is_forced || is_indispensable && awaited.is_empty() {
             return suffices(with_me).then_some(Outcome::Resume { round: known + 1 });
         }
         let vouchers =

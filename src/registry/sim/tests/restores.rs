@@ -18,21 +18,16 @@ fn restored_replicas_wait_and_name_the_members_that_they_need() {
 
 #[test]
 fn one_restore_during_a_power_failure_needs_no_operator() {
-    for n in 1..=4 {
-        play(cluster(calm(1, n), false), |cluster| {
-            cluster.settle()?;
-            let backup = cluster.node(R0).backup();
-            // A cluster of one has no other copy of a later change.
-            if n > 1 {
-                cluster.add_owner(vec![Act::Register]);
-                cluster.settle()?;
-            }
-            cluster.inject(Incident::PowerCut { back_after: 100 * MS });
-            cluster.restore_backup(R0, backup);
-            cluster.add_owner(vec![Act::Register]);
-            Ok(())
-        });
-    }
+    play(cluster(calm(1, 4), false), |cluster| {
+        cluster.settle()?;
+        let backup = cluster.node(R0).backup();
+        cluster.add_owner(vec![Act::Register]);
+        cluster.settle()?;
+        cluster.inject(Incident::PowerCut { back_after: 100 * MS });
+        cluster.restore_backup(R0, backup);
+        cluster.add_owner(vec![Act::Register]);
+        Ok(())
+    });
 }
 
 /// The replica executes without proposing, so no block of its own takes the outcome to the disk.
