@@ -75,7 +75,7 @@ fn a_confirmed_name_keeps_its_owner(restores: &[(&[&str], Method)]) {
     for _ in 0..2 {
         let _running = [1, 2, 3].map(|replica| bed.start_replica(replica));
         for replica in restored.clone() {
-            let needed = (0..=*restored.end()).filter(|peer| *peer != replica).map(|peer| format!("replica {peer}"));
+            let needed = (0..=*restored.end()).filter(|peer| *peer != replica).map(|peer| format!("replica-{peer}"));
             let needed = format!("Waiting for {}", needed.collect::<Vec<_>>().join(", "));
             await_readiness(&bed, replica, "lost or rolled back", &needed);
         }
