@@ -26,7 +26,7 @@ fn a_record_out_of_range_counts_as_missing() {
     let keys = Keys::new(4, WaveLength::Five, 100);
     let mut order = keys.fresh(r(0));
     let mut startup = order.begin_start(Some(u64::MAX), [9; 32]);
-    for peer in [r(1), r(2)] {
+    for peer in [r(1), r(2), r(3)] {
         startup.receive(&Answer::new(&keys.public, peer, &keys.identity(peer), startup.question(), 0, None)).unwrap();
     }
     assert_eq!(startup.outcome(0), Some(Outcome::Resume { round: 2 }));

@@ -125,7 +125,7 @@ fn members_start_the_next_graph_and_a_lost_record_stays_lost() {
         order.set_keys(new.identity(r(id)), new.coin(r(id)));
         members.push((order, startup));
     }
-    for (asker, by) in (0..4).flat_map(|asker| [1, 2].map(|step| (asker, (asker + step) % 4))) {
+    for (asker, by) in (0..4).flat_map(|asker| [1, 2, 3].map(|step| (asker, (asker + step) % 4))) {
         let answer = members[by].0.answer_start(Question { asker: r(asker as u8), nonce: [asker as u8; 32] });
         assert_eq!((answer.epoch(), members[asker].1.receive(&answer)), (1, Ok(())));
     }
