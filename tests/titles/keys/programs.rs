@@ -176,6 +176,10 @@ fn signatures(bed: &Testbed, [pin, wrong_pin]: &[String; 2]) {
         }
     }
 
+    let own_list = format!("git clone -q . clone; cd clone; echo {ALICE} $(cat ../signer.pub) > allowed_signers");
+    shell(folder, &own_list).ok();
+    assert_ne!(shell(folder, &format!("cd clone; {}", recipe.command("git"))).code, 0, "the repository's own list");
+
     let commit = "git -c user.name=Other -c user.email=other@example.org commit -q --allow-empty -m other";
     let with_openpgp = format!(
         "trap 'gpgconf --kill gpg-agent' EXIT; gpg --batch --passphrase '' --quick-generate-key other@example.org ed25519
