@@ -156,7 +156,7 @@ Examples:
     Zone(zone::Command),
     /// Print the DS records to publish in the parent zones
     Ds(ds::Args),
-    /// Set the default cluster, and show or refresh its configuration
+    /// Set the default cluster, refresh its configuration, or join this machine to it
     #[command(
         subcommand,
         after_help = "\

@@ -131,6 +131,9 @@ impl Refresh {
         let set = explained(&client, client.authorities().await).await?.body;
         // Only `trust update` changes an installation, because it observes the administrator's consent.
         let is_writable = !is_installed(&path);
+        if !is_writable {
+            eprintln!("torrens: this does not change the machine's roots or anchors: `sudo torrens trust update` does");
+        }
         let roots_changed = is_writable && roots::refresh(&authority_file(&path), &set)?;
         let anchors = anchors_file(&path);
         if is_writable && client.configuration().is_some() && anchors.exists() {

@@ -60,7 +60,10 @@ class Scenario:
         ]
 
     def start_cluster(self) -> None:
-        self.cluster.found(algorithm=self.algorithm, policy='max-ttl = 2\nnotice = "0s"\nbackdating = "2d"')
+        self.cluster.found(
+            algorithm=self.algorithm,
+            policy='max-ttl = 2\nnotice = "0s"\nvalidity = "20d"\nrenewal = "2d"\nbackdating = "9d"',
+        )
         self.cluster.start_all()
         url = f"https://{self.cluster.members[0].address}:{HTTP_PORT}"
         self.command = f"{INSTALL} {url} --fingerprint '{self.cluster.fingerprint()}'"
@@ -87,7 +90,7 @@ class Scenario:
         owner = (NAME, "--key=alice.key", "--timeout=200")
         lab.run("torrens", "title", "register", *owner)
         lab.run("torrens", "title", "set", *owner, *records)
-        self.serve_new_certificate(days=1)
+        self.serve_new_certificate()
 
         login_keys = ""
         for host in [*self.hosts, self.upgraded]:
@@ -231,7 +234,7 @@ class Scenario:
             operators.advance_clocks(self.cluster, 15 * 60)
             update()
         # The test's web server cannot reload without a gap.
-        self.serve_new_certificate(days=7)
+        self.serve_new_certificate()
 
         def check_retired() -> None:
             update()
@@ -239,7 +242,7 @@ class Scenario:
 
         with uninterrupted(hosts, NAME):
             assert all(host.trusts(first_root) for host in hosts)
-            operators.advance_clocks(self.cluster, clock.DAY + 3600)
+            operators.advance_clocks(self.cluster, 7 * clock.DAY + 3600)
             eventually(check_retired, 200)
         for host in hosts:
             host.output(f"curl -fsS https://{NAME}; ssh {NAME} true")
@@ -345,9 +348,9 @@ class Scenario:
             self.check_restored(host)
             contains(host.output("torrens trust uninstall"), "No cluster is installed")
 
-    def serve_new_certificate(self, days: int) -> None:
+    def serve_new_certificate(self) -> None:
         server = self.server
-        files = (f"--days={days}", "--csr", server.path("/csr"), "--out", server.path("/new-chain"))
+        files = ("--csr", server.path("/csr"), "--out", server.path("/new-chain"))
         self.lab.run("torrens", "cert", "issue", NAME, "--key=alice.key", "--timeout=200", *files)
         web = "openssl s_server -www -port 443 -key /tls.key -cert /chain -cert_chain /chain"
         server.run(f"mv /new-chain /chain; systemctl restart web || systemd-run --unit=web {web}")

@@ -32,9 +32,8 @@ pub(super) const VALIDATOR: &str = "torrens-trust-unbound.service";
 pub(super) const INTERFACE: &str = "torrens0";
 /// The relay's unit adds this address to the loopback interface.
 pub(super) const RELAY_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 5)), 753);
-/// Where the private Unbound listens. For systemd-resolved, that is the address of [`INTERFACE`].
+/// Where the private Unbound listens for systemd-resolved, on [`INTERFACE`].
 pub(super) const BEHIND_RESOLVED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(169, 254, 53, 4)), 753);
-const BEHIND_UNBOUND: SocketAddr = SocketAddr::new(RELAY_ADDRESS.ip(), 754);
 /// Where systemd-resolved listens.
 pub(super) const STUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 53);
 
@@ -59,6 +58,12 @@ pub(super) struct Settings {
     pub program: String,
 }
 
+/// Where the private Unbound listens for the machine's Unbound. That makes five attempts for each port, with timeouts as
+/// short as 50 ms after answers from the cache. With one port, it would give up before distant replicas have answered.
+fn behind_unbound() -> Vec<SocketAddr> {
+    (754..760).map(|port| SocketAddr::new(RELAY_ADDRESS.ip(), port)).collect()
+}
+
 pub(super) fn unit_path(name: &str) -> PathBuf {
     Path::new(UNITS).join(name)
 }
@@ -77,13 +82,16 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, for
         unit(SERVICE, include_str!("../../../../deploy/torrens-trust.service")),
         unit(TIMER, include_str!("../../../../deploy/torrens-trust.timer")),
     ]);
+    if !offer.retired_roots.is_empty() {
+        files.insert(own("ca.retired.pem"), offer.retired_roots.iter().map(|der| to_pem(der)).collect());
+    }
     for root in &offer.roots {
         files.insert(own(&format!("root-{}.pem", root.number)), to_pem(&root.certificate));
         if settings.roots {
             files.insert(format!("{ROOTS}/torrens-root-{}.crt", root.number).into(), to_pem(&root.certificate));
         }
     }
-    let validator = |listen, parent, options: &str| {
+    let validator = |listen: &[SocketAddr], parent, options: &str| {
         [
             unit(RELAY, include_str!("../../../../deploy/torrens-trust-relay.service")),
             unit(VALIDATOR, include_str!("../../../../deploy/torrens-trust-unbound.service")),
@@ -93,14 +101,14 @@ pub(super) fn render(settings: &Settings, cluster_file: &str, offer: &Offer, for
     };
     match settings.resolver {
         Resolver::SystemdResolved if !offer.zones.is_empty() => {
-            files.extend(validator(BEHIND_RESOLVED, STUB_ADDRESS, ""));
+            files.extend(validator(&[BEHIND_RESOLVED], STUB_ADDRESS, ""));
             files.extend([
                 unit(ROUTE, include_str!("../../../../deploy/torrens-trust-route.service")),
                 (RESOLVED_ANCHORS.into(), configuration(anchors(offer).map(ds_record)).replacen('#', ";", 1)),
             ]);
         }
         Resolver::Unbound if let Some(options) = &forwarding => {
-            files.extend(validator(BEHIND_UNBOUND, Ipv4Addr::LOCALHOST, options));
+            files.extend(validator(&behind_unbound(), Ipv4Addr::LOCALHOST, options));
             files.insert(UNBOUND_SETTINGS.into(), unbound(offer, Upstream::PrivateUnbound));
         }
         Resolver::Unbound => files.extend([(PathBuf::from(UNBOUND_SETTINGS), unbound(offer, Upstream::Replicas))]),
@@ -175,9 +183,9 @@ enum Upstream {
 
 fn unbound(offer: &Offer, upstream: Upstream) -> String {
     let (kind, servers) = match upstream {
-        Upstream::Replicas => ("stub", &offer.servers[..]),
-        Upstream::PrivateUnbound => ("forward", &[BEHIND_UNBOUND][..]),
-        Upstream::Relay => ("stub", &[RELAY_ADDRESS][..]),
+        Upstream::Replicas => ("stub", offer.servers.clone()),
+        Upstream::PrivateUnbound => ("forward", behind_unbound()),
+        Upstream::Relay => ("stub", vec![RELAY_ADDRESS]),
     };
     let mut lines = vec!["server:".to_owned()];
     if servers.iter().any(|server| server.ip().is_loopback()) {
@@ -200,12 +208,13 @@ fn unbound(offer: &Offer, upstream: Upstream) -> String {
 }
 
 /// `parent` is the machine's resolver.
-fn private_unbound(offer: &Offer, listen: SocketAddr, parent: Ipv4Addr, options: &str) -> String {
-    let (address, port) = (listen.ip(), listen.port());
+fn private_unbound(offer: &Offer, listen: &[SocketAddr], parent: Ipv4Addr, options: &str) -> String {
+    let interfaces: Vec<_> = listen.iter().map(|it| format!("interface: {}@{}", it.ip(), it.port())).collect();
+    let (interfaces, address) = (interfaces.join("\n  "), listen[0].ip());
     unbound(offer, Upstream::Relay)
         + &format!(
             r#"server:
-  interface: {address}@{port}
+  {interfaces}
   ip-freebind: yes
   access-control: {address}/32 allow
   username: ""
@@ -218,6 +227,7 @@ fn private_unbound(offer: &Offer, listen: SocketAddr, parent: Ipv4Addr, options:
   qname-minimisation: no
   trust-anchor-signaling: no
   unblock-lan-zones: yes
+  infra-cache-min-rtt: 400
   infra-host-ttl: 60
   val-bogus-ttl: 5
   do-not-query-localhost: no

@@ -14,6 +14,8 @@ use torrens_zone::prefix::Prefix;
 pub(super) struct Offer {
     pub zones: Vec<Zone>,
     pub roots: Vec<Root>,
+    /// Only for checking old timestamps.
+    pub retired_roots: Vec<Vec<u8>>,
     pub servers: Vec<SocketAddr>,
 }
 
@@ -42,7 +44,9 @@ impl Offer {
         };
         let reports = client.zone_keys(None).await?.unwrap_or_default();
         let cluster = client.cluster();
+        let retired = authorities.roots.iter().filter(|root| root.retired.is_some());
         Ok(Self {
+            retired_roots: retired.map(|root| root.certificate.der.clone()).collect(),
             zones: cluster
                 .zones
                 .iter()

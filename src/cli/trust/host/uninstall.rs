@@ -36,7 +36,8 @@ impl Uninstall {
         };
         let text = format!(
             "{heading}.\n{}\nWithout {CLUSTER}, key lookups that use it fail: check that you can still log in.\n\
-             Remove any copies that you gave to BIND, dnsmasq, Java or a browser.\n",
+             Remove any copies that you gave to BIND, dnsmasq, Java or a browser.\n\
+             The packages unbound and libnss-resolve stay, if they are installed.\n",
             describe(&changes, &Files::new())
         );
         Ok(Report::accepted(text, json!({ "result": result, "changes": changes })))

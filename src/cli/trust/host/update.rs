@@ -86,6 +86,9 @@ impl Update {
         };
         text += &describe(&changes, &wanted);
         text.extend(repaired.iter().map(|path| format!("  repair {}\n", path.display())));
+        if changes.iter().any(|path| path.ends_with("ca.pem")) {
+            text += "The roots have changed: update any copies that you gave to Java or a browser.\n";
+        }
         let json = json!({
             "result": result, "changes": changes, "withheld": withheld, "repaired": repaired, "warnings": warnings,
         });
