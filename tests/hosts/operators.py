@@ -14,32 +14,32 @@ def _keys(cluster: Cluster) -> set[str]:
     return set(cluster.lab.dig(cluster.members[0].address, "+short", cluster.zone, "DNSKEY").splitlines())
 
 
-def roll_key_as_planned(cluster: Cluster, update: Callable[[], None]) -> None:
-    """Calls `update` once the new key is published, and again once the old one is gone."""
+def roll_key(cluster: Cluster, update: Callable[[], None], *options: str) -> None:
+    """Calls `update` once the new key is published, and again once the old one is gone.
+
+    The first rollover must be a planned one, without `options`, because it shortens the waits.
+    """
 
     def confirm_ds() -> None:
         file = cluster.directory / "parent.ds"
         file.write_text("".join(f"{cluster.zone}. 1 DS {' '.join(it.split()[-4:])}\n" for it in cluster.ds_records()))
         cluster.pass_proposal("confirm-ds", cluster.zone, file)
 
+    def has_new_ds() -> bool:
+        records = set(cluster.lab.run("torrens", "ds", cluster.zone, check=False).stdout.splitlines())
+        return bool(records) and not old_ds & records
+
     old, old_ds = _keys(cluster), set(cluster.ds_records())
-    confirm_ds()
-    cluster.pass_proposal("key-policy", cluster.zone, "--propagation-delay=2s", "--replay-window=40s")
-    cluster.pass_proposal("roll-key", cluster.zone)
-    wait.until("the new key to be published", lambda: _keys(cluster) > old, 300, 1)
+    if not options:
+        confirm_ds()
+        cluster.pass_proposal("key-policy", cluster.zone, "--propagation-delay=2s", "--replay-window=40s")
+    cluster.pass_proposal("roll-key", cluster.zone, *options)
+    wait.until("the new key to be published", lambda: _keys(cluster) - old, 300, 1)
     update()
-    wait.until("the new DS record", lambda: not old_ds & set(cluster.ds_records()), 300, 2)
+    wait.until("the new DS record", has_new_ds, 300, 2)
     confirm_ds()
     wait.until("the old key to be removed", lambda: (now := _keys(cluster)) and not old & now, 300, 1)
     update()
-
-
-def roll_key(cluster: Cluster) -> None:
-    """Replaces the zone's key, and waits until the old one is gone."""
-    old = _keys(cluster)
-    cluster.pass_proposal("key-policy", cluster.zone, "--trust=anchor", "--propagation-delay=2s", "--replay-window=0")
-    cluster.pass_proposal("roll-key", cluster.zone, "--emergency")
-    wait.until("the old key to be revoked", lambda: (now := _keys(cluster)) and not old & now, 300, 1)
 
 
 def replace_member(cluster: Cluster, seat: int) -> Member:

@@ -230,7 +230,7 @@ class Scenario:
             self.cluster.pass_proposal("retire-root", "0", "--planned", "--switch-now")
             update()
             assert all(host.trusts(first_root) for host in hosts)
-            operators.roll_key_as_planned(self.cluster, update)
+            operators.roll_key(self.cluster, update)
             operators.advance_clocks(self.cluster, 15 * 60)
             update()
         # The test's web server cannot reload without a gap.
@@ -266,9 +266,9 @@ class Scenario:
         for host in self.hosts:
             host.run("systemctl stop torrens-trust.timer torrens-trust")
         old = self.cluster.ds_records()[0].split()[-1]
-        operators.roll_key(self.cluster)
+        operators.roll_key(self.cluster, lambda: None, "--emergency")
         for host in self.hosts:
-            host.run(f"systemctl restart {host.name}")
+            host.clear_caches()
             self.check_rejected(host)
             host.run("systemctl start torrens-trust.timer")
             self.check_works(host)
