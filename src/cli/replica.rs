@@ -23,22 +23,18 @@ A database restored from a backup needs no option; the replica detects the rollb
 one of the f tolerated faults (of 3f + 1 replicas) until /readyz returns 200, so do not stop another replica before then.
 With all peers running, this takes seconds.
 
-More than f disks lost at once, or all replicas restored from backups taken at different times: consensus stops, because
-the affected replicas wait for rounds that the others are too few to complete. Their /readyz reports this. Start every
-replica that still has its data, wait a minute, then restart the waiting replicas with --skip-startup-check. The risks:
-  - A replica may contradict one of its earlier blocks that no running replica has. A replica that was offline may have
-    executed that block; when it returns, it detects the divergence, stops answering and needs --lost-disk.
-  - Changes stored only on the lost disks are gone, even those with receipts.
-  - Zone serials go backwards, so force a full transfer on each secondary.
-  - `torrens title` rejects replies until the cluster passes the height that the client saw before.
-The option has no effect while the database is from an earlier epoch than the replica has seen.
+More than f disks lost or restored at once: consensus stops, and /readyz reports this. Start every replica, and have a quorum
+of the operators run `torrens operator recover`. They sign a decision to give up whatever no running replica can prove.
+
+Before protocol version 18, restart the waiting replicas with --skip-startup-check instead, after all have run for a minute.
+Confirmed changes can be lost, and one member can bring them back later (docs/older-releases.md). The option has no effect
+from version 18, or while the database is from an earlier epoch than the replica has seen.
 
 Examples:
   torrens replica --dir demo/replica-1
   torrens replica --dir /var/lib/torrens.new --standby 5300
   torrens replica --dir demo/replica-1 --serve-only
-  torrens replica --dir demo/replica-1 --lost-disk
-  torrens replica --dir demo/replica-1 --skip-startup-check")]
+  torrens replica --dir demo/replica-1 --lost-disk")]
 pub struct ReplicaArgs {
     /// The replica's directory, with replica.toml, secrets.key and data
     #[arg(long, value_name = "DIR", default_value = super::packaged::DIR)]
@@ -53,8 +49,8 @@ pub struct ReplicaArgs {
     /// Read the passphrase for encrypted keys (see `torrens operator lock`) from this file instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
-    /// Rejoin consensus without waiting for peers to pass this replica's lost rounds. Unsafe: only for recovery after
-    /// more than f disks were lost or restored at once (see below)
+    /// Rejoin consensus without waiting for peers to pass this replica's lost rounds. Unsafe, and without effect
+    /// from protocol version 18 (see below)
     #[arg(long = "skip-startup-check", alias = "speak-at-once")]
     speak_at_once: bool,
     /// Today's date, to confirm the system clock after the whole cluster was down for more than 30 days

@@ -152,7 +152,7 @@ class Site:
     def recover(self, member: Host, cause: str, procedure: str, steps: Steps = RECOVER) -> Output:
         """The status names the cause and advises `torrens operator recover`, which chooses this procedure."""
         self.await_fault(cause, "torrens operator recover")
-        only_guides = procedure in ("wait", "forced-recovery", "successor")
+        only_guides = procedure in ("wait", "successor")
         output = member.follow(steps, may_fail=["torrens operator recover"] * only_guides)
         contains(output.text, f"Procedure: {procedure}")
         equal(

@@ -308,12 +308,9 @@ fn an_idle_cluster_survives_two_disk_replacements_and_then_a_crash() {
         (0..4).filter(|&replica| bed.readiness(replica).1.contains("--skip-startup-check")).collect()
     };
     eventually("some to wait", || if waiting(&bed).len() > 1 { Ok(()) } else { Err("they do not".into()) });
-    steps.next("they are told to speak");
-    for replica in waiting(&bed) {
-        bed.stop(replica);
-        let process = bed.bed.start_replica_with(replica, &["--speak-at-once"]);
-        bed.by_hand.insert(replica, process);
-    }
+    steps.next("their operators sign a decision");
+    bed.bed.await_decision(3, "");
+    bed.bed.recover_by_decision([0, 1, 2]);
     (0..4).for_each(|replica| bed.is_ready(replica));
     bed.bed.key("bob");
     bed.bed.run("title register bob.names.example. --key bob.key").ok();

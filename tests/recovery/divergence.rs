@@ -29,7 +29,7 @@ impl Fork {
     /// Replicas 1 to 3 run a history in which `BOB` has another owner than in that of replica 0, which is stopped. Each
     /// keeps its database of the lost history as `lost`.
     ///
-    /// They need no `--skip-startup-check`: unlike a backup, a copy of a database looks intact.
+    /// They need no decision: unlike a backup, a copy of a database looks intact.
     fn new() -> Self {
         let mut fork = Self { running: BTreeMap::new(), bed: Testbed::start(&[]) };
         fork.bed.stop();
@@ -183,7 +183,9 @@ fn both_sides_of_an_even_split_pause_and_keep_answering() {
 
     // Replicas 2 and 3 resume without a restart.
     (0..2).for_each(|replica| fork.stop(replica));
-    (0..2).for_each(|replica| fork.start(replica, &["--lost-disk", "--skip-startup-check"]));
+    (0..2).for_each(|replica| fork.start(replica, &["--lost-disk"]));
+    (0..4).for_each(|replica| drop(fork.bed.await_decision(replica, "")));
+    fork.bed.recover_by_decision([0, 1, 2]);
     (0..4).for_each(|replica| fork.is_ready(replica));
     fork.set("second", "203.0.113.67");
     (0..4).for_each(|replica| fork.serves(replica, "203.0.113.67"));

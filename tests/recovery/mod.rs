@@ -6,6 +6,7 @@ mod catch_up;
 mod clocks;
 mod disks;
 mod divergence;
+mod forced;
 mod full_disk;
 mod halting;
 mod lost_certificates;

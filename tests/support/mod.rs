@@ -12,6 +12,7 @@ pub mod crypto_input;
 pub mod dns;
 pub mod evidence_input;
 pub mod example_zone;
+mod forced_recovery;
 pub mod hosts;
 pub mod inherited_input;
 pub mod invitation_input;

@@ -1,5 +1,6 @@
 //! `torrens operator recover`
 
+mod decision;
 mod explanation;
 mod service;
 
@@ -11,6 +12,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
+use self::decision::ForcedRecovery;
 use self::explanation::Explanation;
 use self::service::Service;
 use super::join::{api_address, read_cluster};
@@ -26,6 +28,7 @@ use torrens_client::internal::Condition;
 use torrens_client::seen::Seen;
 use torrens_client::shell::shell_word;
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::ed25519::SecretKey;
 use torrens_server::config::SecretBundle;
 use torrens_server::internal::recovery::{Backups, Database, Examination, Procedure};
 use torrens_server::node::ceremony::cluster_file;
@@ -37,11 +40,14 @@ lost, and asks before it changes anything. It runs a restart, a restore, the rep
 deletes no database. It can be interrupted and repeated. It stops and starts the packaged service; stop and start any other
 replica yourself.
 
-For a forced recovery, a successor or another step that needs people, it only gives guidance, and exits with 1.
+If more than f databases are lost, it finds the latest state that the running replicas can prove, and signs a decision to give
+up anything later. A new epoch starts when a quorum of the operators has done so. For a successor or another step that needs
+people, it only gives guidance, and exits with 1.
 
 Examples:
   torrens operator recover
   torrens operator recover --backup /mnt/nas/torrens --dry-run
+  torrens operator recover --approval-key approval.key --without 3
   torrens operator recover --cluster cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"")]
 pub struct Args {
     /// The replica's directory, which may be missing
@@ -64,6 +70,15 @@ pub struct Args {
     /// If replica.toml is lost and in no backup: local IP address to listen on instead of the published one; may be repeated
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     listen: Vec<IpAddr>,
+    /// Sign a forced recovery with this registered approval key instead of the replica's online key
+    #[arg(long, value_name = "FILE")]
+    approval_key: Option<PathBuf>,
+    /// Force a recovery without the member in this seat, and give up the changes that only it has; may be repeated
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    without: Vec<u8>,
+    /// Start this epoch in a forced recovery, to exceed an earlier decision that was lost; all operators pass the same number
+    #[arg(long, value_name = "NUMBER")]
+    epoch: Option<u64>,
     /// Only show the procedure
     #[arg(long)]
     dry_run: bool,
@@ -81,9 +96,21 @@ impl Args {
         let client = Client::new(read_cluster(&file, self.fingerprint.as_deref())?.0, Seen::in_memory());
         let found =
             Examination::new(&self.dir, (&secrets, has_secrets), backups, &client, &self.from, &spinner()).await;
+        let identity = SecretKey::from_seed(&secrets.identity.seed());
         drop(secrets);
-        let found = found.map_err(usage)?;
-        let explanation = Explanation::of(&found, &client.names_in(&found.survey));
+        let mut found = found.map_err(usage)?;
+        for &seat in &self.without {
+            let other = found.facts.conditions.get_mut(usize::from(seat)).filter(|_| seat != found.facts.seat.0);
+            *other.ok_or_else(|| usage(format!("--without {seat}: no other member has this seat")))? =
+                Condition::Unreachable;
+        }
+        let forced = ForcedRecovery { args: &self, client: &client, found: &found };
+        let reports = forced.reports().await;
+        if forced.is_needed(&reports) {
+            return forced.run(identity).await;
+        }
+        drop(identity);
+        let explanation = Explanation::of(&found, &reports, &client.names_in(&found.survey));
         let procedure = found.facts.procedure();
         match procedure {
             Procedure::Nothing => return Ok(explanation.report(Exit::Accepted, "unchanged")),

@@ -66,6 +66,7 @@ pub use torrens_core::time::Timestamp;
 pub use torrens_harness as sim;
 pub use torrens_ledger::{Genesis, KeyReport, NEWEST_VERSION, Outcome, Receipt, ReceiptError, Rejection, Snapshot};
 pub use torrens_state::Service;
+pub use torrens_state::decision;
 pub use torrens_state::standard::{Context, KeyKind, Limit, PublicKey, Refusal, Sandbox, View};
 
 pub use self::client::{Client, Reply};

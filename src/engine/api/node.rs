@@ -23,6 +23,7 @@ mod links;
 mod next_keys;
 mod process;
 mod prover;
+mod recovery;
 mod server;
 mod startup;
 #[cfg(test)]
@@ -113,6 +114,9 @@ pub struct Config {
     ///
     /// The other files must be intact or restored. After an epoch change, the link key is in `shares/`.
     pub lost_disk: bool,
+    /// Resumes a cluster of version 1 or 2 after more than `f` nodes were restored or lost their databases. The node may then
+    /// contradict its lost blocks. Set this for one start only. From version 3, only [`Node::approve_recovery`] has an effect.
+    pub skip_startup_check: bool,
     /// Keeps implausible readings of the system clock out of this node's blocks. On by default.
     pub clock_guard: bool,
     /// The operator's statement that the real time is at least this. The clock guard needs it after 30 days of downtime
@@ -132,6 +136,7 @@ impl Config {
             peers: peers.into(),
             clients: clients.into(),
             lost_disk: false,
+            skip_startup_check: false,
             clock_guard: true,
             confirmed_time: None,
             scrub_pause: Some(SCRUB_PAUSE),
@@ -200,11 +205,20 @@ impl Node {
     ///
     /// Must be called within a Tokio runtime with I/O and time enabled, which then serves the clients.
     pub async fn start<S: Service>(config: Config) -> Result<Self, NodeError> {
-        let Config { directory, peers, clients, lost_disk, clock_guard, confirmed_time, scrub_pause } = config;
+        let Config {
+            directory,
+            peers,
+            clients,
+            lost_disk,
+            skip_startup_check,
+            clock_guard,
+            confirmed_time,
+            scrub_pause,
+        } = config;
         let ((peers, peer_address), (clients, client_address)) = (peers.open()?, clients.open()?);
         let clients = tokio::net::TcpListener::from_std(clients).map_err(NodeError::System)?;
         let path = directory.clone();
-        let opened = spawn_blocking(move || Opened::<S>::new(&path, lost_disk));
+        let opened = spawn_blocking(move || Opened::<S>::new(&path, lost_disk, skip_startup_check));
         let opened = opened.await.map_err(|_| NodeError::Panicked)??;
         let (handle, inputs) = CoreHandle::new();
         let mut tasks = JoinSet::new();

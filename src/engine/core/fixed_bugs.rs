@@ -60,10 +60,12 @@ fixed_bugs! {
     // --- restores ---
     /// A restored backup keeps its own record, so two restores and a lagging replica fork the log.
     RestoredRecordTrusted
+        => no_schedule_forks_or_wedges_a_recovery
         => no_number_of_restores_causes_an_equivocation
         => restored_replicas_wait_and_name_the_members_that_they_need,
     /// A replica that has lost blocks answers start-up queries, so restored replicas vouch for each other.
     RestoredReplicaAnswers
+        => no_schedule_forks_or_wedges_a_recovery
         => no_number_of_restores_causes_an_equivocation
         => restored_replicas_wait_and_name_the_members_that_they_need,
     /// A replica that has lost blocks counts towards its own quorum, so a Byzantine member can make it equivocate.
@@ -72,6 +74,23 @@ fixed_bugs! {
     /// Outcomes are published before they are durable, so a power failure can undo a quorum confirmation.
     PublishedBeforeDurable
         => a_published_outcome_survives_a_power_failure,
+
+    // --- forced recovery ---
+    /// Blocks and checkpoints of a lost history still count, so one member can bring it back.
+    LostHistoryReturns
+        => no_schedule_forks_or_wedges_a_recovery
+        => a_member_that_replays_the_lost_history_changes_nothing,
+    /// Blocks are not bound to a decision, so a second recovery from the same backups accepts those of the first.
+    GraphUnbound
+        => no_schedule_forks_or_wedges_a_recovery
+        => a_second_recovery_from_the_same_backups_ignores_the_first,
+    /// A replica does not check its nonce, so anyone can replay a decision after another restore.
+    DecisionReplayed
+        => no_schedule_forks_or_wedges_a_recovery,
+    /// State sync replaces a database that has confirmed changes which a decision gave up.
+    HistoryDiscardedQuietly
+        => no_schedule_forks_or_wedges_a_recovery
+        => a_replica_with_lost_history_waits_for_its_operator,
 
     // --- epoch changes ---
     /// Announced keys take effect without confirmation, so two restores during an epoch change stop a cluster of four.

@@ -60,6 +60,7 @@ impl Waivers {
 
 impl<H: Host> Replica<H> {
     pub(super) fn receive_epoch_notice(&mut self, from: ReplicaId, epoch: u64) -> Effects<H> {
+        self.note_epoch_of(from, epoch);
         let is_new = epoch > self.machine.epoch() && self.catch_up.ahead.insert(from, (epoch, 0)).is_none();
         if is_new && self.sync.is_none() { vec![self.fetch_rest(from)] } else { Vec::new() }
     }

@@ -122,6 +122,8 @@ impl<H: Host> Replica<H> {
             let peers = membership.members.iter().map(|member| member.peer_id);
             self.heads.set_witnesses(membership.epoch, committee, peers);
         }
+        self.fence.trust(membership);
+        self.update_floor();
     }
 
     /// Trusts `chain`, and returns whether it has a key that was unknown. Abandons a state sync that relies on a
@@ -247,6 +249,15 @@ impl<H: Host> Replica<H> {
 
     /// Follows the machine into the next epoch, whose graph starts from `start`.
     pub(super) fn enter_next_graph(&mut self, start: Recovered) -> Effects<H> {
+        self.credentials = None;
+        self.signer.enter_epoch(self.machine.membership().seat_of(self.peer_id));
+        // A sealing key is replaced only together with the state root key.
+        let keeps_sealing_key = !self.heads.enter_epoch(&self.machine);
+        self.start_graph(start, keeps_sealing_key)
+    }
+
+    /// Replaces consensus with that of the machine's epoch.
+    pub(super) fn start_graph(&mut self, start: Recovered, keeps_sealing_key: bool) -> Effects<H> {
         let membership = self.machine.membership();
         self.seat = membership.seat_of(self.peer_id);
         self.members = membership.members.iter().map(|member| member.peer_id).collect();
@@ -258,10 +269,7 @@ impl<H: Host> Replica<H> {
         if self.speaks_at_once && self.own_last.is_none() {
             self.speak_at_once();
         }
-        self.credentials = None;
-        self.signer.enter_epoch(self.seat);
-        // A sealing key is replaced only together with the state root key.
-        let keeps_sealing_key = !self.heads.enter_epoch(&self.machine);
+        self.update_floor();
         let is_kept = |kind: &Kind<H::Place>, bytes: &[u8]| outlasts_epoch(kind, bytes, keeps_sealing_key);
         self.pool.enter_epoch(self.public.committee.clone(), self.seat, self.order.base() + 1, is_kept);
         self.pool.set_budget(H::budgets(&self.machine, self.seat));

@@ -48,6 +48,7 @@
 //! its signature, the replica stops and reports [`Effect::Diverged`]. A signature alone is no evidence: after a forced
 //! recovery, the heads of the lost history still verify, and any one peer can replay them.
 
+mod floor;
 mod key;
 mod sharing;
 mod signed;
@@ -76,6 +77,7 @@ use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::epoch_of;
 use torrens_state::Machine;
+use torrens_state::decision::Floor;
 use torrens_state::epochs::HeadKeyChain;
 use torrens_state::progress::Progress;
 use torrens_store::tree::StateTree;
@@ -153,6 +155,12 @@ pub(crate) struct Heads {
     closing: Option<SignedHead>,
     /// The highest signed checkpoint above the local height.
     ahead: Option<SignedHead>,
+    ahead_from: Option<ReplicaId>,
+    /// The peers whose checkpoints are ignored, with the remaining ticks.
+    ignored: BTreeMap<ReplicaId, u32>,
+    floor: Floor,
+    /// Whether a checkpoint needs f + 1 senders after a forced recovery.
+    needs_witnesses: bool,
     /// The last verified head above the local height.
     checked: Option<SignedHead>,
     distrust: Distrust,
@@ -193,6 +201,10 @@ impl Heads {
             checkpoint,
             closing: None,
             ahead: None,
+            ahead_from: None,
+            ignored: BTreeMap::new(),
+            floor: Floor::default(),
+            needs_witnesses: false,
             checked: None,
             pruned: first_block,
             diverged: false,
@@ -408,5 +420,9 @@ impl Heads {
     pub fn tick(&mut self) {
         self.distrust.tick();
         self.throttle.tick();
+        self.ignored.retain(|_, ticks| {
+            *ticks -= 1;
+            *ticks > 0
+        });
     }
 }

@@ -27,6 +27,7 @@
 //! idle period. A request that expired in the meantime can thus be accepted late.
 
 mod admitting;
+mod deciding;
 mod effect;
 mod epoch_catch_up;
 mod executing;
@@ -41,6 +42,7 @@ pub mod internal;
 mod internals;
 #[doc(hidden)]
 pub mod limits;
+mod lost_history;
 mod peer_budget;
 pub mod pool;
 mod proposing;

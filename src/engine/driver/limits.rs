@@ -131,3 +131,12 @@ pub const REPEATED_PIECES_MS: u64 = 1000;
 pub const REPEATED_PIECES_BURST: u64 = 16;
 /// Rounds of blocks that the check of a store holds in memory at a time.
 pub(crate) const INTEGRITY_CHECK_ROUNDS: u64 = 64;
+
+/// Ticks without a commit after which a replica that prepares a forced recovery fetches the members' last blocks.
+pub const CONVERGENCE_TICKS: u32 = 4;
+/// The number of complete rounds that it fetches again.
+pub const CONVERGENCE_ROUNDS: u64 = 6;
+/// How often all peers may fail to serve a checkpoint before it counts as part of a lost history.
+pub const MAX_SYNC_FAILURES: u32 = 4;
+/// Ticks for which the checkpoints of a peer are ignored after it has announced a lost one.
+pub const LOST_CHECKPOINT_TICKS: u32 = 240;

@@ -32,7 +32,13 @@ impl<H: Host> Replica<H> {
     #[doc(hidden)]
     pub fn advance_with(&mut self, now: Timestamp, fresh: &[u8; 32], jobs: &mut Jobs<'_>) -> Effects<H> {
         self.clock = now;
+        let fresh = &self.bound_to_decision(fresh);
         let mut effects = std::mem::take(&mut self.queued);
+        // The replica may have caught up with the activation of decisions since it was told to skip the start-up rule.
+        if self.speaks_at_once && self.own_last.is_none() && self.machine.recovers_by_decision() {
+            self.speaks_at_once = false;
+            self.begin_startup();
+        }
         let startup = self.startup.as_ref().filter(|_| self.is_voting() && !self.is_entering());
         self.started = startup.is_some_and(|startup| self.order.follow(startup));
         let heard = std::mem::take(&mut self.heard);
@@ -122,6 +128,7 @@ impl<H: Host> Replica<H> {
     pub fn has_something_to_say(&self, now: Timestamp) -> bool {
         self.pool.wants_round(self.likely(now))
             || !self.outbox.is_empty()
+            || self.unrecorded_approvals().is_some()
             || !self.asked.is_empty()
             || self.machine.core().scheduler.ecdsa().is_some_and(|state| self.is_voting() && self.signer.enrols(state))
             || self.heads.wants_round(now)
@@ -134,7 +141,10 @@ impl<H: Host> Replica<H> {
         let Some(me) = self.seat else { return Payload::default() };
         let likely = self.likely(self.clock).max(self.machine.core().progress.agreed_time);
         let block = Proposal { seat: me, round, clock: self.clock, likely };
-        let Taken { operations, sealed } = self.host.take(&self.machine, &mut self.pool, block);
+        let Taken { operations, sealed } = match self.unrecorded_approvals() {
+            Some(request) => Taken { operations: vec![request], sealed: Vec::new() },
+            None => self.host.take(&self.machine, &mut self.pool, block),
+        };
         let (nonces, openings) = (self.refill(round, fresh), self.openings(me, round));
         let votes = self.host.votes(&self.machine, &mut self.signer, block);
         if let Some(state) = self.machine.core().scheduler.ecdsa().filter(|_| !self.order.is_behind()) {

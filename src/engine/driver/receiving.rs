@@ -71,6 +71,7 @@ impl<H: Host> Replica<H> {
             PeerMessage::HeadShare(bytes) => self.heads.receive_share(from, &bytes),
             PeerMessage::Head(bytes) => {
                 let own_height = self.machine.core().progress.height;
+                self.heads.set_needs_witnesses(!self.may_depend_on(from));
                 let mut effects = self.heads.receive_signed(from, &bytes, own_height);
                 effects.extend(self.sync_if_far_behind());
                 if effects.is_empty() && self.sync.is_none() && !self.order.is_behind() {
@@ -116,7 +117,8 @@ impl<H: Host> Replica<H> {
     /// Verifies a block, unless its reference shows that it is useless or its sender has sent too many useless ones.
     fn receive_block(&mut self, from: ReplicaId, bytes: &[u8]) -> Effects<H> {
         // A correct peer may be in another epoch.
-        if VerifiedBlock::peek_round(bytes).is_some_and(|round| epoch_of(round) != self.machine.epoch()) {
+        let epoch = VerifiedBlock::peek_round(bytes).map(epoch_of);
+        if epoch.is_some_and(|epoch| epoch != self.machine.epoch()) || self.heads.is_fenced() {
             return Vec::new();
         }
         let (seat, reference) = (self.seat_of(from), VerifiedBlock::peek(&self.public, bytes));

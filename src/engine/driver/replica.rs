@@ -5,10 +5,12 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 
+use crate::deciding::Deciding;
 use crate::epoch_catch_up::CatchUp;
 use crate::handover::Credentials;
 use crate::heads::{Heads, SignedHead};
 use crate::host::LabelOf;
+use crate::lost_history::Fence;
 use crate::peer_budget::PeerBudgets;
 use crate::pool::{Kind, Pool};
 use crate::shares::Keeper;
@@ -50,6 +52,8 @@ pub struct Replica<H: Host> {
     /// The start-up rule and the handover allow this replica to propose.
     pub(crate) started: bool,
     pub(crate) catch_up: CatchUp,
+    pub(crate) deciding: Deciding,
+    pub(crate) fence: Fence,
     /// Effects of calls that return none, for the next [`Self::advance`] or [`Self::retry`].
     pub(crate) queued: Effects<H>,
     pub(crate) machine: H::Machine,
@@ -107,7 +111,7 @@ pub struct Replica<H: Host> {
 impl<H: Host> Replica<H> {
     /// Whether the replica has stopped for good.
     pub(crate) fn is_over(&self) -> bool {
-        self.heads.diverged() || self.is_outdated || self.needs_reload()
+        self.heads.diverged() || self.is_outdated || self.needs_reload() || self.superseded_by().is_some()
     }
 
     /// Handles a new link to `peer`.
@@ -148,6 +152,7 @@ impl<H: Host> Replica<H> {
         let mut effects = std::mem::take(&mut self.queued);
         effects.extend(self.forward(operations));
         effects.extend(self.next_rsa_job());
+        effects.extend(self.fence_on_tick());
         if self.sync.is_some() {
             effects.extend(self.sync_on_tick());
             return effects;
@@ -176,6 +181,7 @@ impl<H: Host> Replica<H> {
         }
         effects.extend(self.request_recovery());
         effects.extend(self.catch_up_on_tick());
+        effects.extend(self.converge_on_tick());
         let awaits = self.order.awaits().map(|round| PeerMessage::Awaits { round });
         effects.extend(awaits.map(Effect::Broadcast));
         effects

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use rand_chacha::ChaCha20Rng;
 
+use crate::deciding::Deciding;
 use crate::epoch_catch_up::CatchUp;
 use crate::handover::{outlasts_epoch, seat_in_order};
 use crate::heads::{HeadSigning, Heads, Keyring};
 use crate::host::LabelOf;
 use crate::limits::{MAX_REPLICAS, MAX_STARTUP_ANSWER};
+use crate::lost_history::Fence;
 use crate::peer_budget::PeerBudgets;
 use crate::pool::Pool;
 use crate::recovery::Recovery;
@@ -28,6 +30,7 @@ use torrens_order::{Order, OrderPublic, Verifier};
 use torrens_state::message::PeerMessage;
 use torrens_state::{Epochal, Machine};
 use torrens_threshold::Signer;
+use torrens_threshold::keygen::{Purpose, Stage};
 
 /// Why a replica does not take part in consensus yet. Until it does, it counts as one of the tolerated failures.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -104,7 +107,7 @@ pub struct Launch<H: Host> {
     pub rng: ChaCha20Rng,
 }
 
-/// A founder's shares for epoch 0.
+/// A founder's shares, which are valid until the first resharing.
 pub struct FoundingShares {
     pub coin: CoinSecret,
     pub sealing: SealingSecret,
@@ -122,18 +125,22 @@ impl<H: Host> Replica<H> {
         machine.core_mut().scheduler.set_ecdsa_enrolment_bursts(allows_bursts);
         let (epoch, seat) = (machine.epoch(), machine.membership().seat_of(peer_id));
         let public = Arc::new(tuning(machine.order_public()));
+        let deciding = Deciding::new(&recovered.decisions);
         let (order, effects) = Order::observing(Arc::clone(&public), seat_in_order(seat, own_last, epoch), recovered);
-        if epoch > 0 {
+        let is_reshared = machine.membership().committee.is_some();
+        if is_reshared {
             signer.enter_epoch(seat);
         }
         let mut pool = Pool::with_seat(public.committee.clone(), seat);
         pool.set_budget(H::budgets(&machine, seat));
         let (mut keyring, mut founding) = (Keyring::of(&machine), None);
         if let Some(FoundingShares { coin, sealing, head }) = launch.founding
-            && let Some(founders) = keyring.signers_mut(0).filter(|founders| founders.seat_of(peer_id).is_some())
+            && machine.core().keys.sharing(Stage::Previous, &Purpose::Heads).is_none()
+            && let Some(founders) = keyring.signers_mut(epoch.saturating_sub(is_reshared.into()))
+            && founders.seat_of(peer_id).is_some()
         {
             founders.own = Some(head);
-            founding = (epoch == 0).then_some((coin, sealing));
+            founding = (!is_reshared).then_some((coin, sealing));
         }
         // A state sync leaves no copy for peers, and a crash can interrupt one.
         let mut kept: Effects<H> =
@@ -157,6 +164,8 @@ impl<H: Host> Replica<H> {
             questions: BTreeMap::new(),
             started: false,
             catch_up: CatchUp::default(),
+            deciding,
+            fence: Fence::default(),
             queued: Vec::new(),
             machine,
             heads,
@@ -189,6 +198,7 @@ impl<H: Host> Replica<H> {
             is_retired: false,
             recorded: None,
         };
+        replica.update_floor();
         replica.begin_startup();
         if let Some((coin, sealing)) = founding {
             replica.start_voting(coin, sealing);
@@ -210,7 +220,7 @@ impl<H: Host> Replica<H> {
 
     /// Why this replica does not take part in consensus yet, if it is a member or is syncing state.
     pub fn absence(&self) -> Option<Absence> {
-        if self.sync.is_some() {
+        if self.sync.is_some() || self.heads.is_fenced() || self.superseded_by().is_some() {
             return Some(Absence::Copying);
         }
         self.seat?;
@@ -227,8 +237,12 @@ impl<H: Host> Replica<H> {
         (!peers.is_empty()).then(|| StartupWait { peers, has_lost_blocks: startup.has_lost_blocks() })
     }
 
-    /// Skips the start-up rule, at the risk of equivocation: [`Startup::speak_at_once`].
+    /// Skips the start-up rule, at the risk of equivocation: [`Startup::speak_at_once`]. This has no effect once the
+    /// machine [recovers by decision](Machine::recovers_by_decision).
     pub fn speak_at_once(&mut self) {
+        if self.machine.recovers_by_decision() {
+            return;
+        }
         self.speaks_at_once = true;
         self.startup.iter_mut().for_each(Startup::speak_at_once);
     }
@@ -252,6 +266,8 @@ impl<H: Host> Replica<H> {
     pub fn inherit(&mut self, before: Self) -> Effects<H> {
         self.learn_head_keys(&before.heads.keyring().chain);
         self.heads.inherit_witnesses(before.heads);
+        self.fence = before.fence.inherited();
+        self.update_floor();
         let is_same_epoch = before.machine.epoch() == self.machine.epoch();
         let keeps_sealing_key = before.machine.membership().sealing_key == self.machine.membership().sealing_key;
         let round = self.order.own_last_round() + 1;

@@ -38,6 +38,7 @@ use crate::limits::{MAX_FETCH, SYNC_CHUNK, SYNC_PATIENCE, SYNC_ROWS_INDEXED_PER_
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::merkle::{BUCKETS, BucketDigest};
 use torrens_order::BlockRef;
+use torrens_state::decision::Record;
 use torrens_state::message::{PeerMessage, StatePart};
 use torrens_store::serve::{StateServer, tree_of};
 use torrens_store::{Batch, Local, Read, Store, StoreError};
@@ -81,6 +82,8 @@ pub(crate) struct Sync {
     answered: ReplicaSet,
     /// Peers that are excluded from this sync.
     given_up: ReplicaSet,
+    /// How often all peers were excluded since the last rows arrived.
+    pub failures: u32,
     /// The blocks that are still missing.
     frontier: Vec<BlockRef>,
     done: u64,
@@ -147,7 +150,7 @@ impl Sync {
 
     /// Restarts at a newer head, and reuses the staged data.
     pub fn move_on(&mut self, signed: SignedHead) -> Vec<Step> {
-        *self = Self::at(self.me, signed, std::mem::take(&mut self.staged));
+        *self = Self { failures: self.failures, ..Self::at(self.me, signed, std::mem::take(&mut self.staged)) };
         vec![Step::Stage(first_batch(&signed))]
     }
 
@@ -161,6 +164,7 @@ impl Sync {
             jobs: BTreeMap::new(),
             answered: ReplicaSet::EMPTY,
             given_up: ReplicaSet::EMPTY,
+            failures: 0,
             frontier: Vec::new(),
             done: 0,
             tick: 0,
@@ -175,6 +179,11 @@ impl Sync {
 
     pub fn signed(&self) -> &SignedHead {
         &self.signed
+    }
+
+    /// The recovery decisions in the staged state.
+    pub fn decisions(&self) -> &[Record] {
+        self.staged.values().find_map(|bucket| bucket.decisions.as_deref()).unwrap_or_default()
     }
 
     pub fn progress(&self) -> SyncProgress {
@@ -192,6 +201,7 @@ impl Sync {
         // A peer that was not asked for a while has to index its copy again.
         self.answered = self.answered.difference(self.given_up);
         self.given_up = ReplicaSet::EMPTY;
+        self.failures = self.failures.saturating_add(1);
     }
 
     /// Excludes the peers that have timed out, and asks others.
@@ -306,6 +316,7 @@ impl Sync {
                     if checked.is_ok() {
                         self.jobs.remove(&from);
                         self.done += bytes.len() as u64;
+                        self.failures = 0;
                     }
                     checked
                 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use crate::heads::SignedHead;
-use crate::limits::{SYNC_BEHIND_OPERATIONS, SYNC_BEHIND_ROUNDS, SYNC_ROWS_PER_OPERATION};
+use crate::limits::{MAX_SYNC_FAILURES, SYNC_BEHIND_OPERATIONS, SYNC_BEHIND_ROUNDS, SYNC_ROWS_PER_OPERATION};
 use crate::sync::{Step, Sync};
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::mutants::{Mutant, planted};
 use torrens_order::VerifiedBlock;
+use torrens_state::decision::Floor;
 use torrens_state::{Epochal, Machine};
 
 /// How far behind a signed checkpoint a replica syncs state instead of fetching blocks.
@@ -72,13 +73,17 @@ impl<H: Host> Replica<H> {
 
     fn newest_checkpoint(&self) -> Option<&SignedHead> {
         let known = [self.heads.checkpoint(), self.heads.ahead()];
-        known.into_iter().flatten().max_by_key(|signed| signed.head.height)
+        known
+            .into_iter()
+            .flatten()
+            .filter(|signed| self.heads.floor().admits(signed.head.epoch))
+            .max_by_key(|signed| signed.head.height)
     }
 
     /// Whether the checkpoint is out of reach by blocks, or cheaper to sync to. A replica with an unproven state always
     /// syncs.
     fn is_far_behind(&self, signed: &SignedHead) -> bool {
-        if self.is_unproven() || planted(Mutant::AnyHeightAdopted) {
+        if self.is_unproven() || self.heads.is_fenced() || planted(Mutant::AnyHeightAdopted) {
             return true;
         }
         let progress = self.machine.core().progress;
@@ -123,7 +128,16 @@ impl<H: Host> Replica<H> {
 
     pub(super) fn drive_sync(&mut self, go_on: impl FnOnce(&mut Sync, ReplicaSet) -> Vec<Step>) -> Effects<H> {
         let peers = self.sync_peers();
-        self.sync.as_mut().map_or_else(Vec::new, |sync| effects_of(go_on(sync, peers)))
+        let steps = self.sync.as_mut().map_or_else(Vec::new, |sync| go_on(sync, peers));
+        let is_refused = steps.iter().any(|step| matches!(step, Step::Adopt)) && !self.may_adopt();
+        if is_refused { Vec::new() } else { effects_of(steps) }
+    }
+
+    /// Ends a sync whose checkpoint does not continue this replica's history, or is lost.
+    pub(super) fn abandon_sync(&mut self) {
+        self.sync = None;
+        self.heads.forget_ahead();
+        self.peer_budgets.mark_dropped(self.other_members().collect());
     }
 
     pub(super) fn sync_blocks(&mut self, from: ReplicaId, blocks: &[Vec<u8>]) -> Effects<H> {
@@ -148,6 +162,12 @@ impl<H: Host> Replica<H> {
         if sync.is_alone(peers) {
             if let Some(newer) = newest.filter(|newer| newer.head.height > sync.signed().head.height) {
                 return self.begin_sync(newer);
+            }
+            let may_be_lost = std::mem::take(&mut self.deciding.is_asked) || self.heads.floor() != Floor::default();
+            let is_repair = self.heads.checkpoint() == Some(sync.signed());
+            if may_be_lost && !is_repair && sync.failures >= MAX_SYNC_FAILURES {
+                self.abandon_sync();
+                return Vec::new();
             }
             sync.readmit_peers();
             let others = peers.iter().filter(|&peer| peer != self.peer_id);

@@ -11,6 +11,7 @@
 //! that no share is erased before the next epoch has signed a state root.
 
 mod byzantine;
+mod decisions;
 mod events;
 mod faults;
 mod fuse;
@@ -25,6 +26,7 @@ use std::ops::DerefMut;
 use std::sync::Arc;
 
 pub use self::byzantine::{Adversary, with_adversary};
+pub use self::decisions::Decisions;
 use self::events::Event;
 pub use self::events::{EventLoop, Stop};
 pub use self::faults::Faults;

@@ -251,6 +251,10 @@ impl<S: Service> Machine for Ledger<S> {
         self.version >= version::WITH_ENROLMENT_BURSTS
     }
 
+    fn recovers_by_decision(&self) -> bool {
+        self.version >= version::WITH_RECOVERY_DECISIONS
+    }
+
     fn pipelines_ecdsa(&self) -> bool {
         self.version >= version::WITH_ECDSA_PIPELINING
     }

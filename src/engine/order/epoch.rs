@@ -58,15 +58,28 @@ impl Order {
     pub fn close(&self, commit: &mut Commit) -> Recovered {
         let round = base_round(epoch_of(self.base()) + 1);
         let cursor = Cursor { height: commit.height, round, index: 0, agreed_time: commit.agreed_time };
+        commit.rows[0] = cursor.row();
+        self.next_graph(cursor, commit.round, &mut commit.rows)
+    }
+
+    /// Like [`Self::close`], for a forced recovery: ends this graph with a further commit that has no blocks, and starts that
+    /// of `epoch`. Also returns that commit's rows.
+    #[doc(hidden)]
+    pub fn abandon(&self, epoch: u64) -> (Recovered, Vec<Row>) {
+        let cursor = Cursor { height: self.cursor.height + 1, round: base_round(epoch), index: 0, ..self.cursor };
+        let mut rows = vec![cursor.row()];
+        (self.next_graph(cursor, self.cursor.round, &mut rows), rows)
+    }
+
+    fn next_graph(&self, cursor: Cursor, leader_round: u64, rows: &mut Vec<Row>) -> Recovered {
         let mut settled: BTreeSet<BlockRef> = self.dag.settled().chain(self.stale.iter().copied()).collect();
-        for later in self.settlements.iter().rev().take_while(|settlement| settlement.height > commit.height) {
+        for later in self.settlements.iter().rev().take_while(|settlement| settlement.height > cursor.height) {
             settled.extend(&later.removed);
             later.added.iter().for_each(|block| _ = settled.remove(block));
         }
         // Every slot further below has an anchor at or before the closing leader, and is decided by its history.
-        let closing_blocks = self.dag.tips_above(commit.round.saturating_sub(self.public.wave.anchor_offset()));
-        commit.rows[0] = cursor.row();
-        commit.rows.push(Row::put(Table::Evidence, CLOSING_BLOCKS_KEY, codec::encode(&closing_blocks)));
+        let closing_blocks = self.dag.tips_above(leader_round.saturating_sub(self.public.wave.anchor_offset()));
+        rows.push(Row::put(Table::Evidence, CLOSING_BLOCKS_KEY, codec::encode(&closing_blocks)));
         let evidence = self.evidence.for_next_epoch();
         Recovered { cursor, depth: self.public.depth, settled, evidence, closing_blocks, ..Recovered::default() }
     }

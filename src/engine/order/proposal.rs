@@ -157,7 +157,7 @@ impl Order {
         // After a power failure, the block may have survived without the record that was written with it.
         let record = record.map(|round| round.max(self.own.last_round()));
         let record = if planted(Mutant::MissingRecordIsZero) { record.or(Some(0)) } else { record };
-        self.own.recorded = record.unwrap_or(0);
+        (self.own.recorded, self.own.first_allowed) = (record.unwrap_or(0), None);
         if planted(Mutant::FenceSkipped) {
             self.start(Outcome::GoOn { last: self.own.recorded });
         }

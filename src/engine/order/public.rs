@@ -56,6 +56,7 @@ impl WaveLength {
 pub struct OrderPublic {
     pub committee: Committee,
     pub network: Digest,
+    /// Binds blocks and coins to one graph. After a forced recovery, it also depends on the operators' decision.
     pub epoch: u64,
     /// Keys that sign blocks, by replica.
     pub identities: Vec<FrequentKey>,

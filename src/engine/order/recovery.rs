@@ -120,6 +120,9 @@ pub struct Recovered {
     pub(super) blocks: BTreeMap<BlockRef, VerifiedBlock>,
     pub(super) evidence: Evidence,
     pub(super) closing_blocks: Vec<BlockRef>,
+    /// Unstable: the encoded recovery decisions with which this replica has abandoned graphs.
+    #[doc(hidden)]
+    pub decisions: Vec<u8>,
 }
 
 impl Recovered {

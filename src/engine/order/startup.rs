@@ -63,7 +63,9 @@
 //! Byzantine.
 //!
 //! **Beyond f, safety takes priority.** If the members that kept their records are not a quorum, the others get too few
-//! replies. They wait until an operator allows them to answer queries and
+//! replies. They wait until their operators start a new epoch (`torrens_state::decision`).
+//!
+//! Under protocol versions without such decisions, an operator instead allows them to answer queries and
 //! to propose *immediately* ([`Startup::speak_at_once`]), in the round after their latest block known to a quorum of
 //! replies. The risk is that a replica contradicts a block that none of these responders has seen. No responder has
 //! executed anything based on that block, but an offline replica may have. If that replica's DAG has twins from more
@@ -88,11 +90,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::fence::Fence;
-#[doc(hidden)]
-pub use self::fence::own_record;
 #[cfg(test)]
 pub(crate) use self::fence::resume_round;
+#[doc(hidden)]
+pub use self::fence::{Fence, own_record};
 use super::block::VerifiedBlock;
 use super::epoch::epoch_of;
 use super::public::OrderPublic;

@@ -43,6 +43,7 @@ pub use self::rotation::{Claim, ROTATION_ROW, Rejoining, Rotation, RotationState
 pub use self::statement::{EpochStatement, EpochStep, NewKeys};
 pub use self::transition::{Epochal, Held, PreviousEpoch};
 pub(crate) use self::transition::{start_resharing, step};
+use crate::decision::Record;
 use crate::membership::Member;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::{HeadShare, HeadSignature};
@@ -78,6 +79,9 @@ pub struct Epochs {
     /// Stored in [`KEY_REPLACEMENTS_ROW`], which is proven to clients.
     #[serde(skip)]
     pub key_replacements: KeyReplacements,
+    /// The forced recoveries, oldest first. Stored in [`DECISIONS_ROW`](crate::decision::DECISIONS_ROW).
+    #[serde(skip)]
+    pub decisions: Vec<Record>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -107,6 +107,7 @@ fn decode<M: Machine>(machine: &mut M, commit: &Commit, executed: &mut ExecutedB
 /// Executes a commit. `last` is the latest ordered commit.
 fn run<M: Machine>(machine: &mut M, held: Held<M::Vote, M::Part>, last: &Commit, executed: &mut ExecutedBy<M>) {
     let Held { height, round, agreed_time, coin, alive, blocks } = held;
+    let is_resuming = crate::decision::is_resuming(machine);
     let progress = &mut machine.core_mut().progress;
     *progress = Progress { height, agreed_time, round, ..*progress };
     let aggregation = machine.frost_aggregation();
@@ -117,6 +118,9 @@ fn run<M: Machine>(machine: &mut M, held: Held<M::Vote, M::Part>, last: &Commit,
     machine.core_mut().scheduler.set_ecdsa_enrolment_bursts(allows_bursts);
     let suite = machine.dealing_suite();
     machine.core_mut().keys.set_suite(suite);
+    if is_resuming {
+        machine.resume_after_recovery(executed);
+    }
     machine.begin_commit(executed);
     let moment = Moment { coin, reached: last.agreed_time };
     for block in blocks {
@@ -142,7 +146,7 @@ fn execute_block<M: Machine>(
     moment: &Moment,
     executed: &mut ExecutedBy<M>,
 ) {
-    let HeldBlock { author, round, nonces, shares, sealed, operations, votes, parts } = block;
+    let HeldBlock { author, round, nonces, shares, sealed, mut operations, votes, parts } = block;
     if let Some(batch) = nonces {
         let scheduler = &mut machine.core_mut().scheduler;
         let (size, unused) = (codec::encode(&batch).len(), scheduler.unused_nonces(author));
@@ -166,6 +170,7 @@ fn execute_block<M: Machine>(
         executed.operations.push(envelope);
         machine.execute_sealed(envelope, &message, author, moment, executed);
     }
+    crate::decision::record_approvals(machine, &mut operations, executed);
     machine.execute_requests(operations, author, moment, executed);
     machine.execute_attachments(author, votes, parts, executed);
 }

@@ -7,6 +7,7 @@
 //!
 //! It has no clock, I/O or threads, and does not know about peers or storage. `torrens_driver` drives it.
 
+pub mod decision;
 pub mod envelope;
 pub mod epochs;
 mod execution;

@@ -115,3 +115,18 @@ pub const MAX_SIGNED_MESSAGE: usize = 4096;
 pub const MAX_HOST_NAME: usize = 255;
 /// The shortest interval between scheduled refreshes, in seconds. It leaves time for a member to recover between two.
 pub const MIN_REFRESH_INTERVAL_S: u32 = 3_600;
+
+/// A recovery decision sets the membership's revision to this many times its epoch, which is above any revision that was lost.
+pub const REVISIONS_PER_EPOCH: u64 = 1_000_000_000_000;
+/// Bytes of a recovery decision with all approvals.
+pub const MAX_DECISION: usize = 16 * 1024;
+/// Incomplete recovery decisions that one member can make a replica keep.
+pub const MAX_DECISION_ATTEMPTS: usize = 8;
+/// Bytes of a replica's report on a forced recovery.
+pub const MAX_RECOVERY_REPORT: usize = (MAX_DECISION_ATTEMPTS * MAX_REPLICAS + 3) * MAX_DECISION;
+
+/// A recovery decision adds to the revision this many times the epoch of the last resharing that it keeps.
+pub const REVISIONS_PER_RESHARING: u64 = 1_000_000;
+
+/// The most epochs that operators can skip in a recovery decision.
+pub const MAX_SKIPPED_EPOCHS: u64 = 100;

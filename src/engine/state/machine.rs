@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::decision::{DECISIONS_ROW, Record};
 use crate::epochs::{Epochs, MemberCard};
 use crate::membership::Membership;
 use crate::payload::Attachment;
@@ -186,6 +187,19 @@ pub trait Machine: Sized + 'static {
         false
     }
 
+    /// Whether a forced recovery takes a signed [decision](crate::decision), instead of skipping the start-up rule.
+    fn recovers_by_decision(&self) -> bool {
+        false
+    }
+
+    /// An approval key that the member in this seat has replaced, but that is still valid.
+    fn previous_approval_key(&self, seat: ReplicaId) -> Option<PublicKey> {
+        None
+    }
+
+    /// Precedes [`Self::begin_commit`] in the first commits after a forced recovery, until consensus time has caught up.
+    fn resume_after_recovery(&mut self, executed: &mut ExecutedBy<Self>) {}
+
     /// How many keys the members have shared outside the cluster so far. Their exposure is tracked too.
     fn offline_keys(&self) -> u32 {
         0
@@ -253,6 +267,10 @@ impl<M: Machine> Core<M> {
         if let Some(row) = meta.get(crate::epochs::KEY_REPLACEMENTS_ROW) {
             let replacements = codec::decode(row, usize::MAX).map_err(|_| DamagedState::missing("key replacements"))?;
             Arc::make_mut(&mut self.epochs).key_replacements = replacements;
+        }
+        if let Some(row) = meta.get(DECISIONS_ROW) {
+            let decisions = Record::from_row(row).ok_or_else(|| DamagedState::missing("recovery decisions"))?;
+            Arc::make_mut(&mut self.epochs).decisions = decisions;
         }
         if let Some(committee) = &membership.committee {
             self.committee = committee.clone();

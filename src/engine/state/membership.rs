@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::epochs::HeadKeyChain;
+use crate::limits::{REVISIONS_PER_EPOCH, REVISIONS_PER_RESHARING};
 pub use crate::seat_map::SeatMap;
 use torrens_core::codec;
 use torrens_core::committee::{Committee, ReplicaId, UncheckedCommittee};
@@ -21,7 +22,7 @@ pub struct Membership {
     /// Increases with every change to the membership's row.
     pub revision: u64,
     pub epoch: u64,
-    /// The failure structure, or `None` in epoch 0, which has that of the genesis.
+    /// The failure structure, or `None` while the members have the structure and the shares of the genesis.
     pub committee: Option<Committee>,
     /// Indexed by seat, which is the replica id in consensus and in proposals.
     pub members: Vec<Member>,
@@ -80,6 +81,40 @@ impl Membership {
     pub fn head_keys_from_row(value: &[u8]) -> Option<HeadKeyChain> {
         type EarlierFields = (u64, u64, Option<UncheckedCommittee>, [Vec<Member>; 3]);
         codec::peek::<(EarlierFields, HeadKeyChain)>(value).map(|(_, chain)| chain)
+    }
+
+    /// The epoch that the latest [forced recovery](crate::decision) started, or 0 if there was none.
+    pub fn recovery_epoch(&self) -> u64 {
+        self.revision / REVISIONS_PER_EPOCH
+    }
+
+    /// The epoch in which the members got their current shares.
+    pub fn sharing_epoch(&self) -> u64 {
+        if self.epoch > self.recovery_epoch() { self.epoch } else { self.recovered_sharing_epoch() }
+    }
+
+    /// [`Self::sharing_epoch`] at the latest forced recovery.
+    fn recovered_sharing_epoch(&self) -> u64 {
+        self.revision % REVISIONS_PER_EPOCH / REVISIONS_PER_RESHARING
+    }
+
+    /// Enters the epoch of a forced recovery.
+    pub(crate) fn recover(&mut self, epoch: u64) {
+        let sharing = (self.sharing_epoch() * REVISIONS_PER_RESHARING).min(REVISIONS_PER_EPOCH / 2);
+        (self.epoch, self.revision) = (epoch, epoch * REVISIONS_PER_EPOCH + sharing);
+    }
+
+    /// Whether this comes from a forced recovery whose operators were unaware of the epoch of `known`, or gave up its shares.
+    pub fn undoes(&self, known: &Self) -> bool {
+        known.recovery_epoch() < self.recovery_epoch()
+            && (self.recovery_epoch() <= known.epoch || self.recovered_sharing_epoch() < known.sharing_epoch())
+    }
+
+    /// Unstable: whether a state root of `signed_epoch` shows that the founding shares have been replaced. A forced recovery
+    /// starts an epoch without replacing any.
+    #[doc(hidden)]
+    pub fn has_replaced_founding_shares(&self, signed_epoch: u64) -> bool {
+        self.committee.is_some() && signed_epoch >= self.epoch.min(self.recovery_epoch() + 1)
     }
 
     /// [`Member::founding_seat`], by seat.

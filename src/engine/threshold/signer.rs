@@ -119,6 +119,14 @@ impl<L: Label> Signer<L> {
         self.unordered.clear();
     }
 
+    /// Unstable: like [`Self::enter_epoch`], for an epoch with the same seats and shares.
+    #[doc(hidden)]
+    pub fn enter_epoch_with_shares(&mut self) {
+        self.ecdsa.erase_presignatures(self.me.unwrap_or(ReplicaId(0)));
+        self.nonces.clear();
+        self.unordered.clear();
+    }
+
     /// The votes for our block of `round`: those that `tasks` awaits from us, unless a recent block has them.
     pub fn blind_votes(&mut self, tasks: &BlindTasks<L>, round: u64) -> Vec<BlindVote> {
         let votes = self.blind.votes(tasks, round);

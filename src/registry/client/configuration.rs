@@ -152,6 +152,7 @@ impl ProvenConfiguration {
     pub fn may_follow(&self, known: &Configuration) -> bool {
         self.revision() > known.revision
             && self.head.epoch >= known.epoch
+            && !self.configuration.undoes(known)
             && self.configuration.head_keys.0.starts_with(&known.head_keys.0)
             // Otherwise an unendorsed link could reinstate the cluster file's key.
             && self.skipped_links <= known.head_keys.0.len()

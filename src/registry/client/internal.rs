@@ -10,6 +10,7 @@ pub use crate::health::problem::{Problem, Rank, Triage};
 pub use crate::key_titles::{KeyPage, Role, TitleSummary};
 pub use crate::safeguards::SafeguardsReport;
 pub use torrens_link::internal::{client_state, durable};
+pub use torrens_state::decision;
 
 /// Keys that owners publish for SSH, signatures and TLS.
 pub mod keys {

@@ -50,6 +50,7 @@ pub mod authorities;
 pub mod check;
 pub mod cluster;
 pub mod configuration;
+mod deciding;
 #[doc(hidden)]
 pub mod denial;
 mod description;

@@ -417,3 +417,10 @@ pub const MAX_OPERATOR_PROOF: usize = 64 * 1024;
 pub const RECOVERY_PATIENCE: Duration = Duration::from_secs(120);
 /// Bytes of a backup's manifest, which has about 100 for each key.
 pub const MAX_BACKUP_MANIFEST: u64 = 16 * 1024 * 1024;
+
+/// The read units that a client pays for submitting a recovery decision, whose signatures the core thread verifies.
+pub const DECISION_READ_UNITS: u64 = 100;
+/// How long `torrens operator recover` waits for replicas whose states differ and no longer change.
+pub const CONVERGENCE_PATIENCE: Duration = Duration::from_secs(15);
+/// The titles that it names among those that a forced recovery has set back.
+pub const MAX_DISCARDED_TITLES: usize = 50;

@@ -137,7 +137,7 @@ impl Cluster {
     }
 
     /// The peer's first block key, which is also its approval key.
-    fn first_key(&self, id: ReplicaId) -> SecretKey {
+    pub(crate) fn first_key(&self, id: ReplicaId) -> SecretKey {
         match self.newcomers.iter().find(|newcomer| newcomer.peer_id == Some(id)) {
             Some(newcomer) => SecretKey::from_seed(&newcomer.identity.seed()),
             None => self.founders.identity(id),

@@ -18,7 +18,7 @@
 //! |---|---|
 //! | Byzantine replicas | One of the [`adversary::STRATEGIES`] each, including twins. They act in every epoch, with its keys and seats |
 //! | Network and processes | Adversarial schedules, duplicates, partitions, crashes, power cuts, pauses, slow disks and wrong clocks |
-//! | Disks | Loss, damage, rollback, restore from an old backup, and recovery with `--skip-startup-check` |
+//! | Disks | Loss, damage, rollback, restore from an old backup, and forced recovery by a signed decision |
 //! | Divergence monitor | In one run of 2: it filters all peer messages, and Byzantine replicas lie to it |
 //! | Owners | Plain and sealed registrations, some for the same name, record changes and certificates |
 //! | Workloads | In one run of 20: an ACME order, the recovery of a protected title, or a staged update |

@@ -6,6 +6,7 @@
 pub mod chaos;
 mod epochs;
 pub mod features;
+mod forced_recovery;
 mod prefixes;
 mod proposals;
 mod restores;
@@ -24,7 +25,7 @@ use crate::operation::Act;
 use crate::plan::{Incident, LARGE, Options, Plan};
 use crate::stream::Stream;
 use torrens_core::committee::ReplicaId;
-use torrens_harness::world::{EventLoop, Faults, Lifecycle, Stop};
+use torrens_harness::world::{EventLoop, Faults, Stop};
 
 /// One seed in so many changes epochs without being asked to.
 pub const EPOCHS_EVERY: u64 = 40;
@@ -182,35 +183,6 @@ impl Cluster {
                 None => self.add_owner(vec![Act::Register]),
             }
         }
-        Ok(())
-    }
-
-    /// Sometimes f + 1 members of an idle cluster without faulty ones lose their databases at once. As the manual says, the
-    /// operators then restart those that wait with `--skip-startup-check`.
-    fn recover_by_force(&mut self) -> Result<(), Stop> {
-        let rng = &mut Stream::new(self.seed, "forced recovery", 0);
-        let is_intact = self.adversaries.is_empty() && self.times("damaged-disk") == 0;
-        if !is_intact || !self.epoch().public.committee.is_threshold() || self.plan.n < 4 || !rng.chance(1, 3) {
-            return Ok(());
-        }
-        self.settle()?;
-        self.count("more than f lost databases");
-        let mut victims = self.members();
-        rng.shuffle(&mut victims);
-        victims.truncate(self.epoch().public.committee.kernel_threshold());
-        for &id in &victims {
-            self.crash(id, rng.between(10, 500) * MS);
-            self.lose_database(id);
-        }
-        self.run_for(rng.between(1000, 5000) * MS)?;
-        for &id in &victims {
-            if self.replica(id).is_some_and(|replica| replica.absence().is_some()) {
-                self.crash(id, rng.between(10, 500) * MS);
-                self.force_recovery(id);
-            }
-        }
-        self.add_owner(vec![Act::Register]);
-        self.set_deadline();
         Ok(())
     }
 }

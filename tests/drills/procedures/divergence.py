@@ -4,7 +4,7 @@ from drills.checks import concurrently, contains, equal, eventually
 from drills.drill import drill
 from drills.host import DIRECTORY, ZONE, Host
 from drills.manual import entry
-from drills.procedures.restore import FORCE, MAKE_BACKUP, RESTORE
+from drills.procedures.restore import MAKE_BACKUP, RESTORE, decide
 from drills.site import Site
 
 
@@ -24,8 +24,7 @@ def fork(site: Site) -> str:
     # The client would reject the restored state.
     site.owner.run("rm -r /home/admin/.local && mv /home/root/client /home/admin/.local")
     concurrently(lambda member: member.follow(RESTORE), restored)
-    concurrently(lambda member: member.follow(FORCE), restored)
-    site.await_ready(restored)
+    decide(site, restored)
     site.write()
     return lost
 
@@ -42,7 +41,7 @@ def missed_recovery(site: Site) -> None:
     member.start()
     site.await_alerts("Diverged")
     contains(site.lab.dig(member.address, f"{lost}.alice.{ZONE}", "TXT"), "SERVFAIL")
-    contains(site.recover(member, "has diverged", "lost-disk", entry("Diverged")).text, "data.lost-1")
+    contains(site.recover(member, "has diverged", "lost-disk", entry("Diverged")).text, "data.lost-1", "alice")
     site.verify(repaired=[member])
 
 
@@ -64,6 +63,7 @@ def even_split(site: Site) -> None:
         await_record(site, member, lost if member in losing else site.confirmed[-1])
     concurrently(lambda member: member.follow(steps.only("systemctl stop")), losing)
     concurrently(lambda member: member.follow(steps.without("curl", "systemctl stop")), losing)
+    decide(site, site.members)
     # The status may have taken its height from the two replicas with the discarded history.
     site.owner.run("rm -r .local/state/torrens")
     site.verify(repaired=losing)

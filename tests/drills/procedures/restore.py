@@ -25,11 +25,25 @@ def lose(member: Host, *names: str) -> None:
     member.run(f"cd {DIRECTORY} && rm -r {' '.join(names)}")
 
 
-def skip_startup_check(site: Site, waiting: Sequence[Host]) -> None:
+def decide(site: Site, running: Sequence[Host]) -> None:
+    """Three of these members' operators sign a recovery decision, with one command each."""
+
+    def await_decision(member: Host) -> None:
+        eventually(
+            lambda: contains(member.run("torrens operator recover --dry-run", check=False).text, "Sign decision")
+        )
+
+    concurrently(await_decision, running)
+    for member, result in zip(running, ["Approved by", "Approved by", "A quorum has approved"], strict=False):
+        contains(member.follow(FORCE).text, "Procedure: forced-recovery", "This loses:", result)
+    site.await_ready(running)
+
+
+def force_recovery(site: Site, waiting: Sequence[Host]) -> None:
     site.await_alerts("NotReady")
-    site.await_fault("have lost data or were restored", "--skip-startup-check")
+    site.await_fault("have lost data or were restored", "torrens operator recover")
     site.recover(waiting[0], "no quorum", "forced-recovery", entry("NotReady"))
-    concurrently(lambda member: member.follow(FORCE), waiting)
+    decide(site, [*waiting, *(member for member in site.members if member not in waiting)])
     site.verify(repaired=waiting)
 
 
@@ -101,7 +115,7 @@ def two_lost_databases(site: Site) -> None:
     for member in lost:
         lose(member, "data")
     concurrently(lambda member: member.follow(RECOVER), lost)
-    skip_startup_check(site, lost)
+    force_recovery(site, lost)
 
 
 @drill(MAKE_BACKUP, RESTORE, CHECK_EPOCH, entry("NotReady"))
@@ -115,7 +129,7 @@ def two_backups_at_once(site: Site) -> None:
     for member in restored:
         contains(member.follow(CHECK_EPOCH, {"DIR": BACKUP}).text, "epoch 0")
     concurrently(lambda member: member.follow(RESTORE), restored)
-    skip_startup_check(site, restored)
+    force_recovery(site, restored)
 
 
 @drill(SAVE_CRL, RESTORE_REVOCATIONS)

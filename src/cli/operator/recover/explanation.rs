@@ -1,7 +1,10 @@
 //! Says what was found, which procedure applies and what it loses.
 
+mod forced;
+
 use serde_json::json;
 
+use super::decision::Reports;
 use crate::cli::output::{Exit, Report};
 use crate::cli::status::problems::{sentence, statement};
 use torrens_client::health::MemberNames;
@@ -17,9 +20,10 @@ pub(super) struct Explanation {
 }
 
 impl Explanation {
-    pub fn of(found: &Examination, names: &MemberNames) -> Self {
+    pub fn of(found: &Examination, reports: &Reports, names: &MemberNames) -> Self {
         let mut explanation = Self { findings: findings(found), ..Self::default() };
         explanation.procedure = explanation.explain(found);
+        explanation.show_discarded(found, reports);
         explanation.findings.iter_mut().for_each(|line| *line = names.annotate(line));
         explanation
     }
@@ -37,7 +41,7 @@ impl Explanation {
         Report { exit, text, json }
     }
 
-    fn step(&mut self, text: impl AsRef<str>) {
+    pub fn step(&mut self, text: impl AsRef<str>) {
         self.steps.push(sentence(text.as_ref()));
     }
 
@@ -175,7 +179,10 @@ impl Explanation {
                 ));
                 self.step("save the newest CRLs, from caches and with `torrens cert crl --out surviving.crl`");
                 self.step("start every replica that still has its data, and let all run for a minute");
-                self.step("restart each replica that still waits once with --skip-startup-check (docs/backup.md)");
+                self.step(
+                    "before protocol version 18, restart each replica that still waits once with --skip-startup-check \
+                     (docs/older-releases.md). Otherwise run this command again",
+                );
                 self.step("run `torrens proposal new restore-revocations`, and force a full transfer on secondaries");
                 self.loss("changes and revocations that were only on the lost disks, even those with receipts");
                 self.loss("the database of any replica that stays down meanwhile, which may diverge");
@@ -185,6 +192,9 @@ impl Explanation {
                 self.step(
                     "have the operators of the replicas above run `torrens operator recover`, then run it again here",
                 );
+                if found.facts.conditions.contains(&Condition::RolledBack) {
+                    self.step("if a quorum runs and a member will not return, force a recovery with --without ID");
+                }
                 self.step("if their keys are lost for good, found a successor (docs/successor.md)");
                 "wait"
             }

@@ -10,6 +10,7 @@ use torrens_ledger::{CardError, FoundingError, GenesisError};
 use torrens_link::peer::MeshError;
 use torrens_runtime::backup::BackupError;
 use torrens_runtime::core_thread::{CoreError, LaunchError};
+use torrens_state::decision::Refusal;
 use torrens_state::head::Head;
 use torrens_store::StoreError;
 
@@ -65,6 +66,13 @@ pub enum NodeError {
          change again"
     )]
     NextKeysLost,
+    #[error(transparent)]
+    Decision(#[from] Refusal),
+    #[error(
+        "a forced recovery gave up the history after height {kept}, but this node has reached height {reached}. Start it \
+         once with `lost_disk`, which keeps the old database"
+    )]
+    Superseded { kept: u64, reached: u64 },
 }
 
 impl NodeError {

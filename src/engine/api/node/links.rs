@@ -82,7 +82,8 @@ impl Links {
     /// count, because former members could have signed it.
     pub fn follow(&mut self, receipt: Receipt, membership: Membership, directory: &Directory) -> bool {
         let known = &self.membership;
-        let is_newer = membership.revision > known.revision && receipt.head.head.epoch >= known.epoch;
+        let is_newer =
+            membership.revision > known.revision && receipt.head.head.epoch >= known.epoch && !membership.undoes(known);
         if !is_newer || !receipt.follows(&known.head_keys) || !membership.head_keys.0.starts_with(&known.head_keys.0) {
             return false;
         }

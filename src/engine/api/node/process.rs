@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::clock::NodeClock;
 use super::connection::ReplyTo;
@@ -20,6 +20,7 @@ use torrens_runtime::clock::Clock;
 use torrens_runtime::core_thread::{self, CoreThread, Process};
 use torrens_runtime::metrics::CoreMetrics;
 use torrens_state::Machine;
+use torrens_state::decision;
 use torrens_state::head::Head;
 use torrens_state::membership::{CONFIGURATION_ROW, Membership};
 use torrens_state::service::Service;
@@ -37,6 +38,8 @@ pub(super) enum Request {
     Prove(RowKey, ReplyTo),
     /// A verified announcement.
     Membership(Box<(Receipt, Membership)>),
+    RecoveryReport(oneshot::Sender<decision::Report>),
+    Decision(Box<decision::Submission>, oneshot::Sender<Result<(), decision::Refusal>>),
 }
 
 /// What client connections may see.
@@ -122,6 +125,8 @@ impl<S: Service> Process for NodeProcess<S> {
                 }
             }
             Request::Membership(verified) => follow(core, verified.0, verified.1),
+            Request::RecoveryReport(reply) => drop(reply.send(core.replica.recovery_report())),
+            Request::Decision(submission, reply) => _ = reply.send(core.submit_decision(&submission)?),
         }
         Ok(())
     }
@@ -132,6 +137,7 @@ impl<S: Service> Process for NodeProcess<S> {
             Request::Prove(_, reply) => reply.send(Answer::Unavailable),
             // Peers repeat their announcements.
             Request::Membership(_) => {}
+            Request::RecoveryReport(_) | Request::Decision(..) => {}
         }
     }
 
@@ -176,6 +182,11 @@ impl<S: Service> Process for NodeProcess<S> {
     }
 
     fn end_turn(core: &mut Core<S>) -> CoreResult {
+        if let Some(terms) = core.replica.superseded_by() {
+            let (kept, reached) = (terms.cut.progress.height, core.replica.machine().core().progress.height);
+            core.process.withhold();
+            return Err(core_thread::CoreError::Process(NodeError::Superseded { kept, reached }));
+        }
         let head = core.replica.head().map(|signed| signed.head);
         let has_ticked = std::mem::take(&mut core.process.has_ticked);
         if std::mem::replace(&mut core.process.head, head) != head || has_ticked {
@@ -210,7 +221,8 @@ fn use_signed_head<S: Service>(core: &mut Core<S>) -> CoreResult {
         }
     }
     let process = &mut core.process;
-    if !process.has_erased_founding_shares && process.head.is_some_and(|head| head.epoch > 0) {
+    let are_replaced = |head: Head| core.replica.machine().membership().has_replaced_founding_shares(head.epoch);
+    if !process.has_erased_founding_shares && process.head.is_some_and(are_replaced) {
         process.has_erased_founding_shares = true;
         if let Err(error) = process.home.directory.erase_founding_shares() {
             tracing::error!(%error, "cannot erase the superseded founding shares");

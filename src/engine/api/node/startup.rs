@@ -70,10 +70,14 @@ pub(super) struct Opened<S: Service> {
 
 impl<S: Service> Opened<S> {
     /// Blocks.
-    pub fn new(path: &Path, lost_disk: bool) -> Result<Self, NodeError> {
+    pub fn new(path: &Path, lost_disk: bool, skip_startup_check: bool) -> Result<Self, NodeError> {
         let (home, links) = Home::read(Directory::lock(path)?)?;
         let mut store = home.directory.open_store(&home.genesis, lost_disk)?;
-        let started = launch_or_discard(&mut store, |store| home.launch(store))?;
+        let mut started = launch_or_discard(&mut store, |store| home.launch(store))?;
+        // A closed epoch must never reopen.
+        if skip_startup_check && links.membership.epoch <= started.0.machine().membership().epoch {
+            started.0.speak_at_once();
+        }
         Ok(Self { links, started, store, home: Arc::new(home) })
     }
 

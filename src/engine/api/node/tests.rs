@@ -3,6 +3,7 @@
 pub(super) mod cluster;
 mod files;
 mod maintenance;
+mod recovery;
 
 use std::fs;
 

@@ -50,7 +50,8 @@ impl Heads {
                 what: "a state root signature share for another cluster or epoch".into(),
             }];
         }
-        if signers.is_none() || self.newest.is_some_and(|newest| head.height <= newest.head.height) {
+        let is_stale = self.newest.is_some_and(|newest| head.height <= newest.head.height);
+        if signers.is_none() || is_stale || !self.floor.admits(head.epoch) {
             return Vec::new();
         }
         if self.heard.get(&from).is_some_and(|heard| *heard >= head.height) || !self.distrust.allows(from) {
@@ -154,7 +155,7 @@ impl Heads {
 
     /// Asks a peer for newer heads ([`Self::answer`]), and sends it this replica's newest share again.
     pub fn offer_head<N>(&self, peer: ReplicaId) -> Vec<Effect<N>> {
-        let height = self.newest.map_or(0, |newest| newest.head.height);
+        let height = self.newest.filter(|_| !self.is_fenced()).map_or(0, |newest| newest.head.height);
         let mut effects = vec![Effect::Send { to: peer, message: PeerMessage::HeadQuery { height } }];
         let newest = self.pending.back();
         let share = newest.and_then(|pending| Some(share_message(&pending.head, pending.share?)));

@@ -8,6 +8,7 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::internal::FixedBug;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_order::{base_round, epoch_of, round_in_epoch};
+use torrens_state::decision::Floor;
 use torrens_store::{Batch, Local};
 
 impl Heads {
@@ -16,12 +17,16 @@ impl Heads {
         let Some(signed) = SignedHead::from_bytes(bytes) else {
             return vec![Effect::Fault { culprit: from, what: "a malformed signed state root".into() }];
         };
-        if let Some(witnesses) = self.witnesses.as_mut().filter(|_| self.keyring.is_replaced(signed.head.epoch)) {
+        if !self.floor.admits(signed.head.epoch) {
+            return Vec::new();
+        }
+        let is_ambiguous = self.keyring.is_replaced(signed.head.epoch) || self.floor != Floor::default();
+        if let Some(witnesses) = self.witnesses.as_mut().filter(|_| is_ambiguous) {
             witnesses.report(from, signed);
         }
-        let height = signed.head.height;
+        let (height, own_height) = (signed.head.height, if self.is_fenced() { 0 } else { own_height });
         let known = |known: &Option<SignedHead>| known.is_some_and(|known| known.head.height >= height);
-        let stale = known(&self.newest) && (!signed.head.checkpoint || known(&self.checkpoint));
+        let stale = !self.is_fenced() && known(&self.newest) && (!signed.head.checkpoint || known(&self.checkpoint));
         let was_checked = self.checked == Some(signed);
         let is_malformed = signed.head.epoch != epoch_of(signed.head.round);
         let useless = stale || known(&self.ahead) || self.was_never_due(&signed.head, own_height) || is_malformed;
@@ -44,8 +49,8 @@ impl Heads {
         }
         if height > own_height || planted(Mutant::AnyHeightAdopted) {
             self.checked = Some(signed);
-            if signed.head.checkpoint {
-                self.ahead = Some(signed);
+            if signed.head.checkpoint && self.may_sync_to(from, &signed) {
+                (self.ahead, self.ahead_from) = (Some(signed), Some(from));
             }
             return Vec::new();
         }

@@ -111,7 +111,8 @@ impl Keyring {
     /// Verifies a head's signature. A genuine head of a later epoch can fail, because its key may be unknown here.
     pub fn has_signed(&self, signed: &SignedHead, network: Digest) -> bool {
         let SignedHead { head, signature } = signed;
-        match self.signers(head.epoch) {
+        let has_current_key = |_: &&Signers| !self.is_replaced(head.epoch.min(self.current.epoch));
+        match self.signers(head.epoch).or(Some(&self.current).filter(has_current_key)) {
             Some(signers) => head.network == network && signers.verify(&head.digest(), signature),
             None => self.chain.has_signed(signed, &self.founding, network),
         }

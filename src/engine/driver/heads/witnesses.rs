@@ -24,6 +24,10 @@ impl Witnesses {
         Self { epoch, committee, peers, reports: BTreeMap::new(), confirmed: None }
     }
 
+    pub fn clear(&mut self) {
+        (self.reports, self.confirmed) = Default::default();
+    }
+
     pub fn report(&mut self, from: ReplicaId, signed: SignedHead) {
         let seat = self.committee.ids().find(|seat| self.peers.get(seat.index()) == Some(&from));
         let Some(seat) = seat.filter(|_| signed.head.checkpoint) else { return };

@@ -9,6 +9,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::crypto::merkle::BucketDigest;
 use torrens_core::rows::{Row, Table, read_rows, write_row};
 use torrens_order::{BlockRef, settled_block};
+use torrens_state::decision::{DECISIONS_ROW, Record};
 use torrens_state::epochs::{EPOCHS_ROW, Epochs};
 use torrens_state::membership::{CONFIGURATION_ROW, Member, Membership};
 use torrens_store::serve::for_each_row;
@@ -36,6 +37,7 @@ pub(super) struct StagedBucket {
     pub(super) block_keys: Option<(u64, Vec<PublicKey>)>,
     /// The block keys of the previous epoch, which signed the blocks of a closing checkpoint.
     pub(super) previous_block_keys: Option<Vec<PublicKey>>,
+    pub(super) decisions: Option<Vec<Record>>,
 }
 
 impl Staged {
@@ -69,6 +71,8 @@ impl StagedBucket {
         let keys_of = |members: Vec<Member>| members.iter().map(|member| member.block_key).collect();
         if (table, key) == (Table::Meta, CONFIGURATION_ROW) {
             self.block_keys = Membership::from_row(value).map(|it| (it.epoch, keys_of(it.members)));
+        } else if (table, key) == (Table::Meta, DECISIONS_ROW) {
+            self.decisions = Record::from_row(value);
         } else if (table, key) == (Table::Meta, EPOCHS_ROW) {
             let previous = codec::decode::<Epochs>(value, usize::MAX).ok().and_then(|epochs| epochs.previous);
             self.previous_block_keys = previous.map(|(_, members)| keys_of(members));
@@ -85,7 +89,14 @@ impl StagedBucket {
 impl Default for StagedBucket {
     fn default() -> Self {
         let digest = BucketDigest { bytes: 0, content: Digest::ZERO };
-        Self { digest, keys: Vec::new(), blocks: Vec::new(), block_keys: None, previous_block_keys: None }
+        Self {
+            digest,
+            keys: Vec::new(),
+            blocks: Vec::new(),
+            block_keys: None,
+            previous_block_keys: None,
+            decisions: None,
+        }
     }
 }
 

@@ -64,7 +64,7 @@ impl<S: Simulator> Adversary<S> {
 
     /// The secrets of the machine's epoch.
     fn secrets(&mut self, machine: &impl Machine, seat: ReplicaId, store: &MemoryShares) -> Option<Secrets> {
-        if machine.epoch() == 0 {
+        if machine.membership().committee.is_none() {
             return self.founding.take();
         }
         let keys = &machine.core().keys;

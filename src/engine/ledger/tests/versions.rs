@@ -19,12 +19,13 @@ use torrens_store::memory::MemoryStore;
 use torrens_store::{Batch, Durability};
 use torrens_threshold::Retries;
 
-fn behaviour(ledger: &Ledger<Store>) -> (u16, [bool; 4], Suite, Retries, Aggregation) {
+fn behaviour(ledger: &Ledger<Store>) -> (u16, [bool; 5], Suite, Retries, Aggregation) {
     let switches = [
         ledger.confirms_member_keys(),
         ledger.records_key_replacements(),
         ledger.records_sharing_origins(),
         ledger.pipelines_ecdsa(),
+        ledger.recovers_by_decision(),
     ];
     (ledger.version(), switches, ledger.dealing_suite(), ledger.signing_retries(), ledger.frost_aggregation())
 }
@@ -32,17 +33,19 @@ fn behaviour(ledger: &Ledger<Store>) -> (u16, [bool; 4], Suite, Retries, Aggrega
 #[test]
 fn a_quorum_gives_an_old_cluster_the_behaviour_of_a_new_one() {
     let new = behaviour(&Log::<Store>::new().tables.load());
-    assert_eq!(new, (2, [true; 4], Suite::Mega, Retries::Roast, Aggregation::Unique));
+    assert_eq!(new, (3, [true; 5], Suite::Mega, Retries::Roast, Aggregation::Unique));
     in_version(1, || {
         let mut log = Log::<Store>::new();
         assert_invalid(&mut log, &approved::<Store>(0, Change::Upgrade(2), &[0, 1]), "not a quorum");
         for version in [0, 1, 3, u16::MAX] {
             assert_invalid(&mut log, &approved::<Store>(0, Change::Upgrade(version), QUORUM), "only the next one");
         }
-        assert_eq!(behaviour(&log.ledger), (1, [false; 4], Suite::Schnorr, Retries::Doubling, Aggregation::AnyValid));
+        assert_eq!(behaviour(&log.ledger), (1, [false; 5], Suite::Schnorr, Retries::Doubling, Aggregation::AnyValid));
         apply(&mut log, &approved::<Store>(0, Change::Upgrade(2), QUORUM));
+        assert!(!log.ledger.recovers_by_decision());
+        apply(&mut log, &approved::<Store>(1, Change::Upgrade(3), QUORUM));
         assert_eq!([behaviour(&log.ledger), behaviour(&log.tables.load())], [new; 2]);
-        assert_invalid(&mut log, &approved::<Store>(1, Change::Upgrade(1), QUORUM), "only the next one");
+        assert_invalid(&mut log, &approved::<Store>(2, Change::Upgrade(1), QUORUM), "only the next one");
     });
 }
 
@@ -87,7 +90,7 @@ fn the_version_is_part_of_the_identity_of_a_cluster() {
     assert_ne!(plan.clone().with_version(1).unwrap().digest(), plan.digest());
     let relabelled = |version: &str| {
         let bytes = genesis.to_bytes();
-        let body = bytes.strip_prefix(b"torrens service genesis 2\n").unwrap();
+        let body = bytes.strip_prefix(b"torrens service genesis 3\n").unwrap();
         Genesis::from_bytes(&[format!("torrens service genesis {version}\n").as_bytes(), body].concat())
     };
     assert_ne!(relabelled("1").unwrap().network(), genesis.network());

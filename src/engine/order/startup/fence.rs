@@ -13,9 +13,9 @@ pub fn own_record(stored: u64, lost_at: Option<u64>) -> Option<u64> {
     lost_at.is_none_or(|round| stored > round).then_some(stored)
 }
 
-/// What a starting replica knows about its earlier blocks.
+/// Unstable: what a starting replica knows about its earlier blocks.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Fence {
+pub struct Fence {
     me: ReplicaId,
     record: Option<u64>,
     /// The latest round that each responder claims.

@@ -9,6 +9,7 @@ use torrens_driver::Effects;
 use torrens_driver::internal::is_intact;
 use torrens_driver::shell::{Shell, defaults};
 use torrens_state::Machine;
+use torrens_state::decision::{Refusal, Submission};
 use torrens_state::head::Head;
 use torrens_store::{Store, StoreError};
 
@@ -30,6 +31,21 @@ impl<P: Process> CoreThread<P>
 where
     Started<P::Host>: Send,
 {
+    /// Unstable: passes operators' approvals of a forced recovery to the replica.
+    #[doc(hidden)]
+    pub fn submit_decision(&mut self, submission: &Submission) -> CoreResult<P, Result<(), Refusal>> {
+        let effects = match self.replica.submit_decision(submission) {
+            Ok(effects) => effects,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        if !effects.is_empty() {
+            let terms = &submission.decision.terms;
+            let (epoch, height) = (terms.epoch, terms.cut.progress.height);
+            tracing::warn!(epoch, decision = %terms.digest(), "forced recovery: giving up any history after height {height}");
+        }
+        self.perform(effects).map(Ok)
+    }
+
     /// Starts to load a synced state on another thread. Readers keep the old state meanwhile.
     pub(super) fn begin_adoption(&mut self) -> CoreResult<P> {
         let (successor, launcher) = (self.store.detach_staged()?, Arc::clone(&self.launcher));

@@ -61,7 +61,8 @@ pub trait Epochal: Machine {
     /// The parameters of consensus in the current epoch.
     fn order_public(&self) -> OrderPublic {
         let (core, block_keys) = (self.core(), self.membership().members.iter().map(|it| it.block_key).collect());
-        OrderPublic::new(core.committee.clone(), core.network, self.epoch(), block_keys, core.keys.coin().clone())
+        let graph = core.epochs.decisions.last().map_or(self.epoch(), |it| it.decision.terms.graph(self.epoch()));
+        OrderPublic::new(core.committee.clone(), core.network, graph, block_keys, core.keys.coin().clone())
             .expect("the members and the coin key change together with the committee")
     }
 

@@ -114,6 +114,12 @@ impl Sealed {
         self.key = Arc::new(key);
     }
 
+    /// Drops all envelopes that have not executed.
+    pub(crate) fn clear(&mut self) {
+        self.dirty.extend(std::mem::take(&mut self.waiting).into_keys());
+        self.by_digest.clear();
+    }
+
     /// The ticket of the next envelope.
     pub fn next(&self) -> Ticket {
         self.next

@@ -33,6 +33,13 @@ impl<L: Label> Participant<L> {
         self.keys.get(label).map(Arc::as_ref)
     }
 
+    /// Erases all secrets except the key shares.
+    pub(crate) fn erase_presignatures(&mut self, seat: ReplicaId) {
+        let keys = std::mem::take(&mut self.keys);
+        self.enter_epoch(seat);
+        self.keys = keys;
+    }
+
     /// Erases all secrets, and continues as `seat`.
     pub fn enter_epoch(&mut self, seat: ReplicaId) {
         let _previous = std::mem::replace(self, Self::new(seat));

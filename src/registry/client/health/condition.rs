@@ -132,8 +132,8 @@ impl Outage {
             Self::DatabasesLost(set) => (
                 set,
                 format!("{} have lost data or were restored at the same time", listed(set)),
-                "this needs a forced recovery with --skip-startup-check. `torrens operator recover` lists its steps and \
-                 its risks",
+                "this needs a forced recovery. Start every replica, and have each operator run `torrens operator recover`, \
+                 which shows what may be lost",
             ),
             Self::Common(Condition::Unreachable, _) => {
                 (ReplicaSet::EMPTY, "too many replicas are unreachable".into(), REPAIR)

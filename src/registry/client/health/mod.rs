@@ -14,7 +14,7 @@ mod pending;
 mod pki;
 pub(crate) mod problem;
 mod reported;
-mod survey;
+pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
 

@@ -92,7 +92,7 @@ async fn ask(transport: Transport, id: ReplicaId) -> (ReplicaId, Reply) {
 }
 
 /// The message of a problem document.
-fn message(body: &[u8]) -> Option<String> {
+pub(crate) fn message(body: &[u8]) -> Option<String> {
     serde_json::from_slice::<Refused>(body).ok().map(|problem| sanitized(&problem.message))
 }
 

@@ -19,8 +19,8 @@ use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::rules::{
     RULES_ROW, WITH_BEACONS, WITH_ECDSA_PIPELINING, WITH_ENROLMENT_BURSTS, WITH_KEY_CONFIRMATION,
-    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_PACKED_ROWS, WITH_PROPOSALS, WITH_ROAST_RETRIES,
-    WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS, WITH_UNIQUE_FROST_SIGNATURES,
+    WITH_KEY_REPLACEMENT_TIMES, WITH_MEGA_ENCRYPTION, WITH_PACKED_ROWS, WITH_PROPOSALS, WITH_RECOVERY_DECISIONS,
+    WITH_ROAST_RETRIES, WITH_ROUND_ROBIN_RETRIES, WITH_SHARING_ORIGINS, WITH_UNIQUE_FROST_SIGNATURES,
 };
 use torrens_registry::governance::Membership;
 use torrens_registry::governance::card::Card;
@@ -238,6 +238,20 @@ impl torrens_state::Machine for Machine {
 
     fn pipelines_ecdsa(&self) -> bool {
         self.rules.in_force() >= WITH_ECDSA_PIPELINING
+    }
+
+    fn recovers_by_decision(&self) -> bool {
+        self.rules.in_force() >= WITH_RECOVERY_DECISIONS
+    }
+
+    fn previous_approval_key(&self, seat: ReplicaId) -> Option<PublicKey> {
+        self.governance.previous_key(seat)
+    }
+
+    fn resume_after_recovery(&mut self, executed: &mut Executed) {
+        let rows = self.directory.restart_delays(self.core.progress.agreed_time);
+        executed.changed |= !rows.is_empty();
+        executed.rows.extend(rows);
     }
 
     fn offline_keys(&self) -> u32 {

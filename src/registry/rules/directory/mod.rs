@@ -60,6 +60,7 @@ pub mod quota;
 pub mod refusal;
 #[doc(hidden)]
 pub mod rejection;
+mod restart_delays;
 #[doc(hidden)]
 pub mod rewind;
 pub mod rrsets;

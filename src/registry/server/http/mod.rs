@@ -82,10 +82,11 @@ pub(crate) use api::{found, parse_name};
 pub(crate) use problem::Problem;
 pub use rates::Rates;
 pub use readers::Readers;
-pub(crate) use reads::{Surcharge, state_routes};
+pub(crate) use reads::{Surcharge, paid_by_length, state_routes};
 pub(crate) use serve::{Destination, Dispatch, Source, serve_on};
 pub use serve::{Entry, Tls, serve};
 pub use starting::while_starting;
+pub(crate) use submissions::read_operation;
 
 /// What the API needs of a replica. Reads are of one immutable state, so they do not wait, but for those of the disk.
 ///

@@ -23,7 +23,7 @@ use crate::limits::READ_UNIT;
 pub(crate) struct Surcharge(pub u64);
 
 /// Charges the replies of these routes to `reads`.
-pub(super) fn paid_by_length<S: Clone + Send + Sync + 'static>(router: Router<S>, reads: Arc<Rates>) -> Router<S> {
+pub(crate) fn paid_by_length<S: Clone + Send + Sync + 'static>(router: Router<S>, reads: Arc<Rates>) -> Router<S> {
     router.route_layer(middleware::from_fn_with_state(reads, pay))
 }
 

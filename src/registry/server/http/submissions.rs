@@ -94,7 +94,7 @@ fn received(digest: Digest) -> Response {
     (StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(Received { digest })).into_response()
 }
 
-async fn read_operation(request: Request, limit: usize) -> Result<Vec<u8>, Problem> {
+pub(crate) async fn read_operation(request: Request, limit: usize) -> Result<Vec<u8>, Problem> {
     if let Some(kind) = request.headers().get(header::CONTENT_TYPE)
         && kind != "application/octet-stream"
     {

@@ -7,6 +7,7 @@ use torrens_machine::genesis::Genesis;
 use torrens_machine::machine::Machine;
 use torrens_machine::storage::published;
 use torrens_order::Commit;
+use torrens_state::decision::{self, Terms};
 use torrens_store::memory::MemoryStore;
 use torrens_store::{Batch, Durability, Read, Store};
 
@@ -39,6 +40,16 @@ impl Reloaded {
         let zones = published::read(genesis, &self.store, &mut || {}).map_err(|error| error.to_string())?.view.zones;
         let loaded = Machine::load(genesis, zones, |table| self.store.scan(table, &[]).unwrap_or_default());
         loaded.map_err(|error| error.to_string())?.ok_or_else(|| "no state".into())
+    }
+
+    /// Takes a recovery decision that a correct replica has applied.
+    pub fn decided(&mut self, genesis: &Genesis, terms: &Terms) -> Result<(), String> {
+        if terms.cut.commits == self.height {
+            let rows = decision::apply(&mut self.load(genesis)?, terms).rows;
+            self.write(rows);
+            (self.height, self.machine) = (self.height + 1, None);
+        }
+        Ok(())
     }
 
     /// Takes a commit that a correct replica has executed.

@@ -216,6 +216,10 @@ impl Cluster {
         let replica = self.world.replica_mut(id);
         let commits = replica.recorded.as_mut().map(std::mem::take);
         let uses = replica.ecdsa().uses.as_mut().map(std::mem::take);
+        if let Some(record) = replica.machine().epochs().decisions.last() {
+            let result = self.observed.reloaded.decided(self.founders.genesis(), &record.decision.terms);
+            self.check("reload", result);
+        }
         for (commit, rows) in commits.into_iter().flatten() {
             let result = self.observed.reloaded.executed(self.founders.genesis(), commit, rows);
             self.check("reload", result);

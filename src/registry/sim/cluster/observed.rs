@@ -33,7 +33,7 @@ pub struct Observed {
     pub first_keys: BTreeMap<u64, KeyNumber>,
     /// The signed state roots that were verified, by height.
     pub heads: BTreeMap<u64, Head>,
-    /// Verifies the state roots of epoch 0, whose key may be a substitute.
+    /// Verifies the state roots under the first key, which may be a substitute.
     founding_key: Box<dyn HeadSigning>,
     /// The first zone's DNSKEY records at the start.
     pub dnskeys: Vec<Vec<u8>>,
@@ -112,9 +112,9 @@ impl Cluster {
 
     fn is_valid(&self, signed: &SignedHead) -> bool {
         let (SignedHead { head, signature }, network) = (signed, self.observed.network);
-        let is_signed = match head.epoch {
-            0 => head.network == network && self.observed.founding_key.verify(&head.digest(), signature),
-            _ => self.configuration().head_keys.has_signed(signed, &self.founders.genesis().heads.key(), network),
+        let is_signed = match self.configuration().head_keys.0.iter().any(|link| link.epoch <= head.epoch) {
+            false => head.network == network && self.observed.founding_key.verify(&head.digest(), signature),
+            true => self.configuration().head_keys.has_signed(signed, &self.founders.genesis().heads.key(), network),
         };
         is_signed && head.epoch == epoch_of(head.round)
     }

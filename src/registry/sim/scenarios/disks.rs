@@ -5,7 +5,6 @@ use super::fixture::Owner;
 use super::world::World;
 use torrens_core::committee::ReplicaId;
 use torrens_driver::Absence;
-use torrens_harness::world::Lifecycle;
 use torrens_registry::directory::operation::Action;
 
 /// Everybody runs, and there is nothing to order.
@@ -103,11 +102,8 @@ fn a_cluster_restored_from_staggered_backups_resumes_after_a_forced_recovery() {
         let waiting: Vec<u8> = (0..4).filter(|&id| waits(&world, id)).collect();
         assert!(waiting.len() > 1, "seed {seed}: {waiting:?}");
 
-        for &id in &waiting {
-            world.remove(id);
-            world.force_recovery(ReplicaId(id));
-            world.start(id);
-        }
+        world.converge(&[0, 1, 2, 3].map(ReplicaId));
+        world.recover_by_decision(&[0, 1, 2].map(ReplicaId));
         world.run_until(|world| (0..4).all(|id| is_back(world, id)));
         world.run_until_quiet();
         orders(&mut world, "later", 0);

@@ -9,6 +9,8 @@ mod byzantine;
 #[cfg(test)]
 mod carried_consents;
 mod certificate_shares;
+#[cfg(test)]
+mod decisions;
 mod disks;
 mod expiry;
 mod fixture;

@@ -103,7 +103,7 @@ fn seeds_with_epoch_changes_have_restores_and_forced_recoveries() {
     let wanted = [
         "epoch closed",
         "restored from a backup",
-        "forced recovery",
+        "recovery decision",
         "state sync",
         "equivocation during an epoch change",
         "equivocation after an epoch change",

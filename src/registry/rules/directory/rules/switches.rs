@@ -119,4 +119,5 @@ switches! {
     17 WITH_THRESHOLD_HISTORY            "the history records a new threshold of the owner keys as a change of owners";
 
     18 WITH_PLANNED_RETIREMENT           "a root can leave the chains first, and retire when its certificates have expired";
+    18 WITH_RECOVERY_DECISIONS           "only a signed decision gives up history, and it starts a new epoch";
 }

@@ -11,6 +11,7 @@ mod lookup;
 pub(crate) mod page_stats;
 pub(crate) mod permits;
 pub(crate) mod receipts;
+mod recovery;
 mod root_usage;
 pub(crate) mod routes;
 pub(crate) mod submitted;

@@ -32,6 +32,7 @@ pub(crate) fn router(
         .merge(governance::router(Arc::clone(api), Arc::clone(&reads)))
         .merge(http::listings::router(Arc::clone(api), Arc::clone(&reads)))
         .merge(super::lookup::router(Arc::clone(api), Arc::clone(&reads)))
+        .merge(super::recovery::router(Arc::clone(api), Arc::clone(&reads)))
         .merge(super::tenure::router(Arc::clone(api), Arc::clone(&reads)))
         .merge(super::audit_log::router(Arc::clone(api), Arc::clone(&reads), config.log.clone()))
         .merge(http::page::router(Arc::clone(api), reads))

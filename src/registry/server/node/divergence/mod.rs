@@ -30,6 +30,8 @@ struct State {
     has_new_conflict: bool,
     /// Whether they concern a database that may have been replaced.
     is_reloaded: bool,
+    /// Whether a recovery decision has given up part of the history. The members' answers cannot change that.
+    is_superseded: bool,
 }
 
 impl Divergence {
@@ -62,6 +64,11 @@ impl Divergence {
         }
     }
 
+    pub fn report_superseded(&self) {
+        let mut state = self.state();
+        (state.verdict, state.is_superseded) = (Verdict::Diverged, true);
+    }
+
     /// Records that the core thread has loaded its state again, possibly from another database.
     pub fn report_reload(&self) {
         self.state().is_reloaded = true;
@@ -82,7 +89,8 @@ impl Divergence {
             }
             Verdict::Diverged => (
                 "has diverged from the cluster's, so the replica has stopped answering queries".into(),
-                "start it once with --lost-disk, which moves its database aside; see TorrensDiverged in the runbook",
+                "`torrens operator recover` shows what only this replica has and, like --lost-disk, moves its database \
+                 aside; see TorrensDiverged in the runbook",
             ),
         };
         let mut finding = Finding::new("divergence", "commit history", detail, remedy);

@@ -191,7 +191,8 @@ impl Worker {
         if take(&mut state.has_new_conflict) {
             self.monitor.tally.expire();
         }
-        let verdict = self.monitor.tally.verdict(&members, state.verdict);
+        let verdict =
+            if state.is_superseded { Verdict::Diverged } else { self.monitor.tally.verdict(&members, state.verdict) };
         state.verdict = verdict;
         state.dissenters = self
             .monitor

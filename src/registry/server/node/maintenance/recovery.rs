@@ -3,6 +3,7 @@
 //! [`Examination`] only reads. [`Facts::procedure`] decides, without I/O. [`Examination::repair`] adds what is missing,
 //! deletes no database, and can be repeated after an interruption.
 
+mod discarded;
 mod examination;
 mod procedure;
 mod repair;

@@ -106,7 +106,11 @@ impl Api {
         let mut issuers = snapshot.authorities().issuers.iter();
         let needs_rsa = issuers.any(|issuer| issuer.key == IssuerKey::Rsa && issuer.status != IssuerStatus::Retired);
         let superseded = if needs_rsa && !standing.may_stop() { Superseded::AllButRsa } else { Superseded::All };
-        (self.latest_signed_epoch() > 0).then_some(superseded)
+        self.membership
+            .active()
+            .configuration
+            .has_replaced_founding_shares(self.latest_signed_epoch())
+            .then_some(superseded)
     }
 }
 

@@ -200,7 +200,7 @@ impl Keys {
             Some(entry) => store.peek(entry).ok()?.block_key()?,
             None => SecretKey::from_seed(&bundle.identity.seed()),
         };
-        if machine.epoch() == 0 {
+        if machine.configuration().committee.is_none() {
             let FoundingShares { coin, sealing, head } = founding_shares(bundle, &self.genesis).ok()??;
             return Some(Secrets { identity, coin, sealing, heads: head });
         }

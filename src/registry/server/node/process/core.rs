@@ -36,6 +36,7 @@ use torrens_runtime::clock::Clock;
 use torrens_runtime::containment::contain;
 use torrens_runtime::core_thread::{self, CoreError, CoreResult, CoreThread, Process};
 use torrens_runtime::pace::Load;
+use torrens_state::decision;
 use torrens_zone::master::ZoneFile;
 use torrens_zone::view::View;
 
@@ -51,6 +52,8 @@ pub enum Request {
     Statement(Box<Statement>),
     /// For `Replica::prove`.
     Prove(Vec<(Table, Vec<u8>)>, oneshot::Sender<Option<(SignedHead, Vec<Proof>)>>),
+    RecoveryReport(oneshot::Sender<decision::Report>),
+    Decision(Box<decision::Submission>, oneshot::Sender<Result<(), decision::Refusal>>),
 }
 
 /// What the core thread publishes for readers.
@@ -109,6 +112,8 @@ impl Process for RegistryProcess {
                     tracing::debug!(%error, "statement not admitted");
                 }
             }
+            Request::RecoveryReport(reply) => drop(reply.send(core.replica.recovery_report())),
+            Request::Decision(submission, reply) => _ = reply.send(core.submit_decision(&submission)?),
             // These write, sign and send nothing.
             Request::Transferred(..) | Request::Prove(..) => Self::handle_while_paused(&mut core.replica, request),
         }
@@ -123,16 +128,18 @@ impl Process for RegistryProcess {
             Request::Transferred(file, reply) => drop(reply.send(replica.transferred(*file))),
             // Proofs are under a state root that a quorum has signed.
             Request::Prove(keys, reply) => drop(reply.send(contain(|| replica.prove(&keys)).flatten())),
-            Request::Statement(_) => {}
+            Request::Statement(_) | Request::RecoveryReport(_) | Request::Decision(..) => {}
         }
     }
 
     fn publish(core: &mut CoreThread<Self>, zones: bool) -> CoreResult<Self> {
         let (machine, process) = (core.replica.machine(), &mut core.process);
-        if machine.progress().height < process.published.snapshot.borrow().progress.height {
+        let shown = Arc::clone(&process.published.snapshot.borrow());
+        let reached = (machine.configuration().recovery_epoch(), machine.progress().height);
+        if reached < (shown.configuration().recovery_epoch(), shown.progress.height) {
             return Ok(());
         }
-        if zones && !process.is_cut_off() {
+        if zones && !process.is_cut_off() && !core.replica.is_fenced() {
             if core.replica.is_unproven() {
                 process.withhold();
             } else {
@@ -192,7 +199,10 @@ impl Process for RegistryProcess {
     }
 
     fn end_turn(core: &mut CoreThread<Self>) -> CoreResult<Self> {
-        match (core.process.published.view.load().withheld, core.process.is_cut_off()) {
+        if core.replica.superseded_by().is_some() {
+            core.process.published.jobs.divergence.report_superseded();
+        }
+        match (core.process.published.view.load().withheld, core.process.is_cut_off() || core.replica.is_fenced()) {
             (false, true) => core.process.withhold(),
             (true, false) if !core.replica.is_unproven() => core.publish(true)?,
             _ => {}

@@ -23,6 +23,13 @@ pub(crate) fn is_allowed(home: &Path, genesis: &Genesis, machine: &Machine) -> b
         );
         return false;
     }
+    if torrens_state::Machine::recovers_by_decision(machine) {
+        tracing::warn!(
+            "ignoring --skip-startup-check: from protocol version 18, only a signed decision gives up history. A quorum of \
+             the operators runs `torrens operator recover` (docs/backup.md)"
+        );
+        return false;
+    }
     tracing::warn!(
         "forcing a recovery in epoch {}. If the cluster has ever reached a later epoch, stop now: this would undo those \
          changes of members and keys. Restore backups from the latest epoch, or found a successor",

@@ -4,7 +4,7 @@ use super::World;
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::{Table, TableRows};
 use torrens_driver::shares::MemoryShares;
-use torrens_harness::world::{EventLoop, Lifecycle};
+use torrens_harness::world::{Decisions, EventLoop, Lifecycle};
 use torrens_machine::storage::published::RecoverError;
 use torrens_machine::storage::recovery::{self, Reading, Recovery};
 use torrens_order::BlockRef;
@@ -91,11 +91,32 @@ impl World {
         self.node_mut(ReplicaId(id)).store = disk;
     }
 
-    /// Prepares the checks for a rollback of all disks, after which rounds, serials and tasks recur with other content.
-    pub fn expect_rollback(&mut self) {
+    /// Runs until these members have the same state.
+    pub fn converge(&mut self, members: &[ReplicaId]) {
+        let verdict = EventLoop::run_until(self, "the replicas have one state", |world| world.have_converged(members));
+        self.expect(verdict);
+    }
+
+    /// Has the operators of these members, which are a minimal quorum, sign a decision. Runs until their replicas vote.
+    pub fn recover_by_decision(&mut self, members: &[ReplicaId]) {
+        self.converge(members);
+        for &operator in members {
+            let submission = self.approve_recovery(operator, &self.fixture.identity(operator), members).unwrap();
+            self.submit_decision(&submission, members);
+        }
+        self.run_until(|world| members.iter().all(|id| world.replica(id.0).absence().is_none()));
+    }
+
+    /// Prepares the checks for a rollback of the cluster, after which heights, serials and tasks recur with other content.
+    pub fn forget_lost_history(&mut self) {
         self.shown.clear();
         self.questions.clear();
         self.forget_history();
+    }
+
+    /// Like [`Self::forget_lost_history`], for snapshots, after which rounds can recur too.
+    pub fn expect_rollback(&mut self) {
+        self.forget_lost_history();
         self.node_ids().into_iter().for_each(|id| self.excuse_equivocation(id.peer));
     }
 }

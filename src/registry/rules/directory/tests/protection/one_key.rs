@@ -50,6 +50,28 @@ fn the_owner_has_five_days_to_cancel_a_request_made_with_a_stolen_key() {
     }
 }
 
+#[test]
+fn a_forced_recovery_restarts_the_delay_of_every_kind_of_request() {
+    let rekey = || owned_by(THIEF, &Protection::none(public(OWNER)));
+    for (mut case, request, signers, completion) in [
+        (in_zone(DELAYS), offer(), &[OWNER][..], Action::Accept),
+        (in_zone(DELAYS), rekey(), &[OWNER, THIEF], Action::Complete),
+        (with_recovery(), offer(), &[OWNER], Action::Accept),
+        (with_recovery(), rekey(), &[RECOVERY, THIEF], Action::Complete),
+        (case(protected()), rekey(), &[OWNER, THIEF], Action::Complete),
+    ] {
+        assert_eq!(case.directory.restart_delays(case.now), []);
+        case.act(request, signers).unwrap();
+        let delay = case.directory.title(&name(ALICE)).unwrap().protected().waiting[0].from.0 - case.now.0;
+        case.now.0 += delay + DAY;
+        assert_eq!(case.directory.restart_delays(case.now).len(), 1);
+        case.now.0 += delay - 1;
+        case.refused(completion.clone(), &[THIEF], "waits");
+        case.now.0 += 1;
+        case.act(completion, &[THIEF]).unwrap();
+    }
+}
+
 /// And changes records all the time, so that no operation of the owner's is the title's next.
 #[test]
 fn a_repeated_request_restarts_the_delay_and_cannot_invalidate_an_objection() {

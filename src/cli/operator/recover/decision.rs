@@ -1,0 +1,180 @@
+//! An operator's part in a forced recovery: compares the replicas' states, shows what may be lost, and signs.
+
+use std::collections::BTreeMap;
+use std::io::{IsTerminal, stdin};
+use std::time::Instant;
+
+use serde_json::json;
+
+use super::explanation::Explanation;
+use super::{Args, await_readiness, usage};
+use crate::cli::output::{Exit, Failure, Report, readable};
+use crate::cli::prompt;
+use crate::cli::spinner::spinner;
+use crate::limits::{CONVERGENCE_PATIENCE, JOIN_POLL, RECOVERY_PATIENCE};
+use torrens_client::internal::Outage;
+use torrens_client::internal::decision::{self, Decision, Refusal, Step, Terms};
+use torrens_client::{Client, keyfile};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_server::internal::recovery::{Examination, Procedure};
+
+/// By seat.
+pub(super) type Reports = BTreeMap<ReplicaId, decision::Report>;
+
+pub(super) struct ForcedRecovery<'a> {
+    pub args: &'a Args,
+    pub client: &'a Client,
+    pub found: &'a Examination,
+}
+
+impl ForcedRecovery<'_> {
+    pub async fn reports(&self) -> Reports {
+        let mut reports = self.client.recovery_reports().await;
+        reports.retain(|seat, _| !self.args.without.contains(&seat.0));
+        for offer in reports.values_mut().flat_map(|report| &mut report.offer).filter(|it| it.epoch > self.found.epoch)
+        {
+            *offer = offer.skipping_to(self.args.epoch.unwrap_or(0));
+        }
+        reports
+    }
+
+    /// Whether only a decision can restore the quorum.
+    pub fn is_needed(&self, reports: &Reports) -> bool {
+        let facts = &self.found.facts;
+        let can_follow = || matches!(Step::next(&facts.committee, facts.seat, reports), Some(Step::Follow(_)));
+        reports.get(&facts.seat).is_some_and(|own| own.offer != Err(Refusal::Version))
+            && match facts.procedure() {
+                Procedure::Cluster(Outage::DatabasesLost(_)) => true,
+                Procedure::Cluster(Outage::Mixed(_)) => !self.args.without.is_empty() || can_follow(),
+                Procedure::Nothing => can_follow(),
+                _ => false,
+            }
+    }
+
+    /// `identity` is the approval key unless the operator names another.
+    pub async fn run(&self, identity: SecretKey) -> Result<Report, Failure> {
+        let (reports, facts) = (self.converge().await, &self.found.facts);
+        let mut explanation = Explanation::of_decision(self.found, &reports);
+        let (step, offer) = match self.next_step(&reports) {
+            Ok(next) => next,
+            Err(obstacle) => {
+                explanation.step(obstacle);
+                return Ok(explanation.report(Exit::Faulty, "guidance"));
+            }
+        };
+        explanation.describe(self.found, &reports, &step);
+        let mut report = explanation.report(Exit::Faulty, "guidance");
+        report.json["decision"] = to_json(step.decision());
+        if self.args.dry_run || !self.args.yes && !stdin().is_terminal() {
+            report.text += "\nNothing was signed. To sign, confirm at a terminal, or pass --yes.\n";
+            return Ok(report);
+        }
+        let key = self.args.approval_key.as_deref().map(keyfile::load).transpose()?.unwrap_or(identity);
+        if !offer.members.get(facts.seat.index()).is_some_and(|own| own.approval_keys.contains(&key.public())) {
+            return Err(usage(
+                "this is not the member's approval key in the kept state: pass that with --approval-key FILE",
+            ));
+        }
+        eprint!("{}", readable(&report.text));
+        if !self.args.yes && !prompt::confirm("Give up the later history?")? {
+            return Ok(prompt::declined());
+        }
+        let submission = step.sign(facts.seat, offer, &key);
+        let verdict = self.client.submit_decision(&submission).await.remove(&facts.seat);
+        if let Err(reason) = verdict.unwrap_or_else(|| Err("the replica does not answer".into())) {
+            return Ok(Report::refused("bad-decision", &format!("{reason}: run this command again")));
+        }
+        Ok(self.conclude(submission.decision, Report { exit: Exit::Accepted, ..report }).await)
+    }
+
+    /// Polls until the replicas have the same state, or stop getting closer.
+    async fn converge(&self) -> Reports {
+        let (bar, started) = (spinner(), Instant::now());
+        let (mut heights, mut changed) = (Vec::new(), started);
+        loop {
+            let reports = self.reports().await;
+            let own = reports.get(&self.found.facts.seat).and_then(|own| own.offer.as_ref().ok());
+            let agrees = |report: &decision::Report| own.is_some_and(|own| report.has_state_of(own));
+            let current: Vec<u64> = reports.values().map(|report| report.progress.height).collect();
+            if current != heights {
+                (heights, changed) = (current, Instant::now());
+            }
+            let is_stuck = changed.elapsed() > CONVERGENCE_PATIENCE || started.elapsed() > RECOVERY_PATIENCE;
+            if is_stuck || reports.values().all(agrees) {
+                return reports;
+            }
+            bar.set_message(format!("the replicas are exchanging their last changes, at heights {heights:?}"));
+            tokio::time::sleep(JOIN_POLL).await;
+        }
+    }
+
+    /// The step and this replica's offer, or what must happen first.
+    fn next_step<'r>(&self, reports: &'r Reports) -> Result<(Step, &'r Terms), String> {
+        let facts = &self.found.facts;
+        let offer = match reports.get(&facts.seat).map_or(&Err(Refusal::Unavailable), |own| &own.offer) {
+            Ok(offer) if offer.epoch > self.found.epoch => offer,
+            Ok(_) | Err(Refusal::LaterEpoch(_)) => {
+                return Err(
+                    "a recovery must not undo an epoch change. Start a replica or restore a backup of the latest \
+                            epoch, or found a successor (docs/successor.md)"
+                        .into(),
+                );
+            }
+            Err(refusal) => return Err(format!("{refusal}. Run this command again when that has changed")),
+        };
+        if let Some(epoch) = self.args.epoch.filter(|epoch| *epoch != offer.epoch) {
+            return Err(format!("the decision cannot start epoch {epoch}: the nearest possible is {}", offer.epoch));
+        }
+        if let Some((seat, _)) = reports.iter().find(|(_, report)| report.is_ahead_of(offer)) {
+            return Err(format!(
+                "{seat} reports later changes, but has not supplied them. Repair its peer links, and run this command \
+                 again. To give up those changes, add --without {}",
+                seat.0
+            ));
+        }
+        let step = Step::next(&facts.committee, facts.seat, reports).ok_or(
+            "too few replicas have this one's state. Have the other operators run `torrens operator recover`, and run it \
+             again here. A replica that has applied another decision must start once with --lost-disk",
+        )?;
+        Ok((step, offer))
+    }
+
+    async fn conclude(&self, mut decision: Decision, mut report: Report) -> Report {
+        let (facts, epoch) = (&self.found.facts, decision.terms.epoch);
+        let own = self.reports().await.remove(&facts.seat);
+        let is_applied = own.as_ref().is_some_and(|own| own.decided.as_ref() == Some(&decision.terms));
+        let mut merged = own.into_iter().flat_map(|own| own.attempts.into_iter().chain(own.unfinished));
+        decision = merged.find(|it| it.terms == decision.terms).unwrap_or(decision);
+        report.json["decision"] = to_json(&decision);
+        if is_applied {
+            report.text = format!("A quorum has approved. The replica has entered epoch {epoch}.\n");
+            await_readiness(self.client, facts.seat, &mut report).await;
+        } else {
+            report.json["result"] = "approved".into();
+            report.text = format!(
+                "Approved by {}. Epoch {epoch} starts when a quorum has run this command. Do not restart the replica \
+                 until then.\n",
+                listed(decision.approvers())
+            );
+        }
+        report
+    }
+}
+
+pub(super) fn listed(seats: ReplicaSet) -> String {
+    seats.iter().map(|seat| seat.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+fn to_json(decision: &Decision) -> serde_json::Value {
+    let Terms { epoch, root, cut, .. } = &decision.terms;
+    json!({
+        "id": decision.terms.digest().to_string(),
+        "epoch": epoch,
+        "height": cut.progress.height,
+        "agreed_time": cut.progress.agreed_time.0,
+        "root": root.head.root.to_string(),
+        "root_height": root.head.height,
+        "approvals": decision.approvers().iter().map(|seat| seat.0).collect::<Vec<_>>(),
+    })
+}

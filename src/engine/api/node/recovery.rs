@@ -1,0 +1,51 @@
+//! A node's part in a forced recovery.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
+
+use super::process::Request;
+use super::{Node, NodeError, member_keys};
+use torrens_core::committee::ReplicaId;
+use torrens_state::decision::{Refusal, Report, Step, Submission};
+
+impl Node {
+    /// This node's state and nonce, for a [forced recovery](crate::decision). Poll all nodes until their offers have the same
+    /// state.
+    pub async fn recovery_report(&self) -> Result<Report, NodeError> {
+        self.ask(Request::RecoveryReport).await
+    }
+
+    /// Approves giving up everything after this node's state. Pass the result to [`Self::submit_decision`] on every node.
+    ///
+    /// `reports` are by seat. This node's must be the one that its operator has reviewed; the others need not be trusted.
+    /// Returns `None` unless a quorum has that state, the node still has it, and no report is ahead. To give up a member's later
+    /// changes, leave out its report.
+    pub async fn approve_recovery(
+        &self,
+        reports: &BTreeMap<ReplicaId, Report>,
+    ) -> Result<Option<Submission>, NodeError> {
+        let current = self.recovery_report().await?.offer?;
+        let (seat, snapshot) = self.status().seat.zip(self.snapshot()).ok_or(Refusal::Unavailable)?;
+        let Some(Ok(offer)) = reports.get(&seat).map(|own| &own.offer) else { return Ok(None) };
+        if *offer != current.skipping_to(offer.epoch) || reports.values().any(|report| report.is_ahead_of(offer)) {
+            return Ok(None);
+        }
+        let directory = self.directory.clone();
+        let keys = spawn_blocking(move || member_keys(&directory)).await.map_err(|_| NodeError::Panicked)??;
+        Ok(Step::next(snapshot.committee(), seat, reports).map(|step| step.sign(seat, offer, &keys.identity)))
+    }
+
+    /// Takes a member's approval, and starts the new epoch once a quorum has approved.
+    pub async fn submit_decision(&self, submission: &Submission) -> Result<(), NodeError> {
+        Ok(self.ask(|reply| Request::Decision(Box::new(submission.clone()), reply)).await??)
+    }
+
+    async fn ask<T>(&self, request: impl FnOnce(oneshot::Sender<T>) -> Request) -> Result<T, NodeError> {
+        self.wait_for(|_| true).await?;
+        let (reply, answer) = oneshot::channel();
+        self.handle.inputs.try_send(request(reply).into()).map_err(|_| Refusal::Unavailable)?;
+        Ok(answer.await.map_err(|_| Refusal::Unavailable)?)
+    }
+}

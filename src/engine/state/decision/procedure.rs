@@ -1,0 +1,186 @@
+//! What operators and replicas exchange to reach a decision.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Decision, Refusal, Terms};
+use crate::limits::{MAX_DECISION, MAX_DECISION_ATTEMPTS, MAX_RECOVERY_REPORT};
+use crate::progress::Progress;
+use torrens_core::codec;
+use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::crypto::ed25519::{SecretKey, Signature};
+use torrens_order::epoch_of;
+
+/// A replica's part in a forced recovery. An operator trusts only the report of its own replica.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Report {
+    pub progress: Progress,
+    /// The terms that it would apply, with only its own nonce.
+    pub offer: Result<Terms, Refusal>,
+    /// The decisions on that offer which lack a quorum.
+    pub attempts: Vec<Decision>,
+    /// The decision that it has applied, until the new epoch has signed a state root.
+    pub unfinished: Option<Decision>,
+    /// The latest decision in its state.
+    pub decided: Option<Terms>,
+}
+
+/// What an operator signs next.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Step {
+    /// Add an approval, and send the result to every replica.
+    Approve(Decision),
+    /// Let the operator's replica apply a decision that another one has applied already.
+    Follow(Decision),
+}
+
+/// A signed [`Step`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Submission {
+    pub decision: Decision,
+    /// For [`Step::Follow`]: a signature on the terms and the follower's current nonce.
+    consent: Option<Signature>,
+}
+
+impl Report {
+    /// Whether the replica is at the state of `offer`, or has only applied a decision on it.
+    pub fn has_state_of(&self, offer: &Terms) -> bool {
+        self.offer.iter().chain(self.unfinished.iter().map(|it| &it.terms)).any(|terms| terms.has_state_of(offer))
+    }
+
+    /// Whether the replica claims changes that a decision on `offer` would give up.
+    pub fn is_ahead_of(&self, offer: &Terms) -> bool {
+        let position = |progress: &Progress| (epoch_of(progress.round), progress.height);
+        position(&self.progress) > position(&offer.cut.progress) && !self.has_state_of(offer)
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes, MAX_RECOVERY_REPORT).ok()
+    }
+}
+
+impl Step {
+    /// The next step for the operator of `seat`, given the reports by seat. `None` unless its replica can follow a decision,
+    /// or shares its state with a quorum.
+    pub fn next(committee: &Committee, seat: ReplicaId, reports: &BTreeMap<ReplicaId, Report>) -> Option<Self> {
+        let offer_of = |seat| reports.get(&seat)?.offer.as_ref().ok();
+        let own = offer_of(seat)?;
+        let is_valid = |decision: &&Decision| decision.terms.has_state_of(own) && decision.is_authentic();
+        let mut applied = reports.values().filter_map(|report| report.unfinished.as_ref()).filter(is_valid);
+        if let Some(decision) = applied.find(|decision| committee.is_quorum(decision.approvers())) {
+            return Some(Self::Follow(decision.clone()));
+        }
+        let mut terms = own.clone();
+        for (member, seat) in terms.members.iter_mut().zip(committee.ids()) {
+            member.nonce = offer_of(seat).filter(|offer| offer.has_state_of(own)).and_then(|offer| offer.nonce(seat));
+        }
+        let mut attempts = vec![Decision { terms, approvals: BTreeMap::new() }];
+        let most = MAX_DECISION_ATTEMPTS * committee.len();
+        for attempt in reports.values().flat_map(|report| report.attempts.iter().take(most)).filter(is_valid) {
+            attempt.merge_into(&mut attempts);
+        }
+        let included = |attempt: &Decision| -> ReplicaSet {
+            committee.ids().filter(|&seat| offer_of(seat).is_some_and(|it| attempt.terms.includes(seat, it))).collect()
+        };
+        attempts.retain(|attempt| included(attempt).contains(seat) && committee.is_quorum(included(attempt)));
+        // Faulty members alone must not be able to leave out a correct one.
+        let rank = |it: &Decision| {
+            (committee.is_kernel(it.approvers()), included(it).len(), it.approvals.len(), it.terms.digest())
+        };
+        attempts.into_iter().max_by_key(rank).map(Self::Approve)
+    }
+
+    pub fn decision(&self) -> &Decision {
+        let (Self::Approve(decision) | Self::Follow(decision)) = self;
+        decision
+    }
+
+    /// Signs for the member in `seat`, whose replica has made `offer`. `key` is its approval key.
+    pub fn sign(self, seat: ReplicaId, offer: &Terms, key: &SecretKey) -> Submission {
+        match self {
+            Self::Approve(mut decision) => {
+                decision.approvals.insert(seat, key.sign(&decision.terms.digest().0));
+                decision.into()
+            }
+            Self::Follow(decision) => {
+                Submission { consent: Some(key.sign(&consent_message(&decision.terms, offer).0)), decision }
+            }
+        }
+    }
+}
+
+impl From<Decision> for Submission {
+    fn from(decision: Decision) -> Self {
+        Self { decision, consent: None }
+    }
+}
+
+impl Submission {
+    pub fn to_bytes(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes, MAX_DECISION).ok()
+    }
+
+    /// Unstable: adds the approvals to the `attempts` of the replica that has made `offer`. Returns the decision to apply, once
+    /// it has a quorum.
+    #[doc(hidden)]
+    pub fn admit(
+        &self,
+        committee: &Committee,
+        (seat, offer): (ReplicaId, &Terms),
+        attempts: &mut Vec<Decision>,
+    ) -> Result<Option<Decision>, Refusal> {
+        let (decision, terms) = (&self.decision, &self.decision.terms);
+        if !terms.has_state_of(offer) {
+            return Err(Refusal::OtherState);
+        }
+        let is_included = terms.includes(seat, offer);
+        if !is_included && !self.consent.is_some_and(|it| offer.is_signed_by(seat, &consent_message(terms, offer), &it))
+        {
+            return Err(Refusal::Stale);
+        }
+        if decision.approvals.is_empty() || !decision.is_authentic() {
+            return Err(Refusal::Approvals);
+        }
+        if committee.is_quorum(decision.approvers()) {
+            return Ok(Some(decision.clone()));
+        }
+        if !is_included {
+            return Err(Refusal::Approvals);
+        }
+        let has_room = |approver| {
+            let others = attempts.iter().filter(|it| it.terms != *terms && it.approvals.contains_key(approver));
+            others.count() < MAX_DECISION_ATTEMPTS
+        };
+        if !decision.approvals.keys().any(has_room) {
+            return Err(Refusal::TooMany);
+        }
+        Ok(Some(decision.merge_into(attempts)).filter(|merged| committee.is_quorum(merged.approvers())).cloned())
+    }
+}
+
+impl Decision {
+    fn merge_into<'a>(&self, attempts: &'a mut Vec<Self>) -> &'a Self {
+        let index = attempts.iter().position(|attempt| attempt.terms == self.terms).unwrap_or(attempts.len());
+        match attempts.get_mut(index) {
+            Some(attempt) => attempt.approvals.extend(&self.approvals),
+            None => attempts.push(self.clone()),
+        }
+        &attempts[index]
+    }
+}
+
+fn consent_message(terms: &Terms, offer: &Terms) -> Digest {
+    hash("torrens v1 consent to a recovery decision", &[&terms.digest().0, &offer.digest().0])
+}
