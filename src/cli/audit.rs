@@ -15,7 +15,7 @@ use super::output::{Exit, Failure, Report, date, readable};
 use super::signals;
 use crate::limits::{MAX_AUDIT_SAMPLE, MAX_RECEIPT};
 use torrens_client::report::receipt::{Receipt, RecordsReceipt};
-use torrens_client::{Cluster, input};
+use torrens_client::{Cluster, Recovery, input};
 use torrens_replica::signed_state::root_to_text;
 use torrens_server::audit::{Auditor, Gap, Options, Pass, Unreachable};
 use torrens_zone::name::Name;
@@ -100,7 +100,7 @@ impl Args {
         let has_passed = Cell::new(false);
         let passes = async {
             loop {
-                let report = report(&auditor.check().await?, &self.dir);
+                let report = report(&auditor.check().await?, auditor.recoveries(), &self.dir);
                 if self.once || report.exit == Exit::Faulty {
                     return anyhow::Ok(report);
                 }
@@ -157,7 +157,7 @@ fn progress(bar: ProgressBar) -> Box<dyn Fn(&str) + Sync> {
     })
 }
 
-fn report(pass: &Pass, dir: &Path) -> Report {
+fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
     let (exit, result) = match () {
         () if !pass.violations.is_empty() => (Exit::Faulty, "violation"),
         () if !pass.unexplained.is_empty() => (Exit::Forging, "unexplained"),
@@ -165,7 +165,7 @@ fn report(pass: &Pass, dir: &Path) -> Report {
         () if pass.incomplete.is_some() => (Exit::NotConfirmed, "incomplete"),
         () => (Exit::Accepted, "ok"),
     };
-    let mut text = String::new();
+    let mut text = super::status::recoveries::describe(recoveries);
     let mut line = |line: String| _ = writeln!(text, "{line}");
     for violation in &pass.violations {
         line(format!("VIOLATION: {}", violation.statement));
@@ -233,6 +233,7 @@ fn report(pass: &Pass, dir: &Path) -> Report {
         "unexplained": pass.unexplained,
         "incomplete": pass.incomplete,
         "gaps": pass.gaps.iter().map(in_dir).collect::<Vec<_>>(),
+        "recoveries": recoveries,
         "unchecked_receipts": pass.unchecked_receipts,
         "notes": pass.notes,
         "checked": { "answers": pass.answers, "certificates": pass.certificates },

@@ -13,6 +13,7 @@ pub(super) mod outage;
 pub(super) mod prefixes;
 pub(super) mod problems;
 pub(super) mod proposals;
+pub(super) mod recoveries;
 mod safeguards;
 mod sections;
 mod violations;

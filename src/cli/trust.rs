@@ -1,5 +1,6 @@
 //! `torrens trust`: selects the default cluster, shows or refreshes its configuration, and joins machines to it.
 
+pub(super) mod accept_recovery;
 pub(super) mod host;
 pub(super) mod roots;
 pub(super) mod source;
@@ -33,6 +34,8 @@ pub enum Command {
     Show(Show),
     /// Fetch the cluster's current members, addresses, link keys, zones, DNSSEC keys and roots
     Refresh(Refresh),
+    /// Verify and accept a forced recovery, so that key lookups work again
+    AcceptRecovery(accept_recovery::AcceptRecovery),
     /// Make this machine trust the cluster's roots, and resolve and validate its zones
     Install(host::Install),
     /// Bring an installation up to date, as its timer does
@@ -110,6 +113,7 @@ impl Command {
             Self::Add(add) => add.run().await,
             Self::Show(show) => Ok(report(&show.cluster.client()?, &show.cluster.file()?, "found")),
             Self::Refresh(refresh) => refresh.run().await,
+            Self::AcceptRecovery(accept) => accept.run().await,
             Self::Install(install) => install.run().await,
             Self::Update(update) => update.run().await,
             Self::Uninstall(uninstall) => uninstall.run(),
@@ -129,6 +133,9 @@ impl Refresh {
         }
         explained(&client, client.refresh().await).await?;
         let set = explained(&client, client.authorities().await).await?.body;
+        if let Some(recovery) = client.unaccepted_recoveries().await?.first() {
+            return Ok(accept_recovery::refusal(recovery, Some(&self.cluster)));
+        }
         // Only `trust update` changes an installation, because it observes the administrator's consent.
         let is_writable = !is_installed(&path);
         if !is_writable {

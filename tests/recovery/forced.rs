@@ -14,7 +14,7 @@ fn request(bed: &Testbed, replica: u16, path: &str, options: &[&str]) -> String 
 }
 
 #[track_caller]
-fn await_readiness(bed: &Testbed, replica: u16, expected: &str) {
+pub(super) fn await_readiness(bed: &Testbed, replica: u16, expected: &str) {
     eventually(expected, || {
         let body = request(bed, replica, "/readyz", &[]);
         if body.contains(expected) { Ok(()) } else { Err(body) }
@@ -30,13 +30,13 @@ fn has_title(bed: &Testbed, replica: u16, owner: &str) -> bool {
     request(bed, replica, &format!("/v1/titles/{owner}.names.example"), &[]).contains("ed25519:")
 }
 
-fn back_up(bed: &Testbed, replica: u16) {
+pub(super) fn back_up(bed: &Testbed, replica: u16) {
     let (home, out) = (bed.path(&format!("replica-{replica}")), bed.path(&format!("backup-{replica}")));
     bed.await_execution([replica]);
     Run::of(torrens().args(["backup", "--dir"]).arg(home).arg("--out").arg(out)).ok();
 }
 
-fn restore_database(bed: &Testbed, replica: u16) {
+pub(super) fn restore_database(bed: &Testbed, replica: u16) {
     let data = bed.path(&format!("replica-{replica}/data"));
     fs::remove_dir_all(&data).unwrap();
     copy_folder(&bed.path(&format!("backup-{replica}/data")), &data);

@@ -3,6 +3,7 @@
 mod backup;
 mod backup_rotation;
 mod catch_up;
+mod clients;
 mod clocks;
 mod disks;
 mod divergence;

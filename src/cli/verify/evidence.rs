@@ -56,6 +56,11 @@ pub(super) fn verify(path: &Path, client: &Client) -> Result<Report, Failure> {
             "Warning: the evidence does not implicate the current key, and its date is not proven: {warning}.\n"
         );
     }
+    let mut recoveries = client.known_recoveries();
+    recoveries.retain(|it| roots.iter().any(|root| root.signed.head.epoch >= it.epoch));
+    for recovery in &recoveries {
+        text += &format!("Warning: {recovery}. Evidence that mixes both histories does not show misuse.\n");
+    }
     let json = serde_json::json!({
         "result": "proven",
         "of": "violation",
@@ -63,6 +68,7 @@ pub(super) fn verify(path: &Path, client: &Client) -> Result<Report, Failure> {
         "statement": statement,
         "names": names,
         "key_warning": warning,
+        "recoveries": recoveries,
         "height": root.height,
         "epoch": root.epoch,
         "agreed_time": root.agreed_time,

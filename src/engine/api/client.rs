@@ -107,6 +107,8 @@ impl Client {
         membership.membership(genesis)?;
         let client = Self::new(genesis);
         client.shared.adopt(membership).map_err(|_| ReceiptError::Malformed)?;
+        // The receipt fixes the history, but no height.
+        client.shared.observe(0);
         Ok(client)
     }
 
@@ -126,6 +128,17 @@ impl Client {
 
     pub fn genesis(&self) -> &Genesis {
         &self.shared.genesis
+    }
+
+    /// The epoch of a forced recovery that may have undone this client's earlier results, as a signed state root proves it.
+    /// Operations wait, and so time out, until it is [accepted](Self::accept_recovery).
+    pub fn unaccepted_recovery(&self) -> Option<u64> {
+        self.shared.unaccepted_recovery()
+    }
+
+    /// Continues in the recovered history, if `epoch` is still that of [`Self::unaccepted_recovery`].
+    pub fn accept_recovery(&self, epoch: u64) {
+        self.shared.accept_recovery(epoch);
     }
 
     /// The peer ids of the replicas that have contradicted an accepted outcome or sent an invalid proof.

@@ -83,8 +83,10 @@ impl Proven {
         Self::verify(&file::read_bytes(path, MAX_CONFIGURATION_PROOF as u64, |_| Ok(())).ok()?, cluster)
     }
 
-    fn save_if_newer(&self, path: &Path, cluster: &Cluster) -> Result<(), String> {
-        if Self::load(path, cluster).is_some_and(|saved| saved.revision() >= self.revision()) {
+    fn save_if_newer(&self, path: &Path, cluster: &Cluster, recovery_epoch: u64) -> Result<(), String> {
+        if Self::load(path, cluster)
+            .is_some_and(|saved| saved.signed.head.epoch >= recovery_epoch && saved.revision() >= self.revision())
+        {
             return Ok(());
         }
         let proof = serde_json::to_vec(&self.proof).expect("strings and lists always encode");
@@ -215,10 +217,13 @@ impl Client {
 
     fn adopt_authorities(&self, proven: Proven) {
         let mut newest = self.newest_authorities();
+        // A lost history may have reached a higher revision.
+        let recovery_epoch = self.cluster.recovery_epoch();
+        newest.take_if(|known| known.signed.head.epoch < recovery_epoch);
         let known = newest.as_ref().map_or(((0, false), 0), |known| (known.revision(), known.signed.head.height));
         if proven.revision() > known.0
             && let Some(path) = self.seen.beside(FILE_EXTENSION)
-            && let Err(error) = proven.save_if_newer(&path, self.anchor())
+            && let Err(error) = proven.save_if_newer(&path, self.anchor(), recovery_epoch)
         {
             tracing::warn!("cannot save the cluster's CAs for offline use: {error}");
         }

@@ -44,6 +44,10 @@ impl Client {
     pub async fn across_epochs<F: Future>(&self, attempt: impl Fn(Transport) -> F) -> F::Output {
         loop {
             let transport = self.transport.in_current_epoch();
+            if self.is_behind_recovery() {
+                // Boxed, so that the rare case does not enlarge the future of every request.
+                Box::pin(self.follow_recovery()).await;
+            }
             tokio::select! {
                 biased;
                 () = self.cluster.ended(transport.epoch()) => {}

@@ -16,6 +16,7 @@
 //! - [`Client::check`] compares a zone's servers and reports stale, missing, forged or conflicting data.
 //! - [`Client::progress`] reports which replicas have ordered, signed and served a change.
 //! - [`Client::cluster`] follows changes of members, addresses, link keys, zones and DNSSEC keys by proof; see [`configuration`].
+//! - [`Client::recoveries`] verifies decisions to give up history. Check [`Client::unaccepted_recoveries`] before granting access.
 //! - [`liars::Liars`] records replicas that sent provably invalid replies, with evidence. They are queried last.
 //! - [`seen::Seen`] stores the greatest height observed, so that later reads never return older state.
 //!
@@ -83,6 +84,7 @@ mod proposals;
 mod read;
 pub mod receipt;
 mod record_changes;
+mod recoveries;
 pub mod report;
 mod safeguards;
 pub mod seen;
@@ -112,6 +114,7 @@ pub use next_operation::local_time;
 #[doc(hidden)]
 pub use read::escaped;
 pub use read::{ReplicaWord, Status};
+pub use recoveries::Recovery;
 pub use submit::{Confirmed, Refused, Submission, came_too_late};
 pub use torrens_state::vote::Agreed;
 #[doc(hidden)]
@@ -131,6 +134,7 @@ use torrens_link::connect::AddressBook;
 pub struct Client {
     cluster: Current,
     authorities: authorities::Cache,
+    recoveries: recoveries::Cache,
     /// Holds the connections. Requests use the one that [`Self::across_epochs`] provides.
     transport: Transport,
     seen: Seen,
@@ -164,6 +168,7 @@ impl Client {
             ),
             cluster,
             authorities: authorities::Cache::default(),
+            recoveries: recoveries::Cache::default(),
             liars: Liars::load(seen.beside("liars")),
             seen,
             timeout: Duration::from_millis(limits::CLIENT_TIMEOUT_MS),

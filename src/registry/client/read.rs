@@ -229,7 +229,7 @@ fn ask_all<T: DeserializeOwned + Send + 'static>(transport: &Transport, path: &s
     let mut tasks = JoinSet::new();
     let path: Arc<str> = path.into();
     for id in transport.committee().ids() {
-        tasks.spawn(ask(transport.clone(), id, path.clone(), answered.clone()));
+        tasks.spawn(ask(transport.without_lost_history(), id, path.clone(), answered.clone()));
     }
     Questions { replies, tasks }
 }

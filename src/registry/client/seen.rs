@@ -7,12 +7,18 @@
 //!   and never decreases. The root's own height is no floor, because earlier releases report that of the last visible change.
 //! - `.unproven` has the height of the user's last change, so that a command need not wait for a signed state root. It is
 //!   deleted if a quorum stays below it until a read times out. A false height thus fails one command, not all later ones.
+//!
+//! Heights repeat after a forced recovery, so both names then end with its epoch, as in `.head-2`.
+
+pub(crate) mod recoveries;
 
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use self::recoveries::Epochs;
 use super::Cluster;
 use super::head::ChainedHead;
 use torrens_core::crypto::bls::HeadKey;
@@ -23,6 +29,7 @@ use torrens_registry::protocol::head::SignedHead;
 /// The highest height seen. Without a file it lasts as long as this value.
 pub struct Seen {
     height: AtomicU64,
+    recoveries: Mutex<Option<Epochs>>,
     kept: Option<Kept>,
 }
 
@@ -38,6 +45,8 @@ struct Kept {
     file: PathBuf,
     network: Digest,
     key: HeadKey,
+    /// The epoch of the recovery that the heights follow, or 0.
+    history: AtomicU64,
     /// The height in the file.
     proven: AtomicU64,
 }
@@ -55,22 +64,28 @@ impl Seen {
 
     pub fn in_folder(folder: &Path, cluster: &Cluster) -> Self {
         let file = folder.join(format!("{}.head", cluster.network));
-        let kept = Kept { file, network: cluster.network, key: cluster.heads, proven: AtomicU64::new(0) };
+        let recoveries = Epochs::load(&file);
+        let history = AtomicU64::new(recoveries.unwrap_or_default().followed);
+        let kept = Kept { file, history, network: cluster.network, key: cluster.heads, proven: AtomicU64::new(0) };
         let height = kept.read().unwrap_or_else(|error| {
-            tracing::warn!("{}: {error}; ignoring the saved height", kept.file.display());
+            tracing::warn!("{}: {error}; ignoring the saved height", kept.path("head").display());
             0
         });
         kept.proven.store(height, Ordering::SeqCst);
-        Self { height: AtomicU64::new(height.max(kept.read_unproven())), kept: Some(kept) }
+        Self {
+            height: AtomicU64::new(height.max(kept.read_unproven())),
+            recoveries: Mutex::new(recoveries),
+            kept: Some(kept),
+        }
     }
 
     pub fn in_memory() -> Self {
-        Self { height: AtomicU64::new(0), kept: None }
+        Self { height: AtomicU64::new(0), recoveries: Mutex::default(), kept: None }
     }
 
     /// A file beside the one where it is kept.
     pub fn beside(&self, extension: &str) -> Option<PathBuf> {
-        self.kept.as_ref().map(|kept| kept.file.with_extension(extension))
+        self.kept.as_ref().map(|kept| kept.path(extension))
     }
 
     /// Nothing below this height is to be believed.
@@ -85,6 +100,7 @@ impl Seen {
 
     /// `height` was seen: at least one correct replica has reached it.
     pub fn raise(&self, height: u64) {
+        self.lock_recoveries().get_or_insert_default();
         self.height.fetch_max(height, Ordering::SeqCst);
     }
 
@@ -126,15 +142,22 @@ impl Seen {
         if kept.proven.fetch_max(height, Ordering::SeqCst) < height
             && let Err(error) = kept.write(height, head)
         {
-            tracing::warn!("{}: {error}; the last observed height will not be saved", kept.file.display());
+            tracing::warn!("{}: {error}; the last observed height will not be saved", kept.path("head").display());
         }
     }
 }
 
 impl Kept {
+    fn path(&self, extension: &str) -> PathBuf {
+        match (extension, self.history.load(Ordering::SeqCst)) {
+            ("head" | "unproven", epoch @ 1..) => self.file.with_extension(format!("{extension}-{epoch}")),
+            _ => self.file.with_extension(extension),
+        }
+    }
+
     /// The height that the file proves.
     fn read(&self) -> io::Result<u64> {
-        let text = match fs::read_to_string(&self.file) {
+        let text = match fs::read_to_string(self.path("head")) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(0),
             Err(error) => return Err(error),
@@ -157,11 +180,11 @@ impl Kept {
             return Ok(());
         }
         let line = format!("{height} {}\n", data_encoding::BASE64.encode(&head.to_bytes()));
-        client_state::save(&self.file, line.as_bytes())
+        client_state::save(&self.path("head"), line.as_bytes())
     }
 
     fn unproven(&self) -> PathBuf {
-        self.file.with_extension("unproven")
+        self.path("unproven")
     }
 
     /// Returns 0 if the file is missing or damaged.

@@ -193,7 +193,7 @@ impl Client {
     ) -> Result<Submission, NotConfirmed> {
         let delivery =
             Delivery { visible, needed, bytes, digest, title, path, deadline: Instant::now() + self.timeout };
-        let done = self.across_epochs(|transport| self.deliver(transport, &delivery)).await?;
+        let done = self.across_epochs(|transport| self.deliver(transport.without_lost_history(), &delivery)).await?;
         // No later reply may be older.
         if let Submission::Confirmed(confirmed) = &done {
             self.remember_outcome(confirmed.outcome.height).await;

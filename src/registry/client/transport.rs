@@ -35,6 +35,7 @@ use crate::tls::{Pinned, client_config_of_owner, server_name};
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_link::connect::{self, AddressBook};
 use torrens_registry::limits::MAX_REPLICAS;
+use torrens_state::limits::REVISIONS_PER_EPOCH;
 
 /// Reaches the members of one epoch by their seats. All requests fail once the client knows a later epoch, so replies
 /// from different epochs are never counted together. See [`crate::Client::across_epochs`].
@@ -44,6 +45,8 @@ pub struct Transport {
     epoch: u64,
     /// Whether to discard responses that claim a configuration which the client could not obtain.
     requires_configuration: bool,
+    /// Successful responses that claim a lower revision are discarded.
+    min_revision: u64,
     /// Indexed by seat.
     endpoints: Arc<[Endpoint]>,
     book: Arc<AddressBook>,
@@ -96,7 +99,14 @@ impl Response {
 impl Transport {
     pub(crate) fn new(cluster: Current, book: AddressBook) -> Self {
         let endpoints = (0..MAX_REPLICAS).map(|_| Endpoint::default()).collect();
-        Self { endpoints, epoch: cluster.epoch(), requires_configuration: false, cluster, book: Arc::new(book) }
+        Self {
+            endpoints,
+            epoch: cluster.epoch(),
+            requires_configuration: false,
+            min_revision: 0,
+            cluster,
+            book: Arc::new(book),
+        }
     }
 
     /// Why the last attempt to connect to a replica failed, if it did.
@@ -118,6 +128,11 @@ impl Transport {
     /// For quorum reads. A replica with a newer configuration may have left the cluster, and then sees no later changes.
     pub(crate) fn requiring_configuration(&self) -> Self {
         Self { requires_configuration: true, ..self.clone() }
+    }
+
+    /// For votes. A correct replica that has missed a forced recovery may still serve the lost history.
+    pub(crate) fn without_lost_history(&self) -> Self {
+        Self { min_revision: self.cluster.recovery_epoch() * REVISIONS_PER_EPOCH, ..self.clone() }
     }
 
     pub fn epoch(&self) -> u64 {
@@ -204,6 +219,10 @@ impl Transport {
                 _ if used.link != current.link => {}
                 Ok(response) if self.requires_configuration && response.revision() > self.cluster.revision() => {
                     tracing::debug!(address = used.api, "ignoring a response from an unproven configuration");
+                    return None;
+                }
+                Ok(response) if response.status.is_success() && response.revision() < self.min_revision => {
+                    tracing::debug!(address = used.api, "ignoring a response from before a forced recovery");
                     return None;
                 }
                 Ok(response) => return Some(response),

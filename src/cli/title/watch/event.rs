@@ -22,6 +22,7 @@ pub(super) enum Kind {
     KeysChanged,
     /// The history is shorter than before, as after a forced recovery.
     RolledBack,
+    ForcedRecovery,
     NoNames,
     StateLost,
     Unreachable,
@@ -45,7 +46,7 @@ impl Kind {
             Self::Operation | Self::Policy | Self::Certificate | Self::Added | Self::Reachable => Severity::Info,
             Self::Alert(alerts::Kind::Offer) => Severity::Info,
             Self::Alert(_) | Self::Lost | Self::KeysChanged | Self::RolledBack => Severity::Warning,
-            Self::NoNames | Self::StateLost => Severity::Warning,
+            Self::ForcedRecovery | Self::NoNames | Self::StateLost => Severity::Warning,
             Self::Unreachable | Self::Failed => Severity::Error,
         }
     }

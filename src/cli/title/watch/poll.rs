@@ -16,7 +16,7 @@ use torrens_client::internal::TitleSummary;
 use torrens_client::report::pages::ListedCertificate;
 use torrens_client::report::protection::in_words;
 use torrens_client::report::{HistoryLine, TitleReport};
-use torrens_client::{Client, NotConfirmed};
+use torrens_client::{Client, NotConfirmed, Recovery};
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::PublicKey;
@@ -55,6 +55,66 @@ pub(super) struct Poller {
 impl Poller {
     /// Advances `state`. A title that cannot be read keeps its position, and does not hide the events of the others.
     pub async fn poll(&self, state: &mut State) -> Vec<Event> {
+        let mut events = Vec::new();
+        loop {
+            let mut next = state.clone();
+            let found = self.poll_titles(&mut next).await;
+            // Only the poll itself reveals a recovery. It has then compared two different histories.
+            if self.client.configuration().is_none_or(|it| it.configuration().recovery_epoch() <= state.recovery_epoch)
+            {
+                *state = next;
+                events.extend(found);
+                return events;
+            }
+            match self.rewind(state.clone()).await {
+                Ok((rewound, found)) => {
+                    *state = rewound;
+                    events.extend(found);
+                }
+                Err(error) => {
+                    events.push(Failure::from(error).into());
+                    return events;
+                }
+            }
+        }
+    }
+
+    /// Reports the new forced recoveries, and moves each title back to its last operation that they kept.
+    async fn rewind(&self, mut state: State) -> Result<(State, Vec<Event>), NotConfirmed> {
+        let mut recoveries = self.client.recoveries().await?;
+        recoveries.retain(|recovery| recovery.epoch > state.recovery_epoch);
+        let (Some(first), Some(last)) = (recoveries.first(), recoveries.last()) else { return Ok((state, Vec::new())) };
+        state.recovery_epoch = last.epoch;
+        let event = |recovery: &Recovery| {
+            Event::new(Kind::ForcedRecovery, format!("{recovery}: repeat your later changes"))
+                .with("recovery", recovery)
+        };
+        let mut events: Vec<Event> = recoveries.iter().filter(|_| state.has_baseline).map(event).collect();
+        for (name, position) in &mut state.titles {
+            let kept = self.operations_kept(name, position.operations, first).await?;
+            if kept < position.operations {
+                let mut event = rolled_back(position.operations - kept);
+                (event.name, position.operations) = (Some(name.clone()), kept);
+                events.push(event);
+            }
+        }
+        Ok((state, events))
+    }
+
+    /// How many of the title's first `count` operations precede the recovery. Later ones reuse the lost sequence numbers.
+    async fn operations_kept(&self, name: &Name, mut count: u64, recovery: &Recovery) -> Result<u64, NotConfirmed> {
+        while count > 0
+            && let Some(page) = self.client.history(name, Some(count)).await?.body
+        {
+            if let Some(entry) = page.entries.iter().rfind(|entry| entry.position <= recovery.kept_position) {
+                return Ok(entry.sequence.saturating_add(1));
+            }
+            count = page.omitted.min(count - 1);
+        }
+        Ok(0)
+    }
+
+    async fn poll_titles(&self, state: &mut State) -> Vec<Event> {
         let (listed, mut failure) = match self.names().await {
             Ok(names) => (names, None),
             Err(failure) => (Vec::new(), Some(failure)),
@@ -163,9 +223,7 @@ impl Poller {
     /// The operations and policy changes between two positions.
     async fn history(&self, name: &Name, before: &Position, now: &Position) -> Result<Vec<Event>, NotConfirmed> {
         if now.operations < before.operations {
-            let lost = before.operations - now.operations;
-            let message = format!("the cluster no longer has the last {lost} operations: check the keys and records");
-            return Ok(vec![Event::new(Kind::RolledBack, message)]);
+            return Ok(vec![rolled_back(before.operations - now.operations)]);
         }
         let mut events = Vec::new();
         let first = before.operations.max(now.operations.saturating_sub(MAX_WATCHED_OPERATIONS));
@@ -207,6 +265,13 @@ impl Poller {
         listed.retain(|it| !is_baseline && !before.contains(&it.line.serial));
         Ok(listed.iter().map(certificate_event).collect())
     }
+}
+
+fn rolled_back(lost: u64) -> Event {
+    Event::new(
+        Kind::RolledBack,
+        format!("the cluster no longer has the last {lost} operations: check the keys and records"),
+    )
 }
 
 /// The protection without pending requests. A title with a single key reports one only while a request is pending.

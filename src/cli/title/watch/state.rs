@@ -18,6 +18,9 @@ use torrens_zone::name::Name;
 pub(super) struct State {
     /// Whether a poll has succeeded. The first one does not report the past.
     pub has_baseline: bool,
+    /// The epoch of the last forced recovery that was reported, or 0.
+    #[serde(default)]
+    pub recovery_epoch: u64,
     pub titles: BTreeMap<Name, Position>,
     /// When each lasting condition was last reported.
     reported: BTreeMap<String, Timestamp>,

@@ -110,7 +110,13 @@ mod tests {
         let remote: SocketAddr = "192.0.2.1:53".parse().unwrap();
         for local in ["127.0.0.53:53", "0.0.0.0:53", "169.254.53.4:1053", "[::1]:53", "[::ffff:127.0.0.1]:53"] {
             let servers = vec![remote, local.parse().unwrap()];
-            let mut offer = Offer { zones: Vec::new(), roots: Vec::new(), retired_roots: Vec::new(), servers };
+            let mut offer = Offer {
+                unaccepted: Vec::new(),
+                zones: Vec::new(),
+                roots: Vec::new(),
+                retired_roots: Vec::new(),
+                servers,
+            };
             assert!(Consent::required_by(&offer).restrict(&mut offer).is_empty());
             assert_eq!(Consent::default().restrict(&mut offer), [Grant::LocalServers], "{local}");
             assert_eq!(offer.servers, [remote]);

@@ -14,6 +14,7 @@ use super::offer::Offer;
 use super::state::WorkingCopy;
 use super::{failure, packages, route, self_test, system};
 use crate::cli::output::{Failure, Report, readable};
+use crate::cli::trust::accept_recovery;
 use crate::cli::trust::source::Source;
 use torrens_client::Cluster;
 
@@ -71,6 +72,9 @@ impl Install {
         let client = state.client(cluster);
         source.update(&client).await;
         let offer = Offer::fetch(&client, &settings.resolver.search_domains()).await?;
+        if let Some(recovery) = offer.unaccepted.first() {
+            return Ok(accept_recovery::refusal(recovery, None));
+        }
 
         if settings.resolver == Resolver::SystemdResolved && !self.dry_run {
             route::check_global(&offer.routed_domains()).map_err(failure)?;

@@ -29,6 +29,7 @@ pub(in crate::cli) use self::files::{CLUSTER, STATE};
 pub use self::install::Install;
 pub use self::relay::Relay;
 pub use self::route::Route;
+pub(super) use self::state::with_shared_state;
 pub use self::uninstall::Uninstall;
 pub use self::update::Update;
 use crate::cli::output::Failure;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::consent::Grant;
-use torrens_client::{Client, NotConfirmed};
+use torrens_client::{Client, NotConfirmed, Recovery};
 use torrens_registry::governance::authorities::{self, AuthoritySet, fingerprint};
 use torrens_registry::signing::keyring::TrustAnchor;
 use torrens_registry::signing::keyring::report::KeysReport;
@@ -12,6 +12,8 @@ use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
 pub(super) struct Offer {
+    /// While a forced recovery is not accepted, the rest may include retired roots and keys.
+    pub unaccepted: Vec<Recovery>,
     pub zones: Vec<Zone>,
     pub roots: Vec<Root>,
     /// Only for checking old timestamps.
@@ -47,6 +49,7 @@ impl Offer {
         let retired = authorities.roots.iter().filter(|root| root.retired.is_some());
         Ok(Self {
             retired_roots: retired.map(|root| root.certificate.der.clone()).collect(),
+            unaccepted: client.unaccepted_recoveries().await?,
             zones: cluster
                 .zones
                 .iter()

@@ -1,4 +1,4 @@
-//! The client state that all users of a joined machine share. Only `trust install` and `trust update` write it.
+//! The client state that all users of a joined machine share. Only `torrens trust` writes it.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -8,7 +8,8 @@ use anyhow::{Context, Result};
 use tempfile::TempDir;
 
 use super::files::{DIRECTORY, STATE};
-use super::installation;
+use super::{failure, installation};
+use crate::cli::output::Failure;
 use torrens_client::internal::client_state::READ_ONLY;
 use torrens_client::internal::durable;
 use torrens_client::seen::Seen;
@@ -57,6 +58,18 @@ impl WorkingCopy {
         }
         Ok(repaired)
     }
+}
+
+/// Runs `work` with a client whose changes to the shared state are kept if it succeeds.
+pub(in crate::cli) async fn with_shared_state<T>(
+    cluster: Cluster,
+    work: impl AsyncFnOnce(Client) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let _lock = installation::lock().map_err(failure)?;
+    let state = WorkingCopy::new().map_err(failure)?;
+    let result = work(state.client(cluster)).await?;
+    state.publish().map_err(failure)?;
+    Ok(result)
 }
 
 /// The client's own files, which are named after the cluster. Others, such as an agent's, may be secret.

@@ -8,6 +8,7 @@ use super::offer::Offer;
 use super::state::WorkingCopy;
 use super::{failure, packages, resolver, self_test, system};
 use crate::cli::output::{Exit, Failure, Report};
+use crate::cli::trust::accept_recovery;
 use crate::cli::trust::source::Source;
 
 const NO_VALIDATOR: &str = "Unbound is missing, and without it this machine cannot reject forged DNS answers for the \
@@ -61,6 +62,9 @@ impl Update {
                 "{error}. To give this installation a new address, run `torrens trust install URL`"
             ))
         })?;
+        if let Some(recovery) = offer.unaccepted.first() {
+            return Ok(accept_recovery::refusal(recovery, None));
+        }
 
         let withheld = installation.consent.restrict(&mut offer);
         let mut wanted = files::render(&installation.settings, &cluster_file, &offer, system::forwarding_options());

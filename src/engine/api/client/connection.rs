@@ -33,6 +33,8 @@ pub(super) enum Failure {
     Lost,
     #[error("it did not respond in time")]
     TimedOut,
+    #[error("it has missed a forced recovery")]
+    BeforeRecovery,
 }
 
 impl From<io::Error> for Failure {

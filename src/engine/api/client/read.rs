@@ -213,7 +213,9 @@ impl Client {
                     let replica = roster.replica(seat);
                     let what = match result.map(|response| response.answer) {
                         Ok(Answer::Receipt(receipt))
-                            if receipt.follows(&roster.membership.head_keys) && is_recent(&roster, &receipt) =>
+                            if receipt.head.head.epoch >= roster.membership.recovery_epoch()
+                                && receipt.follows(&roster.membership.head_keys)
+                                && is_recent(&roster, &receipt) =>
                         {
                             let Err(error) = verify(&receipt) else { return *receipt };
                             self.shared.accuse(replica, "it sent an invalid receipt");

@@ -12,6 +12,7 @@ use torrens_core::crypto::bls::sealing::SealingKey;
 use torrens_core::crypto::digest::Digest;
 use torrens_ledger::{Genesis, Receipt};
 use torrens_link::tls;
+use torrens_state::limits::REVISIONS_PER_EPOCH;
 use torrens_state::membership::Membership;
 use torrens_state::rank::rank;
 
@@ -27,6 +28,8 @@ pub(super) struct Shared {
     pub survey: Survey,
     roster: watch::Sender<Arc<Roster>>,
     height: AtomicU64,
+    /// The epoch of the forced recovery that `height` follows. `None` until the client has observed anything.
+    history: Mutex<Option<u64>>,
     /// By peer id.
     faulty: Mutex<BTreeSet<ReplicaId>>,
 }
@@ -72,7 +75,14 @@ impl Shared {
     pub fn new(genesis: Genesis) -> Self {
         let roster = Roster::new(&genesis, genesis.membership(), &[]).expect("a genesis has a consistent membership");
         let roster = watch::Sender::new(Arc::new(roster));
-        Self { genesis, survey: Survey::default(), roster, height: AtomicU64::new(0), faulty: Mutex::default() }
+        Self {
+            genesis,
+            survey: Survey::default(),
+            roster,
+            height: AtomicU64::new(0),
+            history: Mutex::default(),
+            faulty: Mutex::default(),
+        }
     }
 
     pub fn roster(&self) -> Arc<Roster> {
@@ -107,7 +117,21 @@ impl Shared {
     }
 
     pub fn observe(&self, height: u64) {
+        lock(&self.history).get_or_insert_with(|| self.roster().membership.recovery_epoch());
         self.height.fetch_max(height, Ordering::Relaxed);
+    }
+
+    pub fn unaccepted_recovery(&self) -> Option<u64> {
+        let epoch = self.roster().membership.recovery_epoch();
+        lock(&self.history).is_some_and(|accepted| accepted < epoch).then_some(epoch)
+    }
+
+    pub fn accept_recovery(&self, epoch: u64) {
+        let mut history = lock(&self.history);
+        if *history < Some(epoch) && epoch == self.roster().membership.recovery_epoch() {
+            self.height.store(0, Ordering::Relaxed);
+            *history = Some(epoch);
+        }
     }
 
     pub fn faulty(&self) -> Vec<ReplicaId> {
@@ -157,6 +181,9 @@ impl Shared {
         {
             tracing::debug!(replica = %replica.peer_id, "cannot fetch the membership: {error}");
         }
+        if response.revision / REVISIONS_PER_EPOCH < self.roster.borrow().membership.recovery_epoch() {
+            return Err(Failure::BeforeRecovery);
+        }
         Ok(response)
     }
 
@@ -185,6 +212,7 @@ impl Shared {
                 return false;
             }
             let is_successor = receipt.head.head.epoch >= known.epoch
+                && !membership.undoes(known)
                 && receipt.follows(&known.head_keys)
                 && membership.head_keys.0.starts_with(&known.head_keys.0);
             match Roster::new(&self.genesis, membership, &roster.replicas).filter(|_| is_successor) {

@@ -39,7 +39,14 @@ impl Shared {
             // Boxed, so that the rare case does not enlarge the future of every operation.
             Box::pin(self.run_survey(diagnosis)).await;
         }
-        self.roster()
+        let roster = self.roster();
+        let mut delay = Duration::ZERO;
+        while let Some(epoch) = self.unaccepted_recovery() {
+            *lock(diagnosis) = format!("a forced recovery started epoch {epoch}; see `Client::accept_recovery`");
+            delay = longer(delay);
+            pause(delay).await;
+        }
+        roster
     }
 
     async fn run_survey(&self, diagnosis: &Mutex<String>) {

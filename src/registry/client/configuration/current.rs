@@ -28,8 +28,8 @@ struct State {
     /// Its write lock also serializes appending to `anchor`.
     proven: RwLock<Option<Arc<ProvenConfiguration>>>,
     file: Option<PathBuf>,
-    /// Proofs under a lower state root are stale.
-    min_height: u64,
+    /// The epoch of a forced recovery, and a height in its history. Proofs under an earlier state root are stale.
+    floor: (u64, u64),
     /// The epoch of the last view, and when a replica announced it.
     epoch: watch::Sender<(u64, Option<Instant>)>,
 }
@@ -38,7 +38,7 @@ struct State {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Standing {
     Current,
-    /// Its key has been replaced, so it is either old or forged by former members.
+    /// It precedes a forced recovery or the replacement of its key, so it is old, given up, or forged by former members.
     Superseded,
     /// It may be signed by a key that the client has not learned yet.
     LaterEpoch,
@@ -62,8 +62,9 @@ impl Current {
         let saved = file.as_ref().and_then(|file| ProvenConfiguration::load(file, &anchor.heads, anchor.network));
         let peer_ids = anchor.committee.ids().collect();
         let anchor = View { cluster: anchor, epoch: 0, peer_ids, next: OnceLock::new() };
-        let (min_height, epoch) = (seen.proven(), watch::Sender::new((0, None)));
-        let current = Self(Arc::new(State { anchor, proven: RwLock::default(), file, min_height, epoch }));
+        let floor = (seen.recoveries().unwrap_or_default().followed, seen.proven());
+        let epoch = watch::Sender::new((0, None));
+        let current = Self(Arc::new(State { anchor, proven: RwLock::default(), file, floor, epoch }));
         if let Some(saved) = saved {
             // Nothing precedes it, so it cannot conflict.
             let _ = current.advance(Arc::new(saved), None);
@@ -92,6 +93,11 @@ impl Current {
 
     pub fn epoch(&self) -> u64 {
         self.last().epoch
+    }
+
+    /// The epoch that the latest known forced recovery started, or 0.
+    pub fn recovery_epoch(&self) -> u64 {
+        self.proven().map_or(0, |proven| proven.configuration().recovery_epoch())
     }
 
     /// The last view of `epoch`, which must be one that [`Self::epoch`] returned.
@@ -126,7 +132,8 @@ impl Current {
         // The state root that announced the newest key is the only one until the new epoch signs.
         let is_announcement = proven.is_some_and(|proven| *proven.head() == signed.head);
         let is_replaced = chain.0.last().is_some_and(|link| link.epoch > signed.head.epoch);
-        if is_replaced && !is_announcement { Standing::Superseded } else { Standing::Current }
+        let may_be_lost = signed.head.epoch < self.recovery_epoch();
+        if is_replaced && !is_announcement || may_be_lost { Standing::Superseded } else { Standing::Current }
     }
 
     pub fn chained(&self, signed: SignedHead) -> ChainedHead {
@@ -143,8 +150,8 @@ impl Current {
     pub fn accept(&self, proof: &[u8]) -> Result<(), Rejected> {
         let Cluster { heads, network, .. } = self.anchor();
         let proven = Arc::new(ProvenConfiguration::verify(proof, heads, *network)?);
-        let (height, seen) = (proven.head().height, self.0.min_height);
-        if height < seen {
+        let (height, seen) = (proven.head().height, self.0.floor.1);
+        if (proven.configuration().recovery_epoch(), height) < self.0.floor {
             return Err(Rejected::Stale { height, seen });
         }
         if self.advance(Arc::clone(&proven), Some(Instant::now()))?

@@ -1,6 +1,7 @@
 //! A client against fake replicas on loopback that have changed, or lie about it.
 
 mod epochs;
+mod recoveries;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -54,7 +55,10 @@ fn configuration(revision: u64) -> Configuration {
 
 /// The root of a state whose only row is the configuration, and the parts for `keys` under it.
 fn prove(configuration: &Configuration, keys: &[(Table, Vec<u8>)]) -> (Digest, Vec<Part>) {
-    let ((table, key), row) = (ConfigurationProof::key(), codec::encode(configuration));
+    prove_row(ConfigurationProof::key(), codec::encode(configuration), keys)
+}
+
+fn prove_row((table, key): (Table, Vec<u8>), row: Vec<u8>, keys: &[(Table, Vec<u8>)]) -> (Digest, Vec<Part>) {
     let entry = (merkle::place(table, &key), merkle::row_content(table, &key, &row));
     let (bucket, bytes) = (merkle::bucket_of(&entry.0), row.len() as u64);
     let mut levels = vec![vec![BucketDigest::new(0, std::iter::empty()).leaf(); merkle::BUCKETS]];
@@ -67,7 +71,7 @@ fn prove(configuration: &Configuration, keys: &[(Table, Vec<u8>)]) -> (Digest, V
         let index = merkle::bucket_of(&merkle::place(wanted.0, &wanted.1));
         let path = levels.iter().enumerate().map(|(depth, level)| level[(index >> depth) ^ 1]).collect();
         let (bytes, entries) = if index == bucket { (bytes, vec![entry]) } else { (0, Vec::new()) };
-        let rows = if *wanted == ConfigurationProof::key() { vec![row.clone()] } else { Vec::new() };
+        let rows = if (wanted.0, &wanted.1) == (table, &key) { vec![row.clone()] } else { Vec::new() };
         Part::new(rows, &Proof { bytes, entries, path })
     };
     (root, keys.iter().map(part).collect())

@@ -6,11 +6,11 @@
 use std::fmt;
 
 use super::chain::{ChainedHead, after};
-use crate::Client;
 use crate::configuration::ProvenConfiguration;
 use crate::receipt::records::{ProvenRecords, verify_any};
 use crate::receipt::{Fact, Unproven};
 use crate::report::receipt::{Receipt, RecordsReceipt};
+use crate::{Client, Recovery};
 use torrens_core::text::{layout, normalize, without_whitespace};
 use torrens_core::time::Timestamp;
 
@@ -40,6 +40,8 @@ pub enum Distrusted {
     OtherChain { epoch: u64 },
     #[error("it claims a later time or position than its key allows, so former members may have forged it: {0}")]
     AfterReplacement(Replacement),
+    #[error("the cluster signed this state, but {0}")]
+    GivenUp(Recovery),
 }
 
 impl Client {
@@ -61,6 +63,9 @@ impl Client {
     /// Checks a root that [`ChainedHead::verify`] accepts against the saved configuration. Returns the replacement of its key.
     #[doc(hidden)]
     pub fn check_root(&self, root: &ChainedHead) -> Result<Option<Replacement>, Distrusted> {
+        if let Some(recovery) = self.known_recoveries().into_iter().find(|it| it.discards(&root.signed.head)) {
+            return Err(Distrusted::GivenUp(recovery));
+        }
         let Some(proven) = self.configuration() else { return Ok(None) };
         let (head, anchor, epoch) = (root.signed.head, &self.anchor().heads, proven.configuration().epoch);
         let (known, claimed) = (after(&proven.configuration().head_keys, anchor).0, after(&root.chain, anchor).0);

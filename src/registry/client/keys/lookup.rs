@@ -5,7 +5,7 @@ use super::record::{KeyRecord, Purpose, SSHFP, Slot, split};
 use crate::listing::{answered, owner_query, restrict};
 use crate::report::pages::TitleSlice;
 use crate::report::protection::Keys;
-use crate::{Client, NotConfirmed};
+use crate::{Client, NotConfirmed, Recovery};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_zone::name::Name;
@@ -13,6 +13,8 @@ use torrens_zone::rrset::Rtype;
 
 #[derive(Debug, thiserror::Error)]
 pub enum LookupError {
+    #[error("{0}, which may have restored withdrawn keys")]
+    Unaccepted(Recovery),
     #[error(transparent)]
     NotConfirmed(#[from] NotConfirmed),
     #[error("{0}")]
@@ -115,7 +117,12 @@ impl Client {
     ) -> Result<(Excerpt, usize), LookupError> {
         let (path, asked) = owner_query(title, names);
         let vote = |slice: Option<TitleSlice>| Some(slice.map(|slice| Excerpt::new(restrict(slice, asked), slot)));
-        match self.read_quorum(&path, vote).await? {
+        let excerpt = self.read_quorum(&path, vote).await?;
+        // The read has brought the configuration up to date.
+        if let Some(recovery) = self.unaccepted_by_quorum().await?.into_iter().next() {
+            return Err(LookupError::Unaccepted(recovery));
+        }
+        match excerpt {
             None => Err(LookupError::NoTitle(Box::new(Refusal::NoSuchTitle { name: title.clone() }))),
             Some(Excerpt { is_published: false, .. }) => Err(LookupError::Expired(title.clone())),
             Some(Excerpt { hidden_by: Some(owner), .. }) => Err(LookupError::Hidden(owner)),

@@ -104,10 +104,10 @@ impl Client {
         T: DeserializeOwned + Send + 'static,
         V: PartialEq + Clone,
     {
-        let (vote, floor) = (&vote, self.seen.height());
+        let vote = &vote;
         let counter = |committee: Committee| {
             // Only f + 1 replicas need to reach the floor, because the others may rest just below it.
-            let mut votes = Votes::new(committee, 0);
+            let (mut votes, floor) = (Votes::new(committee, 0), self.seen.height());
             move |id: ReplicaId, Answer { height, agreed_time, body }: Answer<T>| {
                 votes.cast(id, Answer { height, agreed_time, body: vote(body)? });
                 votes.settled().filter(|agreed| agreed.height >= floor)

@@ -5,6 +5,7 @@
 //! audit.json                                       gaps and violations
 //! evidence/                                        one file for each proven violation
 //! last-good/, before-gap-HEIGHT/                   the state at one signed root, with the same layout
+//! before-recovery-EPOCH/                           the same, for the last good root of that epoch
 //! ```
 
 use std::fs;
@@ -39,6 +40,9 @@ pub(super) struct Record {
     pub violations: Vec<Violation>,
     /// The last good root before the first violation.
     last_good: Option<String>,
+    /// The last good root before the latest forced recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    before_recovery: Option<String>,
 }
 
 pub(super) struct Directory {
@@ -114,6 +118,18 @@ impl Directory {
         state.map_or(Ok(()), |state| self.keep(Path::new(LAST_GOOD), state))
     }
 
+    /// Keeps the last good state, before a forced recovery makes the auditor empty its database.
+    pub fn set_aside(&mut self, state: &SignedState) -> anyhow::Result<()> {
+        self.keep(&before_recovery(state.root()), state)?;
+        self.record.before_recovery = Some(root_to_text(state.root()));
+        self.save()
+    }
+
+    pub fn state_set_aside(&self, tell: &dyn Fn(&str)) -> anyhow::Result<Option<Arc<SignedState>>> {
+        let Some(root) = self.record.before_recovery.as_deref().and_then(parse_root) else { return Ok(None) };
+        Ok(Some(Arc::new(export(&self.home.join(before_recovery(&root)), Some(root), tell)?.state)))
+    }
+
     pub fn add_violation(&mut self, kind: &str, statement: String, evidence: Option<&Evidence>) -> anyhow::Result<()> {
         let name = PathBuf::from(format!("evidence/{}-{kind}.evidence", self.record.violations.len() + 1));
         if let Some(evidence) = evidence {
@@ -148,6 +164,10 @@ impl Directory {
     fn save(&self) -> anyhow::Result<()> {
         Ok(file::replace(&self.home.join(RECORD), &serde_json::to_vec_pretty(&self.record)?, 0o644)?)
     }
+}
+
+pub(super) fn before_recovery(root: &SignedHead) -> PathBuf {
+    format!("before-recovery-{}", root.head.epoch).into()
 }
 
 /// Fills a directory under another name first, so that a crash leaves no partial one.

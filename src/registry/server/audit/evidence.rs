@@ -43,6 +43,8 @@ use torrens_store::{Read, StoreError};
 /// Begins every file. The encoded [`Evidence`] and a checksum follow.
 pub const MAGIC: &[u8] = b"torrens evidence 1\n";
 
+pub(super) const MAY_BE_LOST: &str = "the history that a forced recovery gave up may have signed it";
+
 /// Roots are encoded [`ChainedHead`]s, and states are encoded [`SignedState`]s.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Evidence {
@@ -297,6 +299,9 @@ fn forgery(state: &SignedState, signed: &Signed, time_stamp: &[u8]) -> Result<Pr
         return Err(Unproven::NoViolation("the signature may be later than the state"));
     }
     match signed.judge(state.genesis(), &machine, &store)? {
+        Verdict::Forged if machine.configuration().recovery_epoch() > 0 => {
+            return Err(Unproven::NoViolation(MAY_BE_LOST));
+        }
         Verdict::Forged => {}
         Verdict::Explained => return Err(Unproven::NoViolation("the state contains what was signed")),
         Verdict::Undecided(why) => return Err(Unproven::NoViolation(why)),

@@ -164,6 +164,19 @@ impl Follower {
         self.run(Vec::new())
     }
 
+    /// Empties the database, and forgets all roots.
+    pub fn start_over(&mut self) -> anyhow::Result<()> {
+        self.save()?;
+        self.store.begin_staging()?;
+        self.store.adopt_staged()?;
+        let (home, genesis) = (&self.home, &self.genesis);
+        streamed_inheritance::install(home, genesis, &mut self.store)?;
+        let (replica, effects) = launch(genesis, &mut self.store, &|| inherited::read(home, genesis))?;
+        (self.replica, self.roots) = (replica, Roots::new(0, None, None));
+        (self.chain, self.top, self.requests, self.connected) = Default::default();
+        self.run(effects)
+    }
+
     pub fn save(&mut self) -> anyhow::Result<()> {
         self.sync()
     }

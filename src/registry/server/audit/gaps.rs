@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 
+use super::directory::before_recovery;
 use super::evidence::{Evidence, ProvenTitle, titles};
 use super::replay::in_memory;
 use super::{Auditor, Gap};
@@ -23,8 +24,11 @@ impl Auditor {
         let later = self.follower.store.staged().context("the copied checkpoint is missing")?;
         let root = later.local(Local::Checkpoint)?.and_then(|bytes| SignedHead::from_bytes(&bytes));
         let root = root.context("the copied checkpoint has no root")?;
+        let good = before.as_ref().map(|state| *state.root());
+        let recovery = good.and_then(|good| self.recoveries.iter().find(|it| it.epoch > good.head.epoch).cloned());
+        let cut = recovery.as_ref().filter(|it| good.is_some_and(|good| it.discards(&good.head)));
         let is_continuous = match &earlier {
-            Some(earlier) => titles::zone_changes(earlier)? == titles::zone_changes(later)?,
+            Some(earlier) => cut.is_none() && titles::zone_changes(earlier)? == titles::zone_changes(later)?,
             None => false,
         };
 
@@ -53,7 +57,10 @@ impl Auditor {
                 let old =
                     old.map(|((store, tree), state)| ProvenTitle::new(store, tree, &self.chained(*state.root()), name));
                 let new = ProvenTitle::new(later, &mut new_tree, &self.chained(root), name)?;
-                evidence.push(Evidence::History { earlier: old.transpose()?.map(Box::new), later: Box::new(new) });
+                evidence.push(Evidence::History {
+                    earlier: old.filter(|_| cut.is_none()).transpose()?.map(Box::new),
+                    later: Box::new(new),
+                });
             }
         }
         for evidence in evidence {
@@ -66,18 +73,23 @@ impl Auditor {
             return Ok(());
         }
 
-        let (from_height, from_position) =
-            before.as_ref().map_or((0, 0), |it| (it.root().head.height, it.root().head.position));
+        let (from_height, from_position) = match cut {
+            Some(cut) => (cut.kept_height, cut.kept_position),
+            None => good.map_or((0, 0), |good| (good.head.height, good.head.position)),
+        };
         let gap = Gap {
             from_height,
             to_height: root.head.height,
             operations: root.head.position.saturating_sub(from_position),
             changed_titles: changed.len(),
             changed_names: changed.into_iter().take(AUDIT_FINDINGS).collect(),
-            state_before: before.as_ref().map(|_| PathBuf::from(format!("before-gap-{from_height}"))),
+            state_before: good.map(|good| match recovery {
+                Some(_) => before_recovery(&good),
+                None => PathBuf::from(format!("before-gap-{from_height}")),
+            }),
         };
         self.pass.has_new_gap |= before.is_some();
-        self.directory.add_gap(gap, before.as_deref())?;
+        self.directory.add_gap(gap, before.as_deref().filter(|_| recovery.is_none()))?;
         self.follower.adopt_staged(root)
     }
 }

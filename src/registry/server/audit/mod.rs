@@ -7,6 +7,7 @@
 //! | `roots` | Compares signed state roots with computed ones |
 //! | `served` | Checks DNS answers and certificates |
 //! | `divergence`, `gaps` | Examine a root that differs, and a checkpoint that the log does not reach |
+//! | `recoveries` | Verifies a forced recovery, and leaves the history that it gave up |
 //! | [`evidence`] | The file format, and its offline verification |
 //! | `directory` | The files that outlast a restart |
 //!
@@ -19,6 +20,7 @@ mod dns;
 pub mod evidence;
 mod follower;
 mod gaps;
+mod recoveries;
 mod replay;
 mod roots;
 mod served;
@@ -37,9 +39,9 @@ use self::evidence::{Evidence, ProvenTitle};
 use self::follower::Follower;
 use self::sources::{Reply, Sources};
 use crate::limits::{AUDIT_GRACE, AUDIT_PRUNED_PATIENCE, RETRY_INTERVAL};
-use torrens_client::Client;
 use torrens_client::head::ChainedHead;
 use torrens_client::report::receipt::Receipt;
+use torrens_client::{Client, Recovery};
 use torrens_machine::genesis::Genesis;
 use torrens_machine::storage::signed_state::SignedState;
 use torrens_registry::protocol::head::SignedHead;
@@ -121,6 +123,7 @@ pub struct Auditor {
     directory: Directory,
     follower: Follower,
     sources: Sources,
+    recoveries: Vec<Recovery>,
     /// The titles in [`Options::receipts`].
     receipts: Vec<ProvenTitle>,
     /// The height of each receipt's root, or `None` if the auditor had passed it before this run.
@@ -139,36 +142,41 @@ impl Auditor {
         let (directory, store, genesis) = Directory::open(&options, &client, &*tell).await?;
         tell("loading the state");
         let genesis = Arc::new(genesis);
-        let mut follower = Follower::start(&options.dir, Arc::clone(&genesis), store)?;
-        let (mut receipts, mut receipt_heights, pass) = (Vec::new(), Vec::new(), Pass::default());
-        if !options.receipts.is_empty() {
-            client.refresh_after_miss().await;
+        let mut auditor = Self {
+            follower: Follower::start(&options.dir, Arc::clone(&genesis), store)?,
+            sources: Sources::new(Arc::clone(&client)),
+            options,
+            client,
+            genesis,
+            directory,
+            recoveries: Vec::new(),
+            receipts: Vec::new(),
+            receipt_heights: Vec::new(),
+            cursor: served::Cursor::random(),
+            next_tick: Instant::now(),
+            pass: Pass::default(),
+            tell,
+        };
+        if !auditor.options.receipts.is_empty() {
+            auditor.add_receipts().await?;
         }
-        for (file, receipt) in &options.receipts {
+        Ok(auditor)
+    }
+
+    async fn add_receipts(&mut self) -> anyhow::Result<()> {
+        self.client.refresh_after_miss().await;
+        self.follow_recoveries().await?.map_err(|error| Unreachable(error.into()))?;
+        let Self { client, follower, .. } = self;
+        for (file, receipt) in &self.options.receipts {
             let root = ChainedHead::from_bytes(&receipt.head);
             let root = root.filter(|root| root.verify(&client.anchor().heads, client.anchor().network));
             let root = root.with_context(|| format!("{file}: its state root is not signed by this cluster"))?;
             client.check_root(&root).with_context(|| format!("cannot use {file}"))?;
             follower.extend_chain(&root.chain);
-            receipt_heights.push(follower.roots.add(root.signed).then_some(root.signed.head.height));
-            receipts.extend(ProvenTitle::from_receipt(receipt));
+            self.receipt_heights.push(follower.roots.add(root.signed).then_some(root.signed.head.height));
+            self.receipts.extend(ProvenTitle::from_receipt(receipt));
         }
-        let (sources, cursor) = (Sources::new(Arc::clone(&client)), served::Cursor::random());
-        let next_tick = Instant::now();
-        Ok(Self {
-            options,
-            client,
-            genesis,
-            directory,
-            follower,
-            sources,
-            receipts,
-            receipt_heights,
-            cursor,
-            next_tick,
-            pass,
-            tell,
-        })
+        Ok(())
     }
 
     /// Catches up and runs every check once. After a violation, it only repeats that result.
@@ -198,9 +206,12 @@ impl Auditor {
         })
     }
 
-    /// Follows the log between two passes. It returns early if a signed root differs.
+    /// Follows the log between two passes. It returns early if a signed root differs, or on learning of a forced recovery.
     pub async fn follow(&mut self, duration: Duration) -> anyhow::Result<()> {
-        self.follow_until(duration, |auditor| !auditor.can_follow()).await.map(drop)
+        let was_before = self.is_before_recovery();
+        self.follow_until(duration, |auditor| !auditor.can_follow() || auditor.is_before_recovery() && !was_before)
+            .await
+            .map(drop)
     }
 
     /// Writes everything to disk.
@@ -251,8 +262,14 @@ impl Auditor {
         }
         match self.sources.next(self.next_tick).await {
             Some((from, Reply::Page(page))) => {
-                page.roots.into_iter().flatten().for_each(|root| self.follower.offer(root));
-                self.follower.receive(from, PeerMessage::Blocks(page.blocks))?;
+                for root in page.roots.into_iter().flatten() {
+                    if self.is_comparable(&root.head) {
+                        self.follower.offer(root);
+                    }
+                }
+                if !self.is_before_recovery() {
+                    self.follower.receive(from, PeerMessage::Blocks(page.blocks))?;
+                }
             }
             Some((from, Reply::Message(message))) => self.follower.receive(from, message)?,
             None => {}
@@ -271,7 +288,12 @@ impl Auditor {
         self.sources.poll_soon();
         while self.can_follow() {
             self.step().await?;
-            if target.is_none() && self.sources.have_answered(started) {
+            if let Err(error) = self.follow_recoveries().await? {
+                return Ok(Some(error.why));
+            }
+            if self.is_before_recovery() {
+                target = None;
+            } else if target.is_none() && self.sources.have_answered(started) {
                 target = Some(self.follower.roots.highest());
             }
             if target.is_some_and(|height| self.follower.roots.has_compared(height)) {
@@ -296,7 +318,8 @@ impl Auditor {
                 continue;
             }
             let is_pruned = stalled >= AUDIT_PRUNED_PATIENCE && self.sources.have_pruned(self.follower.top());
-            if (is_pruned || stalled >= patience) && self.follower.begin_sync(self.sources.reachable())? {
+            let needs_checkpoint = is_pruned || stalled >= patience || self.is_before_recovery();
+            if needs_checkpoint && self.follower.begin_sync(self.sources.reachable())? {
                 progressed = Instant::now();
             } else if stalled >= patience {
                 return Ok(Some(match target {
@@ -336,7 +359,7 @@ impl Auditor {
 
     /// The state at the last good root, if there is one.
     fn good_state(&mut self) -> anyhow::Result<Option<Arc<SignedState>>> {
-        let Some(root) = self.follower.roots.good() else { return Ok(None) };
+        let Some(root) = self.follower.roots.good() else { return self.directory.state_set_aside(&*self.tell) };
         self.follower.save()?;
         self.directory.state_at(root, &*self.tell).map(Some)
     }

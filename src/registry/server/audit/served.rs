@@ -312,6 +312,7 @@ impl Auditor {
             let why = match (&verdict, &barrier) {
                 (None, _) => "it has no valid signature by the cluster's current key",
                 (Some(Verdict::Undecided(why)), _) => why,
+                (Some(Verdict::Forged), _) if !self.recoveries.is_empty() => super::evidence::MAY_BE_LOST,
                 (Some(Verdict::Forged), Err(why)) => why.as_str(),
                 (Some(Verdict::Forged), Ok(())) => "the limit on findings was reached",
                 (Some(Verdict::Explained), _) => "the cluster did sign it",

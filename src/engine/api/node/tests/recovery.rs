@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, soon};
+use crate::Client;
 use crate::node::{Config, NodeError, create_backup, restore_backup};
 use crate::testing::Store;
 use torrens_core::committee::ReplicaId;
@@ -23,6 +24,8 @@ async fn a_quorum_gives_up_lost_history_and_its_holder_stops() {
         create_backup::<Store>(&cluster.directory(member), &backup(member)).unwrap();
     }
     cluster.put(0, b"lost", b"1").await;
+    let client = Client::new(&cluster.genesis);
+    soon(async { while client.get(b"lost").await.unwrap().is_none() {} }).await;
     for member in 0..4 {
         cluster.take(member).stop().await.unwrap();
     }
@@ -55,6 +58,15 @@ async fn a_quorum_gives_up_lost_history_and_its_holder_stops() {
     cluster.take(1).kill().await;
     cluster.run(1, false).await.unwrap();
     assert_eq!(cluster.sign(1).await, key);
+
+    assert_eq!(Client::new(&cluster.genesis).get(b"lost").await.unwrap(), None);
+    soon(async {
+        let impatient = client.with_timeout(Duration::from_secs(1));
+        while !impatient.get(b"lost").await.unwrap_err().to_string().contains("a forced recovery") {}
+    })
+    .await;
+    client.accept_recovery(client.unaccepted_recovery().unwrap());
+    assert_eq!(client.get(b"lost").await.unwrap(), None);
 
     cluster.run(0, false).await.unwrap();
     soon(cluster.node(0).failed()).await;

@@ -10,6 +10,7 @@
 //! GET /v1/safeguards                           Answer<SafeguardsReport>
 //! GET /v1/configuration                        Answer<ConfigurationReport>
 //! GET /v1/configuration/proof                  DatedProof
+//! GET /v1/recoveries/proof                     ConfigurationProof, for the row with the recovery decisions
 //! GET /v1/epoch                                Answer<EpochReport>
 //! ```
 //!
@@ -40,6 +41,7 @@ use torrens_client::configuration::DatedProof;
 use torrens_client::denial::DenialReport;
 use torrens_client::head::ChainedHead;
 use torrens_client::internal::SafeguardsReport;
+use torrens_client::internal::decisions_key;
 use torrens_client::prefixes::PrefixZoneReport;
 use torrens_client::report::Answer;
 use torrens_client::report::proposals::{
@@ -73,6 +75,7 @@ pub(crate) fn router(api: Arc<Api>, reads: Arc<Rates>) -> Router {
         .route("/v1/proposals", get(list))
         .route("/v1/proposals/history", get(history))
         .route("/v1/proposals/{id}", get(detail))
+        .route("/v1/recoveries/proof", get(recoveries_proof))
         .route("/v1/revision", get(revision))
         .route("/v1/roots/{number}", get(root_usage::page))
         .route("/v1/safeguards", get(safeguards));
@@ -204,6 +207,14 @@ async fn configuration_proof(
         }
     };
     when_signed(&api, client, attempt).await
+}
+
+async fn recoveries_proof(
+    State(api): State<Arc<Api>>,
+    Extension(Source(client)): Extension<Source>,
+) -> Result<Json<ConfigurationProof>, Problem> {
+    let row = |snapshot: &Snapshot| Some(&snapshot.epochs().decisions).filter(|it| !it.is_empty()).map(codec::encode);
+    when_signed(&api, client, || prove(&api, decisions_key(), row)).await
 }
 
 /// Repeats `attempt` until a signed state root covers the row.
