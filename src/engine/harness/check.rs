@@ -3,12 +3,14 @@
 mod agreement;
 mod blame;
 mod equivocation;
+mod hypotheses;
 mod secrecy;
 
 pub(crate) use agreement::cursor;
 pub use agreement::{Agreement, difference};
 pub use blame::Blame;
 pub use equivocation::Speech;
+pub(crate) use hypotheses::Hypotheses;
 pub use secrecy::Secrecy;
 
 /// A check has failed.

@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::membership::Stage;
 use super::{NodeId, Simulator, World};
-use crate::check::{Agreement, Blame, Secrecy, Speech, cursor};
+use crate::check::{Agreement, Blame, Hypotheses, Secrecy, Speech, cursor};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
-use torrens_order::{VerifiedBlock, epoch_of};
+use torrens_order::{BlockRef, VerifiedBlock, epoch_of};
 use torrens_store::{Batch, Read};
 
 pub(super) struct Safety {
     pub agreement: Agreement,
     pub secrecy: Secrecy,
     blocks: Speech,
+    hypotheses: Hypotheses,
     blame: Blame,
     /// The peers that may contradict their own blocks.
     excused: BTreeSet<ReplicaId>,
@@ -26,8 +27,8 @@ pub(super) struct Safety {
 
 impl Default for Safety {
     fn default() -> Self {
-        let (agreement, secrecy, blocks, excused, stored, clocks) = Default::default();
-        Self { agreement, secrecy, blocks, blame: Blame::new(BTreeSet::new()), excused, stored, clocks }
+        let (agreement, secrecy, blocks, hypotheses, excused, stored, clocks) = Default::default();
+        Self { agreement, secrecy, blocks, hypotheses, blame: Blame::new(BTreeSet::new()), excused, stored, clocks }
     }
 }
 
@@ -47,6 +48,7 @@ impl<S: Simulator> World<S> {
     pub fn forget_history(&mut self) {
         self.safety.agreement = Agreement::default();
         self.safety.blocks.forget();
+        self.safety.hypotheses.rolled_back();
     }
 
     /// Allows consensus time to go backwards once, for a script in which operators set it back.
@@ -97,7 +99,8 @@ impl<S: Simulator> World<S> {
         let agreed = self.safety.agreement.wrote(id.peer, &batch.rows);
         self.check("agreement", agreed);
         self.check_time(id, batch);
-        for &(round, author, digest, _) in &batch.blocks {
+        for &(round, author, digest, ref bytes) in &batch.blocks {
+            self.check_hypotheses(bytes);
             let first = self.safety.stored.entry((round, author)).or_insert(Some(digest));
             if first.take_if(|first| *first != digest).is_some() {
                 self.count(match self.stage(epoch_of(round)) {
@@ -105,6 +108,21 @@ impl<S: Simulator> World<S> {
                     Stage::During => "equivocation during an epoch change",
                     Stage::After => "equivocation after an epoch change",
                 });
+            }
+        }
+    }
+
+    fn check_hypotheses(&mut self, bytes: &[u8]) {
+        let Some(block) = self.verify(bytes) else { return };
+        let public = &self.epochs[&epoch_of(block.round())].public;
+        let result = self.safety.hypotheses.accept(public, block.reference(), &block.header().parents);
+        self.check("proof hypotheses", result);
+    }
+
+    pub(super) fn note_proposal(&mut self, id: NodeId, batch: &Batch) {
+        if self.node(id).is_checked() {
+            for &(round, author, digest, _) in &batch.blocks {
+                self.safety.hypotheses.propose(BlockRef { round, author, digest });
             }
         }
     }

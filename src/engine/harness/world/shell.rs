@@ -152,7 +152,7 @@ impl<S: Simulator> World<S> {
     }
 
     /// Verifies a block under the keys of its epoch. The replica may have closed that epoch since it created the block.
-    fn verify(&self, bytes: &[u8]) -> Option<Arc<VerifiedBlock>> {
+    pub(super) fn verify(&self, bytes: &[u8]) -> Option<Arc<VerifiedBlock>> {
         let epoch = self.epochs.get(&epoch_of(VerifiedBlock::peek_round(bytes)?))?;
         self.verifier.verify(&epoch.public, bytes).ok()
     }
@@ -209,8 +209,10 @@ impl<S: Simulator> Shell<S::Host> for NodeShell<'_, S> {
         if crashes_now(sim, id) {
             return None;
         }
-        if let Effect::Write(batch) = &effect {
-            sim.check_write(id, batch);
+        match &effect {
+            Effect::Write(batch) => sim.check_write(id, batch),
+            Effect::Persist { batch, .. } => sim.note_proposal(id, batch),
+            _ => {}
         }
         sim.on_effect(id, &effect);
         let node = sim.node_mut(id);
