@@ -26,6 +26,7 @@
 #   make platforms       test aarch64 under emulation, macOS and the static binary (needs micromamba or conda; options: STEPS=REGEX, BINARY=FILE)
 #   make twins           run a sample of Twins scenarios, in which one replica is duplicated
 #   make mutants         check that the simulators and regression tests detect deliberately injected bugs
+#   make proofs          check the Coq proof of the commit rule, and its test vectors (options: WRITE=1 replaces them)
 #   make fuzz            run the fuzz targets (options: FUZZ_SECONDS=N for each, SEED=N, TARGETS=NAMES)
 #   make compat          upgrade clusters from earlier releases under load (needs the git history; options: RELEASES=COMMIT, BINARY=FILE)
 #   make chaos           inject seeded faults into real replicas, as root (options: SEED=N, SEEDS=N, REPLICAS=N, JOBS=N, BINARY=FILE)
@@ -79,7 +80,7 @@ COMPAT_PORT_BASE ?= 25000
 
 .PHONY: help setup demo build release deb dist platforms check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
 .PHONY: forgery forgery-short
-.PHONY: chaos chaos-short drills drills-short drills-coverage hosts lint-release lint-builds lint-scripts deny fuzz soak timing docs
+.PHONY: chaos chaos-short drills drills-short drills-coverage hosts lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
 
 help:
 	@sed -n '/^SHELL/q; s/^# \{0,1\}//p' Makefile
@@ -88,6 +89,7 @@ help:
 for = $(if $(filter $(1),$(MAKECMDGOALS)),$(2))
 WANTED = $(PACKAGES) $(call for,test test-long compat compat-fixture,$(TEST_PACKAGES)) \
   $(call for,test-long,zonemaster-cli) \
+  $(call for,proofs,python3 coq) \
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
   $(call for,drills drills-short,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
@@ -221,6 +223,9 @@ hosts: $(if $(BINARY),setup,debug-binary)
 # Prints a line for each detected bug. `src/engine/core/mutants.rs` explains how to select a subset.
 mutants: setup
 	tests/mutants.sh
+
+proofs: setup
+	PYTHONPATH=tests python3 -B -m proofs $(if $(WRITE),--write)
 
 fuzz: setup
 	tests/fuzz/run.sh $(FUZZ_SECONDS) $(SEED) $(TARGETS)

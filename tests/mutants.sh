@@ -38,6 +38,6 @@ while read -r bug name; do
   printf '%-28s %s %s\n' "$bug" "$verdict" "$name"
 done <<<"$rows"
 
-# The simulators' search, and the bugs that torrens-threshold plants in its own tests.
+# The simulators' search, the commit rule's vectors, and the bugs that torrens-threshold plants in its own tests.
 cargo_test --quiet planted_bug -- --nocapture || status=1
 exit "$status"

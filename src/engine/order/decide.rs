@@ -12,6 +12,8 @@
 //!
 //! # Agreement
 //!
+//! `tests/proofs` has this argument in Coq, with the extent, and computes the vectors that this module must match.
+//!
 //! 1. Certificates for two twins would need two quorums of voters. These share a correct author, whose single block
 //!    supports only one block of the slot.
 //! 2. For the same reason, a quorum of skips and a certificate cannot both exist.
@@ -250,3 +252,5 @@ impl Rule<'_> {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod vectors;

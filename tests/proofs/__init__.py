@@ -1,0 +1,1 @@
+"""The Coq proof of the commit rule, and the test vectors that it computes."""
