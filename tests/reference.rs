@@ -40,6 +40,11 @@ fn the_cryptography_specification_matches_the_code() {
 }
 
 #[test]
+fn every_guarantee_names_checks_that_exist() {
+    Run::of(&mut unittest("guarantees.Checks")).ok();
+}
+
+#[test]
 fn markdown_links_resolve() {
     Run::of(&mut unittest("manual.Links")).ok();
 }
