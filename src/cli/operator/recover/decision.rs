@@ -81,7 +81,13 @@ impl ForcedRecovery<'_> {
             return Ok(prompt::declined());
         }
         let submission = step.sign(facts.seat, offer, &key);
-        let verdict = self.client.submit_decision(&submission).await.remove(&facts.seat);
+        let mut verdict = self.client.submit_decision(&submission).await.remove(&facts.seat);
+        // The reply can be lost while the replica changes epochs. Submitting is idempotent.
+        let started = Instant::now();
+        while verdict.is_none() && started.elapsed() < CONVERGENCE_PATIENCE {
+            tokio::time::sleep(JOIN_POLL).await;
+            verdict = self.client.submit_decision(&submission).await.remove(&facts.seat);
+        }
         if let Err(reason) = verdict.unwrap_or_else(|| Err("the replica does not answer".into())) {
             return Ok(Report::refused("bad-decision", &format!("{reason}: run this command again")));
         }
