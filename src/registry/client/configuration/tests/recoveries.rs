@@ -14,7 +14,7 @@ const BRIEFLY: Duration = Duration::from_millis(400);
 fn decision(epoch: u64, height: u64) -> Decision {
     let cut =
         Cut { epoch: 0, progress: Progress { height, ..Progress::default() }, commits: height, state: Digest::ZERO };
-    let member = |id| Participant { approval_keys: vec![link_key(id + 10).public()], nonce: Some([1; 32]) };
+    let member = |id: usize| Participant { approval_keys: vec![link_key(id + 10).public()], nonce: Some([1; 32]) };
     let terms = Terms { epoch, root: signed(head(height)), cut, members: (0..4).map(member).collect() };
     let approvals = (0..3).map(ReplicaId).map(|id| (id, link_key(id.index() + 10).sign(&terms.digest().0))).collect();
     Decision { terms, approvals }

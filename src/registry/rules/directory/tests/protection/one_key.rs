@@ -58,7 +58,7 @@ fn a_forced_recovery_restarts_the_delay_of_every_kind_of_request() {
         (in_zone(DELAYS), rekey(), &[OWNER, THIEF], Action::Complete),
         (with_recovery(), offer(), &[OWNER], Action::Accept),
         (with_recovery(), rekey(), &[RECOVERY, THIEF], Action::Complete),
-        (case(protected()), rekey(), &[OWNER, THIEF], Action::Complete),
+        (Case::new(protected()), rekey(), &[OWNER, THIEF], Action::Complete),
     ] {
         assert_eq!(case.directory.restart_delays(case.now), []);
         case.act(request, signers).unwrap();
