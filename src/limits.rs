@@ -13,6 +13,8 @@ pub use torrens_server::limits::*;
 /// RRsets of each zone that founders see in their terminal, besides KEY records. The plan file has the others.
 #[cfg(feature = "server")]
 pub(crate) const MAX_REVIEWED_RRSETS: usize = 200;
-/// Pages of certificates that `retire-root` lists, and how long it waits for all of them.
+/// Pages of certificates that `retire-root` lists.
+#[cfg(feature = "server")]
 pub(crate) const MAX_ROOT_USAGE_PAGES: usize = 20;
+/// How long a command waits for the usage of a root.
 pub(crate) const ROOT_USAGE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
