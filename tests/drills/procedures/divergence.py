@@ -60,7 +60,10 @@ def even_split(site: Site) -> None:
     for member in site.members:
         site.await_metric(member, 'torrens_findings{kind="divergence",zone="",result="warning"}', 1)
         contains(member.follow(steps.only("curl"), {"REPLICA": member.address}).text, "conflicts with")
-        await_record(site, member, lost if member in losing else site.confirmed[-1])
+        if member in losing:
+            contains(site.lab.dig(member.address, f"{lost}.alice.{ZONE}", "TXT"), "SERVFAIL")
+        else:
+            await_record(site, member, site.confirmed[-1])
     concurrently(lambda member: member.follow(steps.only("systemctl stop")), losing)
     concurrently(lambda member: member.follow(steps.without("curl", "systemctl stop")), losing)
     decide(site, site.members)

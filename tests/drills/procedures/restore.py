@@ -37,6 +37,10 @@ def decide(site: Site, running: Sequence[Host]) -> None:
     for member, result in zip(running, ["Approved by", "Approved by", "A quorum has approved"], strict=False):
         contains(member.follow(FORCE).text, "Procedure: forced-recovery", "This loses:", result)
     site.await_ready(running)
+    # The procedure's last step. The old backups are from the epoch that has ended.
+    for member in running:
+        if member.run(f"ls {DIRECTORY}/*backup.json", check=False).code == 0:
+            member.follow(MAKE_BACKUP, {BACKUP: f"{BACKUP}-after-{len(site.confirmed)}"})
 
 
 def force_recovery(site: Site, waiting: Sequence[Host]) -> None:
