@@ -4,6 +4,7 @@ mod acme_gateway;
 mod against_bind;
 mod concurrent_writers;
 mod deployment;
+mod overtaken;
 mod public_ca;
 mod records;
 mod updates;

@@ -14,7 +14,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, Operation, Pass, RecordChange, Side};
 use torrens_registry::directory::protection::{Delegate, KeySet, Party, Protection};
-use torrens_registry::internal::access::{AccessRequest, GrantId, KeyDigest, Record, Removal};
+use torrens_registry::internal::access::{AccessRequest, Condition, GrantId, KeyDigest, Record, Removal};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
@@ -99,6 +99,11 @@ fn actions(bytes: [u8; 32], number: u64, hosts: usize) -> Vec<Action> {
         reviewed: Some(number),
         accounts: BTreeSet::from(["a\nb".into()]),
         added: vec![(name("b.example."), Rrset::new(Rtype::A, 60, vec![bytes[..4].into()]))],
+        conditions: vec![
+            Condition::Present(name("c.example."), None),
+            Condition::Absent(name("c.example."), Some(Rtype::A)),
+            Condition::Equal(name("c.example."), Rtype::TXT, vec![b"\x03a\nb".to_vec()]),
+        ],
     };
     let requests = [
         AccessRequest::Remove(removal),

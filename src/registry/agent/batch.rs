@@ -25,12 +25,14 @@ use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::{Records, apply, check, names};
+use torrens_registry::internal::access::Condition;
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 use torrens_zone::case::Case;
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Titles;
 use torrens_zone::records::{RecordsError, bytes_of, check_relations, check_spelling};
 use torrens_zone::rrset::{Rrset, Rtype};
-use torrens_zone::update::{Refusal, Update};
+use torrens_zone::update::{Prerequisite, Refusal, Update};
 use torrens_zone::wire::Rcode;
 
 /// The result of one update.
@@ -60,8 +62,8 @@ pub(crate) struct Batch {
     bytes: usize,
     signers: BTreeSet<PublicKey>,
     growth: Growth,
-    /// Whether an update that changes something has prerequisites.
-    pub is_conditional: bool,
+    /// Set if an update that changes something has prerequisites. They are exact for a batch with one such update.
+    conditions: Option<Vec<Condition>>,
 }
 
 /// What one valid update does.
@@ -118,7 +120,10 @@ impl Merger {
                         break;
                     }
                     batch.add(step);
-                    batch.is_conditional |= !update.prerequisites.is_empty();
+                    if !update.prerequisites.is_empty() {
+                        let observed = update.prerequisites.iter().map(|it| snapshot.observe(it));
+                        batch.conditions.get_or_insert_default().extend(observed);
+                    }
                     write(&mut snapshot.records, &step.changes);
                 }
                 step.ignored.iter().for_each(|what| tracing::warn!("change ignored as RFC 2136 requires: {what}"));
@@ -186,6 +191,16 @@ impl Batch {
         self.changes.values().cloned().collect()
     }
 
+    /// The prerequisites that replicas can check in an operation on `title`, if the batch has any prerequisites.
+    pub fn conditions(&self, title: &Name) -> Option<Vec<Condition>> {
+        let mut conditions = self.conditions.clone()?;
+        conditions.retain(|(Condition::Present(name, _) | Condition::Absent(name, _) | Condition::Equal(name, ..))| {
+            Titles::Prefixes.covers(title, name)
+        });
+        conditions.dedup();
+        Some(conditions)
+    }
+
     pub fn signers(&self) -> Vec<PublicKey> {
         self.signers.iter().copied().collect()
     }
@@ -223,6 +238,24 @@ impl Batch {
 }
 
 impl Snapshot {
+    /// What a prerequisite sees of the owners' records.
+    fn observe(&self, prerequisite: &Prerequisite) -> Condition {
+        let (name, rtype) = match prerequisite {
+            Prerequisite::InUse { name } | Prerequisite::NotInUse { name } => (name, None),
+            Prerequisite::Exists { name, rtype }
+            | Prerequisite::Missing { name, rtype }
+            | Prerequisite::Has { name, rtype, .. } => (name, Some(*rtype)),
+        };
+        let at_name = self.records.range((name.clone(), Rtype(0))..=(name.clone(), Rtype(u16::MAX)));
+        match at_name.map(|(_, rrset)| rrset).find(|rrset| rtype.is_none_or(|rtype| rrset.rtype == rtype)) {
+            None => Condition::Absent(name.clone(), rtype),
+            Some(rrset) if matches!(prerequisite, Prerequisite::Has { .. }) => {
+                Condition::Equal(name.clone(), rrset.rtype, rrset.rdatas().to_vec())
+            }
+            Some(_) => Condition::Present(name.clone(), rtype),
+        }
+    }
+
     fn evaluate(&self, update: &Update) -> Result<Step, Refusal> {
         let names = names(update);
         let mut visible = select(&self.records, names.iter().copied());

@@ -113,5 +113,3 @@ pub const GATEWAY_CHAIN_CHANGE_MS: u64 = 60_000;
 pub const GATEWAY_CERTIFICATE_CHECK_S: u64 = 600;
 /// Seconds between checks for new or retired roots.
 pub const GATEWAY_ROOTS_CHECK_S: u64 = 60;
-/// Operations in which the agent looks for the removal of a consent that it has never seen.
-pub(crate) const GATEWAY_CONSENT_HISTORY: u64 = 500;

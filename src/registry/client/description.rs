@@ -15,7 +15,7 @@ use torrens_registry::ca::public_key::{KeyType, check_public_key};
 use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, Operation, Pass, RecordChange, Side};
 use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
-use torrens_registry::internal::access::{AccessRequest, GrantId, Record, Removal};
+use torrens_registry::internal::access::{AccessRequest, Condition, GrantId, Record, Removal};
 use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
@@ -62,6 +62,18 @@ pub fn new_owner(action: &Action, signers: &[PublicKey]) -> Option<PublicKey> {
         // With two signers, the first counts as a claim code.
         Action::Accept | Action::AcceptWithCertificates => signers.get(1).or(signers.first()).copied(),
         _ => None,
+    }
+}
+
+fn condition(condition: &Condition) -> String {
+    let of_type = |rtype: &Option<Rtype>| rtype.map(|rtype| format!(" of type {rtype}")).unwrap_or_default();
+    match condition {
+        Condition::Present(name, rtype) => format!("{name} has records{}", of_type(rtype)),
+        Condition::Absent(name, rtype) => format!("{name} has no records{}", of_type(rtype)),
+        Condition::Equal(name, rtype, rdatas) => {
+            let values: Vec<String> = rdatas.iter().map(|rdata| exact_rdata(*rtype, rdata)).collect();
+            format!("{name} {rtype} is exactly {values:?}")
+        }
     }
 }
 
@@ -122,7 +134,17 @@ impl Description {
 
     fn access_request(&mut self, request: &AccessRequest) {
         match request {
-            AccessRequest::Remove(Removal { records, delegates, kept, certificates, reviewed, accounts, added }) => {
+            AccessRequest::Remove(Removal {
+                records,
+                delegates,
+                kept,
+                certificates,
+                reviewed,
+                accounts,
+                added,
+                conditions,
+            }) => {
+                self.list("Only if", conditions.iter().map(condition));
                 let record = |it: &Record| format!("{} {} {}", it.name, it.rtype, exact_rdata(it.rtype, &it.rdata));
                 self.list("Delete record", records.iter().map(record));
                 for (name, rrset) in added {

@@ -1,5 +1,6 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::ca::acme::consents::account_of_consent;
 pub use crate::governance::time_recovery::stored_time_resets;
 pub use crate::inheritance::handover::{Handover, Returning};
 pub use crate::machine::publisher::Publisher;

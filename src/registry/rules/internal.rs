@@ -29,6 +29,6 @@ pub use crate::governance::state::key_use::KeyUse;
 pub mod access {
     pub use crate::directory::access::blocked::{BlockedKey, KeyDigest};
     pub use crate::directory::access::grant::{Access, Difference, Grant, GrantId, Record, RecordKind};
-    pub use crate::directory::access::request::{AccessRequest, Removal};
+    pub use crate::directory::access::request::{AccessRequest, Condition, Removal};
     pub use crate::directory::access::store::{ACCESS_ROWS, EndedAccess, RemovedGrants};
 }

@@ -155,6 +155,9 @@ pub const MAX_KEPT_GRANTS: usize = 1024;
 pub const MAX_RECENT_CHANGES: usize = 64;
 /// Earlier heads, and earlier protections, that a protected title remembers.
 pub const MAX_RECENT_VERSIONS: usize = 8;
+/// Removed ACME consents that a title remembers, and the bytes of RDATA that each can have.
+pub const MAX_REMOVED_CONSENTS: usize = 256;
+pub const MAX_REMOVED_CONSENT: usize = 512;
 /// Compromised keys that a title remembers.
 pub const MAX_BLOCKED_KEYS: usize = 256;
 /// Bytes of a stored protection, with one more that each of three parties asked for: 24 keys each, and names of 255

@@ -167,6 +167,9 @@ fn a_removed_consent_returns_only_through_an_owner() {
     for option in ["", "--remove"] {
         fleet.bed.run(format!("{} {option}", allow.replace(NAME, unseen)).trim_end()).ok();
     }
+    // Other records there must not hide the removal.
+    let others = ["a", "b", "c", "d"].map(|text| format!("_validation-persist TXT {text}"));
+    fleet.bed.run_with(&format!("title add {unseen} --key alice.key"), &others.each_ref().map(String::as_str)).ok();
     fleet.bed.await_execution(0..4);
     account.order(&fleet, &[unseen], None).refused("unauthorized");
 

@@ -162,6 +162,7 @@ fn access_request(it: &mut Builder<'_>) -> Option<Requests> {
             reviewed: it.generate()?,
             accounts: it.generate()?,
             added: it.generate()?,
+            conditions: if it.input.below(2) == 0 { Vec::new() } else { it.generate()? },
         }),
         _ => it.generate()?,
     };

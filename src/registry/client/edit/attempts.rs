@@ -5,19 +5,20 @@
 //!
 //! | Protocol | Guard against overwriting | If a delegated key keeps interfering with a removal |
 //! |---|---|---|
-//! | 18 | Replicas refuse an outdated RRset | The operation names the records, and cannot become outdated |
+//! | 18 | Replicas refuse an outdated RRset | The operation names the records and its prerequisites, and cannot become outdated |
 //! | 17 | The operation forbids overtaking, unless it is a draft | The guard is dropped |
 //! | Earlier | None | |
 
 use std::time::Duration;
 
-use super::batches::fits_one_operation;
+use super::batches::ONE_OPERATION;
 use crate::came_too_late;
 use crate::limits::{MAX_STRICT_TRIES, MAX_UPDATE_TRIES};
 use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_STRICT_SUCCESSION};
+use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::{AccessRequest, Record, Removal};
+use torrens_registry::internal::access::{AccessRequest, Condition, Record, Removal};
 use torrens_registry::internal::strictly_after;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
@@ -27,8 +28,10 @@ use torrens_zone::rrset::Rrset;
 pub struct Attempts {
     /// The cluster's protocol version is at least this.
     pub(super) version: u16,
-    /// See [`super::editor::Plan::is_conditional`].
-    pub(super) is_conditional: bool,
+    /// See [`super::editor::Plan::conditions`].
+    pub(super) conditions: Option<Vec<Condition>>,
+    /// The size up to which the changes can be restated as single records.
+    pub(super) max_bytes: usize,
     /// The number of attempts that came too late.
     pub(super) conflicts: usize,
     is_draft: bool,
@@ -37,31 +40,40 @@ pub struct Attempts {
 impl Attempts {
     /// A draft waits for co-signers, so it gets one attempt, and is likely to be overtaken.
     pub fn new(version: u16, is_draft: bool) -> Self {
-        Self { version, is_conditional: false, conflicts: 0, is_draft }
+        Self { version, conditions: None, max_bytes: ONE_OPERATION, conflicts: 0, is_draft }
     }
 
     /// Turns a `Set` operation that was computed from `before` into the one to sign. Returns whether replicas will keep
     /// it from overwriting a concurrent change.
     pub fn bind(&self, operation: &mut Operation, is_protected: bool, before: &Records) -> bool {
         let (Action::Set { changes }, true) = (&operation.action, is_protected) else { return true };
-        let detects_conflicts = self.version >= WITH_ACCESS_CONTROL;
-        // The first attempt remains a `Set`: its refusal reveals an outdated read, and every release can display it.
-        let names_records = detects_conflicts && (self.is_draft || self.conflicts > 0);
-        // A replacement in that form would be merged with a concurrent one, so it is the last resort.
-        let may_add = !self.is_conditional && (self.is_draft || self.conflicts >= MAX_STRICT_TRIES);
-        let removal = names_records.then(|| as_removal(changes, before, may_add)).flatten();
-        let removes_any = || changes.iter().any(|change| !removed(change, before).is_empty());
-        let is_starved =
-            self.conflicts >= MAX_STRICT_TRIES && if detects_conflicts { removal.is_some() } else { removes_any() };
-        let can_be_strict = self.version >= WITH_STRICT_SUCCESSION && !self.is_draft && !is_starved;
-        if can_be_strict && (self.is_conditional || !detects_conflicts) {
-            operation.previous = strictly_after(operation.previous);
-            return true;
+        let is_starved = self.conflicts >= MAX_STRICT_TRIES;
+        if self.version < WITH_ACCESS_CONTROL {
+            let must_pass = is_starved && changes.iter().any(|change| !removed(change, before).is_empty());
+            let is_strict = self.version >= WITH_STRICT_SUCCESSION && !self.is_draft && !must_pass;
+            if is_strict {
+                operation.previous = strictly_after(operation.previous);
+            }
+            return is_strict;
         }
-        if let Some(removal) = removal {
-            operation.action = removal;
+        let removal = match &self.conditions {
+            Some(conditions) => {
+                is_starved.then(|| Removal { conditions: conditions.clone(), ..restate(changes, before) })
+            }
+            // The first attempt remains a `Set`: its refusal reveals an outdated read, and every release can display it.
+            // A replacement would be merged with a concurrent one, so it is restated only as the last resort.
+            None => (self.is_draft || self.conflicts > 0)
+                .then(|| restate(changes, before))
+                .filter(|it| !it.records.is_empty() && (it.added.is_empty() || self.is_draft || is_starved)),
+        };
+        let fits =
+            |action: &Action| matches!(action, Action::Set { changes } if staged::size(changes) <= self.max_bytes);
+        match removal.map(|removal| AccessRequest::Remove(removal).to_action()).filter(fits) {
+            Some(action) => operation.action = action,
+            None if self.conditions.is_some() => operation.previous = strictly_after(operation.previous),
+            None => {}
         }
-        detects_conflicts
+        true
     }
 
     /// Takes the code of a refusal. Returns whether to read the title and try again.
@@ -92,15 +104,11 @@ fn added(change: &RecordChange, before: &Records) -> Option<(Name, Rrset)> {
     (!new.rdatas().is_empty() || old.is_some_and(|old| old.ttl != rrset.ttl)).then(|| (name.clone(), new))
 }
 
-/// The equivalent request that names single records, if `changes` remove any and it fits in one operation.
-fn as_removal(changes: &[RecordChange], before: &Records, may_add: bool) -> Option<Action> {
-    let records: Vec<Record> = changes.iter().flat_map(|change| removed(change, before)).collect();
-    let added: Vec<_> = changes.iter().filter_map(|change| added(change, before)).collect();
-    if records.is_empty() || !(may_add || added.is_empty()) {
-        return None;
-    }
-    let action = AccessRequest::Remove(Removal { records, added, ..Removal::default() }).to_action();
-    matches!(&action, Action::Set { changes } if fits_one_operation(changes)).then_some(action)
+/// The equivalent request that names single records.
+fn restate(changes: &[RecordChange], before: &Records) -> Removal {
+    let records = changes.iter().flat_map(|change| removed(change, before)).collect();
+    let added = changes.iter().filter_map(|change| added(change, before)).collect();
+    Removal { records, added, ..Removal::default() }
 }
 
 #[cfg(test)]
@@ -136,8 +144,9 @@ mod tests {
             (18, "draft", 0, &new_ttl, "remove 1 and add"),
             (18, "draft", 0, &remove, "remove 1"),
             (18, "conditional", 1, &remove, "strict"),
-            (18, "conditional", MAX_STRICT_TRIES, &replace, "strict"),
-            (18, "conditional", MAX_STRICT_TRIES, &remove, "remove 1"),
+            (18, "conditional", MAX_STRICT_TRIES, &replace, "remove 1 and add if"),
+            (18, "conditional", MAX_STRICT_TRIES, &remove, "remove 1 if"),
+            (18, "conditional", MAX_STRICT_TRIES, &add, "remove 0 and add if"),
             (18, "unprotected", 1, &remove, "set"),
         ] {
             let mut operation = Operation {
@@ -149,13 +158,15 @@ mod tests {
                 valid_until: Timestamp(0),
                 action: Action::Set { changes: edit.changes(&before) },
             };
-            let attempts =
-                Attempts { version, conflicts, is_conditional: mode == "conditional", is_draft: mode == "draft" };
+            let conditions = (mode == "conditional").then(|| vec![Condition::Present(name("alice"), None)]);
+            let attempts = Attempts { conflicts, conditions, ..Attempts::new(version, mode == "draft") };
             let is_guarded = attempts.bind(&mut operation, mode != "unprotected", &before);
             let form = match AccessRequest::from_action(&operation.action) {
                 _ if !is_guarded => "unguarded".into(),
                 Some(AccessRequest::Remove(removal)) => {
-                    format!("remove {}{}", removal.records.len(), " and add".repeat(removal.added.len()))
+                    let (added, conditions) =
+                        (" and add".repeat(removal.added.len()), " if".repeat(removal.conditions.len()));
+                    format!("remove {}{added}{conditions}", removal.records.len())
                 }
                 _ if operation.previous != Digest::ZERO => "strict".into(),
                 _ => "set".into(),

@@ -7,6 +7,7 @@ use crate::report::TitleReport;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::update::Records;
+use torrens_registry::internal::access::Condition;
 
 #[allow(async_fn_in_trait, reason = "callers use concrete editors, whose futures are `Send` where they need that")]
 pub trait Editor {
@@ -65,8 +66,8 @@ pub struct Plan {
     pub changes: Vec<RecordChange>,
     /// The RRsets that `changes` replace. If they are left out, the changes cannot be restated as single records.
     pub before: Records,
-    /// Whether the changes also depend on other RRsets, as with the prerequisites of RFC 2136.
-    pub is_conditional: bool,
+    /// Set if the changes have prerequisites, as in RFC 2136. Lists those that concern this title.
+    pub conditions: Option<Vec<Condition>>,
     /// Whether planning takes too long for a busy title. The plan is then kept after an unrelated change.
     pub is_costly: bool,
 }
@@ -74,7 +75,7 @@ pub struct Plan {
 impl Plan {
     pub fn new(title: TitleReport, agreed_time: Timestamp, changes: Vec<RecordChange>, before: Records) -> Self {
         let is_costly = !super::batches::fits_one_operation(&changes);
-        Self { title, agreed_time, changes, before, is_conditional: false, is_costly }
+        Self { title, agreed_time, changes, before, conditions: None, is_costly }
     }
 }
 

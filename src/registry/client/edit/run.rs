@@ -58,7 +58,15 @@ impl Client {
     pub async fn run_edit<E: Editor>(&self, title: &Name, editor: &mut E) -> Result<Ended, E::Error> {
         let options = editor.options();
         let attempts = Attempts::new(0, options.is_draft);
-        let mut run = Run { client: self, editor, options, attempts, parts: Parts::default(), last: Ended::Unchanged };
+        let mut run = Run {
+            client: self,
+            editor,
+            options,
+            attempts,
+            parts: Parts::default(),
+            is_delegated: false,
+            last: Ended::Unchanged,
+        };
         while let Some(plan) = self.plan_edit(title, run.editor).await? {
             if run.carry_out(plan).await? == Next::Stop {
                 break;
@@ -74,6 +82,8 @@ struct Run<'a, E> {
     options: Options,
     attempts: Attempts,
     parts: Parts,
+    /// Whether the signers turned out to be delegated keys, which cannot stage a request that names single records.
+    is_delegated: bool,
     last: Ended,
 }
 
@@ -97,6 +107,9 @@ impl<E: Editor> Run<'_, E> {
             let (request, submission) = self.submit(operation, later.is_empty()).await?;
             let verdict = submission.accepted().cloned();
             match &verdict {
+                Err(refused) if refused.code == "not-delegated" && self.attempts.max_bytes > ONE_OPERATION => {
+                    self.is_delegated = true;
+                }
                 Err(refused) if self.attempts.retry(&refused.code) => {
                     self.parts.note_refusal(&refused.code);
                     self.pause(&plan.title.name).await;
@@ -154,7 +167,9 @@ impl<E: Editor> Run<'_, E> {
         // The older guard works in every later version, so a long-running client looks for an upgrade only on a conflict.
         let wanted = if self.attempts.conflicts == 0 { WITH_STRICT_SUCCESSION } else { WITH_ACCESS_CONTROL };
         self.attempts.version = self.client.protocol_version(wanted).await?;
-        self.attempts.is_conditional = plan.is_conditional;
+        self.attempts.conditions.clone_from(&plan.conditions);
+        let can_stage = self.attempts.conflicts > 0 && !self.is_delegated && self.can_stage().await?;
+        self.attempts.max_bytes = if can_stage { MAX_STAGED_UPDATE } else { ONE_OPERATION };
         let delegates = protection.meant().map(|protection| protection.delegates).unwrap_or_default();
         let is_delegated = |change: &RecordChange| {
             delegates
@@ -241,7 +256,7 @@ impl<E: Editor> Run<'_, E> {
         let Some(title) = body.filter(|title| title.since == plan.title.since) else { return Ok(false) };
         if title.head != plan.title.head && !(own.is_some() && title.sequence == plan.title.sequence.saturating_add(1))
         {
-            if plan.is_conditional || title.sequence <= plan.title.sequence {
+            if plan.conditions.is_some() || title.sequence <= plan.title.sequence {
                 return Ok(false);
             }
             let entries = self.client.history_since(&title, Some(plan.title.sequence)).await?;

@@ -7,7 +7,7 @@
 pub mod account_keys;
 pub(crate) mod accounts;
 pub mod authorizations;
-pub(super) mod consents;
+pub(crate) mod consents;
 mod deactivation;
 pub(crate) mod orders;
 pub(crate) mod replica_accounts;

@@ -150,6 +150,7 @@ impl Machine {
             budget: Budget::default(),
             changed_names: 0,
             ecdsa_rrsigs: 0,
+            scanned_certificates: 0,
             pruning: Pruning::default(),
             recovery: Recovery::new(genesis.created),
             succeeded: None,

@@ -4,13 +4,15 @@
 use super::budget::{Budget, Clock};
 use super::cost::{self, Demand};
 use crate::compat::proposer_limits::{self, BlockLimits};
+use crate::limits::CERTIFICATE_SCAN_US;
 use crate::machine::{Executed, Machine};
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::operation::Operation;
-use torrens_registry::directory::rules::WITH_COST_BUDGET;
+use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_COST_BUDGET};
 use torrens_registry::protocol::envelope::digest_of_bytes;
+use torrens_zone::name::Name;
 
 /// The counters of effects before an operation executes.
 #[derive(Clone, Copy)]
@@ -18,6 +20,7 @@ pub(crate) struct Meter {
     rows: usize,
     names: usize,
     ecdsa_rrsigs: usize,
+    certificates: usize,
 }
 
 impl Machine {
@@ -78,7 +81,20 @@ impl Machine {
     }
 
     pub(crate) fn start_meter(&self, executed: &Executed) -> Meter {
-        Meter { rows: executed.rows.len(), names: self.changed_names, ecdsa_rrsigs: self.ecdsa_rrsigs }
+        Meter {
+            rows: executed.rows.len(),
+            names: self.changed_names,
+            ecdsa_rrsigs: self.ecdsa_rrsigs,
+            certificates: self.scanned_certificates,
+        }
+    }
+
+    /// Counts one pass over the title's certificates, which writes no rows unless it revokes some.
+    pub(crate) fn meter_scan(&mut self, title: &Name) {
+        if self.rules.in_force() >= WITH_ACCESS_CONTROL {
+            let count = self.certificates.of_title(title).count() + self.lost_certificates.of_title(title).len();
+            self.scanned_certificates = self.scanned_certificates.wrapping_add(count);
+        }
     }
 
     /// Charges for the request in `bytes` and for its effects since `meter`.
@@ -92,7 +108,8 @@ impl Machine {
     ) {
         if self.is_metered() {
             let effects = cost::of_effects(&executed.rows[meter.rows..], self.changed_names.wrapping_sub(meter.names))
-                + cost::of_ecdsa_rrsigs(self.ecdsa_rrsigs.wrapping_sub(meter.ecdsa_rrsigs));
+                + cost::of_ecdsa_rrsigs(self.ecdsa_rrsigs.wrapping_sub(meter.ecdsa_rrsigs))
+                + self.scanned_certificates.wrapping_sub(meter.certificates) as u64 * CERTIFICATE_SCAN_US;
             let demand = Demand::under(self.rules.in_force(), bytes);
             let demand = demand.with_issuer(self.authorities().active().key.algorithm());
             self.budget.charge_operation(proposer, demand.price(is_accepted) + effects);

@@ -6,9 +6,11 @@
 //! | `request` | the requests that remove access |
 //! | `recent` | which overtaken operations still apply |
 //! | `blocked` | compromised TLS keys |
+//! | `consents` | removed ACME consents |
 //! | `store` | how that state is stored |
 
 pub(crate) mod blocked;
+pub(super) mod consents;
 pub(crate) mod grant;
 pub(super) mod recent;
 pub(crate) mod request;

@@ -193,8 +193,8 @@ impl Step<'_> {
             Action::Protect { protection } | Action::ProtectWithCertificates { protection } => {
                 delays.check_choice(protection, title.protected.as_ref().map(|protected| &protected.protection))?;
                 let effect = signers::effect(title, verified.signers(), context.now, one_key)?;
-                let event =
-                    signers::protect((&mut next, titles), protection, verified.signers(), effect, context.rules)?;
+                let signed = (verified.signers(), self.have_new_keys_signed(protection));
+                let event = signers::protect((&mut next, titles), protection, signed, effect, context.rules)?;
                 let theft = theft.filter(|_| matches!(event, Event::Protected { .. }));
                 revocation = rekeyed((title, &mut next), &mut edited, (action, theft), context.rules);
                 event
@@ -284,6 +284,11 @@ impl Step<'_> {
             access = self.note(&next, &places, is_decision(like) && *action != Action::Renew);
             access.thefts = changes.is_empty().then(|| self.check_pending(&next, &event, theft)).transpose()?;
             access.blocked = matches!(action, Action::Accept | Action::AcceptWithCertificates).then(Vec::new);
+            access.removed_consents = access
+                .blocked
+                .as_ref()
+                .map(|_| Vec::new())
+                .or_else(|| directory.consents_removed_by((title, &next), &places));
             access.ended.all_certificates_except = theft.filter(|_| revocation.is_some()).cloned();
             if let Some(recent) =
                 access.recent.as_mut().filter(|_| revocation.is_some() && theft.is_some() && next.protected.is_some())
@@ -336,12 +341,16 @@ pub(super) fn decide_records(
     }
     let allowances = directory.charge_history((title, &next), (&changes, &event), &[signer], context)?;
     let entry = entry_of(&next, (signer, digest), context, event);
-    let recent = (context.rules >= WITH_ACCESS_CONTROL && title.protected.is_some()).then(|| {
-        let mut recent = directory.recent(title).into_owned();
-        recent.note((title, &next), &[signer], &Vec::from_iter(changes.iter().map(RecordChange::place)));
-        Box::new(recent)
-    });
-    let access = AccessChange { recent, ..AccessChange::default() };
+    let mut access = AccessChange::default();
+    if context.rules >= WITH_ACCESS_CONTROL {
+        let places: Vec<_> = changes.iter().map(RecordChange::place).collect();
+        access.removed_consents = directory.consents_removed_by((title, &next), &places);
+        access.recent = title.protected.is_some().then(|| {
+            let mut recent = directory.recent(title).into_owned();
+            recent.note((title, &next), &[signer], &places);
+            Box::new(recent)
+        });
+    }
     Ok(Change::new(next, entry, None, None).editing(edited, quota).with_allowances(allowances).with_access(access))
 }
 

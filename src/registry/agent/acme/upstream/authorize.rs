@@ -18,12 +18,11 @@ use super::consents::State;
 use crate::Agent;
 use crate::acme::lock;
 use crate::acme::problem::Problem;
-use crate::limits::{GATEWAY_CONSENT_HISTORY, GATEWAY_GRANT_CACHE_S};
+use crate::limits::GATEWAY_GRANT_CACHE_S;
 use crate::signers::protection_of;
 use torrens_client::local_time;
 use torrens_client::report::protection::ProtectionReport;
 use torrens_client::report::{HistoryLine, TitleReport};
-use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::consent::{self, Consents};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_zone::master::parse_records;
@@ -203,11 +202,11 @@ impl Upstream {
         let mut sequence = title.sequence;
         if !self.has_consent(title, host) {
             let was_removed = match self.consents.get(title, owner).map_err(failed)? {
-                State::Unpublished { since } => self.was_granted_and_removed(title, owner, since).await?,
+                State::Unpublished => self.was_ever_removed(title).await?,
                 State::Uncertain { after } => {
                     let is_own = |entry: &HistoryLine| self.signers.contains(&entry.signer) && !entry.is_registration();
                     self.may_have_written(title, owner, after, is_own).await?
-                        || after.is_none() && self.was_granted_and_removed(title, owner, Timestamp(0)).await?
+                        || after.is_none() && self.was_ever_removed(title).await?
                 }
                 // A rekey deletes all consents. An owner who then gives the agent the new key authorizes it again.
                 State::Published { sequence, owners: earlier } => {
@@ -229,22 +228,11 @@ impl Upstream {
         save(State::Published { sequence, owners }).map(|()| true)
     }
 
-    /// Whether someone else appears to have published a consent at `owner` after `since`, and removed one. The history
-    /// does not name the account.
-    async fn was_granted_and_removed(
-        &self,
-        title: &TitleReport,
-        owner: &Name,
-        since: Timestamp,
-    ) -> Result<bool, Problem> {
-        let entries = self.client().history_since(title, title.sequence.checked_sub(GATEWAY_CONSENT_HISTORY)).await;
-        let mut entries = entries.map_err(|error| Problem::unavailable(error.to_string()))?.unwrap_or_default();
-        entries.retain(|entry| entry.may_change(|(name, _)| name == owner));
-        // An entry that lists all its RRsets, so it certainly changed this one.
-        let is_write = |entry: &&HistoryLine| !entry.may_change(|_| false);
-        // Other agents that authorize themselves leave one record for each write.
-        Ok(entries.iter().filter(is_write).count() > title.records.len()
-            && entries.iter().skip(1).filter(is_write).any(|entry| entry.time >= since))
+    /// Whether the replicas have recorded the removal of a consent for the agent's account.
+    async fn was_ever_removed(&self, title: &TitleReport) -> Result<bool, Problem> {
+        let access = self.client().title_access(&title.name).await;
+        let access = access.map_err(|error| Problem::unavailable(error.to_string()))?;
+        Ok(access.is_some_and(|access| access.removed_accounts.contains(&self.key.account().thumbprint())))
     }
 
     /// Whether a selected operation after this sequence number may have edited the records at `owner`.

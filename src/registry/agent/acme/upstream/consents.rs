@@ -6,10 +6,8 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use torrens_client::internal::durable;
-use torrens_client::local_time;
 use torrens_client::report::TitleReport;
 use torrens_core::crypto::digest::hash;
-use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
 /// The state of the records that have no file. An account from an earlier release lacks it.
@@ -19,10 +17,8 @@ const DEFAULT: &str = "default";
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
-    /// The agent has neither published nor seen it since the account was created, at this time.
-    Unpublished {
-        since: Timestamp,
-    },
+    /// The agent has neither published nor seen it since the account was created.
+    Unpublished,
     /// The agent may have published it after this sequence number, or with `None` at any time.
     Uncertain {
         after: Option<u64>,
@@ -45,8 +41,7 @@ impl ConsentLog {
         }
         durable::create_dir_all(folder, 0o700)?;
         if is_new_account {
-            let state = State::Unpublished { since: local_time() };
-            durable::replace(&folder.join(DEFAULT), &serde_json::to_vec(&state)?, 0o600)?;
+            durable::replace(&folder.join(DEFAULT), &serde_json::to_vec(&State::Unpublished)?, 0o600)?;
         }
         Ok(Self(folder.to_owned()))
     }

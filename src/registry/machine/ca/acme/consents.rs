@@ -62,3 +62,8 @@ pub(crate) fn joined(mut rdata: &[u8]) -> Vec<u8> {
     }
     text
 }
+
+/// The thumbprint of the account that a consent with this RDATA names.
+pub fn account_of_consent(rdata: &[u8]) -> Option<String> {
+    thumbprint_of_uri(Record::read(&joined(rdata))?.account)
+}

@@ -30,6 +30,7 @@ impl Machine {
     }
 
     pub(super) fn block_key(&mut self, title: &Name, entry: BlockedKey, executed: &mut Executed) {
+        self.meter_scan(title);
         for serial in self.serials_of(title) {
             if self.revocations.get(&serial).is_none() && self.key_of(&serial) == Some(entry.key) {
                 self.revoke_one(serial, Reason::KeyCompromise, executed);

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::ca::acme::consents;
 use crate::machine::{Executed, Machine};
-use torrens_registry::ca::acme::account::thumbprint_of_uri;
-use torrens_registry::ca::acme::consent::{self, Record};
+use torrens_registry::ca::acme::consent;
 use torrens_registry::ca::certificate::subject_in;
 use torrens_registry::ca::crl::{Reason, Serial};
 use torrens_registry::directory::protection::Delegate;
@@ -18,12 +17,15 @@ use torrens_zone::rrset::Rtype;
 impl Machine {
     pub(crate) fn end_access(&mut self, title: &Name, ended: EndedAccess, executed: &mut Executed) {
         let EndedAccess { authorizations, certificates: mut serials, removed, all_certificates_except } = ended;
+        if removed.is_some() {
+            self.meter_scan(title);
+        }
         if authorizations {
             executed.rows.extend(self.authorizations.end(title));
         }
         serials.retain(|serial| self.revocable(serial).is_some_and(|certificate| certificate.title == *title));
         if let Some(removed) = removed {
-            let account = |rdata: &Vec<u8>| thumbprint_of_uri(Record::read(&consents::joined(rdata))?.account);
+            let account = |rdata: &Vec<u8>| consents::account_of_consent(rdata);
             let accounts: BTreeSet<String> =
                 removed.consents.iter().filter_map(account).chain(removed.accounts.clone()).collect();
             serials.extend(self.unreviewed(title, &removed, &accounts));

@@ -139,6 +139,7 @@ impl Machine {
 
     pub(crate) fn revoke(&mut self, title: &Name, revocation: apply::Revocation, executed: &mut Executed) {
         if !matches!(revocation, apply::Revocation::One { .. }) {
+            self.meter_scan(title);
             executed.rows.extend(self.authorizations.end(title));
         }
         match revocation {

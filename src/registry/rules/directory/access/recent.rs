@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::Directory;
 use crate::directory::operation::Operation;
-use crate::directory::protection::{Delegate, KeySet, Protection};
+use crate::directory::protection::{Delegate, KeySet, Party, Protection};
 use crate::directory::rules::WITH_ACCESS_CONTROL;
 use crate::directory::title::Title;
-use crate::limits::{MAX_DELEGATES, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
+use crate::limits::{MAX_DELEGATES, MAX_PROTECTION_DELAY, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -136,15 +136,28 @@ impl Recent {
         self.delegations.has_any(since)
     }
 
-    /// Applies to `current` only what the signers changed in `copy`. A report of a theft keeps no unseen key.
-    pub fn merge(&self, copy: &Protection, current: &Protection, since: u64, is_theft: bool) -> Protection {
-        let mut merged = copy.clone();
-        let seen = match self.replaced.last() {
+    /// The protection on which an operation with this sequence number is based, if it is still known.
+    pub fn seen<'a>(&'a self, current: &'a Protection, since: u64) -> Option<&'a Protection> {
+        match self.replaced.last() {
             Some((last, _)) if since <= *last.end() => {
                 self.replaced.iter().find(|(range, _)| range.contains(&since)).map(|(_, seen)| seen)
             }
             _ => Some(current),
-        };
+        }
+    }
+
+    /// Applies to `current` only what `signers` changed in `copy`. A report of a theft keeps no unseen key.
+    ///
+    /// A key that was removed meanwhile does not return, unless no owner would remain: one party could otherwise void a
+    /// joint decision by removing the owners that it names.
+    pub fn merge(
+        &self,
+        (copy, signers): (&Protection, &[PublicKey]),
+        current: &Protection,
+        since: u64,
+        is_theft: bool,
+    ) -> Protection {
+        let (mut merged, seen) = (copy.clone(), self.seen(current, since));
         if let Some(seen) = seen.filter(|_| !is_theft) {
             merged.owners = pick(&copy.owners, &seen.owners, &current.owners);
             merged.lock = pick(&copy.lock, &seen.lock, &current.lock);
@@ -152,17 +165,18 @@ impl Recent {
             merged.locks_records = pick(&copy.locks_records, &seen.locks_records, &current.locks_records);
             merged.delay = pick(&copy.delay, &seen.delay, &current.delay);
         }
-        if let Some(seen) = seen {
-            merged.owners = without_removed(merged.owners, &seen.owners, &current.owners);
-            for (set, seen, current) in [
-                (&mut merged.lock, &seen.lock, &current.lock),
-                (&mut merged.recovery, &seen.recovery, &current.recovery),
-            ] {
-                *set = match (set.take(), seen, current) {
-                    (Some(picked), Some(seen), Some(current)) => Some(without_removed(picked, seen, current)),
-                    (picked, _, None) if picked == *seen => None,
-                    (picked, ..) => picked,
-                };
+        // If the signers' version is forgotten, only a signature shows that a key is new instead of removed.
+        let is_removed = |party, key: &PublicKey| {
+            !has_key(current, party, key) && seen.map_or_else(|| !signers.contains(key), |it| has_key(it, party, key))
+        };
+        merged.owners = without(&merged.owners, |key| is_removed(Party::Owners, key)).unwrap_or(merged.owners);
+        for (party, set) in [(Party::Lock, &mut merged.lock), (Party::Recovery, &mut merged.recovery)] {
+            *set = set.take().and_then(|set| without(&set, |key| is_removed(party, key)));
+        }
+        if (&merged.lock, &merged.recovery) != (&copy.lock, &copy.recovery) {
+            merged.locks_records &= merged.lock.is_some();
+            if merged.lock.is_some() != merged.recovery.is_some() {
+                merged.delay = merged.delay.or(current.delay).or(Some(MAX_PROTECTION_DELAY));
             }
         }
         if !self.has_other_delegates(since) {
@@ -231,8 +245,12 @@ fn pick<T: PartialEq + Clone>(copy: &T, seen: &T, current: &T) -> T {
     if copy == seen { current } else { copy }.clone()
 }
 
-/// A key that was removed meanwhile does not return, unless the threshold needs it.
-fn without_removed(picked: KeySet, seen: &KeySet, current: &KeySet) -> KeySet {
-    let keys = picked.keys().iter().filter(|key| current.keys().contains(key) || !seen.keys().contains(key));
-    KeySet::new(picked.needed(), keys.copied().collect()).unwrap_or(picked)
+fn has_key(protection: &Protection, party: Party, key: &PublicKey) -> bool {
+    protection.sets().any(|(of, set)| of == party && set.keys().contains(key))
+}
+
+/// The remaining keys, if there are any. The threshold drops only if too few remain.
+fn without(set: &KeySet, is_removed: impl Fn(&PublicKey) -> bool) -> Option<KeySet> {
+    let keys: Vec<PublicKey> = set.keys().iter().copied().filter(|key| !is_removed(key)).collect();
+    KeySet::new(set.needed().min(u8::try_from(keys.len()).ok()?), keys).ok()
 }

@@ -6,7 +6,7 @@
 //! | Request | Action |
 //! |---|---|
 //! | `Stolen` | `Protect`, whose delegations end with some for the root: a key of zeros, then each kept id as a key |
-//! | Any other | `Set` of one record of type 0 at the root, whose data is the encoded request |
+//! | Any other | `Set` of one record of type 0 at the root, whose data is the encoded request. A long request continues in further records, so that it can be [staged](crate::directory::staged) |
 //!
 //! A co-signer with an older client thus still sees a change of keys as one.
 
@@ -19,12 +19,16 @@ use super::blocked::KeyDigest;
 use super::grant::{GrantId, Record};
 use crate::directory::operation::{Action, RecordChange};
 use crate::directory::protection::{Delegate, Protection};
+use crate::directory::rrsets::Rrsets;
 use crate::directory::title::NOBODY;
-use crate::limits::{MAX_KEPT_GRANTS, MAX_OPERATION};
+use crate::limits::{MAX_KEPT_GRANTS, MAX_OPERATION, MAX_STAGED_UPDATE};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
+
+/// Bytes of an encoded request in one record, which fits in one staged part.
+const CHUNK: usize = MAX_OPERATION - 4096 - 64;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum AccessRequest {
@@ -58,13 +62,40 @@ pub struct Removal {
     /// Records that take the place of removed ones. They join the current RRset, which gets their TTL.
     /// A removal of delegates can have none, because its history entry lists no RRset.
     pub added: Vec<(Name, Rrset)>,
+    /// The request is refused unless the title's current records meet all of these.
+    pub conditions: Vec<Condition>,
+}
+
+/// A prerequisite of a change, as in RFC 2136 §2.4. Without a type, it concerns all RRsets at the name.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Condition {
+    Present(Name, Option<Rtype>),
+    Absent(Name, Option<Rtype>),
+    /// The RRset has exactly this RDATA, in its stored order.
+    Equal(Name, Rtype, Vec<Vec<u8>>),
+}
+
+impl Condition {
+    pub(in crate::directory) fn holds(&self, records: &Rrsets) -> bool {
+        let has = |name, rtype: &Option<Rtype>| {
+            records.at(name).iter().any(|(_, rrset)| rtype.is_none_or(|rtype| rrset.rtype == rtype))
+        };
+        match self {
+            Self::Present(name, rtype) => has(name, rtype),
+            Self::Absent(name, rtype) => !has(name, rtype),
+            Self::Equal(name, rtype, rdatas) => records.get(name, *rtype).is_some_and(|it| it.rdatas() == rdatas),
+        }
+    }
 }
 
 impl AccessRequest {
     pub fn to_action(&self) -> Action {
         let Self::Stolen { protection, kept } = self else {
-            let rrset = Rrset::new(Rtype(0), 0, vec![codec::encode(self)]);
-            return Action::Set { changes: vec![RecordChange::Put { name: Name::root(), rrset }] };
+            let put = |chunk: &[u8]| RecordChange::Put {
+                name: Name::root(),
+                rrset: Rrset::new(Rtype(0), 0, vec![chunk.into()]),
+            };
+            return Action::Set { changes: codec::encode(self).chunks(CHUNK).map(put).collect() };
         };
         let mut protection = protection.clone();
         let keys = [NOBODY].into_iter().chain(kept.iter().map(|id| PublicKey(id.0)));
@@ -75,12 +106,13 @@ impl AccessRequest {
     /// Returns `None` unless `action` is exactly what [`Self::to_action`] produces.
     pub fn from_action(action: &Action) -> Option<Self> {
         let request = match action {
-            Action::Set { changes } => match changes.as_slice() {
-                [RecordChange::Put { name, rrset }] if name.is_root() => {
-                    codec::decode(rrset.rdatas().first()?, MAX_OPERATION).ok()?
-                }
-                _ => return None,
-            },
+            Action::Set { changes } => {
+                let chunks = changes.iter().map(|change| match change {
+                    RecordChange::Put { name, rrset } if name.is_root() => rrset.rdatas().first().map(Vec::as_slice),
+                    _ => None,
+                });
+                codec::decode(&chunks.collect::<Option<Vec<_>>>()?.concat(), MAX_STAGED_UPDATE).ok()?
+            }
             Action::Protect { protection } => {
                 let marker = protection.delegates.iter().position(|delegate| delegate.name.is_root())?;
                 let mut protection = protection.clone();

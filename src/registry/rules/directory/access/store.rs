@@ -29,6 +29,7 @@ pub(in crate::directory) struct AccessStore {
     pub recent: ByTitle<Recent, b'r'>,
     pub thefts: ByTitle<Thefts, b't'>,
     pub blocked: ByTitle<Vec<BlockedKey>, b'b'>,
+    pub removed_consents: ByTitle<Vec<Vec<u8>>, b'c'>,
 }
 
 /// New values for one title. `None` leaves a value unchanged.
@@ -37,6 +38,7 @@ pub(in crate::directory) struct AccessChange {
     pub recent: Option<Box<Recent>>,
     pub thefts: Option<Thefts>,
     pub blocked: Option<Vec<BlockedKey>>,
+    pub removed_consents: Option<Vec<Vec<u8>>>,
     pub ended: EndedAccess,
 }
 
@@ -101,6 +103,7 @@ impl AccessStore {
         rows.extend(change.recent.and_then(|recent| self.recent.set(title, *recent)));
         rows.extend(change.thefts.and_then(|thefts| self.thefts.set(title, thefts)));
         rows.extend(change.blocked.and_then(|blocked| self.blocked.set(title, blocked)));
+        rows.extend(change.removed_consents.and_then(|consents| self.removed_consents.set(title, consents)));
     }
 
     /// Deletes the rows of a title that has ended.
@@ -108,6 +111,7 @@ impl AccessStore {
         rows.extend(self.recent.set(title, Recent::default()));
         rows.extend(self.thefts.set(title, Thefts::new()));
         rows.extend(self.blocked.set(title, Vec::new()));
+        rows.extend(self.removed_consents.set(title, Vec::new()));
     }
 }
 
@@ -115,8 +119,12 @@ impl Directory {
     /// Unstable: reads its rows from all of [`Table::Meta`]. Returns `None` if one is damaged.
     #[doc(hidden)]
     pub fn load_access(&mut self, meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<()> {
-        self.access =
-            AccessStore { recent: ByTitle::load(meta)?, thefts: ByTitle::load(meta)?, blocked: ByTitle::load(meta)? };
+        self.access = AccessStore {
+            recent: ByTitle::load(meta)?,
+            thefts: ByTitle::load(meta)?,
+            blocked: ByTitle::load(meta)?,
+            removed_consents: ByTitle::load(meta)?,
+        };
         Some(())
     }
 

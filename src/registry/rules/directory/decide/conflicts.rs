@@ -11,6 +11,7 @@ use crate::directory::operation::Action;
 use crate::directory::protection::{Delegate, Protection, Waiting};
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
+use crate::directory::rules::WITH_ACCESS_CONTROL;
 use crate::directory::title::{Event, Title};
 use torrens_zone::rrset::Rtype;
 
@@ -24,9 +25,10 @@ impl Step<'_> {
         self.authorize(&operation.action)?;
         copy.check_in(self.titles, &title.name)?;
         let (current, recent) = (title.protected().protection, self.directory.recent(title));
-        let mut merged = recent.merge(copy, &current, operation.sequence, theft.is_some());
+        let merge = |is_whole| recent.merge((copy, signers), &current, operation.sequence, is_whole);
+        let mut merged = merge(theft.is_some());
         if merged.check_in(self.titles, &title.name).is_err() {
-            merged = Protection { delegates: merged.delegates, ..copy.clone() };
+            merged = Protection { delegates: merged.delegates, ..merge(true) };
         }
         let is_subset = |a: &Protection, b: &Protection| a.delegates.iter().all(|it| b.delegates.contains(it));
         let only_removes = merged.has_same_settings(&current)
@@ -43,6 +45,22 @@ impl Step<'_> {
         } else {
             self.decide(&Action::Protect { protection }, theft)
         }
+    }
+
+    /// Whether the owners and the lock that the signers chose have signed, as far as they are new.
+    pub(super) fn have_new_keys_signed(&self, protection: &Protection) -> bool {
+        let (operation, signers) = (self.verified.operation(), self.verified.signers());
+        let current = self.title.protected().protection;
+        protection.has_new_keys_of(&current, signers)
+            || match &operation.action {
+                Action::Protect { protection: copy } | Action::ProtectWithCertificates { protection: copy }
+                    if self.context.rules >= WITH_ACCESS_CONTROL =>
+                {
+                    let recent = self.directory.recent(self.title);
+                    recent.seen(&current, operation.sequence).is_none_or(|seen| copy.has_new_keys_of(seen, signers))
+                }
+                _ => false,
+            }
     }
 
     /// Whether the title has an offer that these signers can neither cancel nor replace.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::signers::{self, ALL_RECORDS};
 use super::{Cuts, Step, entry, set_records};
 use crate::directory::access::blocked::KeyDigest;
-use crate::directory::access::grant::{GrantId, Record, RecordKind};
+use crate::directory::access::consents::deleted_consents;
+use crate::directory::access::grant::{GrantId, Record};
 use crate::directory::access::recent::Place;
 use crate::directory::access::request::Removal;
 use crate::directory::access::store::{AccessChange, RemovedGrants};
@@ -21,7 +22,8 @@ use torrens_zone::rrset::{Rrset, Rtype};
 impl Step<'_> {
     pub(super) fn remove(&self, removal: &Removal) -> Result<Change, Refusal> {
         let Self { directory, title, titles, verified, context } = *self;
-        let Removal { delegates: keys, kept, certificates, reviewed, accounts, added, records: _ } = removal;
+        let Removal { delegates: keys, kept, certificates, reviewed, accounts, added, conditions, records: _ } =
+            removal;
         if !keys.is_empty() && !added.is_empty() {
             return Err(Refusal::Malformed);
         }
@@ -42,6 +44,9 @@ impl Step<'_> {
             voided < sequence
                 && !recent.supersedes_removal(&places, keys, if is_by_owners { &[] } else { signers }, sequence)
         })?;
+        if !conditions.iter().all(|condition| condition.holds(&title.records)) {
+            return Err(Refusal::WrongPrevious { expected: title.head });
+        }
 
         let (mut next, mut edited) = (self.next(), Vec::new());
         let quota = directory.quota(&title.name, context.now, context.rules);
@@ -76,6 +81,7 @@ impl Step<'_> {
             None
         };
         let mut access = self.note(&next, &places, false);
+        access.removed_consents = directory.consents_removed_by((title, &next), &places);
         access.ended.certificates.clone_from(certificates);
         if let Some(reviewed) = *reviewed {
             let consents = deleted_consents(&title.records, &next.records, &places);
@@ -142,16 +148,6 @@ impl Step<'_> {
 
 fn access_changed(title: &Title) -> Event {
     Event::ProtectionSet { owner: title.owner, has_other_owners: false }
-}
-
-fn deleted_consents(before: &Rrsets, after: &Rrsets, places: &[Place]) -> Vec<Vec<u8>> {
-    let mut deleted = Vec::new();
-    for (name, rtype) in places.iter().filter(|(name, rtype)| RecordKind::of(name, *rtype) == Some(RecordKind::Consent))
-    {
-        let [old, new] = [before, after].map(|records| records.get(name, *rtype).map_or(&[][..], Rrset::rdatas));
-        deleted.extend(old.iter().filter(|rdata| !new.contains(rdata)).cloned());
-    }
-    deleted
 }
 
 /// What a removal does to one RRset.

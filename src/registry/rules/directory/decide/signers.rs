@@ -254,13 +254,13 @@ pub(super) fn offer(
 pub(super) fn protect(
     (next, titles): (&mut Title, Titles),
     protection: &Protection,
-    signers: &[PublicKey],
+    (signers, have_new_keys_signed): (&[PublicKey], bool),
     effect: Effect,
     rules: u16,
 ) -> Result<Event, Refusal> {
     protection.check_in(titles, &next.name)?;
     let mut protected = next.protected();
-    if !protection.has_new_keys_of(&protected.protection, signers) {
+    if !have_new_keys_signed {
         return Err(Refusal::NewKeysMustSign { name: next.name.clone() });
     }
     let owner = protection.owners.keys()[0];

@@ -7,6 +7,8 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
+use crate::directory::access::grant::Record;
+use crate::directory::access::request::{AccessRequest, Removal};
 use crate::directory::changed_rrsets::ChangedRrsets;
 use crate::directory::layout::{read_title, records_key};
 use crate::directory::primary::Changes;
@@ -425,4 +427,19 @@ fn a_delegation_cannot_hide_or_expose_more_names_than_the_limit() {
     case.must(set(&["@ NS other."]), &alice());
     let delete = RecordChange::Delete { name: name(ALICE), rtype: Rtype::NS };
     assert!(is_refused(case.decide(Action::Set { changes: vec![delete] }, &alice())));
+}
+
+#[test]
+fn the_owners_can_remove_a_delegation_whatever_was_written_below_it() {
+    let mut case = Case::new(0, Terms::default());
+    case.must(set(&["@ NS ns."]), &alice());
+    for start in [0, 1000] {
+        case.must(hosts(start..start + 1000), &alice());
+    }
+    let records = vec![Record { name: name(ALICE), rtype: Rtype::NS, rdata: name("ns.").as_wire().to_vec() }];
+    let applied = case.act(AccessRequest::Remove(Removal { records, ..Removal::default() }).to_action(), &alice());
+    // The proposer pays for each dirty name. To repeat this, an owner must first delete the names and write them again.
+    assert!(applied.unwrap().dirty.len() > 2000);
+    assert_eq!(case.zone, case.published());
+    assert_eq!(case.decide(set(&["@ NS ns."]), &alice()).unwrap_err().code(), "delegation-conflict");
 }

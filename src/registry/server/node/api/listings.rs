@@ -12,6 +12,7 @@ use torrens_client::report::quota::{AnnouncedQuota, TitleQuotaReport, Usage, Zon
 use torrens_client::report::{Answer, CertificateLine};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
+use torrens_machine::internal::account_of_consent;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::crl::serial_text;
 use torrens_registry::directory::protection::Protected;
@@ -87,7 +88,14 @@ impl Listings for Api {
                 blocked.map(|entry| BlockedKeyLine { key: entry.key.to_string(), by_owners: entry.by_owners });
             let unlisted = snapshot.revocations.unlisted().get(name).into_iter().flatten();
             let unlisted = unlisted.take(MAX_UNLISTED_SHOWN).map(serial_text).collect();
-            Some(AccessState { blocked_keys: blocked.collect(), waiting: waiting.collect(), unlisted })
+            let removed_accounts =
+                directory.removed_consents(name).iter().filter_map(|it| account_of_consent(it)).collect();
+            Some(AccessState {
+                blocked_keys: blocked.collect(),
+                waiting: waiting.collect(),
+                unlisted,
+                removed_accounts,
+            })
         })
     }
 

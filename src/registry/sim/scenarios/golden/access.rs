@@ -9,6 +9,7 @@ use super::certificates::{certify, spki};
 use super::protections::{key, keys};
 use super::{MINUTE, Writer, alice, records};
 use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
 use torrens_registry::ca::acme::request::tests::Client;
 use torrens_registry::ca::acme::{Order, Revocation, consent};
 use torrens_registry::ca::certificate::subject;
@@ -222,4 +223,23 @@ fn a_removal_revokes_what_its_grant_authorized_after_the_review() {
         let expected = if removes_delegate { "accepted" } else { "may-not-revoke" };
         assert_eq!(results(log, [acme_report(Some(&consenting), &certificates[0])]), [expected]);
     }
+}
+
+#[test]
+fn a_scan_of_the_certificates_is_charged_even_if_it_revokes_nothing() {
+    let price = |certificates: u64| {
+        let log = &mut with_title();
+        for _ in 0..certificates {
+            issue(log, "alice", &spki());
+        }
+        let removal = Removal { reviewed: Some(u64::MAX), accounts: ["a".into()].into(), ..Removal::default() };
+        let spent = |log: &Writer| {
+            let budget = log.reader.machine.budget().unwrap();
+            (0..4).map(|proposer| budget.account(ReplicaId(proposer)).for_operations).sum::<u64>()
+        };
+        let before = spent(log);
+        act(log, "alice", AccessRequest::Remove(removal).to_action(), &[OWNER], "accepted");
+        spent(log) - before
+    };
+    assert_eq!(price(5) - price(1), 4 * crate::limits::CERTIFICATE_SCAN_US);
 }

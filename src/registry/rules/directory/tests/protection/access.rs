@@ -7,9 +7,9 @@ use proptest::prelude::*;
 use super::*;
 use crate::directory::access::blocked::{BlockedKey, KeyDigest};
 use crate::directory::access::grant::{Access, Grant, GrantId, Record};
-use crate::directory::access::request::Removal;
+use crate::directory::access::request::{Condition, Removal};
 use crate::directory::rules::WITH_ACCESS_CONTROL;
-use crate::limits::{MAX_BLOCKED_KEYS, MAX_INLINE_RRSETS, MAX_KEPT_GRANTS, MAX_RECENT_CHANGES};
+use crate::limits::{MAX_BLOCKED_KEYS, MAX_INLINE_RRSETS, MAX_KEPT_GRANTS, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
 use torrens_core::codec;
 use torrens_zone::prefix::Titles;
 
@@ -249,14 +249,119 @@ fn a_joint_offer_ends_with_a_theft_and_binds_no_sole_party() {
 }
 
 #[test]
-fn a_stale_report_of_a_theft_restores_no_recovery_key() {
-    let with_recovery = |keys| Protection { lock: None, recovery: Some(set_of(1, keys)), ..protected() };
-    let (both, one) = (with_recovery(&[RECOVERY, 9]), with_recovery(&[RECOVERY]));
-    let mut case = Case::new(both.clone());
-    let draft = next(&case.directory, ALICE, stolen(&both, &[]));
-    case.act(protect(one.clone()), &[OWNER]).unwrap();
-    case.submit(draft, &[OWNER, RECOVERY, NEW_OWNER]).unwrap();
-    assert_eq!(title(&case).protected().protection.recovery, one.recovery);
+fn a_stale_report_of_a_theft_applies_and_restores_no_removed_key() {
+    let of = |owners: (u8, &[u8]), lock: &[u8], recovery: &[u8]| Protection {
+        owners: set_of(owners.0, owners.1),
+        lock: lock.first().map(|_| set_of(1, lock)),
+        recovery: recovery.first().map(|_| set_of(1, recovery)),
+        ..protected()
+    };
+    let (old, new, lock, recovery) = ((1, &[OWNER][..]), (1, &[NEW_OWNER][..]), &[LOCK][..], &[RECOVERY][..]);
+    // The protection that the signers saw, the one that the owner key makes of it, the report's, and the result.
+    for ([seen, meanwhile, copy, expected], signers) in [
+        (
+            [
+                of(old, &[], &[RECOVERY, 9]),
+                of(old, &[], recovery),
+                of(new, &[], &[RECOVERY, 9]),
+                of(new, &[], recovery),
+            ],
+            &[OWNER, RECOVERY, NEW_OWNER][..],
+        ),
+        (
+            [of(old, lock, recovery), of(old, lock, &[9]), of(new, lock, recovery), of(new, lock, &[])],
+            &[OWNER, LOCK, NEW_OWNER],
+        ),
+        (
+            [of(old, lock, recovery), of(old, &[9], recovery), of(new, lock, recovery), of(new, &[], recovery)],
+            &[OWNER, RECOVERY, NEW_OWNER],
+        ),
+        (
+            [
+                of(old, &[LOCK, 8], recovery),
+                of(old, &[LOCK, 9], recovery),
+                of(new, &[LOCK, 8], recovery),
+                of(new, lock, recovery),
+            ],
+            &[OWNER, RECOVERY, NEW_OWNER],
+        ),
+        (
+            [
+                of((1, &[OWNER, 8]), lock, recovery),
+                of(old, lock, recovery),
+                of((2, &[NEW_OWNER, 8]), lock, recovery),
+                of(new, lock, recovery),
+            ],
+            &[LOCK, RECOVERY, NEW_OWNER, 8],
+        ),
+        // The thief cannot win by removing the only owner that the report keeps.
+        (
+            [
+                of((1, &[OWNER, 8]), lock, recovery),
+                of(old, lock, recovery),
+                of((1, &[8]), lock, recovery),
+                of((1, &[8]), lock, recovery),
+            ],
+            &[LOCK, RECOVERY, 8],
+        ),
+    ] {
+        // Without a lock, the owner key can make the replicas forget what the signers saw.
+        for further_changes in [0, if seen.lock.is_none() { MAX_RECENT_VERSIONS as u32 } else { 0 }] {
+            let mut case = Case::new(seen.clone());
+            let report = AccessRequest::Stolen { protection: Box::new(copy.clone()), kept: BTreeSet::new() };
+            let mut draft = next(&case.directory, ALICE, report.to_action());
+            draft.valid_until = Timestamp(u64::MAX);
+            case.act(protect(meanwhile.clone()), if seen.lock.is_some() { &[OWNER, 9] } else { &[OWNER] }).unwrap();
+            if seen.lock.is_some() {
+                case.now.0 += DAY;
+                case.act(Action::Complete, &[OWNER]).unwrap();
+            }
+            for delay in 0..further_changes {
+                case.act(protect(Protection { delay: Some(100 + delay), ..meanwhile.clone() }), &[OWNER]).unwrap();
+            }
+            case.submit(draft, signers).unwrap();
+            assert_eq!(title(&case).protected().protection, expected);
+        }
+    }
+}
+
+#[test]
+fn a_removal_is_refused_only_if_its_condition_no_longer_holds() {
+    let (www, texts) = (below("www"), |letters: &[u8]| letters.iter().map(|letter| vec![1, *letter]).collect());
+    for (condition, holds) in [
+        (Condition::Present(www.clone(), None), true),
+        (Condition::Present(www.clone(), Some(Rtype::A)), false),
+        (Condition::Absent(www.clone(), Some(Rtype::A)), true),
+        (Condition::Absent(below("new.www"), None), false),
+        (Condition::Equal(www.clone(), Rtype::TXT, texts(b"a")), false),
+        (Condition::Equal(www.clone(), Rtype::TXT, texts(b"ab")), true),
+    ] {
+        let mut case = Case::new(with_delegates(&[SERVER], &protected()));
+        case.act(set(&["www TXT a"]), &[OWNER]).unwrap();
+        let removal = Removal { records: vec![text("www", b'a')], conditions: vec![condition], ..Removal::default() };
+        let draft = next(&case.directory, ALICE, AccessRequest::Remove(removal).to_action());
+        case.act(set(&["www TXT a", "www TXT b", "new.www TXT a"]), &[SERVER]).unwrap();
+        let refusal = case.submit(draft.clone(), &[OWNER]).err().map(|refusal| refusal.code());
+        assert_eq!(refusal, (!holds).then_some("wrong-previous"), "{draft:?}");
+    }
+}
+
+#[test]
+fn removed_consents_are_remembered_until_the_title_changes_hands() {
+    let consent = |letter| text("_validation-persist", letter);
+    let narrow = set(&["_validation-persist TXT b"]);
+    for removal in [remove(&[consent(b'a')], &[]), narrow, remove(&[], &[SERVER])] {
+        let delegates = vec![delegate(SERVER, "_validation-persist")];
+        let mut case = Case::new(Protection { delegates, ..protected() });
+        case.act(set(&["_validation-persist TXT a", "www TXT c"]), &[OWNER]).unwrap();
+        for action in [removal, remove(&[text("www", b'c')], &[])] {
+            case.act(action, &[OWNER]).unwrap();
+        }
+        assert_eq!(case.directory.removed_consents(&name(ALICE)), [consent(b'a').rdata]);
+        case.act(Action::Transfer { to: public(9) }, &[OWNER, LOCK]).unwrap();
+        case.act(Action::Accept, &[9]).unwrap();
+        assert!(case.directory.removed_consents(&name(ALICE)).is_empty());
+    }
 }
 
 #[test]
