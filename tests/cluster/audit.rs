@@ -200,6 +200,32 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
 }
 
 #[test]
+fn an_rrset_that_a_removal_of_access_shrank_is_no_forgery() {
+    let bed = with_title();
+    let server = bed.key("server");
+    bed.run(&format!("title protect {NAME} --key alice.key --delegate {server}=_acme-challenge:TXT")).ok();
+    bed.run_with(
+        &format!("title add {NAME} --key alice.key"),
+        &["_acme-challenge 60 TXT a", "_acme-challenge 60 TXT b"],
+    )
+    .ok();
+    let (owner, rrset) =
+        (name(&format!("_acme-challenge.{NAME}")), Rrset::new(Rtype::TXT, 60, vec![vec![1, b'a'], vec![1, b'b']]));
+    let rrsig = sign_record(&bed, &owner, &rrset);
+    let remove = format!("title access {NAME} --key alice.key --remove {server}");
+    bed.run_with(&remove, &["--keep", "\"a\""]).ok();
+    bed.await_execution(0..4);
+    bed.kill_replica(3);
+
+    let _server = FalseServer::start(&bed, 3, vec![(owner, rrset, rrsig)]);
+    let found = audit(&bed, "--dir audit", 7);
+    assert!(
+        found["violations"] == Value::Array(vec![]) && found["unexplained"].to_string().contains("earlier value"),
+        "{found}"
+    );
+}
+
+#[test]
 fn a_forged_record_and_a_forged_certificate_are_proven() {
     let bed = with_title();
     issue(&bed);

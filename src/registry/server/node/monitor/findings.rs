@@ -145,3 +145,16 @@ pub(crate) fn register_metrics(registry: &mut Registry, findings: &[Finding]) {
     }
     registry.register("findings", "Problems that the replica has found in its state", Gauges::new(counts));
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_crl_is_a_failure_that_names_the_most_affected_title() {
+        assert!(full_crl(&BTreeMap::new()).is_none());
+        let title = |name, count| (Name::parse(name, None).unwrap(), vec![[1; 20]; count]);
+        let finding = full_crl(&[title("a.", 1), title("b.", 3), title("c.", 2)].into()).unwrap();
+        assert!(finding.failed && finding.detail.contains(" 6 of ") && finding.detail.ends_with(" b."), "{finding:?}");
+    }
+}

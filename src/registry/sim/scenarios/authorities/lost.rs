@@ -153,3 +153,14 @@ fn a_damaged_report_is_refused_and_a_damaged_crl_causes_no_panic() {
     }
     ca.world.order(&certificate.to_request()).unwrap();
 }
+
+#[test]
+fn a_restored_report_of_a_compromise_blocks_the_key_again() {
+    let (mut ca, _) = start(1, &ALL);
+    let [reported, sibling] = [30, 7].map(|days| crl::serial_of(&ca.issue(days)).unwrap());
+    ca.pass(restore(0, 1, [reported]));
+    let snapshot = ca.snapshot();
+    let revoked = snapshot.revocations.get(&sibling).unwrap();
+    assert_eq!((revoked.reason, snapshot.directory.blocked_keys(&revoked.title).len()), (Reason::KeyCompromise, 1));
+    assert_restarts_change_nothing(&ca.world);
+}
