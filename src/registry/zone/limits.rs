@@ -73,6 +73,8 @@ pub const MAX_ZONE_FILE: usize = 1024 * 1024 * 1024;
 pub const MAX_TITLE_FILE_RECORDS: usize = 2_000_000;
 /// Tokens in one entry of a master file: a parenthesis left open ends here. A WKS record can list 65,536 ports.
 pub(crate) const MAX_PARSED_TOKENS: usize = 100_000;
+/// Bytes of one word or string in an owner's records: the largest RDATA with every byte escaped, and room to spare.
+pub(crate) const MAX_TOKEN: usize = 8 * MAX_RDATA;
 /// Tokens in one entry that every release can read. Exports stay below it.
 pub const MAX_ENTRY_TOKENS: usize = 4096;
 /// Prefixes of an address set that a message lists. The complement of one IPv6 address alone has 128.

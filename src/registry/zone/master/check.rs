@@ -100,7 +100,7 @@ fn owners(reader: &mut Reader<'_, '_>, apex: &Name) -> Vec<((Name, Rtype), Rrset
 /// The owner of the SOA record, which has NS too. What is missing is only told if all lines could be read: it may be
 /// there.
 fn apex(reader: &mut Reader<'_, '_>) -> Option<Name> {
-    let Reader { rrsets, errors, .. } = reader;
+    let Reader { rrsets, errors, warnings, .. } = reader;
     let mut found: Vec<(&Name, &Collected)> =
         rrsets.iter().filter(|((_, rtype), _)| *rtype == Rtype::SOA).map(|((name, _), it)| (name, it)).collect();
     found.sort_by_key(|(_, it)| (it.file, it.line));
@@ -114,8 +114,20 @@ fn apex(reader: &mut Reader<'_, '_>) -> Option<Name> {
         let message = format!("SOA records at both {apex} and {other}: a zone must have exactly one");
         errors.push(it.file, it.line, message);
     }
+    let undotted = apex.suffix(apex.label_count() / 2).filter(|half| apex.label_count() == 2 * half.label_count());
+    let undotted = undotted.filter(|half| repeats(apex, half)).map(|half| {
+        format!(
+            "the SOA record's name repeats the zone's name: write {half} with its trailing dot, here and in $ORIGIN"
+        )
+    });
     if errors.is_empty() && !rrsets.contains_key(&(apex.clone(), Rtype::NS)) {
+        if let Some(message) = undotted {
+            errors.push(soa.file, soa.line, message);
+            return None;
+        }
         errors.push(soa.file, soa.line, format!("no NS record at {apex}: add @ NS followed by a name server's name"));
+    } else if let Some(message) = undotted {
+        warnings.push(soa.file, soa.line, message);
     }
     Some(apex.clone())
 }

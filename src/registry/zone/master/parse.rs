@@ -7,12 +7,13 @@ use super::findings::{Findings, Notes};
 use super::signed::Builder;
 use super::size::Budget;
 use super::token::{Entries, Entry, Token, parse_seconds};
-use super::{Loader, check, dnssec, generate};
+use super::{Loader, check, dnssec, generate, habits, typed};
 use crate::case::{self, Case};
 use crate::limits::{MAX_INCLUDE_DEPTH, MAX_INCLUDED_FILES, MAX_RECORDS_PER_RRSET, MAX_TTL, MAX_UNDOTTED_HOSTS};
 use crate::name::Name;
 use crate::prefix::{is_address_in, parse_title};
 use crate::rdata::{parse_name, rdata_from_tokens, rtype_from_text};
+use crate::records::RecordsError;
 use crate::rrset::Rtype;
 use crate::signed::SignedZone;
 use torrens_core::text::BOM;
@@ -20,6 +21,8 @@ use torrens_core::text::BOM;
 /// The records of an RRset as they come, and where the first of them stands.
 pub(super) struct Collected {
     pub ttl: u32,
+    /// The last TTL that the text itself gives for one of the records.
+    pub stated_ttl: Option<u32>,
     pub rdatas: Vec<Vec<u8>>,
     pub file: usize,
     pub line: usize,
@@ -41,6 +44,20 @@ pub(super) struct Reader<'a, 'b> {
     pub warnings: Notes,
     pub case: Case,
     pub budget: Budget,
+    /// The error code of the title's limit at which reading stopped.
+    pub stopped: Option<&'static str>,
+}
+
+/// Who wrote a text. Owners' dialects accept more, and never decide what replicas accept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    Strict,
+    /// An owner's file, which may be the export of a DNS host.
+    File,
+    /// An argument, or text pasted into a form.
+    Typed {
+        has_several_lines: bool,
+    },
 }
 
 /// A relative name of several labels that a record points to: `MX 10 mail.example.org`.
@@ -63,11 +80,16 @@ pub(super) struct State {
     owner_is_wrong: bool,
     /// Whether these are the records of one title, whose owner names may be addresses.
     pub(super) is_of_title: bool,
+    pub(super) dialect: Dialect,
+    /// Owner names and origins that end in this name are fully qualified even without a trailing dot.
+    pub(super) undotted: Option<Name>,
+    has_ttl_directive: bool,
 }
 
 pub(super) struct Record {
     pub name: Name,
     pub ttl: u32,
+    pub is_ttl_stated: bool,
     pub rtype: Rtype,
     pub data: Data,
     /// What is odd about it.
@@ -95,6 +117,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             warnings: Notes::default(),
             case: Case::Lower,
             budget: Budget::ZONE,
+            stopped: None,
         }
     }
 
@@ -129,7 +152,10 @@ impl<'a, 'b> Reader<'a, 'b> {
             return self.errors.push_always(at, line, message);
         }
         let mut entries = Entries::new(text);
-        while !self.budget.is_exceeded() {
+        while !self.budget.is_exceeded() && self.stopped.is_none() {
+            if matches!(state.dialect, Dialect::Typed { .. }) {
+                entries.comments = typed::comments(&entries, state);
+            }
             match entries.next_entry() {
                 Ok(None) => return,
                 Ok(Some(entry)) => {
@@ -146,6 +172,9 @@ impl<'a, 'b> Reader<'a, 'b> {
     }
 
     fn entry(&mut self, entry: &Entry<'_>, file: usize, state: &mut State, depth: usize) -> Result<(), String> {
+        if let Some(warning) = habits::check(entry, state.dialect)? {
+            self.warnings.push(file, entry.line, warning);
+        }
         let first = entry.tokens.first().filter(|token| !token.quoted && token.text.starts_with('$'));
         match first.map(|token| token.text.to_ascii_uppercase()).as_deref() {
             Some("$INCLUDE") => self.include(entry, file, state, depth),
@@ -172,9 +201,10 @@ impl<'a, 'b> Reader<'a, 'b> {
                         self.errors.push(file, entry.line, message);
                         record
                     }
+                    Err(message) if state.dialect != Dialect::Strict => return Err(habits::explain(entry, message)),
                     record => record?,
                 };
-                self.collect(record, file, entry.line)
+                self.collect(record, file, entry.line, state.dialect)
             }
         }
     }
@@ -198,14 +228,14 @@ impl<'a, 'b> Reader<'a, 'b> {
         for (index, number) in numbers.enumerate() {
             let texts = generate::texts(&entry.tokens[2..], number)?;
             let tokens = texts.iter().zip(&entry.tokens[2..]).map(|(text, token)| Token { text, ..*token });
-            let entry = Entry { line: entry.line, starts_blank: false, tokens: tokens.collect() };
+            let entry = Entry { line: entry.line, starts_blank: false, tokens: tokens.collect(), is_cut: false };
             let record = state.record(&entry, self.signed.is_some())?;
             if let (0, Data::Wire(shortest)) = (index, &record.data) {
                 let mut forecast = self.budget;
                 forecast.spend(count, shortest.len())?;
                 self.budget.check_range(owners, record.name.as_wire().len() + shortest.len())?;
             }
-            self.collect(record, file, entry.line)?;
+            self.collect(record, file, entry.line, state.dialect)?;
         }
         Ok(())
     }
@@ -227,7 +257,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         if matches!(record.data, Data::Dropped) {
             return Err(format!("{} records are generated by the cluster: omit them", record.rtype));
         }
-        self.collect(record, 0, number)
+        self.collect(record, 0, number, Dialect::Strict)
     }
 
     /// `$INCLUDE file [origin]`: read in place; origin and owner are afterwards what they were (RFC 1035 §5.1).
@@ -262,8 +292,8 @@ impl<'a, 'b> Reader<'a, 'b> {
         Ok(())
     }
 
-    fn collect(&mut self, record: Record, file: usize, line: usize) -> Result<(), String> {
-        let Record { name, mut ttl, rtype, data, warning, suspect } = record;
+    fn collect(&mut self, record: Record, file: usize, line: usize, dialect: Dialect) -> Result<(), String> {
+        let Record { name, mut ttl, is_ttl_stated, rtype, data, warning, suspect } = record;
         let Data::Wire(mut rdata) = data else {
             self.dropped.entry(rtype).or_insert((file, line));
             return self.budget.spend(1, 0);
@@ -285,7 +315,10 @@ impl<'a, 'b> Reader<'a, 'b> {
             self.warnings.push(file, line, ttl_lowered(ttl));
             ttl = MAX_TTL;
         }
-        let collected = self.rrsets.entry((name, rtype)).or_insert(Collected { ttl, rdatas: Vec::new(), file, line });
+        let is_new = dialect == Dialect::Strict || self.admit(&name, rtype, &rdata)?;
+        let empty = Collected { ttl, stated_ttl: None, rdatas: Vec::new(), file, line };
+        let collected = self.rrsets.entry((name, rtype)).or_insert(empty);
+        collected.stated_ttl = is_ttl_stated.then_some(ttl).or(collected.stated_ttl);
         if rtype == Rtype::SOA && collected.rdatas.first().is_some_and(|first| *first != rdata) {
             return Err(format!("duplicate SOA record (the first is on line {}): remove one", collected.line));
         }
@@ -294,23 +327,66 @@ impl<'a, 'b> Reader<'a, 'b> {
             self.warnings.push(file, line, message);
             collected.ttl = ttl.min(collected.ttl);
         }
-        collected.rdatas.push(rdata);
+        collected.rdatas.extend(is_new.then_some(rdata));
         Ok(())
+    }
+
+    /// Counts a record against the limits of a title. Returns false for a duplicate.
+    fn admit(&mut self, name: &Name, rtype: Rtype, rdata: &[u8]) -> Result<bool, String> {
+        let rdatas = self.rrsets.get(&(name.clone(), rtype)).map_or(&[][..], |it| &it.rdatas[..]);
+        if rdatas.iter().any(|other| other == rdata) {
+            return Ok(false);
+        }
+        let (code, message) = if rdatas.len() == MAX_RECORDS_PER_RRSET {
+            let error = RecordsError::TooManyRecords { name: name.clone(), rtype, records: rdatas.len() + 1 };
+            (error.code(), error.to_string())
+        } else if let Err(excess) = self.budget.keep(self.rrsets.len(), rdata.len()) {
+            excess
+        } else {
+            return Ok(true);
+        };
+        self.stopped = Some(code);
+        Err(message)
     }
 }
 
 impl State {
     pub(super) fn new(origin: Option<Name>) -> Self {
-        Self { origin, owner: None, default_ttl: None, last_ttl: None, owner_is_wrong: false, is_of_title: false }
+        Self {
+            origin,
+            owner: None,
+            default_ttl: None,
+            last_ttl: None,
+            owner_is_wrong: false,
+            is_of_title: false,
+            dialect: Dialect::Strict,
+            undotted: None,
+            has_ttl_directive: false,
+        }
+    }
+
+    pub(super) fn of_title(title: &Name, default_ttl: u32, dialect: Dialect) -> Self {
+        Self { default_ttl: Some(default_ttl), is_of_title: true, dialect, ..Self::new(Some(title.clone())) }
+    }
+
+    /// An owner name or an origin.
+    fn name(&self, token: &Token<'_>) -> Result<Name, String> {
+        let token = if self.dialect == Dialect::Strict { *token } else { habits::without_origin_sign(token) };
+        let qualified = self
+            .undotted
+            .as_ref()
+            .and_then(|title| parse_name(&token, Some(&Name::root())).ok().filter(|name| name.is_within(title)));
+        qualified.map_or_else(|| parse_name(&token, self.origin.as_ref()).map_err(|error| error.0), Ok)
     }
 
     fn directive(&mut self, directive: &str, arguments: &[Token<'_>]) -> Result<(), String> {
         match (directive, arguments) {
-            ("$ORIGIN", [origin]) => {
-                self.origin = Some(parse_name(origin, self.origin.as_ref()).map_err(|error| error.0)?);
-            }
+            ("$ORIGIN", [origin]) => self.origin = Some(self.name(origin)?),
             ("$ORIGIN", _) => return Err("expected $ORIGIN NAME.".into()),
-            ("$TTL", [ttl]) => self.default_ttl = Some(parse_ttl(ttl.text).ok_or_else(|| wrong_ttl(ttl.text))?),
+            ("$TTL", [ttl]) => {
+                self.default_ttl = Some(parse_ttl(ttl.text).ok_or_else(|| wrong_ttl(ttl.text))?);
+                self.has_ttl_directive = true;
+            }
             ("$TTL", _) => return Err("expected a TTL, such as $TTL 3600 or $TTL 1h".into()),
             _ => {
                 return Err(format!("unknown directive {directive}: expected $ORIGIN, $TTL, $INCLUDE or $GENERATE"));
@@ -343,13 +419,28 @@ impl State {
             }
         };
         self.last_ttl = ttl.or(self.last_ttl);
+        let is_ttl_stated = ttl.is_some() || self.has_ttl_directive;
         if dnssec::REPLACED.contains(&rtype) && !keeps_signatures {
             let data = Data::Dropped;
-            return Ok(Record { name, ttl: ttl.unwrap_or(0), rtype, data, warning: None, suspect: None });
+            return Ok(Record {
+                name,
+                ttl: ttl.unwrap_or(0),
+                is_ttl_stated,
+                rtype,
+                data,
+                warning: None,
+                suspect: None,
+            });
         }
-        let rdata =
-            rdata_from_tokens(rtype, rest, self.origin.as_ref()).map_err(|error| format!("{rtype}: {error}"))?;
-        let mut warning = check::strings(rtype, rest).or_else(|| check::address_as_host(rtype, rest)).or(months);
+        let is_owners_text = self.dialect != Dialect::Strict && [Rtype::TXT, Rtype::SPF].contains(&rtype);
+        let strings = is_owners_text.then(|| habits::split_long_strings(rest));
+        let rdata = rdata_from_tokens(rtype, strings.as_deref().unwrap_or(rest), self.origin.as_ref())
+            .map_err(|error| format!("{rtype}: {error}"))?;
+        let mut warning = (is_owners_text && entry.is_cut)
+            .then(|| habits::CUT_TEXT.to_owned())
+            .or_else(|| check::strings(rtype, rest))
+            .or_else(|| check::address_as_host(rtype, rest))
+            .or(months);
         // Without a TTL: $TTL (RFC 2308 §4), else the last one stated (RFC 1035 §5.1). Where none was before the SOA
         // record, its minimum is for all, as BIND has it.
         let mut ttl = ttl.or(self.default_ttl).or(self.last_ttl);
@@ -361,7 +452,7 @@ impl State {
         }
         let ttl = ttl.ok_or("no TTL specified: add one before the type, or $TTL 3600 on an earlier line")?;
         let suspect = check::undotted_host(rtype, rest, self.origin.as_ref());
-        Ok(Record { name, ttl, rtype, data: Data::Wire(rdata), warning, suspect })
+        Ok(Record { name, ttl, is_ttl_stated, rtype, data: Data::Wire(rdata), warning, suspect })
     }
 
     fn owner(&mut self, starts_blank: bool, rest: &mut &[Token<'_>]) -> Result<Name, String> {
@@ -371,7 +462,7 @@ impl State {
             let is_address = self.is_of_title && self.origin.iter().any(|origin| is_address_in(token.text, origin));
             self.owner = Some(match is_address {
                 true => parse_title(token.text).map_err(|error| format!("{}: {error}", token.text))?,
-                false => parse_name(token, self.origin.as_ref()).map_err(|error| error.0)?,
+                false => self.name(token)?,
             });
             self.owner_is_wrong = false;
         }
@@ -384,6 +475,7 @@ impl State {
 /// Whether `text` has a valid record or a directive, or no entries at all.
 pub(super) fn resembles_master_file(text: &str) -> bool {
     let mut state = State { owner: Some(Name::root()), default_ttl: Some(0), ..State::new(Some(Name::root())) };
+    state.dialect = Dialect::File;
     let is_directive = |token: &Token<'_>| {
         ["$ORIGIN", "$TTL", "$INCLUDE", "$GENERATE"].iter().any(|name| token.text.eq_ignore_ascii_case(name))
     };
@@ -393,7 +485,9 @@ pub(super) fn resembles_master_file(text: &str) -> bool {
         match entries.next_entry() {
             Ok(None) => return is_empty,
             Ok(Some(entry)) => {
-                if entry.tokens.first().is_some_and(is_directive) || state.record(&entry, false).is_ok() {
+                if habits::check(&entry, Dialect::File).is_ok()
+                    && (entry.tokens.first().is_some_and(is_directive) || state.record(&entry, false).is_ok())
+                {
                     return true;
                 }
             }

@@ -2,13 +2,18 @@
 
 use super::generate;
 use super::token::{Entries, Entry};
-use crate::limits::{MAX_GENESIS, MAX_TITLE_FILE_RECORDS, MAX_ZONE_FILE, MAX_ZONE_RECORDS};
+use crate::limits::{
+    MAX_GENESIS, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, MAX_TITLE_FILE_RECORDS, MAX_ZONE_FILE, MAX_ZONE_RECORDS,
+};
 
 /// Marks the error for a range that exceeds a title's quota, which has its own error code.
 pub const OVER_QUOTA: &str = "the title's quota of";
 
 /// A range of this many names is expanded at once, and the check of the whole change then gives exact figures.
 const SMALL_RANGE: usize = 4096;
+
+/// Room for the SOA, NS, DS and private records of an exported zone, which a title skips.
+const SKIPPED_RRSETS: usize = 4;
 
 /// The limits of one file with its includes, and how much of them is used.
 #[derive(Clone, Copy)]
@@ -17,10 +22,13 @@ pub(super) struct Budget {
     max_bytes: usize,
     /// The quota of the title that the file is for.
     pub max_rrsets: usize,
+    pub max_title_bytes: usize,
     /// The limit on the encoded RRsets, with their owner names.
     pub max_encoded: usize,
-    records: usize,
+    pub records: usize,
     bytes: usize,
+    /// Like `bytes`, without duplicates.
+    title_bytes: usize,
 }
 
 impl Budget {
@@ -28,9 +36,11 @@ impl Budget {
         max_records: MAX_ZONE_RECORDS,
         max_bytes: MAX_GENESIS,
         max_rrsets: usize::MAX,
+        max_title_bytes: usize::MAX,
         max_encoded: MAX_GENESIS,
         records: 0,
         bytes: 0,
+        title_bytes: 0,
     };
     pub const SIGNED_ZONE: Self = Self { max_bytes: MAX_ZONE_FILE, max_encoded: MAX_ZONE_FILE, ..Self::ZONE };
 
@@ -55,6 +65,23 @@ impl Budget {
             1 => format!("the file exceeds the limit of {limit}: delegate part of the zone"),
             _ => format!("with these {records} records, the file exceeds the limit of {limit}: check the range"),
         })
+    }
+
+    /// Counts a distinct record of a title that has `rrsets` so far. The error has a code and a message.
+    pub fn keep(&mut self, rrsets: usize, bytes: usize) -> Result<(), (&'static str, String)> {
+        self.title_bytes = self.title_bytes.saturating_add(bytes);
+        let small_bytes = SMALL_RANGE * (MAX_TITLE_BYTES / MAX_RRSETS_PER_TITLE);
+        let (code, quota) = if rrsets.saturating_sub(SKIPPED_RRSETS) > self.max_rrsets.max(SMALL_RANGE) {
+            ("too-many-rrsets", format!("{} RRsets", self.max_rrsets))
+        } else if self.title_bytes > self.max_title_bytes.max(small_bytes) {
+            ("too-many-bytes", format!("{} bytes", self.max_title_bytes))
+        } else {
+            return Ok(());
+        };
+        Err((
+            code,
+            format!("the records up to here exceed {OVER_QUOTA} {quota}: remove some, or ask the registry to raise it"),
+        ))
     }
 
     /// Refuses a range of owner names that alone exceeds a limit. Each has an RRset of at least `bytes_each`.

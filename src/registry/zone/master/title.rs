@@ -1,19 +1,57 @@
 //! Reads an ordinary zone file as the records of a title.
 
-use super::parse::Reader;
-use super::{Findings, dnssec, finish_records, read_record_file, refuse_includes};
+use super::parse::{Dialect, Reader, State};
+use super::{Findings, OVER_QUOTA, check, dnssec, read_record_file, refuse_includes};
 use crate::case::Case;
 use crate::delegation::hidden;
 use crate::name::Name;
 use crate::prefix::Titles;
 use crate::rrset::{Rrset, Rtype};
 
-/// Returns the RRsets and the warnings, or the errors.
-///
-/// A title is part of its parent zone, where NS records at its name delegate it. They are skipped if that would hide
-/// other records of the file, or if an SOA record, which is skipped too, shows that the file is the zone itself.
-/// For a prefix, that zone can also be one of its blocks, or have a name such as `64-95`.
-/// A large `$GENERATE` range of more RRsets than `quota` is refused without expanding it.
+/// A line of a file or an argument.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Location {
+    /// The name that the caller gave to the text.
+    pub input: String,
+    pub line: usize,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReadRrset {
+    pub name: Name,
+    pub rrset: Rrset,
+    /// The last TTL that the text gives for one of the records.
+    pub stated_ttl: Option<u32>,
+    /// Where the first record is.
+    pub location: Location,
+}
+
+/// What an owner's file or arguments contain.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct OwnerRecords {
+    pub rrsets: Vec<ReadRrset>,
+    pub warnings: Findings,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Rejected {
+    /// `bad-record`, or the error code of a limit.
+    pub code: &'static str,
+    pub errors: Findings,
+}
+
+/// The most that a title can hold.
+#[derive(Clone, Copy, Debug)]
+pub struct FileQuota {
+    pub rrsets: usize,
+    pub bytes: usize,
+}
+
+impl FileQuota {
+    pub const UNLIMITED: Self = Self { rrsets: usize::MAX, bytes: usize::MAX };
+}
+
+/// Like [`read_title_file`], without locations.
 pub fn check_title_file(
     text: &str,
     file_name: &str,
@@ -21,29 +59,79 @@ pub fn check_title_file(
     default_ttl: u32,
     quota: Option<usize>,
 ) -> Result<(Vec<(Name, Rrset)>, Findings), Findings> {
+    let quota = FileQuota { rrsets: quota.unwrap_or(usize::MAX), ..FileQuota::UNLIMITED };
+    let read = read_title_file(text, file_name, title, default_ttl, quota).map_err(|rejected| rejected.errors)?;
+    Ok((read.rrsets.into_iter().map(|it| (it.name, it.rrset)).collect(), read.warnings))
+}
+
+/// Reads an owner's zone file, and stops once it is clear that the records exceed `quota`.
+///
+/// A title is part of its parent zone, where NS records at its name delegate it. They are skipped if that would hide
+/// other records of the file, or if an SOA record, which is skipped too, shows that the file is the zone itself.
+/// For a prefix, that zone can also be one of its blocks, or have a name such as `64-95`.
+pub fn read_title_file(
+    text: &str,
+    file_name: &str,
+    title: &Name,
+    default_ttl: u32,
+    quota: FileQuota,
+) -> Result<OwnerRecords, Rejected> {
+    read(text, file_name, title, State::of_title(title, default_ttl, Dialect::File), quota)
+}
+
+fn read(
+    text: &str,
+    file_name: &str,
+    title: &Name,
+    mut state: State,
+    quota: FileQuota,
+) -> Result<OwnerRecords, Rejected> {
     let mut loader = refuse_includes;
     let mut reader = Reader::new(&mut loader);
     reader.case = Case::Preserved;
-    reader.budget.max_rrsets = quota.unwrap_or(usize::MAX);
-    read_record_file(&mut reader, text, file_name, title, default_ttl);
+    (reader.budget.max_rrsets, reader.budget.max_title_bytes) = (quota.rrsets, quota.bytes);
+    read_record_file(&mut reader, text, file_name, state.clone());
+    // Such an SOA record shows that the file omits the dot after the title's name, as Cloudflare and Azure do.
+    let doubled = Name::parse(&title.to_host(), Some(title));
+    if state.undotted.is_none() && doubled.is_ok_and(|name| reader.rrsets.contains_key(&(name, Rtype::SOA))) {
+        drop(reader);
+        state.undotted = Some(title.clone());
+        return read(text, file_name, title, state, quota);
+    }
     dnssec::drop_signer_state(&mut reader);
     let is_prefix_zone = |name: &Name| name.parent() == title.parent() && Titles::Prefixes.covers(title, name);
     let apex = reader.rrsets.keys().find(|(name, rtype)| *rtype == Rtype::SOA && is_prefix_zone(name));
     let title = &apex.map_or(title, |(name, _)| name).clone();
     let is_zone = reader.rrsets.contains_key(&(title.clone(), Rtype::SOA));
-    reader.skip(title, Rtype::SOA, "the cluster maintains the zone's SOA record");
+    reader.skip(title, Rtype::SOA, "this record describes the previous DNS host, and is not needed");
     if reader.rrsets.contains_key(&(title.clone(), Rtype::NS)) {
         let records = reader.rrsets.iter().map(|((name, rtype), it)| {
             (name.clone(), Rrset::new(*rtype, it.ttl, if *rtype == Rtype::NS { it.rdatas.clone() } else { Vec::new() }))
         });
         if is_zone || !hidden(&Vec::from_iter(records)).is_empty() {
-            let why =
-                "a delegation would hide the title's other records. To delegate the title, set only NS, DS and glue";
+            let why = "these name servers would answer in place of your other records. To delegate the name to them, set only NS, DS and glue";
             reader.skip(title, Rtype::NS, why);
             reader.skip(title, Rtype::DS, "it belongs to the skipped NS records");
         }
     }
-    finish_records(reader)
+    finish(reader)
+}
+
+pub(super) fn finish(mut reader: Reader<'_, '_>) -> Result<OwnerRecords, Rejected> {
+    check::targets(&mut reader);
+    let rrsets = std::mem::take(&mut reader.rrsets).into_iter().map(|((name, rtype), it)| ReadRrset {
+        name,
+        rrset: Rrset::new(rtype, it.ttl, it.rdatas),
+        stated_ttl: it.stated_ttl,
+        location: Location { input: reader.files[it.file].clone(), line: it.line },
+    });
+    let (rrsets, stopped) = (Vec::from_iter(rrsets), reader.stopped);
+    let (errors, warnings) = reader.findings();
+    if errors.is_empty() {
+        return Ok(OwnerRecords { rrsets, warnings });
+    }
+    let has_large_range = errors.iter().any(|error| error.message.contains(OVER_QUOTA));
+    Err(Rejected { code: stopped.unwrap_or(if has_large_range { "too-many-rrsets" } else { "bad-record" }), errors })
 }
 
 #[cfg(test)]

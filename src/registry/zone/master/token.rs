@@ -20,13 +20,26 @@ pub struct Entry<'a> {
     /// The line starts with a blank: the owner is the one before.
     pub starts_blank: bool,
     pub tokens: Vec<Token<'a>>,
+    /// A comment starts in the middle of an unquoted word, as in `v=DMARC1; p=none`.
+    pub is_cut: bool,
+}
+
+/// Where a semicolon outside quotes starts a comment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Comments {
+    /// As in RFC 1035.
+    Anywhere,
+    BetweenWords,
+    /// Also before the first word. The entry must be on one line.
+    AfterQuotes,
+    Nowhere,
 }
 
 /// Reads entries off a text.
+#[derive(Clone)]
 pub(crate) struct Entries<'a> {
     text: &'a str,
-    /// Bytes that stand for themselves within a word.
-    plain: &'static [bool; 256],
+    pub comments: Comments,
     /// What was read of it.
     at: usize,
     line: usize,
@@ -56,12 +69,12 @@ const fn all_but(special: &[u8]) -> [bool; 256] {
 
 impl<'a> Entries<'a> {
     pub(crate) fn new(text: &'a str) -> Self {
-        Self { text, plain: &IN_FILES, at: 0, line: 1 }
+        Self { text, comments: Comments::Anywhere, at: 0, line: 1 }
     }
 
     /// Of an argument on a command line: `;` stands for itself.
     pub(crate) fn of_argument(text: &'a str) -> Self {
-        Self { plain: &IN_ARGUMENTS, ..Self::new(text) }
+        Self { comments: Comments::Nowhere, ..Self::new(text) }
     }
 
     /// Leaves the rest of the line out, after an error in it.
@@ -86,10 +99,12 @@ impl<'a> Entries<'a> {
     fn entry(&mut self) -> Result<Entry<'a>, TokenError> {
         let bytes = self.text.as_bytes();
         let starts_blank = bytes.get(self.at).copied().is_some_and(is_blank);
-        let mut entry = Entry { line: self.line, starts_blank, tokens: Vec::with_capacity(USUAL_TOKENS) };
+        let tokens = Vec::with_capacity(USUAL_TOKENS);
+        let mut entry = Entry { line: self.line, starts_blank, tokens, is_cut: false };
         let mut opened: Option<usize> = None;
         while let Some(&byte) = bytes.get(self.at) {
             match byte {
+                b'\n' if opened.is_some() && self.comments == Comments::AfterQuotes => break,
                 b'\n' => {
                     self.at += 1;
                     self.line += 1;
@@ -98,7 +113,10 @@ impl<'a> Entries<'a> {
                     }
                 }
                 b' ' | b'\t' | b'\r' => self.at += 1,
-                b';' if !self.plain[usize::from(b';')] => self.skip_line(),
+                b';' if self.starts_comment(entry.tokens.last()) => {
+                    entry.is_cut |= self.is_glued() && entry.tokens.last().is_some_and(|last| !last.quoted);
+                    self.skip_line();
+                }
                 b'(' if opened.is_some() => return Err((self.line, "nested opening parenthesis: remove one".into())),
                 b'(' => {
                     opened = Some(self.line);
@@ -130,9 +148,21 @@ impl<'a> Entries<'a> {
         }
     }
 
+    fn starts_comment(&self, previous: Option<&Token<'_>>) -> bool {
+        match self.comments {
+            Comments::Anywhere | Comments::BetweenWords => true,
+            Comments::AfterQuotes => previous.is_none_or(|token| token.quoted && !token.glued),
+            Comments::Nowhere => false,
+        }
+    }
+
+    fn is_glued(&self) -> bool {
+        self.at > 0 && !matches!(self.text.as_bytes()[self.at - 1], b' ' | b'\t' | b'\r' | b'\n' | b'(' | b')')
+    }
+
     fn token(&mut self) -> Result<Token<'a>, TokenError> {
-        let (bytes, begin, plain) = (self.text.as_bytes(), self.at, self.plain);
-        let glued = begin > 0 && !matches!(bytes[begin - 1], b' ' | b'\t' | b'\r' | b'\n' | b'(' | b')');
+        let (bytes, begin, glued) = (self.text.as_bytes(), self.at, self.is_glued());
+        let plain = if self.comments == Comments::Anywhere { &IN_FILES } else { &IN_ARGUMENTS };
         if bytes[begin] == b'"' {
             let end = self.closing_quote(begin + 1)?;
             self.at = end + 1;
