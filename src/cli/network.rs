@@ -142,7 +142,7 @@ Examples:
   torrens network join plan.toml --dir /var/lib/torrens.new --settings-from /var/lib/torrens \\
     --root-share /media/usb/successor-root-share.key")]
 pub struct JoinArgs {
-    /// An invitation, the URL of a running cluster's member, or a plan file
+    /// An invitation or a file with one, the URL of a running cluster's member, or a plan file
     #[arg(value_name = "INVITATION|URL|FILE")]
     source: PathBuf,
     #[command(flatten)]
@@ -341,7 +341,8 @@ const UNLOCKED: &str = "member.key has no passphrase, so it and your share of th
 impl JoinArgs {
     async fn run(self) -> Result<Report, Failure> {
         let Self { source, setup: args, machine, settings } = &self;
-        match source.to_str().filter(|_| !source.exists()) {
+        let saved = saved_invitation(source);
+        match source.to_str().filter(|_| !source.exists()).or(saved.as_deref()) {
             Some(text) if text.contains(Invitation::PREFIX) => {
                 Box::pin(setup::invited::run(text, machine, args, &settings.read()?)).await
             }
@@ -356,6 +357,13 @@ impl JoinArgs {
             ))),
         }
     }
+}
+
+/// The text of a file that has an invitation rather than a plan. A pipe is not read, because a plan needs it.
+fn saved_invitation(path: &Path) -> Option<String> {
+    let bytes = path.is_file().then(|| torrens_client::input::read(path).ok()).flatten()?;
+    let text = torrens_core::text::decode_lossy(&bytes);
+    (text.contains(Invitation::PREFIX) && !text.contains("[[")).then(|| text.to_string())
 }
 
 impl MachineArgs {

@@ -4,8 +4,15 @@ use std::path::Path;
 
 use super::output::Failure;
 use crate::limits::MAX_CONFIG_FILE;
+use torrens_client::input::fingerprint::Malformed;
 use torrens_client::input::{self, InputError};
 use torrens_core::text::{decode_lossy, normalize, token};
+
+impl From<Malformed> for Failure {
+    fn from(error: Malformed) -> Self {
+        Self::Usage(error.to_string())
+    }
+}
 
 /// Finds a token in another command's output, given as text or as the path of a file.
 pub(super) fn find<T>(text_or_path: &str, what: &str, parse: impl FnMut(&str) -> Option<T>) -> Result<T, Failure> {

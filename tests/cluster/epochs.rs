@@ -248,7 +248,8 @@ fn a_change_that_cannot_succeed_leaves_the_epoch_as_it_was() {
     steps.next("invalid changes and commands");
     bed.as_operator(0, "new remove-member 3", &[]).refused("3 members would remain");
     bed.as_operator(0, &format!("new add-member {card} {card}"), &[]).refused("is a duplicate");
-    bed.run_local("operator join bed/cluster.toml --dir bed/replica-4 --fingerprint 00").wrong("fingerprint is");
+    bed.run_local("operator join bed/cluster.toml --dir bed/replica-4 --fingerprint 0000-0000-0000-0000-0000")
+        .wrong("fingerprint is");
     bed.run_local("operator join bed/cluster.toml --dir absent").wrong("torrens operator new");
 
     steps.next("a newcomer never appears, and a second proposal conflicts with the first");

@@ -125,7 +125,8 @@ fn admit(site: &Site, fingerprint: &str) {
     let url = format!("join http://127.0.0.1:{}", site.port(1) + 1);
     let join = format!("{url} --fingerprint '{fingerprint}'");
     site.run(4, &url).wrong("--fingerprint is required");
-    site.run(4, &format!("{url} --fingerprint 0000")).wrong("not 0000");
+    site.run(4, &format!("{url} --fingerprint 0000")).wrong("malformed");
+    site.run(4, &format!("{url} --fingerprint 0000-0000-0000-0000-0000")).wrong("not 0000");
     site.run_with_clock(4, &join, "+1h").wrong("s ahead of the members'");
     site.run_with_clock(4, &join, "-1h").wrong("s behind the members'");
     assert!(!site.path(4, "home").exists());

@@ -50,7 +50,10 @@ fn a_new_machine_adds_the_cluster_and_previews_an_installation() {
 
     let home = tempfile::tempdir().unwrap();
     let preview = format!("install --dry-run --json --resolver unbound 127.0.0.1:{}", bed.http(0));
-    trust(home.path(), &preview, "0000").out.find("Nothing was changed").expect("a wrong fingerprint is refused");
+    trust(home.path(), &preview, "0000-0000-0000-0000-0000")
+        .out
+        .find("Nothing was changed")
+        .expect("a wrong fingerprint is refused");
     let plan: Value = serde_json::from_str(&trust(home.path(), &preview, &cluster(&bed).fingerprint()).ok()).unwrap();
     assert_eq!(
         plan["consent"],

@@ -71,8 +71,9 @@ pub(super) fn read_cluster(file: &Path, fingerprint: Option<&str>) -> Result<(Cl
             "{path}: not signed by all founders; use the original file, which every replica serves at /cluster.toml"
         )));
     }
-    let digits = |text: &str| text.replace(|c: char| !c.is_ascii_hexdigit(), "").to_ascii_lowercase();
-    if let Some(expected) = fingerprint.filter(|expected| digits(expected) != digits(&found)) {
+    if let Some(expected) = fingerprint
+        && !input::fingerprint::matches(expected, &found)?
+    {
         return Err(Failure::Usage(format!("{path}: the cluster's fingerprint is {found}, not {expected}")));
     }
     Ok((cluster, text))

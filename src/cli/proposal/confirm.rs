@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, Read};
 
 use crate::cli::output::Failure;
+use torrens_client::input::fingerprint;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::rejoin::RejoinRequest;
@@ -22,14 +23,19 @@ pub(super) fn conceal(description: &str, change: &Change) -> String {
 
 /// Checks that `given` has exactly the fingerprints of the change's rejoin requests, in any order.
 pub(super) fn check_fingerprints(change: &Change, given: &[String]) -> Result<(), Failure> {
-    let digits =
-        |text: &str| text.replace(|c: char| c.is_whitespace() || c == '-' || c == ':', "").to_ascii_lowercase();
-    let mut given: Vec<String> = given.iter().map(|it| digits(it)).collect();
-    let mut expected: Vec<String> = requests(change).iter().map(|it| digits(&it.fingerprint())).collect();
-    given.sort();
-    expected.sort();
-    Err(Failure::Usage(match expected.len() {
-        _ if given == expected => return Ok(()),
+    let mut missing: Vec<String> = requests(change).iter().map(RejoinRequest::fingerprint).collect();
+    let count = missing.len();
+    for text in given.iter().filter(|_| given.len() == count) {
+        let equal = missing.iter().map(|expected| fingerprint::matches(text, expected));
+        let equal = equal
+            .collect::<Result<Vec<bool>, _>>()
+            .map_err(|error| Failure::Usage(format!("not approved: {error}")))?;
+        if let Some(at) = equal.iter().position(|is_equal| *is_equal) {
+            missing.swap_remove(at);
+        }
+    }
+    Err(Failure::Usage(match count {
+        _ if missing.is_empty() && given.len() == count => return Ok(()),
         0 => "not approved: --fingerprint is only for a `rejoin` proposal".into(),
         count if count != given.len() => {
             format!("not approved: pass one --fingerprint for each of the {count} requests")

@@ -36,7 +36,7 @@ impl Source {
         }
         let found = cluster.fingerprint();
         match fingerprint {
-            Some(expected) if digits(expected) == digits(&found) => Ok((cluster, text)),
+            Some(expected) if input::fingerprint::matches(expected, &found)? => Ok((cluster, text)),
             Some(expected) => Err(Failure::Usage(format!(
                 "{source}: the cluster's fingerprint is {found}, not {expected}. Nothing was changed"
             ))),
@@ -70,9 +70,4 @@ pub fn api_address(source: &str) -> String {
     } else {
         format!("{authority}:{port}")
     }
-}
-
-/// The digits of a fingerprint, however they are grouped.
-pub fn digits(text: &str) -> String {
-    text.chars().filter(char::is_ascii_hexdigit).map(|digit| digit.to_ascii_lowercase()).collect()
 }

@@ -2,6 +2,8 @@
 
 #[doc(hidden)]
 pub mod durations;
+#[doc(hidden)]
+pub mod fingerprint;
 
 use std::fmt;
 use std::io::Read;

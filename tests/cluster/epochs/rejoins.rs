@@ -57,11 +57,13 @@ fn only_a_member_without_its_keys_rejoins_and_it_keeps_the_registrys_consent() {
     let _member = bed.start_replica(3);
     assert!(bed.as_operator(3, "review", &[]).ok().starts_with("No proposal awaits"));
     for command in ["review".to_owned(), format!("approve {id}")] {
-        let run = bed.at_terminal(1, &command, "y\n0000\n");
+        let run = bed.at_terminal(1, &command, "y\n0000-0000-0000-0000-0000\n");
         assert!(run.code != 0 && run.out.contains("does not match") && !run.out.contains(&fingerprint), "{run:?}");
         containing(run.out, &format!("right to certificates for {HOST}.")).unwrap();
     }
-    bed.as_operator(2, &format!("approve {id} --yes --fingerprint 0000"), &[]).wrong("does not match");
+    bed.as_operator(2, &format!("approve {id} --yes --fingerprint 0000"), &[]).wrong("malformed");
+    bed.as_operator(2, &format!("approve {id} --yes --fingerprint 0000-0000-0000-0000-0000"), &[])
+        .wrong("does not match");
     bed.at_terminal(1, "review", &format!("y\n{}\n", fingerprint.to_uppercase())).ok();
     bed.as_operator(2, &format!("approve {id} --yes"), &["--fingerprint", &fingerprint]).ok();
     bed.await_epoch(2, &[0, 1, 2, 3]);

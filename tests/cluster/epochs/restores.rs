@@ -98,7 +98,8 @@ fn restores_during_and_after_an_epoch_change_end_in_working_members() {
     fs::create_dir(bed.path("replica-0")).unwrap();
     torrens::config::file::write_new(&secrets, &old_secrets, 0o600).unwrap();
     bed.run_local("operator rejoin --dir bed/replica-0").wrong("download /cluster.toml");
-    bed.run_local("operator rejoin bed/cluster.toml --fingerprint 00 --dir bed/replica-0").wrong("fingerprint is");
+    bed.run_local("operator rejoin bed/cluster.toml --fingerprint 0000-0000-0000-0000-0000 --dir bed/replica-0")
+        .wrong("fingerprint is");
     let request = bed.run_local("operator rejoin bed/cluster.toml --dir bed/replica-0").ok();
     fs::write(bed.folder.path().join("request"), &request).unwrap();
     let _founder = bed.start_replica(0);

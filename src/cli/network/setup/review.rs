@@ -8,9 +8,9 @@ use super::questions::{can_ask, confirm};
 use super::{SetupArgs, progress};
 use crate::cli::network::{SETTINGS, report, warnings};
 use crate::cli::output::{Failure, Report};
-use crate::cli::trust::source::digits;
 use crate::limits::MAX_REVIEWED_RRSETS;
 use torrens_ceremony::Plan;
+use torrens_client::input;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::directory::rules::NEWEST;
 use torrens_server::internal::{Progress, ceremony_progress};
@@ -29,7 +29,7 @@ pub(super) fn refusal(plan: &Plan, dir: &Path, args: &SetupArgs, notes: &str) ->
     let (found, others) = (fingerprint(plan), plan.members.len() - 1);
     progress(&format!("\n{}{notes}\nPlan fingerprint: {found}\n", describe(plan, dir)));
     let reason = match &args.fingerprint {
-        Some(expected) if digits(expected) == digits(&found) => return Ok(None),
+        Some(expected) if input::fingerprint::matches(expected, &found)? => return Ok(None),
         Some(expected) => format!(
             "this machine's plan has the fingerprint {found}, not {expected}. Compare it with every other operator: \
              the inviter may have shown you different plans"
