@@ -27,6 +27,7 @@ pub mod edit {
 
 /// Keys that owners publish for SSH, signatures and TLS.
 pub mod keys {
+    pub use crate::keys::choice::Choice;
     pub use crate::keys::file::Key;
     pub use crate::keys::lookup::LookupError;
     pub use crate::keys::pin::Pin;

@@ -9,10 +9,10 @@
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 
-use data_encoding::BASE64;
 use sha2::{Digest as _, Sha256};
 
 use super::signer::Signed;
+use crate::keys::ssh::{self, SshKey};
 use crate::limits::MAX_AGENT_ANSWER;
 use torrens_core::crypto::ed25519::{PublicKey, Signature};
 use torrens_core::crypto::p256::{Assertion, HardwareKey, Point, normalized};
@@ -66,7 +66,7 @@ impl AgentKey {
     pub fn parse(text: &str) -> Option<Result<Self, String>> {
         let mut words = text.split_whitespace();
         let kind = words.next()?;
-        if !kind.starts_with("ssh-") && !kind.starts_with("ecdsa-") && !kind.starts_with("sk-") {
+        if !ssh::is_type(kind) {
             return None;
         }
         if ![ED25519, P256, SECURITY_KEY].contains(&kind) {
@@ -77,27 +77,20 @@ impl AgentKey {
                  with `ssh-keygen -t ecdsa-sk`"
             )));
         }
-        let mut base64 = String::new();
-        let key = words.take(MAX_KEY_LINES).find_map(|piece| {
-            base64.push_str(piece);
-            Self::read(BASE64.decode(base64.as_bytes()).ok()?, kind)
-        });
-        Some(key.ok_or_else(|| "the public key is truncated or corrupt".to_owned()))
+        let key = SshKey::from_words(kind, words.take(MAX_KEY_LINES)).ok().and_then(|key| Self::of(&key));
+        Some(key.ok_or_else(|| ssh::CORRUPT.to_owned()))
     }
 
-    fn read(blob: Vec<u8>, kind: &str) -> Option<Self> {
-        let mut rest = &blob[..];
-        (string(&mut rest)? == kind.as_bytes()).then_some(())?;
-        let kind = if kind == ED25519 {
-            Kind::Ed25519(PublicKey(string(&mut rest)?.try_into().ok()?))
-        } else {
-            (string(&mut rest)? == b"nistp256").then_some(())?;
-            let key = Point::from_sec1(string(&mut rest)?)?;
-            let application = if kind == SECURITY_KEY { Some(string(&mut rest)?.to_vec()) } else { None };
-            Kind::P256 { key, application }
+    /// `None` if a key of this type cannot own a title.
+    pub(crate) fn of(key: &SshKey) -> Option<Self> {
+        let kind = match (key.kind(), &key.fields()[..]) {
+            (ED25519, [point]) => Kind::Ed25519(PublicKey((*point).try_into().ok()?)),
+            (P256 | SECURITY_KEY, [_, point, rest @ ..]) => {
+                Kind::P256 { key: Point::from_sec1(point)?, application: rest.first().map(|it| it.to_vec()) }
+            }
+            _ => return None,
         };
-        rest.is_empty().then_some(())?;
-        Some(Self { blob, kind })
+        Some(Self { blob: key.blob().to_vec(), kind })
     }
 
     /// What it is known by.
@@ -157,12 +150,8 @@ impl AgentKey {
     }
 }
 
-/// The next string: its length, four bytes, stands before it (RFC 4251 §5).
 fn string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (length, after) = rest.split_first_chunk::<4>()?;
-    let (string, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-    *rest = after;
-    Some(string)
+    ssh::string(rest).ok()
 }
 
 fn framed(bytes: &[u8]) -> Vec<u8> {
@@ -171,6 +160,8 @@ fn framed(bytes: &[u8]) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use data_encoding::BASE64;
+
     use super::*;
 
     fn line(kind: &str, parts: &[&[u8]]) -> String {

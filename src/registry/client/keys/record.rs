@@ -8,8 +8,10 @@ use sha2::{Digest, Sha256};
 
 use super::file::Key;
 use super::ssh::SshKey;
+use crate::input::fingerprint;
 use torrens_registry::internal::access::RecordKind;
 use torrens_zone::case::Case;
+use torrens_zone::limits::MAX_RDATA;
 use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rtype_from_text;
@@ -17,6 +19,7 @@ use torrens_zone::rrset::{Rrset, Rtype};
 
 pub(super) const SSHFP: Rtype = Rtype(44);
 const TLSA: Rtype = Rtype(52);
+const MAX_TLSA_DATA: usize = MAX_RDATA - 3;
 const HTTPS_PORT: u16 = 443;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -95,6 +98,8 @@ impl Slot {
             (Purpose::Tls, Key::Tls { public_key, .. }) => {
                 Ok(vec![record(&self.owner, TLSA, [vec![3, 1, 1], Fingerprint::of(public_key).0].concat())])
             }
+            (Purpose::Tls, Key::Tlsa(rdata)) => Ok(vec![record(&self.owner, TLSA, rdata.clone())]),
+            (_, Key::Tlsa(_)) => Err("this is TLSA data, not an SSH key"),
             (Purpose::Tls, Key::Ssh(_)) => Err("this is an SSH key, but TLS needs a certificate"),
             (_, Key::Tls { .. }) => Err("this is not an SSH key; `ssh-keygen -i -m PKCS8` converts a PEM public key"),
             (purpose, Key::Ssh(key)) => {
@@ -127,6 +132,24 @@ impl Fingerprint {
     pub(super) fn of(data: &[u8]) -> Self {
         Self(Sha256::digest(data).to_vec())
     }
+
+    pub(super) fn of_tlsa(rdata: &[u8]) -> Self {
+        match rdata {
+            [_, _, 0, data @ ..] => Self::of(data),
+            _ => Self(rdata.get(3..).unwrap_or_default().to_vec()),
+        }
+    }
+}
+
+/// Reads the four fields of a TLSA record, as `torrens key lookup` prints them.
+pub(super) fn tlsa_from_text(text: &str) -> Option<Vec<u8>> {
+    let mut words = text.split_whitespace();
+    let mut field =
+        |largest: u8| words.next().filter(|it| it.len() == 1)?.parse::<u8>().ok().filter(|it| *it <= largest);
+    let fields = [field(3)?, field(1)?, field(2)?];
+    let data = HEXLOWER_PERMISSIVE.decode(words.collect::<String>().as_bytes()).ok()?;
+    matches!((fields[2], data.len()), (0, 32..=MAX_TLSA_DATA) | (1, 32) | (2, 64))
+        .then(|| [&fields[..], &data[..]].concat())
 }
 
 impl fmt::Display for Fingerprint {
@@ -142,12 +165,22 @@ impl FromStr for Fingerprint {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bytes = match text.trim().strip_prefix("SHA256:") {
-            Some(base64) => BASE64_NOPAD.decode(base64.trim_end_matches('=').as_bytes()),
-            None => HEXLOWER_PERMISSIVE.decode(text.replace([':', ' '], "").as_bytes()),
+        const LENGTHS: [usize; 3] = [20, 32, 64];
+        let hexadecimal = || LENGTHS.into_iter().find_map(|length| fingerprint::read(text, length).ok());
+        // `ssh-keygen -l` and `torrens key list` print other words around it.
+        let base64 = || match text.split("SHA256:").collect::<Vec<_>>()[..] {
+            [_, rest] => {
+                let digits = rest.split(|it: char| !it.is_ascii_alphanumeric() && !"+/".contains(it)).next()?;
+                BASE64_NOPAD.decode(digits.as_bytes()).ok().filter(|bytes| LENGTHS.contains(&bytes.len()))
+            }
+            _ => None,
         };
-        let bytes = bytes.ok().filter(|bytes| [20, 32, 64].contains(&bytes.len()));
-        bytes.map(Self).ok_or("expected SHA256:BASE64 or a hexadecimal digest, as `torrens key list` prints")
+        let tlsa = || tlsa_from_text(text).map(|rdata| Self::of_tlsa(&rdata).0);
+        base64()
+            .or_else(tlsa)
+            .or_else(hexadecimal)
+            .map(Self)
+            .ok_or("expected SHA256:BASE64 or a hexadecimal digest, as `torrens key list` prints")
     }
 }
 
@@ -182,8 +215,8 @@ impl KeyRecord {
 
     pub fn fingerprint(&self) -> Option<Fingerprint> {
         match (self.rtype, self.rdata.as_slice()) {
-            (TLSA, [_, _, 0, data @ ..]) => Some(Fingerprint::of(data)),
-            (SSHFP, [_, _, digest @ ..]) | (TLSA, [_, _, _, digest @ ..]) => Some(Fingerprint(digest.to_vec())),
+            (TLSA, [_, _, _, ..]) => Some(Fingerprint::of_tlsa(&self.rdata)),
+            (SSHFP, [_, _, digest @ ..]) => Some(Fingerprint(digest.to_vec())),
             _ => self.ssh_key().map(|key| key.fingerprint()),
         }
     }

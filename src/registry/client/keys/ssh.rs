@@ -26,7 +26,7 @@ const TYPES: [(&str, Algorithm); 7] = [
     ("sk-ecdsa-sha2-nistp256@openssh.com", Algorithm::Ecdsa("nistp256", 65)),
 ];
 
-pub(super) const CORRUPT: &str = "the public key is truncated or corrupt";
+pub(crate) const CORRUPT: &str = "the public key is truncated or corrupt";
 
 /// A public key in its canonical encoding, so that it has only one fingerprint. It displays as `TYPE BASE64`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,6 +72,31 @@ impl SshKey {
         Self::from_base64(base64).ok().filter(|key| key.kind == kind)
     }
 
+    /// Reads the base64 that follows `kind`. A key that a mail client has wrapped takes several words.
+    pub(crate) fn from_words<'a>(kind: &str, words: impl Iterator<Item = &'a str>) -> Result<Self, &'static str> {
+        let mut base64 = String::new();
+        for word in words {
+            base64.push_str(word);
+            match Self::from_base64(&base64) {
+                Ok(key) if key.kind != kind => break,
+                Err(CORRUPT) if base64.len() < 2 * MAX_SSH_KEY => {}
+                result => return result,
+            }
+        }
+        Err(CORRUPT)
+    }
+
+    /// The wire format.
+    pub(crate) fn blob(&self) -> &[u8] {
+        &self.blob
+    }
+
+    /// The fields of the wire format after the type.
+    pub(crate) fn fields(&self) -> Vec<&[u8]> {
+        let mut rest = self.blob.as_slice();
+        std::iter::from_fn(|| string(&mut rest).ok()).skip(1).collect()
+    }
+
     pub fn kind(&self) -> &'static str {
         self.kind
     }
@@ -103,7 +128,13 @@ impl fmt::Display for SshKey {
     }
 }
 
-fn string<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], &'static str> {
+/// Whether a word starts like the name of a key type.
+pub(crate) fn is_type(word: &str) -> bool {
+    ["ssh-", "ecdsa-", "sk-"].iter().any(|prefix| word.starts_with(prefix))
+}
+
+/// Splits off a `string` (RFC 4251 §5).
+pub(crate) fn string<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], &'static str> {
     let (length, tail) = rest.split_first_chunk().ok_or(CORRUPT)?;
     let (value, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize).ok_or(CORRUPT)?;
     *rest = tail;
