@@ -13,6 +13,8 @@ pub use torrens_server::limits::*;
 /// RRsets of each zone that founders see in their terminal, besides KEY records. The plan file has the others.
 #[cfg(feature = "server")]
 pub(crate) const MAX_REVIEWED_RRSETS: usize = 200;
+/// Changed records that an edit lists at a terminal. Redirected and JSON output have all of them.
+pub(crate) const MAX_TERMINAL_LINES: usize = 200;
 /// Pages of certificates that `retire-root` lists.
 #[cfg(feature = "server")]
 pub(crate) const MAX_ROOT_USAGE_PAGES: usize = 20;

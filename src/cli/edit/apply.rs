@@ -12,12 +12,13 @@ use super::journal::Journal;
 use super::plan::{Context, Plan};
 use super::reading::{SMALL_TITLE, View};
 use super::records::Place;
-use super::{Edit, EditError, check, grants, overtaken};
+use super::{Edit, EditError, Notice, check, grants, hidden, overtaken};
 use crate::cli::operation::{Accepted, Done, Owner, conclude};
 use crate::cli::output::{Exit, Failure, Report};
 use crate::cli::replacement::Replacement;
 use crate::limits::MAX_OPERATION;
 use torrens_client::edit as library;
+use torrens_client::input::fingerprint;
 use torrens_client::internal::edit::{self as edit_loop, Editor, Ended, Options, Reading, fits_one_operation};
 use torrens_client::report::TitleReport;
 use torrens_client::signer::sign_by_all;
@@ -28,7 +29,7 @@ use torrens_zone::rrset::Rtype;
 pub struct Applied {
     /// For a draft, what it will change.
     pub diff: Diff,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Notice>,
     pub outcome: Outcome,
     /// What was submitted.
     pub changes: Vec<RecordChange>,
@@ -86,7 +87,7 @@ impl Applied {
         };
         add_to(&mut report, &self.diff, self.tally);
         report.json["grants"] = json!(access);
-        report.json["warnings"] = json!(self.warnings);
+        Notice::add_all(&self.warnings, &mut report);
         report
     }
 }
@@ -105,7 +106,8 @@ pub async fn plan(owner: &Owner, edit: &Edit) -> Result<Plan, EditError> {
     let result = owner.client.plan_edit(&owner.name, &mut run).await;
     run.journal.save();
     let mut plan = result.map(|_| run.plan.expect("a run succeeds only with a plan"))?;
-    check::before_submitting(owner, &plan).await?;
+    let checked = check::before_submitting(owner, &plan).await;
+    checked.map_err(|error| check::explain(error, edit, &plan, &owner.signers()))?;
     plan.warnings.extend(check::unknown_signers(&plan.view.title, &owner.signers()));
     Ok(plan)
 }
@@ -120,7 +122,7 @@ pub async fn apply(owner: &Owner, edit: &Edit) -> Result<Applied, EditError> {
     }
     run.journal.save();
     match (result, run.plan.take()) {
-        (Ok(outcome), Some(plan)) => Ok(run.finish(plan, outcome).await),
+        (Ok(outcome), Some(plan)) => Ok(run.finish(plan, outcome)),
         (Err(error), plan) => Err(run.stopped(error, plan.as_ref())),
         (Ok(_), None) => unreachable!("a run succeeds only with a plan"),
     }
@@ -263,16 +265,27 @@ impl<'a> Run<'a> {
     /// Plans the edit, and journals the intent.
     async fn plan_for(&mut self, view: View) -> Result<edit_loop::Plan, EditError> {
         let (owner, edit) = (self.owner, &self.edit);
-        let plan = self.plan.insert(Plan::new(edit, view, &owner.signers(), &self.context)?);
+        let mut plan = Plan::new(edit, view, &owner.signers(), &self.context)?;
+        // A new plan omits the changes that are committed.
+        for earlier in self.plan.iter().filter(|_| self.operations > 0).flat_map(|earlier| &earlier.warnings) {
+            if hidden::CODES.contains(&earlier.code) && !plan.warnings.iter().any(|it| it.name == earlier.name) {
+                plan.warnings.push(earlier.clone());
+            }
+        }
+        let plan = self.plan.insert(plan);
         if let Some(load) = &edit.load {
             load.check(&owner.client, plan).await?;
         }
         if let Some(previewed) = &edit.fingerprint {
             let mut effects = self.effects.clone();
             diff::compose(&mut effects, plan.effects.clone());
-            if diff::fingerprint(&effects) != *previewed {
-                let message = "the edit no longer has the effect that the preview showed: preview it again";
-                return Err(Report::refused("preview-outdated", message).into());
+            let message = match fingerprint::matches(previewed, &diff::fingerprint(&effects)) {
+                Ok(true) => None,
+                Ok(false) => Some("the edit no longer has the effect that the preview showed: preview it again".into()),
+                Err(malformed) => Some(malformed.to_string()),
+            };
+            if let Some(message) = message {
+                return Err(Report::refused("preview-outdated", &message).into());
             }
         }
         if !self.is_preview {
@@ -302,24 +315,20 @@ impl<'a> Run<'a> {
         Some(Tally { rrsets, unchanged: rrsets.saturating_sub(applied + pending), applied, operations })
     }
 
-    async fn finish(self, mut plan: Plan, outcome: Outcome) -> Applied {
+    fn finish(self, mut plan: Plan, outcome: Outcome) -> Applied {
         let is_draft = matches!(outcome, Outcome::Draft(_));
         if let Some(load) = self.edit.load.as_ref().filter(|_| !is_draft) {
             let sequence = self.sequence.unwrap_or(plan.view.title.sequence);
-            plan.warnings.extend(load.record(&self.owner.client, &plan, sequence).err());
+            let unsaved = load.record(&self.owner.client, &plan, sequence).err();
+            plan.warnings.extend(unsaved.map(|message| Notice::new("local-state", message)));
         }
         let (tally, title) = (self.tally(&plan, 0).filter(|_| !is_draft), plan.served());
         let Self { owner, journal, changes, effects, overtaken, .. } = self;
         let Plan { mut warnings, max_ttl, .. } = plan;
-        warnings.extend(journal.warnings().iter().cloned().chain(overtaken));
-        drop(journal);
-        let puts = changes.iter().filter(|change| matches!(change, RecordChange::Put { .. }));
-        let puts: BTreeSet<(Name, Rtype)> = puts.map(RecordChange::place).collect();
-        if !puts.is_empty() {
-            warnings.extend(owner.client.occlusion_warnings(&owner.name, &puts).await);
-        }
-        if matches!(outcome, Outcome::Unchanged) {
-            warnings.extend(owner.receipt.iter().map(|_| "no receipt was written: nothing was submitted".into()));
+        warnings.extend(journal.warnings().iter().map(|message| Notice::new("local-state", message)));
+        warnings.extend(overtaken.map(|message| Notice::new("overtaken", message)));
+        if matches!(outcome, Outcome::Unchanged) && owner.receipt.is_some() {
+            warnings.push(Notice::new("no-receipt", "no receipt was written: nothing was submitted"));
         }
         let effects = if is_draft { plan.effects } else { effects };
         Applied { diff: Diff::new(&effects, max_ttl), warnings, outcome, changes, title, effects, tally }
@@ -328,9 +337,10 @@ impl<'a> Run<'a> {
     /// Adds to an error what was changed before it.
     fn stopped(&self, mut error: EditError, plan: Option<&Plan>) -> EditError {
         if let EditError::Refused(report) = &mut error {
-            report.json["warnings"] = json!(plan.map_or(&self.edit.warnings, |plan| &plan.warnings));
+            Notice::add_all(plan.map_or(&self.edit.warnings, |plan| &plan.warnings), report);
         }
         let Some(plan) = plan else { return error };
+        let mut error = check::explain(error, &self.edit, plan, &self.owner.signers());
         let done: BTreeSet<(Name, Rtype)> = self.changes.iter().map(RecordChange::place).collect();
         let pending = plan.changes.iter().filter(|change| !done.contains(&change.place())).count();
         let diff = Diff::new(&self.effects, plan.max_ttl);

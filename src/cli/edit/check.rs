@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::EditError;
+use super::notice::{Notice, locate};
 use super::plan::Plan;
-use super::records;
+use super::{Edit, EditError, records};
 use crate::cli::operation::Owner;
 use crate::cli::output::Report;
 use torrens_client::report::TitleReport;
@@ -17,7 +17,7 @@ use torrens_zone::case::Case;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 use torrens_zone::records::{RecordsError, check_relations, check_spelling, why_not_allowed};
-use torrens_zone::rrset::Rrset;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 pub(super) async fn before_submitting(owner: &Owner, plan: &Plan) -> Result<(), EditError> {
     changes(plan, &owner.signers())?;
@@ -64,6 +64,38 @@ pub(super) fn changes(plan: &Plan, signers: &[PublicKey]) -> Result<(), Refusal>
     Ok(check_relations(&types.collect::<BTreeMap<_, _>>())?)
 }
 
+/// Adds the line of input and a remedy to a refusal, by the replicas or by [`changes`], of one record.
+pub(super) fn explain(error: EditError, edit: &Edit, plan: &Plan, signers: &[PublicKey]) -> EditError {
+    let EditError::Refused(mut report) = error else { return error };
+    let Some(refusal) = changes(plan, signers).err().filter(|it| report.json["code"] == it.code()) else {
+        return report.into();
+    };
+    let title = &plan.view.title.name;
+    let (location, remedy) = match &refusal {
+        Refusal::OutsideTitle { name, .. } => (
+            edit.location(name, None),
+            edit.is_from_file
+                .then(|| format!(". If the file is for another domain, replace that domain with {title} in it")),
+        ),
+        Refusal::NotDelegated { name, rtype, .. } => (edit.location(name, Some(*rtype)), None),
+        Refusal::Records(RecordsError::CnameConflict { name, .. }) if name == title => (
+            edit.location(name, Some(Rtype::CNAME)),
+            Some(". In place of this CNAME record, use A and AAAA records with its target's addresses".into()),
+        ),
+        Refusal::Records(RecordsError::DnameConflict { name, hidden, rtype }) => {
+            (edit.location(hidden, Some(*rtype)).or_else(|| edit.location(name, Some(Rtype::DNAME))), None)
+        }
+        Refusal::Records(error) => (error.place().and_then(|(name, rtype)| edit.location(&name, Some(rtype))), None),
+        _ => (None, None),
+    };
+    if let (Some(remedy), Some(message)) = (remedy, report.json["message"].as_str()) {
+        let longer = format!("{message}{remedy}");
+        report.text = report.text.replacen(message, &longer, 1);
+        report.json["message"] = longer.into();
+    }
+    locate(report, location).into()
+}
+
 fn protection(title: &TitleReport) -> Option<Protection> {
     title.protection.as_ref().map_or_else(|| Some(Protection::none(title.owner)), |report| report.meant())
 }
@@ -82,7 +114,8 @@ pub(super) fn delegated(title: &TitleReport, signers: &[PublicKey]) -> Option<Pr
 }
 
 /// A warning if the signers are neither the owners nor delegates.
-pub(super) fn unknown_signers(title: &TitleReport, signers: &[PublicKey]) -> Option<String> {
+pub(super) fn unknown_signers(title: &TitleReport, signers: &[PublicKey]) -> Option<Notice> {
     let is_unknown = protection(title).is_some_and(|it| !is_owner(&it, signers) && !is_delegate(&it, signers));
-    is_unknown.then(|| format!("these keys are not sufficient to change the records of {}", title.name))
+    let message = format!("these keys are not sufficient to change the records of {}", title.name);
+    is_unknown.then(|| Notice::new("insufficient-keys", message))
 }

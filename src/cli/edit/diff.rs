@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use std::io::{self, IsTerminal};
 
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 
 use super::records::{Place, Stored};
+use crate::limits::MAX_TERMINAL_LINES;
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 
@@ -32,6 +34,23 @@ pub(super) fn compose(effects: &mut Effects, later: Effects) {
 /// Identifies a change, with the RRsets that it replaces.
 pub(super) fn fingerprint(effects: &Effects) -> String {
     HEXLOWER.encode(&hash("torrens record preview", &[&codec::encode(effects)]).0[..16])
+}
+
+/// Shortens a list that would scroll the warnings off a terminal.
+pub(super) fn abridged(text: String) -> String {
+    // Unit tests run in the process that has the developer's terminal.
+    let end =
+        text.match_indices('\n').nth(MAX_TERMINAL_LINES - 1).filter(|_| !cfg!(test) && io::stdout().is_terminal());
+    match end.map(|(end, _)| text.split_at(end + 1)).filter(|(_, rest)| !rest.is_empty()) {
+        Some((shown, rest)) => {
+            let removals = rest.lines().filter(|line| line.starts_with("- ") || line.starts_with("Removes")).count();
+            let additions = rest.lines().count() - removals;
+            format!(
+                "{shown}Not shown: {removals} more removed, {additions} more added. To list all, pipe the output or add --json.\n"
+            )
+        }
+        None => text,
+    }
 }
 
 /// The records that a change removes and adds, as the zone serves them.
@@ -64,6 +83,7 @@ impl Diff {
                 }
             }
         }
+        diff.text = abridged(diff.text);
         diff
     }
 
@@ -71,7 +91,7 @@ impl Diff {
         self.text.is_empty()
     }
 
-    /// One line for each record, starting with `-` or `+`.
+    /// One line for each record, starting with `-` or `+`. A terminal gets only the first lines.
     pub fn text(&self) -> &str {
         &self.text
     }

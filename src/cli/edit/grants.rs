@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::diff::Effect;
+use super::diff::{Effect, abridged};
 use super::records::{Place, Stored};
 use torrens_client::internal::keys::KeyRecord;
 use torrens_registry::internal::access::RecordKind;
@@ -53,7 +53,8 @@ impl Difference {
 
     pub(super) fn text(&self) -> String {
         let removed = self.removed.iter().map(|grant| format!("Removes access: {grant}\n"));
-        removed.chain(self.added.iter().map(|grant| format!("Grants access: {grant}\n"))).collect()
+        abridged(removed.collect())
+            + &abridged(self.added.iter().map(|grant| format!("Grants access: {grant}\n")).collect())
     }
 }
 

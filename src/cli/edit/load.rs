@@ -13,11 +13,11 @@ use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::EditError;
 use super::grants::{Difference, is_login_or_consent};
 use super::plan::Plan;
 use super::reading::View;
 use super::records::{EXPORT_HEADER, Place, Records, Stored};
+use super::{EditError, Notice};
 use crate::cli::output::Report;
 use torrens_client::internal::durable;
 use torrens_client::report::{HistoryLine, TitleReport};
@@ -125,12 +125,13 @@ impl Load {
     }
 
     /// Drops the changes to grants from `wanted`, if they are to be skipped. Returns a warning for each.
-    pub(super) fn skip(&self, wanted: &mut BTreeMap<Place, Option<Rrset>>, current: &Records) -> Vec<String> {
+    pub(super) fn skip(&self, wanted: &mut BTreeMap<Place, Option<Rrset>>, current: &Records) -> Vec<Notice> {
         let mut warnings = Vec::new();
         wanted.retain(|place @ (name, rtype), rrset| {
             let is_skipped = self.access == AccessChanges::Skip && self.guards(place);
             if is_skipped && rrset.as_ref().map(Stored::from).as_ref() != current.get(place) {
-                warnings.push(format!("skipped the change to {name} {rtype}, which grants access"));
+                let message = format!("skipped the change to {name} {rtype}, which grants access");
+                warnings.push(Notice::new("access-skipped", message).about(name));
             }
             !is_skipped
         });

@@ -8,8 +8,11 @@ mod apply;
 mod check;
 mod diff;
 mod grants;
+mod hidden;
+mod hosts;
 mod journal;
 mod load;
+mod notice;
 pub mod overtaken;
 mod parse;
 mod plan;
@@ -21,8 +24,13 @@ mod targets;
 mod tests;
 pub mod undo;
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 pub use self::apply::{Applied, Outcome, apply, plan};
+pub use self::hidden::foresee;
 pub use self::load::AccessChanges;
+pub use self::notice::Notice;
 pub use self::parse::doubled_title;
 pub use self::reading::{read, remember};
 pub use self::records::export;
@@ -30,6 +38,7 @@ use super::output::{Failure, Report};
 use torrens_client::NotConfirmed;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_zone::internal::Location;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
@@ -37,14 +46,15 @@ use torrens_zone::rrset::{Rrset, Rtype};
 #[derive(Clone, Default, Debug)]
 pub struct Edit {
     items: Vec<(Verb, RecordChange)>,
-    /// The name of the zone file that the records came from.
-    file: Option<String>,
+    is_from_file: bool,
+    /// Where each RRset starts in the user's text.
+    locations: Arc<BTreeMap<records::Place, Location>>,
     load: Option<load::Load>,
     prune: Option<parse::Prune>,
     reversal: Option<undo::Reversal>,
     submits_unchanged: bool,
     fingerprint: Option<String>,
-    warnings: Vec<String>,
+    warnings: Vec<Notice>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -90,9 +100,17 @@ impl Edit {
     }
 
     /// Adds these warnings to the report.
-    pub fn warn(mut self, warnings: Vec<String>) -> Self {
+    pub fn warn(mut self, warnings: Vec<Notice>) -> Self {
         self.warnings.extend(warnings);
         self
+    }
+
+    /// The line of this RRset, or else the first line with its owner name.
+    fn location(&self, name: &Name, rtype: Option<Rtype>) -> Option<&Location> {
+        let at_name = self.locations.range((name.clone(), Rtype(0))..=(name.clone(), Rtype(u16::MAX)));
+        at_name
+            .min_by_key(|((_, other), location)| (Some(*other) != rtype, location.line))
+            .map(|(_, location)| location)
     }
 
     fn push(mut self, verb: Verb, name: Name, rrset: Rrset) -> Self {

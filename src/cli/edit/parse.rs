@@ -2,16 +2,21 @@
 
 use std::path::Path;
 use std::slice;
+use std::sync::Arc;
+
+use serde_json::json;
 
 use super::load::{AccessChanges, Load};
+use super::notice::locate;
 use super::records::{EXPORT_HEADER, Place};
-use super::{Edit, EditError, Verb};
-use crate::cli::operation::Owner;
-use crate::cli::output::{Failure, Report};
+use super::{Edit, EditError, Notice, Verb, hosts};
+use crate::cli::operation::{Owner, missing_title};
+use crate::cli::output::Report;
 use torrens_client::shell::shell_word;
-use torrens_zone::case::Case;
+use torrens_registry::directory::quota::Quota;
 use torrens_zone::confusable;
-use torrens_zone::master::{Findings, OVER_QUOTA, check_records_with, check_title_file, redaction};
+use torrens_zone::internal::{FileQuota, Location, OwnerRecords, ReadRrset, Rejected, read_arguments, read_title_file};
+use torrens_zone::master::{Findings, redaction};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::parse_owner;
 use torrens_zone::rdata::rtype_from_text;
@@ -19,6 +24,10 @@ use torrens_zone::rrset::Rrset;
 
 /// Seconds that a record is cached if its line does not say.
 const DEFAULT_TTL: u32 = 3600;
+/// Bytes of a file that needs little memory, whatever it has besides ranges.
+const SMALL_FILE: usize = 64 * 1024;
+/// Starts the reader's warning about an RRset that it does not load.
+const SKIPPED: &str = "skipped ";
 
 /// Deletes the RRsets that a zone file does not mention.
 #[derive(Clone, Debug)]
@@ -36,42 +45,43 @@ impl Prune {
 impl Edit {
     /// Replaces the RRsets of these records.
     pub fn set_lines(mut self, lines: &[String], title: &Name) -> Result<Self, EditError> {
-        let rrsets = self.read_lines(lines, title)?;
-        Ok(rrsets.into_iter().fold(self, |edit, (name, rrset)| edit.set(name, rrset)))
+        let rrsets = self.accept(read_lines(lines, title)?);
+        Ok(rrsets.into_iter().fold(self, |edit, it| edit.set(it.name, it.rrset)))
     }
 
     /// Adds these records. A line with a TTL sets that of its whole RRset.
     pub fn add_lines(mut self, lines: &[String], title: &Name) -> Result<Self, EditError> {
-        let read = |line, ttl| check_records_with(Case::Preserved, slice::from_ref(line), title, ttl);
-        self.read_lines(lines, title)?;
-        // A line without a TTL takes the default, so it raises no warning about different TTLs.
-        self.warnings.retain(|warning| !warning.contains("different TTLs"));
-        for line in lines {
-            let (Ok((rrsets, _)), Ok((other, _))) = (read(line, DEFAULT_TTL), read(line, 0)) else { continue };
-            let has_ttl = rrsets == other;
-            for (name, rrset) in rrsets {
-                self = if has_ttl { self.push(Verb::AddWithTtl, name, rrset) } else { self.add(name, rrset) };
+        let rrsets = self.accept(read_lines(lines, title)?);
+        // A line without a TTL takes that of the others.
+        self.warnings.retain(|warning| !warning.message.contains("different TTLs"));
+        for ReadRrset { name, rrset, stated_ttl, .. } in rrsets {
+            let (verb, ttl) = stated_ttl.map_or((Verb::Add, DEFAULT_TTL), |ttl| (Verb::AddWithTtl, ttl));
+            // Adding them one by one merges records that differ only in case.
+            for rdata in rrset.rdatas() {
+                self = self.push(verb, name.clone(), Rrset::new(rrset.rtype, ttl, vec![rdata.clone()]));
             }
         }
         Ok(self)
     }
 
     /// Removes these records, whatever their TTL.
-    pub fn remove_lines(self, lines: &[String], title: &Name) -> Result<Self, EditError> {
-        for line in lines {
+    pub fn remove_lines(mut self, lines: &[String], title: &Name) -> Result<Self, EditError> {
+        for (line, number) in lines.iter().zip(1..) {
             if let [owner, rtype] = line.split_whitespace().collect::<Vec<_>>()[..]
                 && rtype_from_text(rtype).is_some()
-                && Self::default().read_lines(slice::from_ref(line), title).is_err()
+                && read_lines(slice::from_ref(line), title).is_err()
             {
-                return Err(bad_record(&format!(
+                let message = format!(
                     "the record's value is missing. To delete all values, use `torrens title set` with --delete {} {rtype}",
                     shell_word(owner)
-                )));
+                );
+                let input = if lines.len() == 1 { String::new() } else { format!("argument {number}") };
+                return Err(locate(Report::refused("bad-record", &message), Some(&Location { input, line: 1 })).into());
             }
         }
         // Advice on how to write a record is of no use for one that is being removed.
-        let rrsets = Self::default().read_lines(lines, title)?;
-        Ok(rrsets.into_iter().fold(self, |edit, (name, rrset)| edit.remove(name, rrset)))
+        let rrsets = self.accept(OwnerRecords { warnings: Findings::default(), ..read_lines(lines, title)? });
+        Ok(rrsets.into_iter().fold(self, |edit, it| edit.remove(it.name, it.rrset)))
     }
 
     /// Deletes the RRset with this owner name and type.
@@ -79,7 +89,7 @@ impl Edit {
         let name = parse_owner(owner, title).map_err(|error| bad_record(&format!("{owner}: {error}")))?;
         let unknown =
             || bad_record(&format!("{rtype}: unknown record type; expected a type such as A, MX or TYPE65280"));
-        self.warnings.extend(confusable::warning(owner));
+        self.warnings.extend(confusable::warning(owner).map(|warning| Notice::new("look-alike-name", warning)));
         let rtype = rtype_from_text(rtype).ok_or_else(unknown)?;
         self.load.iter_mut().for_each(|load| load.exempt((name.clone(), rtype)));
         Ok(self.delete(name, rtype))
@@ -93,59 +103,74 @@ impl Edit {
         prune: bool,
         access: AccessChanges,
     ) -> Result<Self, EditError> {
-        let quota = quota_for_ranges(owner, text).await?;
-        let edit = Self::read_file(text, &path.display().to_string(), &owner.name, prune, quota)?;
+        let edit = Self::read_file(text, &owner.name, prune, quota(owner, text).await?)?;
         Ok(Self { load: Some(Load::new(text, path, &owner.name, access)), ..edit })
     }
 
-    pub(super) fn read_file(
-        text: &str,
-        file: &str,
-        title: &Name,
-        prune: bool,
-        quota: Option<usize>,
-    ) -> Result<Self, EditError> {
-        let (rrsets, findings) = check_title_file(text, file, title, DEFAULT_TTL, quota).map_err(|mut errors| {
+    pub(super) fn read_file(text: &str, title: &Name, prune: bool, quota: FileQuota) -> Result<Self, EditError> {
+        let read = read_title_file(text, "", title, DEFAULT_TTL, quota).map_err(|mut rejected| {
             // The file could be a key that was passed by mistake.
             if let Some(message) = redaction(text) {
-                errors.redact(file, message);
+                let hint =
+                    if message.starts_with("not a zone file") { ". At a DNS host, export in BIND format" } else { "" };
+                rejected.errors.redact("", &format!("{message}{hint}"));
             }
-            bad_record(&errors.to_string())
+            rejected
         })?;
         let is_export = text.trim_start_matches('\u{feff}').starts_with(EXPORT_HEADER);
         let skipped: Vec<String> =
-            findings.iter().filter_map(|finding| Some(finding.message.strip_prefix("skipped ")?.into())).collect();
+            read.warnings.iter().filter_map(|finding| Some(finding.message.strip_prefix(SKIPPED)?.into())).collect();
         // A failed `export > FILE` leaves such a file.
-        if prune && rrsets.is_empty() && skipped.is_empty() && !is_export {
+        if prune && read.rrsets.is_empty() && skipped.is_empty() && !is_export {
             return Err(bad_record(&format!(
-                "{file} has no records, so --prune would delete all records of {title}. To do that, load an export \
+                "the file has no records, so --prune would delete all records of {title}. To do that, load an export \
                  from which you have deleted them"
             )));
         }
-        let edit = Self {
-            file: Some(file.into()),
+        let mut edit = Self {
+            is_from_file: true,
             prune: prune.then_some(Prune { skipped }),
             submits_unchanged: !prune && !is_export,
-            warnings: texts(&findings).collect(),
             ..Self::default()
         };
-        Ok(rrsets.into_iter().fold(edit, |edit, (name, rrset)| edit.set(name, rrset)))
+        let rrsets = edit.accept(read);
+        if !is_export {
+            edit.warnings.extend(hosts::notices(text, &rrsets));
+        }
+        Ok(rrsets.into_iter().fold(edit, |edit, it| edit.set(it.name, it.rrset)))
     }
 
-    fn read_lines(&mut self, lines: &[String], title: &Name) -> Result<Vec<(Name, Rrset)>, EditError> {
-        let read = |lines: &[String]| check_records_with(Case::Preserved, lines, title, DEFAULT_TTL);
-        let (rrsets, findings) = read(lines).map_err(|errors| {
-            // The shell has split a record into words if the first argument is a single word.
-            let joined = [lines.iter().map(|word| requote(word)).collect::<Vec<_>>().join(" ")];
-            let is_split = lines.len() > 1 && !lines[0].contains(char::is_whitespace);
-            if !is_split {
-                return bad_record(&errors.to_string());
-            }
-            let example = if read(&joined).is_ok() { shell_word(&joined[0]) } else { "'www A 192.0.2.1'".into() };
-            bad_record(&format!("each record must be one argument: put it in quotes, as in {example}"))
-        })?;
-        self.warnings.extend(texts(&findings));
-        Ok(rrsets)
+    /// Keeps the reader's warnings, and the line of each RRset.
+    fn accept(&mut self, OwnerRecords { rrsets, warnings }: OwnerRecords) -> Vec<ReadRrset> {
+        let code = |message: &str| if message.starts_with(SKIPPED) { "record-skipped" } else { "doubtful-record" };
+        self.warnings.extend(warnings.iter().map(|finding| Notice::from_finding(code(&finding.message), finding)));
+        let locations = rrsets.iter().map(|it| ((it.name.clone(), it.rrset.rtype), it.location.clone()));
+        Arc::make_mut(&mut self.locations).extend(locations);
+        rrsets
+    }
+}
+
+fn read_lines(lines: &[String], title: &Name) -> Result<OwnerRecords, EditError> {
+    let read = |lines: &[String]| read_arguments(lines, title, DEFAULT_TTL);
+    read(lines).map_err(|rejected| {
+        // The shell has split a record into words if the first argument is a single word.
+        if lines.len() < 2 || lines[0].contains(char::is_whitespace) {
+            return rejected.into();
+        }
+        let joined = [lines.iter().map(|word| requote(word)).collect::<Vec<_>>().join(" ")];
+        let example = if read(&joined).is_ok() { shell_word(&joined[0]) } else { "'www A 192.0.2.1'".into() };
+        bad_record(&format!("each record must be one argument: put it in quotes, as in {example}"))
+    })
+}
+
+impl From<Rejected> for EditError {
+    fn from(Rejected { code, errors }: Rejected) -> Self {
+        let listed: Vec<Notice> = errors.iter().map(|finding| Notice::from_finding(code, finding)).collect();
+        let omitted = (errors.omitted() > 0).then(|| format!("and {} more", errors.omitted()));
+        let lines: Vec<String> = listed.iter().map(ToString::to_string).chain(omitted).collect();
+        let mut report = Report::refused(code, &lines.join("\n"));
+        (report.json["line"], report.json["errors"]) = (json!(errors.iter().next().map(|it| it.line)), json!(listed));
+        report.into()
     }
 }
 
@@ -154,41 +179,47 @@ fn requote(word: &str) -> String {
     if word.contains(' ') && !word.contains('"') { format!("\"{word}\"") } else { word.into() }
 }
 
-fn texts(findings: &Findings) -> impl Iterator<Item = String> {
-    findings.iter().map(ToString::to_string)
+fn bad_record(message: &str) -> EditError {
+    Report::refused("bad-record", message).into()
 }
 
-pub(super) fn bad_record(message: &str) -> EditError {
-    if message.contains(OVER_QUOTA) {
-        Report::refused("too-many-rrsets", message).into()
-    } else {
-        Report::refused("bad-record", message).into()
+/// The most that the title can hold. It is not looked up for a file that is cheap to read whole.
+async fn quota(owner: &Owner, text: &str) -> Result<FileQuota, EditError> {
+    if text.len() <= SMALL_FILE && !text.contains("$G") && !text.contains("$g") {
+        return Ok(FileQuota::UNLIMITED);
     }
-}
-
-/// The most RRsets that the title can have, if `text` may contain a `$GENERATE` range.
-async fn quota_for_ranges(owner: &Owner, text: &str) -> Result<Option<usize>, Failure> {
-    if !text.contains("$G") && !text.contains("$g") {
-        return Ok(None);
-    }
-    let report = owner.client.title_quota(&owner.name).await?.map(|agreed| agreed.body);
-    Ok(report.and_then(|report| usize::try_from(report.used.rrsets.max(report.quota.rrsets.into())).ok()))
+    let Owner { client, name, .. } = owner;
+    let size = |used: u64| usize::try_from(used).unwrap_or(usize::MAX);
+    let (quota, rrsets, bytes) = match client.title_quota(name).await?.map(|agreed| agreed.body) {
+        Some(report) => (report.quota, size(report.used.rrsets), size(report.used.bytes)),
+        None if client.title_at(name, &[]).await?.body.is_none() => {
+            return Err(missing_title(client, name).await?.into());
+        }
+        None => (Quota::MINIMUM, 0, 0),
+    };
+    Ok(FileQuota { rrsets: rrsets.max(quota.rrsets as usize), bytes: bytes.max(quota.bytes()) })
 }
 
 /// A warning if owner names end in the title twice, as they do when a fully qualified name lacks its trailing dot.
 pub fn doubled_title(owners: &[Name], title: &Name) -> Option<String> {
+    doubled_title_notice(owners, title).map(|notice| notice.message)
+}
+
+pub(super) fn doubled_title_notice(owners: &[Name], title: &Name) -> Option<Notice> {
     let doubled = Name::parse(&title.to_host(), Some(title)).ok()?;
     let mut affected = owners.iter().filter(|owner| owner.is_within(&doubled));
-    let first = affected.next()?.to_string();
+    let name = affected.next()?;
+    let first = name.to_string();
     let written = first.strip_suffix(&format!(".{title}"))?;
     let others = match affected.count() {
         0 => String::new(),
         count => format!(" (and {count} more like it)"),
     };
-    Some(format!(
+    let message = format!(
         "the owner name {written} has no trailing dot, so it expands to {first}: write {written}. if it is fully \
          qualified{others}"
-    ))
+    );
+    Some(Notice::new("missing-dot", message).about(name))
 }
 
 #[cfg(test)]

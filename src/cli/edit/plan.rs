@@ -6,11 +6,12 @@ use serde_json::json;
 
 use super::diff::{self, Diff, Effect, Effects};
 use super::journal::Journal;
-use super::parse::{bad_record, doubled_title};
+use super::notice::{Notice, locate};
+use super::parse::doubled_title_notice;
 use super::prefixes::Classless;
 use super::reading::View;
 use super::records::{self, Place, Records, Stored};
-use super::{Edit, EditError, Verb, check, grants, targets};
+use super::{Edit, EditError, Verb, check, grants, hidden, targets};
 use crate::cli::operation::Owner;
 use crate::cli::output::Report;
 use torrens_client::internal::edit::{self as rrsets, change, contains, fits_one_operation, with};
@@ -26,7 +27,7 @@ use torrens_zone::rrset::{Rrset, Rtype};
 /// An edit's effect on one version of a title.
 pub struct Plan {
     pub diff: Diff,
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Notice>,
     pub(super) view: View,
     /// What to submit.
     pub(super) changes: Vec<RecordChange>,
@@ -83,7 +84,14 @@ impl Plan {
             return View::read(client, name, None, journal).await;
         }
         let glue = changes.clone().flat_map(|change| targets::inside(name, change, Rtype::NS));
-        View::covering(owner, changes.map(|change| change.name().clone()).chain(glue).collect(), journal).await
+        let mut names: BTreeSet<Name> = changes.clone().map(|change| change.name().clone()).chain(glue).collect();
+        if View::is_selective(owner, names.len()).await?
+            && let Some(around) = hidden::names_around(client, name, &Vec::from_iter(changes)).await?
+        {
+            names.extend(around);
+            return View::read(client, name, Some(&Vec::from_iter(names)), journal).await;
+        }
+        View::read(client, name, None, journal).await
     }
 
     pub(super) fn new(edit: &Edit, view: View, signers: &[PublicKey], context: &Context) -> Result<Self, EditError> {
@@ -95,7 +103,8 @@ impl Plan {
         if !edit.submits_unchanged || edit.items.iter().any(|(verb, _)| *verb != Verb::Replace) {
             view.require_complete()?;
         } else if is_blind {
-            warnings.push("the replicas are too old to list this title, so removed records may not be shown".into());
+            let message = "the replicas are too old to list this title, so removed records may not be shown";
+            warnings.push(Notice::new("incomplete-preview", message));
         }
         let classless = prefix.map(|prefix| Classless::new(prefix, version, current));
         let mut wanted = wanted(edit, current, classless.as_ref(), &mut warnings)?;
@@ -134,20 +143,21 @@ impl Plan {
         let changes = requested.into_iter().filter(|change| submits_all || effects.contains_key(&change.place()));
         let changes: Vec<RecordChange> = changes.collect();
 
-        let is_set = |change: &&RecordChange| edit.file.is_none() || matches!(change, RecordChange::Put { .. });
+        let is_set = |change: &&RecordChange| !edit.is_from_file || matches!(change, RecordChange::Put { .. });
         let names: BTreeSet<Name> = changes.iter().filter(is_set).map(|change| change.name().clone()).collect();
-        match (doubled_title(&Vec::from_iter(names), &title.name), &edit.file) {
+        match doubled_title_notice(&Vec::from_iter(names), &title.name) {
             // One missing dot in a file can misplace thousands of records.
-            (Some(why), Some(file)) => {
-                return Err(bad_record(&format!("{file}: {why}. Also check that $ORIGIN ends with a dot")));
+            Some(Notice { message, name: Some(name), .. }) if edit.is_from_file => {
+                let report =
+                    Report::refused("bad-record", &format!("{message}. Also check that $ORIGIN ends with a dot"));
+                return Err(locate(report, edit.location(&name, None)).into());
             }
-            (doubled, _) => warnings.extend(doubled),
+            doubled => warnings.extend(doubled),
         }
         if effects.values().any(|effect| effect.after.as_ref().is_some_and(|after| after.ttl > max_ttl)) {
-            warnings.push(format!(
-                "{} serves TTLs of at most {max_ttl} seconds, so larger ones are shown as that",
-                title.zone
-            ));
+            let message =
+                format!("{} serves TTLs of at most {max_ttl} seconds, so larger ones are shown as that", title.zone);
+            warnings.push(Notice::new("ttl-capped", message));
         }
         let diff = Diff::new(&effects, max_ttl);
         let mut plan = Self { diff, warnings, view, changes, effects, large, version, max_ttl };
@@ -156,7 +166,12 @@ impl Plan {
             plan.warnings.extend(targets::warning(&plan.view.title.name, &plan.changes, &after, &plan.warnings));
         }
         if let Some(classless) = classless {
-            plan.warnings.extend(classless.warnings(&plan.changes, &after));
+            let messages = classless.warnings(&plan.changes, &after).into_iter();
+            plan.warnings.extend(messages.map(|message| Notice::new("reverse-lookup", message)));
+        }
+        plan.warnings.extend(hidden::notices(&plan.changes, &after));
+        for notice in plan.warnings.iter_mut().filter(|notice| notice.location.is_none()) {
+            notice.location = notice.name.as_ref().and_then(|name| edit.location(name, Some(Rtype::NS))).cloned();
         }
         Ok(plan)
     }
@@ -193,7 +208,7 @@ impl Plan {
                 self.fingerprint()
             ),
         };
-        Report::accepted(
+        let mut report = Report::accepted(
             text,
             json!({
                 "result": "dry-run",
@@ -201,9 +216,10 @@ impl Plan {
                 "added": diff.added,
                 "grants": access,
                 "fingerprint": self.fingerprint(),
-                "warnings": warnings,
             }),
-        )
+        );
+        Notice::add_all(warnings, &mut report);
+        report
     }
 }
 
@@ -212,7 +228,7 @@ fn wanted(
     edit: &Edit,
     current: &Records,
     classless: Option<&Classless>,
-    warnings: &mut Vec<String>,
+    warnings: &mut Vec<Notice>,
 ) -> Result<BTreeMap<Place, Option<Rrset>>, EditError> {
     let mut wanted = BTreeMap::<Place, Option<Rrset>>::new();
     let puts_or_servers =
@@ -227,13 +243,16 @@ fn wanted(
         for change in changes {
             let place = change.place();
             let earlier = wanted.remove(&place);
+            let located = |report| locate(report, edit.location(&place.0, Some(place.1)));
             let rrset = match change {
                 _ if *verb == Verb::Replace && earlier.is_some() => {
-                    return Err(Refusal::ChangedTwice { name: place.0, rtype: place.1 }.into());
+                    let refusal = Refusal::ChangedTwice { name: place.0.clone(), rtype: place.1 };
+                    return Err(located(Report::refused(refusal.code(), &refusal.to_string())).into());
                 }
                 RecordChange::Delete { .. } => {
                     if !current.contains_key(&place) && edit.reversal.is_none() {
-                        warnings.push(format!("nothing to delete: {}", no_rrset(&place, current)));
+                        let message = format!("nothing to delete: {}", no_rrset(&place, current));
+                        warnings.push(Notice::new("nothing-to-delete", message).about(&place.0));
                     }
                     None
                 }
@@ -244,7 +263,7 @@ fn wanted(
                         None => current.get(&place).map(|stored| stored.to_rrset(&place)).transpose()?,
                     };
                     match verb {
-                        Verb::Remove => without(existing, &rrset, &place, current)?,
+                        Verb::Remove => without(existing, &rrset, &place, current).map_err(located)?,
                         _ => Some(with(existing, rrset, *verb == Verb::AddWithTtl)),
                     }
                 }

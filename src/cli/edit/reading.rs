@@ -1,7 +1,5 @@
 //! Reads the records that an edit depends on, and adds what it reads to the journal.
 
-use std::collections::BTreeSet;
-
 use super::EditError;
 use super::journal::Journal;
 use super::records::{self, Records};
@@ -37,22 +35,14 @@ impl View {
         Ok(Self { title, agreed_time: answer.agreed_time, records })
     }
 
-    /// Reads at least the records at `names`.
-    pub(super) async fn covering(
-        owner: &Owner,
-        names: BTreeSet<Name>,
-        journal: &mut Journal,
-    ) -> Result<Self, EditError> {
-        let Owner { client, name, .. } = owner;
+    /// Whether to read only this many names, rather than the whole title.
+    pub(super) async fn is_selective(owner: &Owner, names: usize) -> Result<bool, EditError> {
         // A request for the names of a sealed operation or a draft would reveal them.
-        let is_selective = !owner.sealed
-            && owner.cosigners.is_empty()
-            && client
-                .title_quota(name)
-                .await?
-                .is_some_and(|it| it.body.used.rrsets > SMALL_TITLE.max(names.len() as u64));
-        let names = Vec::from_iter(names);
-        Self::read(client, name, is_selective.then_some(&names), journal).await
+        if owner.sealed || !owner.cosigners.is_empty() {
+            return Ok(false);
+        }
+        let quota = owner.client.title_quota(&owner.name).await?;
+        Ok(quota.is_some_and(|it| it.body.used.rrsets > SMALL_TITLE.max(names as u64)))
     }
 
     /// Fails if the replicas are too old to list all records that were asked for.

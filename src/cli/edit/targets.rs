@@ -4,6 +4,7 @@
 
 use std::iter;
 
+use super::notice::Notice;
 use super::records::{Records, at};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_zone::name::Name;
@@ -20,7 +21,7 @@ pub(super) fn inside(title: &Name, change: &RecordChange, rtype: Rtype) -> Vec<N
 }
 
 /// A warning about the first such target that no `earlier` warning names. `after` is the result of `changes`.
-pub(super) fn warning(title: &Name, changes: &[RecordChange], after: &Records, earlier: &[String]) -> Option<String> {
+pub(super) fn warning(title: &Name, changes: &[RecordChange], after: &Records, earlier: &[Notice]) -> Option<Notice> {
     let is_reverse = [".in-addr.arpa.", ".ip6.arpa."].iter().any(|tree| title.to_string().ends_with(tree));
     let has = |name: &Name, rtype| after.contains_key(&(name.clone(), rtype));
     let is_dangling = |owner: &Name, rtype, target: &Name| {
@@ -39,13 +40,19 @@ pub(super) fn warning(title: &Name, changes: &[RecordChange], after: &Records, e
     for rtype in [Rtype::NS, Rtype::PTR, Rtype::CNAME] {
         for change in changes {
             let targets = inside(title, change, rtype).into_iter();
-            found.extend(targets.filter(|it| is_dangling(change.name(), rtype, it)).map(|it| (rtype, it.to_string())));
+            found.extend(
+                targets
+                    .filter(|it| is_dangling(change.name(), rtype, it))
+                    .map(|it| (rtype, it.to_string(), change.name())),
+            );
         }
     }
-    found.retain(|(_, target)| !earlier.iter().any(|warning| warning.contains(&format!("expands to {target}:"))));
+    found.retain(|(_, target, _)| {
+        !earlier.iter().any(|warning| warning.message.contains(&format!("expands to {target}:")))
+    });
     found.sort();
-    found.dedup();
-    let ((rtype, target), others) = found.split_first()?;
+    found.dedup_by(|next, first| (next.0, &next.1) == (first.0, &first.1));
+    let ((rtype, target, owner), others) = found.split_first()?;
     let mut text = match *rtype {
         Rtype::NS => {
             format!("the name server {target} has no glue, so resolvers cannot reach it: add an A or AAAA record")
@@ -58,5 +65,5 @@ pub(super) fn warning(title: &Name, changes: &[RecordChange], after: &Records, e
     if !others.is_empty() {
         text += &format!(" (and {} more like it)", others.len());
     }
-    Some(text)
+    Some(Notice::new("unreachable-target", text).about(owner))
 }

@@ -1,5 +1,8 @@
 //! Edits and undos against a title in memory.
 
+mod exports;
+mod text;
+
 use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore, SeedableRng};
 
@@ -15,6 +18,7 @@ use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::NEWEST;
+use torrens_zone::internal::FileQuota;
 
 const OWNER: PublicKey = PublicKey([1; 32]);
 const NOW: Timestamp = Timestamp(0);
@@ -42,7 +46,7 @@ fn remove(lines: &[&str]) -> Edit {
 }
 
 fn file(text: &str, prune: bool) -> Result<Edit, EditError> {
-    Edit::read_file(text, "f", &name("@"), prune, None)
+    Edit::read_file(text, &name("@"), prune, FileQuota::UNLIMITED)
 }
 
 fn refusal<T>(result: Result<T, EditError>) -> String {
@@ -87,6 +91,14 @@ impl World {
     fn plan(&self, edit: &Edit) -> Result<Plan, EditError> {
         let view = View { title: self.title(), agreed_time: NOW, records: self.records.clone() };
         Plan::new(edit, view, &[OWNER], &Context { prefix: None, version: NEWEST, max_ttl: MAX_TTL })
+    }
+
+    /// Plans and checks an edit, as a preview does.
+    fn preview(&self, edit: Result<Edit, EditError>) -> Result<Plan, EditError> {
+        let edit = edit?;
+        let plan = self.plan(&edit)?;
+        check::changes(&plan, &[OWNER]).map_err(|refusal| check::explain(refusal.into(), &edit, &plan, &[OWNER]))?;
+        Ok(plan)
     }
 
     fn diff(&self, edit: &Edit) -> String {
@@ -162,9 +174,9 @@ fn mistakes_are_explained() {
         (refusal(lines(&["@", "TXT", "a b"])), "as in '@ TXT \"a b\"'"),
         (refusal(lines(&["@ A 192.0.2.1.7"])), "(bad-record)"),
         (refusal(Edit::default().delete_text("@", "NOTYPE", &name("@"))), "NOTYPE"),
-        (refusal(file("a A 192.0.2.1\nb A 192.0.2", false)), "f:2: "),
-        (refusal(file("a A 192.0.2.1\n$INCLUDE other", true)), "f:2: "),
-        (refusal(file("a A 192.0.2.1\nb NSEC c A", true)), "f:2: "),
+        (refusal(file("a A 192.0.2.1\nb A 192.0.2", false)), "line 2: "),
+        (refusal(file("a A 192.0.2.1\n$INCLUDE other", true)), "line 2: "),
+        (refusal(file("a A 192.0.2.1\nb NSEC c A", true)), "line 2: "),
         (refusal(file("\n", true)), "would delete all records"),
         (refusal(world.plan(&file("w.a.example TXT x", false).unwrap())), "$ORIGIN ends with a dot"),
         (
@@ -187,7 +199,7 @@ fn mistakes_are_explained() {
         (add(&["@ 2d MX 10 mail"]), "at most 86400 seconds"),
     ] {
         let warnings = world.plan(&edit).unwrap().warnings;
-        assert!(warnings.len() == 1 && warnings[0].contains(expected), "{warnings:?}");
+        assert!(warnings.len() == 1 && warnings[0].message.contains(expected), "{warnings:?}");
     }
     let delegation = World::with(&["sub NS ns.example."]).plan(&add(&["sub DS 1 13 99 00"])).unwrap();
     assert_eq!(check::changes(&delegation, &[OWNER]), Ok(()));
@@ -295,7 +307,7 @@ fn grants_are_removed_but_never_restored() {
         world.show();
         world.other(&set(&[&format!("{owner} {rtype} {new}"), "www TXT bad"], &[]));
         let edit = world.prepare(Target::Latest, true).unwrap();
-        assert!(edit.warnings.len() == 1 && edit.warnings[0].contains("not restored"), "{:?}", edit.warnings);
+        assert!(edit.warnings.len() == 1 && edit.warnings[0].message.contains("not restored"), "{:?}", edit.warnings);
         world.own(&edit);
         assert_eq!(world.records, www, "{owner}");
         assert_eq!(world.undo(Target::State(0), true), "");

@@ -10,7 +10,7 @@ pub use super::journal::Author;
 use super::journal::{Journal, Step};
 use super::reading::View;
 use super::records::{Place, Records, Stored};
-use super::{Edit, EditError, grants};
+use super::{Edit, EditError, Notice, grants};
 use crate::cli::operation::Owner;
 use crate::cli::output::Report;
 use torrens_client::Client;
@@ -162,7 +162,7 @@ fn select<'a>(
 }
 
 /// The effect of reverting `steps`, and a warning for each RRset with records that must stay removed.
-fn restore(steps: &[&Step], current: &Records) -> (Effects, Vec<String>) {
+fn restore(steps: &[&Step], current: &Records) -> (Effects, Vec<Notice>) {
     let mut earliest = BTreeMap::new();
     for (place, effect) in steps.iter().flat_map(|step| &step.effects) {
         earliest.entry(place).or_insert(&effect.before);
@@ -179,7 +179,10 @@ fn restore(steps: &[&Step], current: &Records) -> (Effects, Vec<String>) {
             after = (!kept.is_empty()).then_some(Stored { ttl, data: kept });
             let withheld = Stored { ttl, data: withheld };
             warnings.extend(withheld.lines(place, u32::MAX).map(|line| {
-                format!("not restored, because it is {what}: {line}; if you still trust it, use `torrens {command}`")
+                let message = format!(
+                    "not restored, because it is {what}: {line}; if you still trust it, use `torrens {command}`"
+                );
+                Notice::new("access-not-restored", message).about(&place.0)
             }));
         }
         if before != after {

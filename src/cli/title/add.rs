@@ -7,9 +7,10 @@ use crate::cli::output::{Failure, Report};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Records use zone file syntax, except that `;` does not start a comment. Names without a trailing dot
-are relative to NAME, and @ is NAME itself. All records of one name and type share a TTL: a record
-without one takes theirs, or 3600, and a record with one changes it for all.
+Records use zone file syntax, and one argument may have several lines. In an unquoted value, `;` is
+data. Long TXT values are split into strings. Names without a trailing dot are relative to NAME, and @
+is NAME itself. All records of one name and type share a TTL: a record without one takes theirs, or
+3600, and a record with one changes it for all.
 
 To import a zone file, use `torrens title set --file`.
 

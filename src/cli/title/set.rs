@@ -1,6 +1,5 @@
 //! `torrens title set`, and what the other editing commands share with it.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 pub(super) use crate::cli::edit::doubled_title;
@@ -17,17 +16,18 @@ use torrens_registry::directory::operation::RecordChange;
 use torrens_zone::master::text_from_bytes;
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
-use torrens_zone::rrset::Rtype;
 
 /// The command prints the resulting records only if it changed at most this many names.
 const MAX_NAMES_SHOWN: usize = 100;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Records use zone file syntax, except that `;` does not start a comment. Names without a trailing dot
-are relative to NAME, and @ is NAME itself. The default TTL is 3600. The given records replace the
-RRset of the same name and type; other RRsets are unchanged. To keep the RRset's other records, use
-`torrens title add`. The command prints what it removed (-) and added (+).
+Records use zone file syntax, and one argument may have several lines. In an unquoted value, `;` is
+data. Long TXT values are split into strings. Names without a trailing dot are relative to NAME, and @
+is NAME itself. The default TTL is 3600.
+
+The given records replace the RRset of the same name and type; other RRsets are unchanged. To keep the
+RRset's other records, use `torrens title add`. The command prints what it removed (-) and added (+).
 
 The file given to --file is a zone file: it may have comments, $ORIGIN, $TTL and $GENERATE. Its SOA
 record is skipped, and so are NS records at NAME that would hide its other records. --prune also
@@ -144,21 +144,21 @@ fn report(owner: &Owner, applied: &Applied) -> Report {
     report
 }
 
-/// The RRsets that these changes set.
-pub(super) fn places_set(changes: &[RecordChange]) -> BTreeSet<(Name, Rtype)> {
-    changes.iter().filter(|change| matches!(change, RecordChange::Put { .. })).map(RecordChange::place).collect()
-}
-
-/// Prints and returns the warnings about hidden records, after the RRsets `set` were committed.
-pub(super) async fn warn_of_occlusion(client: &Client, title: &Name, set: &BTreeSet<(Name, Rtype)>) -> Vec<String> {
-    let warnings = if set.is_empty() { Vec::new() } else { client.occlusion_warnings(title, set).await };
+/// Prints and returns the warnings about the records that a draft's changes hide.
+pub(super) async fn warn_of_occlusion(client: &Client, title: &Name, changes: &[RecordChange]) -> Vec<String> {
+    let warnings = match edit::foresee(client, title, changes).await {
+        Ok(notices) => notices.iter().map(ToString::to_string).collect(),
+        Err(Failure::Usage(why) | Failure::NotConfirmed(why)) => {
+            vec![format!("cannot check whether the change hides records: {why}")]
+        }
+    };
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     warnings
 }
 
 fn read(path: &Path) -> Result<String, InputError> {
-    let bytes = input::read_up_to(path, MAX_RECORD_FILE)?;
-    text_from_bytes(bytes.to_vec()).map_err(|cause| InputError::new(path, None, cause))
+    let mut bytes = input::read_up_to(path, MAX_RECORD_FILE)?;
+    text_from_bytes(std::mem::take(&mut *bytes)).map_err(|cause| InputError::new(path, None, cause))
 }
 
 /// The records at each of these names.

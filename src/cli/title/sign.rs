@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::set::{places_set, warn_of_occlusion};
+use super::set::warn_of_occlusion;
 use super::warnings;
 use crate::cli::access::{AccessList, Plan, Preview};
 use crate::cli::cert;
@@ -71,8 +71,17 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let mut draft = find(&self.draft, "operation from `torrens title … --cosigner`", Draft::parse)?;
         let description = draft.describe();
+        let Operation { title, action, sequence, .. } = &draft.operation().clone();
+        let changes = match action {
+            Action::Set { changes } if AccessRequest::from_action(action).is_none() => changes.as_slice(),
+            _ => &[],
+        };
         if self.preview.dry_run {
-            let mut report = self.plan(&self.cluster.client()?, &draft).await?.map_or_else(|it| it, |it| it.report());
+            let client = self.cluster.client()?;
+            let mut report = self.plan(&client, &draft).await?.map_or_else(|it| it, |it| it.report());
+            if !changes.is_empty() {
+                report.json["warnings"] = warn_of_occlusion(&client, title, changes).await.into();
+            }
             report.text.insert_str(0, &description);
             return Ok(report);
         }
@@ -83,15 +92,19 @@ impl Args {
         if let Some(refusal) = refusal(&draft, signer.public(), key, &client) {
             return Ok(refusal);
         }
-        let Operation { title, action, sequence, .. } = &draft.operation().clone();
         let out = self.out.as_deref().map(|path| open_chain(action, path)).transpose()?;
-        let mut plan = None;
+        let (mut plan, mut hidden) = (None, None);
         // A lookup would reveal the name of a sealed registration.
         if !action.is_registration() {
             // Every signer but the last may be offline.
             let alerts = warnings::warn(&client, title, &self.cluster, std::slice::from_ref(key));
             let limit = Duration::from_millis(ALERT_CHECK_MS);
-            let (alerts, planned) = tokio::join!(timeout(limit, alerts), timeout(limit, self.plan(&client, &draft)));
+            let (alerts, planned, occluded) = tokio::join!(
+                timeout(limit, alerts),
+                timeout(limit, self.plan(&client, &draft)),
+                timeout(limit, warn_of_occlusion(&client, title, changes))
+            );
+            hidden = occluded.ok();
             plan = planned.ok().and_then(|planned| planned.ok()?.ok());
             if alerts.is_ok() && plan.is_none() {
                 tracing::warn!("cannot show how this changes access to {title}: see --dry-run");
@@ -122,10 +135,6 @@ impl Args {
             }
             Done::Accepted(accepted) => accepted,
         };
-        let changes = match action {
-            Action::Set { changes } if AccessRequest::from_action(action).is_none() => changes.as_slice(),
-            _ => &[],
-        };
         let mut report = match out {
             Some(out) => cert::fetch(&client, &self.cluster, &accepted, action, out).await?,
             None => accepted.decision(&client, title, &description).await,
@@ -137,7 +146,11 @@ impl Args {
                  torrens cert fetch {name} --position {position} --out chain.pem\n"
             );
         }
-        let mut warnings = warn_of_occlusion(&client, title, &places_set(changes)).await;
+        let mut warnings = match hidden {
+            Some(warnings) => warnings,
+            // A large title could not be read before the prompt.
+            None => warn_of_occlusion(&client, title, changes).await,
+        };
         if !changes.is_empty() {
             let warning = overtaken::warning(&client, title, *sequence, &accepted.confirmed).await;
             warnings.extend(warning.inspect(|warning| tracing::warn!("{warning}")));

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use super::{open_title, purpose, refuse_primary};
-use crate::cli::edit::{Edit, EditError};
+use crate::cli::edit::{Edit, EditError, Notice};
 use crate::cli::operation::{OwnerArgs, protection_of};
 use crate::cli::output::{Failure, Report};
 use crate::cli::title::set::Mode;
-use torrens_client::input::InputError;
-use torrens_client::internal::keys::{Key, Purpose, Slot};
+use torrens_client::input::{self, InputError};
+use torrens_client::internal::keys::{Choice, Purpose, Slot};
 use torrens_client::report::lines;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
@@ -26,10 +26,13 @@ const TTL: u32 = 300;
 NAME is your title or a name below it. Its other keys stay published. An SSH key's comment is not
 published. A TLS record matches the certificate's key, so it survives a renewal with the same key.
 
+From the output of ssh-keyscan or `torrens key lookup`, the keys listed for NAME are published. From a
+chain, the server's own certificate is; a file with only CA certificates is refused.
+
 Examples:
   torrens key publish alice.names.example --key alice.key --for ssh-user id_ed25519.pub
   torrens key publish git.alice.names.example --key alice.key --for ssh-host ssh_host_ed25519_key.pub
-  torrens key publish mail.alice.names.example --key alice.key --for tls --port 25 chain.pem")]
+  torrens key publish mail.alice.names.example --key alice.key --for tls --port 25 cert.pem")]
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
@@ -52,9 +55,12 @@ impl Args {
             return Err(Failure::Usage("--port applies only to tls".into()).into());
         }
         let slot = Slot::new(self.owner.name.clone(), self.purpose, self.port).map_err(Failure::Usage)?;
-        let (mut identities, mut records) = (Vec::new(), Vec::new());
+        let (mut identities, mut records, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
         for file in &self.files {
-            for key in Key::load(file).map_err(Failure::from)? {
+            let choice = input::read(file).and_then(|bytes| Choice::new(file, &bytes, &slot));
+            let Choice { keys, doubt } = choice.map_err(Failure::from)?;
+            doubts.extend(doubt.map(|doubt| Notice::new("doubtful-key", doubt).about(&slot.name)));
+            for key in keys {
                 records.extend(slot.records(&key, TTL).map_err(|why| Failure::from(InputError::new(file, None, why)))?);
                 identities.extend(key.as_owner());
             }
@@ -70,8 +76,9 @@ impl Args {
             .transpose()?
             .map(|it| warnings(&it, version, &identities, &records))
             .unwrap_or_default();
-        let edit =
-            records.into_iter().fold(Edit::default().warn(warnings), |edit, (name, rrset)| edit.add(name, rrset));
+        let edit = records
+            .into_iter()
+            .fold(Edit::default().warn(doubts).warn(warnings), |edit, (name, rrset)| edit.add(name, rrset));
 
         let (name, purpose, cluster) = (&slot.name, self.purpose.as_str(), self.owner.cluster.option());
         let port = self.port.map(|port| format!(" --port {port}")).unwrap_or_default();
@@ -83,15 +90,16 @@ impl Args {
     }
 }
 
-fn warnings(protection: &Protection, version: u16, published: &[PublicKey], records: &[(Name, Rrset)]) -> Vec<String> {
+fn warnings(protection: &Protection, version: u16, published: &[PublicKey], records: &[(Name, Rrset)]) -> Vec<Notice> {
     let Protection { owners, lock, recovery, delegates, .. } = protection;
     let mut warnings = Vec::new();
     for (role, keys) in [("owns", Some(owners)), ("locks", lock.as_ref()), ("can recover", recovery.as_ref())] {
         if keys.is_some_and(|keys| keys.count(published) > 0) {
-            warnings.push(format!(
+            let message = format!(
                 "this key also {role} the title. A thief, or a server that you forward your SSH agent to, could use it to take \
                  the name: publish a separate key"
-            ));
+            );
+            warnings.push(Notice::new("key-reused", message));
         }
     }
     for key in delegates.iter().map(|delegate| delegate.key) {
@@ -100,7 +108,8 @@ fn warnings(protection: &Protection, version: u16, published: &[PublicKey], reco
             protection.is_delegated_under(version, Titles::Prefixes, &[key], &change)
         };
         if records.iter().any(may_change) {
-            warnings.push(format!("the delegated key {key} can change these records, and so publish keys of its own"));
+            let message = format!("the delegated key {key} can change these records, and so publish keys of its own");
+            warnings.push(Notice::new("delegate-can-publish", message));
         }
     }
     warnings.dedup();

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::{Inventory, open_title, purpose, refuse_primary};
-use crate::cli::edit::{Edit, EditError};
+use crate::cli::edit::{Edit, EditError, Notice};
 use crate::cli::operation::OwnerArgs;
 use crate::cli::output::{Failure, Report};
 use crate::cli::title::set::Mode;
-use torrens_client::internal::keys::{Fingerprint, Key, KeyRecord, Purpose, Slot};
+use torrens_client::input;
+use torrens_client::internal::keys::{Choice, Fingerprint, Key, KeyRecord, Purpose, Slot};
 use torrens_zone::prefix::Titles;
 use torrens_zone::rdata::rdata_to_text;
 use torrens_zone::rrset::Rrset;
@@ -88,7 +89,8 @@ impl Args {
         let copies =
             others.iter().filter(|it| is_wanted(it) || it.fingerprint().is_some_and(|it| withdrawn.contains(&it)));
         let warning = |it: &KeyRecord| format!("the same key stays published in {} {}", it.slot.owner, it.rtype);
-        let warnings = copies.map(warning).chain(self.subdomain_warning(&others)).collect();
+        let warnings = copies.map(warning).chain(self.subdomain_warning(&others));
+        let warnings = warnings.map(|message| Notice::new("key-remains", message)).collect();
         let remove = |edit: Edit, it: KeyRecord| edit.remove(it.slot.owner, Rrset::new(it.rtype, 0, vec![it.rdata]));
         let edit =
             if self.all { Inventory(selected).deletion() } else { selected.into_iter().fold(Edit::default(), remove) };
@@ -110,7 +112,12 @@ impl Args {
     fn wanted(&self, published: &Inventory) -> Result<Vec<Wanted>, Failure> {
         let mut wanted = Vec::new();
         for file in &self.files {
-            for key in Key::load(file)? {
+            // A file stands for the keys that `publish` takes from it. Any other key can be withdrawn too.
+            let bytes = input::read(file)?;
+            let slots = Purpose::ALL.map(|purpose| Slot::new(self.owner.name.clone(), purpose, None));
+            let mut choices = slots.iter().flatten().filter_map(|slot| Choice::new(file, &bytes, slot).ok());
+            let choice = choices.next().filter(|it| !self.subdomains || matches!(it.keys[..], [Key::Tls { .. }]));
+            for key in choice.map_or_else(|| Key::read(file, &bytes), |choice| Ok(choice.keys))? {
                 wanted.push(Wanted { label: format!("a key of {}", file.display()), fingerprints: key.fingerprints() });
             }
         }
