@@ -15,7 +15,7 @@ use super::status::{checks, problems};
 use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::Cluster;
 use torrens_client::check::{Finding, Server, Verdict, replicas};
-use torrens_client::health::{Check, Level, exposed_keys};
+use torrens_client::health::{Check, Level, exposed_keys, no_dns_answer};
 use torrens_core::committee::ReplicaSet;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
@@ -42,7 +42,7 @@ Columns:
 
 Verdicts and exit codes (the worst verdict counts):
   0 healthy      serves the latest version with valid signatures and a current heartbeat
-  4 silent       does not answer
+  4 silent       does not answer; if no server does, check the local network
   5 lagging      serves authentic data that is outdated, expired or not yet valid; or a certificate, CRL or DS is invalid
   6 withholding  answers, but does not serve data that it should have
   7 forging      serves invalid signatures, or denies records that exist
@@ -76,8 +76,8 @@ impl Args {
                 break (findings, &cluster.committee);
             }
         };
-        let answering = committee.ids().filter(|id| findings[id.index()].verdict != Verdict::Silent);
-        let answering: ReplicaSet = answering.collect();
+        let answers = |finding: &Finding| finding.verdict != Verdict::Silent || finding.word.is_some();
+        let answering: ReplicaSet = committee.ids().filter(|id| answers(&findings[id.index()])).collect();
         // Without agreeing replicas there is no report to wait for.
         let patience = Duration::from_millis(if committee.is_kernel(answering) { REQUEST_TIMEOUT_MS } else { 0 });
         let (mut checks, epoch, departed, survey) = tokio::join!(
@@ -94,8 +94,11 @@ impl Args {
         let now = local_time();
         let invalid = checks.iter().any(|check| check.level == Level::Failed).then_some(Verdict::Lagging);
         let verdict = findings.iter().map(|finding| finding.verdict).chain(invalid).max().unwrap_or(Verdict::Silent);
-        let (names, troubles) =
-            (client.names_in(&survey), checks.iter().filter_map(Check::trouble).collect::<Vec<_>>());
+        let is_dns_blocked = findings.iter().all(|finding| finding.verdict == Verdict::Silent);
+        let dns = || no_dns_answer().trouble().filter(|_| is_dns_blocked);
+        let local = survey.isolation().map(|problem| problem.trouble).or_else(dns);
+        let troubles: Vec<_> = local.into_iter().chain(checks.iter().filter_map(Check::trouble)).collect();
+        let names = client.names_in(&survey);
         let mut json = to_json(&self.zone, verdict, &findings, &checks, now);
         json["troubles"] = problems::to_json(&troubles, &names);
         let text = text(&findings, now) + &checks::text(&checks) + &problems::list(&troubles, &names);

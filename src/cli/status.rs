@@ -94,8 +94,12 @@ impl Args {
             let names = client.names_in(&survey);
             (sections::all(client, &names).await, survey, names)
         };
-        let (mut checks, departed, quotas, settings, agenda, ((mut sections, unread), survey, names)) = tokio::join!(
-            client.health_checks(&status),
+        let health = async {
+            let status = client.complete_status(status).await;
+            (client.health_checks(&status).await, status)
+        };
+        let ((mut checks, status), departed, quotas, settings, agenda, ((mut sections, unread), survey, names)) = tokio::join!(
+            health,
             client.departed_members(),
             client.zone_quotas(),
             client.settings(),

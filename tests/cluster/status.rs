@@ -12,20 +12,9 @@ use serde_json::Value;
 
 use crate::cluster::monitoring::{expect_metric, expect_status};
 use crate::support::Steps;
+use crate::support::paths::serve;
 use crate::support::process::{Run, signal};
 use crate::support::testbed::{Testbed, torrens};
-
-/// Serves each connection on a thread, and returns the port.
-fn serve(handle: impl Fn(TcpStream) -> std::io::Result<()> + Clone + Send + 'static) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    thread::spawn(move || {
-        for (stream, handle) in listener.incoming().flatten().map(|stream| (stream, handle.clone())) {
-            thread::spawn(move || handle(stream));
-        }
-    });
-    port
-}
 
 /// Forwards to `port`. While `is_cut`, connections stay open and carry nothing, as when packets are dropped.
 fn relay(port: u16, is_cut: &Arc<AtomicBool>) -> u16 {

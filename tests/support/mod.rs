@@ -20,6 +20,7 @@ pub mod manual;
 pub mod namespace;
 pub mod nsupdate;
 pub mod owner;
+pub mod paths;
 pub mod pebble;
 pub mod ports;
 pub mod process;

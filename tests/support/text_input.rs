@@ -5,6 +5,7 @@ use std::path::Path;
 use torrens::ca::certificate::{from_pem, to_pem};
 use torrens::ca::crl::edition;
 use torrens::ca::outside::Chain;
+use torrens::client::internal::Proxy;
 use torrens::client::internal::keys::{Key, KeyRecord, Pin, Purpose, Slot};
 use torrens::client::internal::public_key;
 use torrens::client::internal::sheet::{Codes, Owners};
@@ -20,6 +21,17 @@ use torrens_registry::internal::{arrange_chain, client_warnings, crl_entries, un
 use torrens_server::internal::Invitation;
 use torrens_server::internal::checks::Proof;
 
+/// The text as the value of `HTTPS_PROXY` and `NO_PROXY`, and as a server's address.
+pub fn proxy_settings(text: &str) {
+    let parse = |text: &str| Proxy::from_variables(|_| Some(text.to_owned()));
+    let Some(proxy) = parse(text) else { return };
+    let _ = proxy.applies_to(text);
+    if let Ok(address) = proxy.address() {
+        assert!(!address.contains('@'));
+        assert_eq!(parse(address).unwrap().address(), Ok(address));
+    }
+}
+
 /// Checks that no reader panics, and that accepted input survives a round trip.
 pub fn text_file(bytes: &[u8]) {
     // A CRL file may be in DER.
@@ -30,6 +42,7 @@ pub fn text_file(bytes: &[u8]) {
     sheets(bytes);
     let Ok(text) = input::text(path, bytes.to_vec().into()) else { return };
     assert!(!text.contains('\r'));
+    proxy_settings(&text);
     if let Some(der) = from_pem(&text, &["CERTIFICATE", "CERTIFICATE REQUEST", "PUBLIC KEY"]) {
         assert_eq!(from_pem(&to_pem(&der), &["CERTIFICATE"]), Some(der));
     }

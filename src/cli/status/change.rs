@@ -20,8 +20,8 @@ pub async fn report(client: &Client, name: &Name) -> Result<Report, Failure> {
     let last = client.history(name, None).await?.body.and_then(|history| history.entries.into_iter().next_back());
     let (progress, status) = (client.progress(&title).await, client.status().await?);
     let answering = progress.iter().filter(|(_, progress)| progress.is_some()).map(|(&id, _)| id);
-    let forging = client.forging(answering).await;
-    let waiting = client.waiting(name).await;
+    let (status, forging, waiting) =
+        tokio::join!(client.complete_status(status), client.forging(answering), client.waiting(name));
     let mut text = received(&waiting, &client.cluster().committee);
     let _ = write!(text, "{name}: ");
     if let Some(last) = &last {

@@ -59,7 +59,7 @@ fn causes(client: &Client, survey: &Survey) -> Vec<Problem> {
         let remedy = format!("wait for the replicas to catch up{}", forget.unwrap_or_default());
         survey.expects_agreement().then(|| Problem::new(Rank::Fault, None, what, remedy))
     };
-    survey.outage().or_else(stale).into_iter().chain(of_replicas).collect()
+    survey.isolation().or_else(|| survey.outage()).or_else(stale).into_iter().chain(of_replicas).collect()
 }
 
 fn report(client: &Client, why: &str, survey: &Survey) -> Report {

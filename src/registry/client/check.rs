@@ -10,7 +10,7 @@
 //! * **withholding**: it reports newer data than it serves, or responds but does not serve the zone;
 //! * **lagging**: its data is authentic, but another server has a newer serial or state root, the heartbeat is overdue,
 //!   or a signature is outside its validity period according to the local clock;
-//! * **silent**: it does not respond.
+//! * **silent**: it does not respond, or no server responds over DNS, which points to the local network.
 //!
 //! Replicas receive updates at slightly different times, so a server that is behind is queried again after a short
 //! delay before it gets a verdict. A replica that responds but has no signed state root also counts as behind.
@@ -151,17 +151,21 @@ impl Client {
         let behind = |seen: &Observation| newest.is_ahead_of(shown(seen)) || newest.has_head_above(seen);
         if observations.iter().any(behind) {
             tokio::time::sleep(Duration::from_millis(CHECK_AGAIN_MS)).await;
-            for (seen, &target) in observations.iter_mut().zip(&targets) {
-                if behind(seen) {
-                    *seen = observe(&transport, zone, target).await;
-                }
+            let (outdated, again): (Vec<&mut Observation>, Vec<Target>) =
+                observations.iter_mut().zip(targets).filter(|(seen, _)| behind(seen)).unzip();
+            for (seen, fresh) in outdated.into_iter().zip(Self::observe_all(&transport, zone, &again).await) {
+                *seen = fresh;
             }
         }
         let mut findings = judge(newest, &observations, servers, now());
         // Resolvers also need the DNSKEY RRset, which is re-signed less often than the SOA record.
-        for finding in findings.iter_mut().filter(|finding| finding.verdict == Verdict::Healthy) {
-            let reply = ask(finding.server.dns, &zone.name, &self.dnskeys(zone), &zone.name, Rtype::DNSKEY).await;
-            (finding.verdict, finding.why) = dnskey_verdict(&reply, now());
+        let mut queries = tokio::task::JoinSet::new();
+        for (index, finding) in findings.iter().enumerate().filter(|(_, it)| it.verdict == Verdict::Healthy) {
+            let (server, apex, keys) = (finding.server.dns, zone.name.clone(), self.dnskeys(zone));
+            queries.spawn(async move { (index, ask(server, &apex, &keys, &apex, Rtype::DNSKEY).await) });
+        }
+        for (index, reply) in queries.join_all().await {
+            (findings[index].verdict, findings[index].why) = dnskey_verdict(&reply, now());
         }
         findings
     }
@@ -275,11 +279,15 @@ impl Newest {
 
 fn judge(newest: Newest, observations: &[Observation], servers: Vec<Server>, now: Timestamp) -> Vec<Finding> {
     let beats = observations.iter().any(|seen| proven_heartbeat(&seen.heartbeat).is_some());
+    let is_dns_blocked = observations.len() > 1 && observations.iter().all(|seen| seen.soa == Reply::Silent);
     let finding = |(seen, server): (&Observation, Server)| {
         let shown = shown(seen);
         let signed = seen.head.proven();
         let (verdict, why) = match signed.and_then(|signed| divergence(&signed.head, observations)) {
             Some(why) => (Verdict::Divergent, why),
+            None if is_dns_blocked && seen.word.is_some() && seen.head != HeadReply::Forged => {
+                (Verdict::Silent, "answers over HTTP, but no server answers over DNS".into())
+            }
             None => verdict(newest, beats, seen, shown, now),
         };
         Finding { server, verdict, why, shown, word: seen.word, head: signed.copied() }

@@ -7,14 +7,14 @@ use tokio::task::JoinSet;
 
 use crate::Client;
 use crate::health::survey::message;
-use crate::limits::SURVEY_TIMEOUT_MS;
+use crate::limits::DIAGNOSIS_TIMEOUT_MS;
 use crate::transport::Transport;
 use torrens_core::committee::ReplicaId;
 use torrens_state::decision::{Report, Submission};
 use torrens_state::limits::MAX_RECOVERY_REPORT;
 
 const PATH: &str = "/v1/recovery";
-const WITHIN: Duration = Duration::from_millis(SURVEY_TIMEOUT_MS);
+const WITHIN: Duration = Duration::from_millis(DIAGNOSIS_TIMEOUT_MS);
 
 impl Client {
     /// Unstable: the reports of the replicas that answer, by seat.

@@ -78,14 +78,18 @@ impl Diagnosis<'_> {
 
     fn check_quorum(&mut self) {
         let committee = &self.cluster.committee;
-        let condition = |id| if self.replies.contains_key(&id) { Condition::Ready } else { Condition::Unreachable };
+        // A replica that missed the status request, but told the survey that it is ready, is slow and not down.
+        let is_ready = |id: &ReplicaId| self.survey.is_some_and(|survey| survey.condition(*id) == Condition::Ready);
+        let slow: ReplicaSet = committee.everybody().difference(self.answering()).iter().filter(is_ready).collect();
+        let running = self.answering().union(slow);
+        let condition = |id| if running.contains(id) { Condition::Ready } else { Condition::Unreachable };
         let silence = || Some(Outage::of(committee, condition)?.problem(committee));
         if let Some(outage) = self.survey.and_then(Survey::outage).or_else(silence) {
             self.found.push(outage);
             return;
         }
         let reaches_quorum = |id: &ReplicaId| committee.is_quorum(self.linked_to(*id));
-        if !committee.is_quorum(self.answering().iter().filter(reaches_quorum).collect()) {
+        if !committee.is_quorum(self.answering().iter().filter(reaches_quorum).chain(slow.iter()).collect()) {
             let what = "the replicas are partitioned: there is no quorum, so the cluster accepts no changes".to_owned();
             self.report(
                 Rank::Quorum,

@@ -18,11 +18,15 @@ use tokio::time::{sleep, timeout};
 use super::Client;
 use super::cluster::Zone;
 use super::next_operation::local_time;
-use crate::limits::{PROBE_TIMEOUT_MS, PROBE_TRIES, RETRY_MS};
+use crate::limits::{DNS_TIMEOUT_MS, PROBE_TIMEOUT_MS, PROBE_TRIES, RETRY_MS};
+use crate::proxy::{self, Attempt, Proxy};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::signing::rrsig::{Validity, validity_of, verify_with_dnskey};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
+
+const RETRANSMIT_AFTER: Duration = Duration::from_millis(PROBE_TIMEOUT_MS);
+const TIMEOUT: Duration = Duration::from_millis(DNS_TIMEOUT_MS);
 
 /// An RRset that the zone's key signed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -106,45 +110,72 @@ impl Client {
 
 /// Queries `server` for the RRset at `name`, with retries. `keys` is the RDATA of the zone's DNSKEY records.
 pub async fn ask(server: SocketAddr, zone: &Name, keys: &[Vec<u8>], name: &Name, rtype: Rtype) -> Reply {
-    for _ in 0..PROBE_TRIES {
-        let id = OsRng.next_u32() as u16;
-        let query = query(id, name, rtype);
-        let within = Duration::from_millis(PROBE_TIMEOUT_MS);
-        let Ok(Ok(answer)) = timeout(within, exchange(server, &query)).await else { continue };
-        if answer[2] & TRUNCATED == 0 {
-            return judge(&answer, zone, keys, name, rtype);
-        }
-        // The server limits its rate, or the RRset is large, as a DNSKEY RRset with foreign keys can be.
-        if let Ok(Ok(answer)) = timeout(2 * within, exchange_over_tcp(server, &query)).await {
-            return judge(&answer, zone, keys, name, rtype);
-        }
+    let (query, address) = (&query(OsRng.next_u32() as u16, name, rtype), &server.to_string());
+    let mut routes: Vec<Attempt<'_, Vec<u8>, ()>> =
+        vec![Box::pin(async move { timeout(2 * TIMEOUT, ask_directly(server, query)).await.ok().flatten().ok_or(()) })];
+    if let Some(proxy) = Proxy::for_target(address) {
+        routes.push(Box::pin(async move {
+            let answer = async { exchange_over_tcp(proxy.tunnel(address).await.ok()?, query).await.ok() };
+            timeout(proxy::TIMEOUT, answer).await.ok().flatten().filter(|answer| is_answer_to(query, answer)).ok_or(())
+        }));
     }
-    Reply::Silent
+    match proxy::race(routes, RETRANSMIT_AFTER).await {
+        Ok(answer) => judge(&answer, zone, keys, name, rtype),
+        Err(_) => Reply::Silent,
+    }
 }
 
-async fn exchange_over_tcp(server: SocketAddr, query: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut stream = TcpStream::connect(server).await?;
+async fn ask_directly(server: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
+    for _ in 0..PROBE_TRIES {
+        let Ok(answer) = timeout(TIMEOUT, exchange(server, query)).await.ok()? else { continue };
+        if answer[2] & TRUNCATED == 0 {
+            return Some(answer);
+        }
+        // The server limits its rate, or the RRset is large, as a DNSKEY RRset with foreign keys can be.
+        let over_tcp = async { exchange_over_tcp(TcpStream::connect(server).await?, query).await };
+        if let Ok(Ok(answer)) = timeout(TIMEOUT, over_tcp).await {
+            return Some(answer);
+        }
+    }
+    None
+}
+
+async fn exchange_over_tcp(mut stream: TcpStream, query: &[u8]) -> std::io::Result<Vec<u8>> {
     stream.write_all(&[&(query.len() as u16).to_be_bytes()[..], query].concat()).await?;
     let mut answer = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut answer).await?;
     Ok(answer)
 }
 
-/// The first answer with the query's ID and question: anything else is somebody's guess.
+/// Retransmits the query from one socket, so that a late answer to an earlier copy counts.
 async fn exchange(server: SocketAddr, query: &[u8]) -> std::io::Result<Vec<u8>> {
     let local: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((local, 0)).await?;
     socket.connect(server).await?;
-    socket.send(query).await?;
-    let question = 12..query.len() - OPT.len();
+    for _ in 0..PROBE_TRIES {
+        socket.send(query).await?;
+        if let Ok(answer) = timeout(RETRANSMIT_AFTER, receive(&socket, query)).await {
+            return answer;
+        }
+    }
+    receive(&socket, query).await
+}
+
+async fn receive(socket: &UdpSocket, query: &[u8]) -> std::io::Result<Vec<u8>> {
+    let mut answer = vec![0; 4096];
     loop {
-        let mut answer = vec![0; 4096];
         let length = socket.recv(&mut answer).await?;
-        answer.truncate(length);
-        if answer.get(..2) == Some(&query[..2]) && answer.get(question.clone()) == Some(&query[question.clone()]) {
+        if is_answer_to(query, &answer[..length]) {
+            answer.truncate(length);
             return Ok(answer);
         }
     }
+}
+
+/// Whether the message has the query's ID and question. Anything else may be spoofed.
+fn is_answer_to(query: &[u8], message: &[u8]) -> bool {
+    let question = 12..query.len() - OPT.len();
+    message.get(..2) == Some(&query[..2]) && message.get(question.clone()) == Some(&query[question])
 }
 
 /// TC, in the third byte (RFC 1035 §4.1.1).

@@ -20,11 +20,12 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_rustls::TlsConnector;
 use tower_service::Service;
 
 use crate::limits;
+use crate::proxy::{self, Attempt, Proxy};
 use torrens_link::connect::resolve;
 use torrens_link::tls::client_config_unpinned;
 
@@ -42,7 +43,7 @@ pub async fn fetch(url: &str, path: &str) -> Result<String, String> {
     }
     let uri = Uri::from_parts(parts).map_err(|_| format!("{url}: invalid URL"))?;
     let within = Duration::from_millis(limits::CLIENT_TIMEOUT_MS);
-    match get(&uri, limits::MAX_CLUSTER_FILE, within).await? {
+    match get(&uri, Routes::Any, limits::MAX_CLUSTER_FILE, within).await? {
         (StatusCode::OK, body) => {
             String::from_utf8(body.into()).map_err(|_| format!("{uri}: the response is not UTF-8 text"))
         }
@@ -50,42 +51,86 @@ pub async fn fetch(url: &str, path: &str) -> Result<String, String> {
     }
 }
 
-/// Requests `path` from the server at `address`, which is `host:port`.
+/// Requests `path` from the server at `address`, which is `host:port`. It never uses a proxy, because replicas call it.
 #[doc(hidden)]
 pub async fn get_plain(address: &str, path: &str, cap: usize, within: Duration) -> Result<(StatusCode, Bytes), String> {
-    let uri = format!("http://{address}{path}").parse().map_err(|_| format!("{address}: invalid address"))?;
-    get(&uri, cap, within).await
+    get(&plain_uri(address, path)?, Routes::Direct, cap, within).await
 }
 
-async fn get(uri: &Uri, cap: usize, within: Duration) -> Result<(StatusCode, Bytes), String> {
+/// Like [`get_plain`], but also tries the proxy.
+pub(crate) async fn get_by_any_route(address: &str, path: &str, cap: usize, within: Duration) -> Fetched {
+    get(&plain_uri(address, path)?, Routes::Any, cap, within).await
+}
+
+/// Like [`get_plain`], on an open connection and without a time limit.
+pub(crate) async fn get_over(stream: TcpStream, address: &str, path: &str, cap: usize) -> Fetched {
+    exchange(stream, &plain_uri(address, path)?, cap).await
+}
+
+type Fetched = Result<(StatusCode, Bytes), String>;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Routes {
+    Direct,
+    Any,
+}
+
+fn plain_uri(address: &str, path: &str) -> Result<Uri, String> {
+    format!("http://{address}{path}").parse().map_err(|_| format!("{address}: invalid address"))
+}
+
+fn is_https(uri: &Uri) -> bool {
+    uri.scheme() == Some(&uri::Scheme::HTTPS)
+}
+
+async fn get(uri: &Uri, routes: Routes, cap: usize, within: Duration) -> Fetched {
     let deadline = Instant::now() + within;
     let host = uri.host().ok_or_else(|| format!("{uri}: invalid URL"))?;
-    let is_https = uri.scheme() == Some(&uri::Scheme::HTTPS);
-    let port = uri.port_u16().unwrap_or(if is_https { 443 } else { 80 });
-    let resolved = resolve(&format!("{host}:{port}"), within).await;
-    let resolved = resolved.map_err(|error| format!("{error}. The server's IP address works in place of its name"))?;
-    let answer = async {
-        let stream = connect(uri, &resolved).await?;
-        if !is_https {
-            return exchange(stream, uri, cap).await;
-        }
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-        let name = name.map_err(|_| format!("{uri}: invalid host name"))?;
-        let handshake = |config: ClientConfig, stream: TcpStream| {
-            TlsConnector::from(Arc::new(config)).connect(name.clone(), stream)
-        };
-        let stream = match handshake(any_certificate::client_config(), stream).await {
-            Ok(stream) => stream,
-            // A replica without a certificate has only its raw link key.
-            Err(error) => {
-                let stream = connect(uri, &resolved).await?;
-                handshake(client_config_unpinned(), stream).await.map_err(|_| connection_error(uri, &error))?
+    let address = &format!("{host}:{}", uri.port_u16().unwrap_or(if is_https(uri) { 443 } else { 80 }));
+    let timed_out = || format!("{uri}: request timed out");
+    let mut attempts: Vec<Attempt<'_, _, _>> = vec![Box::pin(async move {
+        let resolved = resolve(address, within).await;
+        let resolved =
+            &resolved.map_err(|error| format!("{error}. The server's IP address works in place of its name"))?;
+        timeout_at(deadline, request(uri, cap, || connect(uri, resolved))).await.map_err(|_| timed_out())?
+    })];
+    if let Some(proxy) = Proxy::for_target(address).filter(|_| routes == Routes::Any) {
+        attempts.push(Box::pin(async move {
+            let grace = deadline.min(Instant::now() + proxy::TIMEOUT);
+            let response = timeout_at(deadline, request(uri, cap, || proxy.tunnel(address))).await;
+            let (status, body) = response.map_err(|_| proxy.error("timed out"))??;
+            if !status.is_success() {
+                // It may be the proxy's own error page, which must not beat a slow direct response.
+                sleep_until(grace).await;
             }
-        };
-        exchange(stream, uri, cap).await
+            Ok((status, body))
+        }));
+    }
+    proxy::race(attempts, Duration::from_millis(limits::ATTEMPT_DELAY_MS)).await.map_err(|errors| errors.join("; "))
+}
+
+/// Requests `uri` on a connection from `open`.
+async fn request<F>(uri: &Uri, cap: usize, open: impl Fn() -> F) -> Fetched
+where
+    F: Future<Output = Result<TcpStream, String>>,
+{
+    let stream = open().await?;
+    if !is_https(uri) {
+        return exchange(stream, uri, cap).await;
+    }
+    let name = ServerName::try_from(uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned());
+    let name = name.map_err(|_| format!("{uri}: invalid host name"))?;
+    let handshake =
+        |config: ClientConfig, stream: TcpStream| TlsConnector::from(Arc::new(config)).connect(name.clone(), stream);
+    let stream = match handshake(any_certificate::client_config(), stream).await {
+        Ok(stream) => stream,
+        // A replica without a certificate has only its raw link key.
+        Err(error) => {
+            let stream = open().await?;
+            handshake(client_config_unpinned(), stream).await.map_err(|_| connection_error(uri, &error))?
+        }
     };
-    // The TLS state would otherwise enlarge the future of every caller.
-    timeout_at(deadline, Box::pin(answer)).await.map_err(|_| format!("{uri}: request timed out"))?
+    exchange(stream, uri, cap).await
 }
 
 async fn connect(uri: &Uri, addresses: &[SocketAddr]) -> Result<TcpStream, String> {

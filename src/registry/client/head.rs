@@ -102,7 +102,8 @@ impl Client {
     /// Whether the cluster has signed a state root in this epoch or a later one.
     #[doc(hidden)]
     pub async fn has_signed_in(&self, epoch: u64) -> bool {
-        let newest = tokio::time::timeout(self.timeout, self.across_epochs(newest_head)).await;
+        let newest =
+            tokio::time::timeout(self.timeout, self.across_epochs(|transport| self.newest_head(transport))).await;
         newest.is_ok_and(|newest| newest.is_some_and(|signed| signed.head.epoch >= epoch))
     }
 
@@ -112,7 +113,9 @@ impl Client {
         }
         let until = Instant::now() + Duration::from_millis(HEAD_PATIENCE_MS);
         let mut backoff = Backoff::new();
-        while let Ok(Some(signed)) = timeout_at(until, self.across_epochs(newest_head)).await {
+        while let Ok(Some(signed)) =
+            timeout_at(until, self.across_epochs(|transport| self.newest_head(transport))).await
+        {
             self.seen.prove_chained(&self.cluster.chained(signed));
             if !needs_proof || signed.head.height >= height {
                 return;
@@ -120,25 +123,26 @@ impl Client {
             backoff.pause().await;
         }
     }
-}
 
-/// The newest signed head of the first replicas that answer, as soon as they are f + 1.
-async fn newest_head(transport: Transport) -> Option<SignedHead> {
-    let (committee, mut tasks) = (transport.committee(), JoinSet::new());
-    for id in committee.ids() {
-        let transport = transport.clone();
-        tasks.spawn(async move { (id, ask_replica(&transport, id).await) });
-    }
-    let (mut answered, mut newest) = (ReplicaSet::EMPTY, None::<SignedHead>);
-    while !committee.is_kernel(answered)
-        && let Some(Ok((id, reply))) = tasks.join_next().await
-    {
-        if !matches!(reply, HeadReply::Silent | HeadReply::Forged) {
-            answered.insert(id);
+    /// The newest signed head of the first replicas that answer, as soon as they are f + 1.
+    async fn newest_head(&self, transport: Transport) -> Option<SignedHead> {
+        let (committee, mut tasks) = (transport.committee(), JoinSet::new());
+        for id in committee.ids() {
+            let transport = transport.clone();
+            tasks.spawn(async move { (id, ask_replica(&transport, id).await) });
         }
-        newest = newest.into_iter().chain(reply.proven().copied()).max_by_key(|signed| signed.head.height);
+        let (mut answered, mut newest) = (ReplicaSet::EMPTY, None::<SignedHead>);
+        while !committee.is_kernel(answered)
+            && let Some(Ok((id, reply))) = tasks.join_next().await
+        {
+            if !matches!(reply, HeadReply::Silent | HeadReply::Forged) {
+                answered.insert(id);
+            }
+            newest = newest.into_iter().chain(reply.proven().copied()).max_by_key(|signed| signed.head.height);
+        }
+        self.linger(tasks);
+        newest
     }
-    newest
 }
 
 /// Whether no order has both heads: for one height they differ, or what only grows is less at the greater height.

@@ -9,6 +9,7 @@ pub use crate::description::{describe, new_owner};
 pub use crate::health::condition::{Condition, Outage};
 pub use crate::health::problem::{Problem, Rank, Triage};
 pub use crate::key_titles::{KeyPage, Role, TitleSummary};
+pub use crate::proxy::Proxy;
 pub use crate::recoveries::decisions_key;
 pub use crate::safeguards::SafeguardsReport;
 pub use torrens_link::internal::{client_state, durable};

@@ -4,7 +4,8 @@
 //! `cluster.toml`. It accepts a reply only when f + 1 replicas agree on it, where f is the number of Byzantine replicas
 //! that the cluster tolerates, so at least one of them is correct. Weighted and general fault models use the equivalent
 //! set of replicas, called a kernel in [`torrens_core::committee`]. Each replica is queried by its own task with size and time
-//! limits, so a crashed, slow or Byzantine replica cannot block a result.
+//! limits, so a crashed, slow or Byzantine replica cannot block a result. If a direct connection fails or is slow, the client
+//! also tries the proxy in `HTTPS_PROXY`, unless `NO_PROXY` excludes the replica.
 //!
 //! - [`Client::edit`] changes a title's records atomically, and keeps the concurrent changes of other clients.
 //! - [`Client::submit`] sends a signed operation and waits for its outcome. [`Client::submit_sealed`] also keeps the
@@ -84,6 +85,7 @@ pub mod prefixes;
 pub mod probe;
 pub mod progress;
 mod proposals;
+mod proxy;
 mod read;
 pub mod receipt;
 mod record_changes;
@@ -108,6 +110,7 @@ mod zone_keys;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
@@ -150,6 +153,8 @@ pub struct Client {
     is_long_running: bool,
     /// See [`Self::refresh_after_miss`].
     last_refresh: tokio::sync::Mutex<Option<tokio::time::Instant>>,
+    /// See [`Self::linger`].
+    lingering: Arc<tokio::sync::Semaphore>,
     /// Tasks that end with the client.
     background: tokio::task::JoinSet<()>,
 }
@@ -181,6 +186,7 @@ impl Client {
             version: AtomicU16::new(0),
             is_long_running: false,
             last_refresh: tokio::sync::Mutex::default(),
+            lingering: Arc::new(tokio::sync::Semaphore::new(limits::MAX_LINGERING)),
             background: tokio::task::JoinSet::new(),
         }
     }

@@ -9,28 +9,43 @@ pub use torrens_registry::limits::*;
 pub const MAX_CRL: usize = MAX_CRL_ENTRIES * 56 + 4096;
 
 // --- Client ---
+//
+// The client's timers allow for a round trip of 600 ms, as over a satellite. A request on a new connection takes three round
+// trips, or 1.8 s. Each timer is one of these kinds:
+//
+// - Deadline: the request counts as failed afterwards. It must cover the round trips, with room for a lost packet.
+// - Hedge: the client tries something else as well, and still accepts the late reply. It may be shorter than a round trip.
+// - Grace: the client has a valid result and waits for a better one. It stays short, because a dead replica can use it up.
+//   No diagnosis may depend on it.
+// - Pause: it limits the rate of requests, whatever the distance.
 
 /// Bytes of a reply that a client reads: one owner name with the most records possible, in presentation format.
 pub const MAX_ANSWER: usize = 8 * 1024 * 1024;
 /// Bytes of the file that describes a network: 64 replicas and as many zones as a plan has.
 pub const MAX_CLUSTER_FILE: usize = 256 * 1024;
-/// Milliseconds between requests for a configuration that a replica claims to have but does not prove.
+/// Milliseconds between requests for a configuration that a replica claims to have but does not prove. A pause.
 pub const CONFIGURATION_RETRY_MS: u64 = 1_000;
 /// Milliseconds after learning of an epoch in which a client waits for its members to present their new link keys.
+/// A grace: callers repeat a request that fails afterwards.
 pub const LINK_KEY_SWITCH_MS: u64 = 1_000;
-/// Milliseconds for which a client reuses the roots and issuing CAs that it has fetched.
+/// Milliseconds for which a client reuses the roots and issuing CAs that it has fetched. A pause.
 pub const AUTHORITIES_REUSE_MS: u64 = 5_000;
-/// Milliseconds between an idle agent's checks for a new configuration.
+/// Milliseconds between an idle agent's checks for a new configuration. A pause.
 pub const CONFIGURATION_POLL_MS: u64 = 600_000;
 /// Bytes of an outcome or acknowledgement that a client reads: a few fields, with a message for the owner.
 pub const MAX_OUTCOME_ANSWER: usize = 16 * 1024;
-/// Milliseconds in which a replica answers a DNS query, if it is ready.
+/// Milliseconds after which a DNS query is sent again, and through the proxy: a hedge. It is a deadline only for
+/// `Probe` and the benchmarks, which poll replicas on the same machine.
 pub const PROBE_TIMEOUT_MS: u64 = 500;
-/// Times that a check asks a server before it counts as silent.
+/// Times that a DNS query is sent over UDP.
 pub const PROBE_TRIES: u32 = 4;
+/// Milliseconds after which a DNS server counts as silent. A deadline: the last copy of a query has 1.5 s, and a retry
+/// over TCP, which takes two round trips, has the whole time again.
+pub(crate) const DNS_TIMEOUT_MS: u64 = 3_000;
 /// Zones of which a look at the whole network verifies an answer of each replica: `torrens check` does it for any.
 pub const MAX_ZONES_LOOKED_AT: usize = 8;
 /// Milliseconds after which a check asks those again that are behind: a version reaches all replicas in far less.
+/// A pause: it depends on the links between replicas, and not on the client's.
 pub const CHECK_AGAIN_MS: u64 = 1_000;
 /// Seconds that a heartbeat may be late, for signing it and for clocks that differ.
 pub const HEARTBEAT_GRACE: u64 = 60;
@@ -48,9 +63,12 @@ pub const SIGNATURES_END_SOON_MS: u64 = 24 * 3600 * 1000;
 pub const ORDERING_STALL_S: u64 = 4;
 /// Seconds that the signing backlog may fail to shrink before `status` reports a stall.
 pub const SIGNING_STALL_S: u64 = 10;
-/// Milliseconds for each step of finding out why a replica does not answer.
+/// Milliseconds after which a diagnosis counts a replica as unreachable. A deadline: twice what a new connection needs.
+pub(crate) const DIAGNOSIS_TIMEOUT_MS: u64 = 4_000;
+/// Milliseconds for each step of finding out why a replica does not answer. A deadline for one round trip.
 pub const SURVEY_TIMEOUT_MS: u64 = 2_000;
 /// Milliseconds without agreement after which `status` looks whether enough replicas are running to expect any.
+/// A hedge: the status request continues meanwhile.
 pub const STATUS_PATIENCE_MS: u64 = 3_000;
 /// Characters shown of a replica's error message, which includes its remedy.
 pub const MAX_MESSAGE_SHOWN: usize = 2_000;
@@ -66,31 +84,46 @@ pub const MAX_STRICT_TRIES: usize = 8;
 pub(crate) const MAX_TITLE_HISTORY_PAGES: usize = 40;
 /// Pages of the proposal history in which a client looks for the addresses of former members.
 pub const MAX_HISTORY_PAGES_SEARCHED: usize = 32;
-/// Milliseconds to connect to a replica.
+/// Milliseconds for the TCP handshake with a replica. A deadline for one round trip and one lost SYN, which costs a second.
 pub const CONNECT_TIMEOUT_MS: u64 = 2_000;
+/// Milliseconds to reach a server through a proxy. A deadline for three round trips: TCP, CONNECT and TLS. If the proxy hangs,
+/// the rest of [`REQUEST_TIMEOUT_MS`] must suffice to fetch a replica's new link key directly.
+pub(crate) const PROXY_TIMEOUT_MS: u64 = 3_500;
 /// Unreachable replicas whose connection errors are part of a "not confirmed" message.
 pub const MAX_CONNECTION_ERRORS_SHOWN: usize = 4;
-/// Milliseconds for a request that does not wait.
+/// Milliseconds for a request that does not wait. A deadline for a new connection, through a proxy if necessary.
 pub const REQUEST_TIMEOUT_MS: u64 = 5_000;
-/// Milliseconds after which an operation that is not confirmed goes to all replicas.
+/// Milliseconds after which an operation that is not confirmed goes to all replicas, and a receipt is requested from
+/// the next one. A hedge: replicas execute an operation only once.
 pub const ESCALATE_AFTER_MS: u64 = 1_000;
-/// Milliseconds of one long poll: short enough that a replica which forgets us is asked again.
+/// Milliseconds of one long poll: short enough that a replica which forgets us is asked again. A pause: the request's
+/// deadline is [`REQUEST_TIMEOUT_MS`] later.
 pub const POLL_WAIT_MS: u64 = 5_000;
-/// Milliseconds between two requests to the same replica for the same thing: first, and at most.
+/// Milliseconds before the client's timeout at which the last long poll ends. A grace: if the reply takes longer, the client
+/// reports what the earlier polls returned.
+pub(crate) const POLL_MARGIN_MS: u64 = 500;
+/// Milliseconds between two requests to the same replica for the same thing: first, and at most. A pause, which starts
+/// when the previous request has ended.
 pub const RETRY_MS: (u64, u64) = (25, 1_000);
-/// Milliseconds that an owner waits for a confirmation, unless told otherwise.
+/// Milliseconds that an owner waits for a confirmation, unless told otherwise. A deadline for each read or submission.
 pub const CLIENT_TIMEOUT_MS: u64 = 30_000;
 /// Milliseconds that a client waits for a signed head that covers what it has done: two intervals between heads,
-/// as long as they are while there is much to do.
+/// as long as they are while there is much to do. A grace: without the head, the client saves no new proof.
 pub const HEAD_PATIENCE_MS: u64 = 4 * HEAD_INTERVAL_MS;
-/// Seconds for which a client leaves a replica alone that says so, at most.
+/// Seconds for which a client leaves a replica alone that says so, at most. A pause.
 pub const MAX_RETRY_AFTER_S: u64 = 60;
-/// Milliseconds that `status` waits for the replicas that have not answered once enough have.
+/// Milliseconds that a read waits for further replicas once enough have answered. A grace: reads that need a quorum do not
+/// use it, and `torrens status` asks the missing replicas again.
 pub const STRAGGLERS_MS: u64 = 500;
 /// Milliseconds that `Client::commit` waits for a quorum once f + 1 replicas report an outcome. A read that follows needs
-/// a quorum, and would repeat its request to a lagging replica only after [`RETRY_MS`].
+/// a quorum, and would repeat its request to a lagging replica only after [`RETRY_MS`]. A grace.
 pub const COMMIT_QUORUM_MS: u64 = 20;
-/// Milliseconds that outstanding requests may run on after a result. Cancelling one closes its TLS connection.
+/// Milliseconds that outstanding requests may run on after a result, because cancelling one closes its TLS connection. A
+/// deadline for a new connection, which delays no command.
+pub(crate) const DISTANT_LINGER_MS: u64 = 2_500;
+/// Results whose requests may run on for that long at a time. This bounds the connections to a replica that hangs.
+pub(crate) const MAX_LINGERING: usize = 8;
+/// Milliseconds that the requests of further results may run on in a long-running client. A grace.
 pub const LINGER_MS: u64 = 100;
 /// Bytes kept of what a replica lied with: 64 of them fit in a file that is read whole.
 pub const MAX_EVIDENCE: usize = 3 * 1024;
@@ -123,7 +156,7 @@ pub(crate) const MAX_SHEET_PROBLEMS: usize = 10_000;
 
 // --- Alerts ---
 
-/// Milliseconds that a finished command waits for its title's alerts.
+/// Milliseconds that a finished command waits for its title's alerts. A deadline for several reads.
 pub const ALERT_CHECK_MS: u64 = 10_000;
 /// Titles that a watch reads at a time.
 pub const WATCH_CONCURRENCY: usize = 8;
@@ -143,7 +176,8 @@ pub const MAX_TSIG_KEYS: usize = 256;
 
 /// Milliseconds before the end of a title's term from which on its owner is reminded: 30 days.
 pub const REMIND_BEFORE_MS: u64 = 30 * 86_400_000;
-/// Seconds between two requests on a connection, and to read a request's head, before it is closed.
+/// Seconds between two requests on a connection, and to read a request's head, before it is closed. The client
+/// drops an idle connection after half of that, which leaves room for any round trip.
 pub const HTTP_HEAD_TIMEOUT_S: u64 = 10;
 /// Bytes of a request's head.
 pub const MAX_HTTP_HEAD: usize = 16 * 1024;

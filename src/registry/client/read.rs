@@ -91,7 +91,8 @@ impl Client {
         Ok(agreed.map(|agreed| agreed.body).unwrap_or_default())
     }
 
-    /// The state of the cluster. Once it is agreed, waits a moment for the replicas that have not answered.
+    /// The state of the cluster. Once it is agreed, waits a moment for the replicas whose requests are still running, so a
+    /// distant replica may be missing from the result.
     pub async fn status(&self) -> Result<Status, NotConfirmed> {
         let deadline = Instant::now() + self.timeout;
         let status = self.across_epochs(|transport| self.status_of(transport, deadline)).await?;
@@ -104,21 +105,22 @@ impl Client {
         let mut votes = Votes::new(committee.clone(), floor);
         let mut words = BTreeMap::new();
         let mut questions: Questions<StatusReport> = ask_all(&transport, "/v1/status");
-        let (mut until, mut agreed) = (deadline, None);
+        let (mut until, mut agreed, mut awaited) = (deadline, None, committee.everybody());
         while let Ok(Some((id, reply))) = timeout_at(until, questions.replies.recv()).await {
-            let Reply::Answer(answer) = reply else { continue };
-            let Answer { height, agreed_time, body: StatusReport { cluster, replica } } = answer;
-            words.insert(id, (height, cluster.clone(), replica));
-            votes.cast(id, Answer { height, agreed_time, body: cluster });
-            agreed = votes.agreed().or(agreed);
-            let all = words.len() == committee.len();
-            if votes.settled().is_some() && all {
+            awaited.remove(id);
+            if let Reply::Answer(Answer { height, agreed_time, body: StatusReport { cluster, replica } }) = reply {
+                words.insert(id, (height, cluster.clone(), replica));
+                votes.cast(id, Answer { height, agreed_time, body: cluster });
+                agreed = votes.agreed().or(agreed);
+            }
+            if votes.settled().is_some() && awaited.is_empty() {
                 break;
             }
             if agreed.is_some() {
                 until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
             }
         }
+        self.linger(questions.tasks);
         let cluster = agreed.ok_or_else(|| self.not_agreed(&votes, floor, ""))?;
         let mut word = |id| {
             let (height, said, status) = words.remove(&id)?;
@@ -126,6 +128,29 @@ impl Client {
         };
         let replicas = committee.ids().map(|id| (id, word(id))).collect();
         Ok(Status { cluster, replicas })
+    }
+
+    /// Unstable: asks the replicas that are missing from `status` once more, and waits long enough for distant ones. Call it
+    /// before concluding that a replica is down.
+    #[doc(hidden)]
+    pub async fn complete_status(&self, mut status: Status) -> Status {
+        let transport = self.transport.in_current_epoch().without_lost_history();
+        let within = Duration::from_millis(limits::DIAGNOSIS_TIMEOUT_MS);
+        let mut requests = JoinSet::new();
+        for (&id, _) in status.replicas.iter().filter(|(_, word)| word.is_none()) {
+            let transport = transport.clone();
+            requests.spawn(async move { (id, transport.get(id, "/v1/status", limits::MAX_ANSWER, within).await) });
+        }
+        for (id, response) in requests.join_all().await {
+            let reply = response.and_then(|(code, body)| Reply::<StatusReport>::parse(code, &body));
+            if let Some(Reply::Answer(Answer { height, body, .. })) = reply {
+                let matches = body.cluster == status.cluster.body;
+                status
+                    .replicas
+                    .insert(id, Some(ReplicaWord::new(height, matches, body.replica, transport.committee())));
+            }
+        }
+        status
     }
 
     /// Asks all replicas for `path`. `vote` returns the part of a reply that must match, or `None` to ignore the reply.
@@ -190,6 +215,7 @@ impl Client {
                 Reply::UnknownRoute => _ = unsupported.insert(id),
                 Reply::Throttled(message) => throttled.note(id, &message),
                 Reply::Halted => _ = halted.insert(id),
+                Reply::Failed => {}
             }
             if votes.settled().is_some() || committee.is_quorum(unsupported) {
                 break;
@@ -243,6 +269,8 @@ enum Reply<T> {
     Throttled(String),
     /// The replica has halted without loading its state.
     Halted,
+    /// The request failed, or the response was invalid. It will be repeated.
+    Failed,
 }
 
 impl<T: DeserializeOwned> Reply<T> {
@@ -279,9 +307,8 @@ async fn ask<T: DeserializeOwned>(
     let mut backoff = Backoff::new();
     while !answered.is_closed() {
         let answer = transport.get(id, &path, limits::MAX_ANSWER, within).await;
-        if let Some(reply) = answer.and_then(|(status, body)| Reply::parse(status, &body))
-            && answered.send((id, reply)).await.is_err()
-        {
+        let reply = answer.and_then(|(status, body)| Reply::parse(status, &body)).unwrap_or(Reply::Failed);
+        if answered.send((id, reply)).await.is_err() {
             return;
         }
         backoff.pause().await;

@@ -10,6 +10,7 @@
 
 mod tally;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -230,13 +231,14 @@ impl Client {
             title: title.cloned(),
             told: told.clone(),
         };
-        for id in committee.ids() {
-            tasks.spawn(task_for(id).poll(deadline, visible));
-        }
         let mut order = self.byzantine_last(&transport, ranked(committee, &title.map_or(digest, turn_of)));
         let rest = order.split_off(initial_recipient_count(committee, &order));
         for id in order {
             tasks.spawn(task_for(id).deliver(bytes.clone()));
+        }
+        // Polls start second, so that the operation gets the idle connections and does not wait for a handshake.
+        for id in committee.ids() {
+            tasks.spawn(task_for(id).poll(deadline, visible));
         }
         let mut rest = Some(rest);
         let mut tally = Tally::new(committee.clone(), needed);
@@ -257,7 +259,10 @@ impl Client {
                         }
                         Some(done) if tally.has_message(&done) => {
                             self.record_false_replies(&transport, &tally, &done);
-                            self.linger(tasks);
+                            // A refused operation must not reach further replicas.
+                            if matches!(done, Submission::Confirmed(_)) {
+                                self.linger(tasks);
+                            }
                             return Ok(done);
                         }
                         Some(done) if provisional.is_none() => {
@@ -284,12 +289,19 @@ impl Client {
         }
     }
 
-    /// Lets a long-running client keep the connections of requests that are about to finish.
+    /// Lets requests finish after their result is no longer needed, because cancelling one closes its connection. Nothing
+    /// waits for them.
     pub(super) fn linger<T: Send + 'static>(&self, mut tasks: JoinSet<T>) {
-        if self.is_long_running {
-            let finished = async move { while tasks.join_next().await.is_some() {} };
-            tokio::spawn(tokio::time::timeout(Duration::from_millis(limits::LINGER_MS), finished));
-        }
+        let permit = Arc::clone(&self.lingering).try_acquire_owned().ok();
+        let within = match permit {
+            Some(_) => limits::DISTANT_LINGER_MS,
+            None if self.is_long_running => limits::LINGER_MS,
+            None => return,
+        };
+        tokio::spawn(tokio::time::timeout(Duration::from_millis(within), async move {
+            while tasks.join_next().await.is_some() {}
+            drop(permit);
+        }));
     }
 
     fn record_false_replies(&self, transport: &Transport, tally: &Tally, done: &Submission) {
@@ -399,7 +411,8 @@ impl ReplicaTask {
         loop {
             let asked = Instant::now();
             // The last poll comes back before time runs out, with an outcome that is not visible yet.
-            let left = deadline.saturating_duration_since(asked).saturating_sub(Duration::from_millis(500));
+            let margin = Duration::from_millis(limits::POLL_MARGIN_MS);
+            let left = deadline.saturating_duration_since(asked).saturating_sub(margin);
             let wait = left.min(Duration::from_millis(limits::POLL_WAIT_MS));
             let path = format!("/v1/operations/{}?wait_ms={}&until={until}{title}", self.digest, wait.as_millis());
             let within = wait + Duration::from_millis(limits::REQUEST_TIMEOUT_MS);

@@ -312,6 +312,19 @@ async fn an_operation_is_confirmed_whichever_replica_is_at_fault() {
     }
 }
 
+#[tokio::test]
+async fn the_status_does_not_wait_for_a_replica_that_refuses_connections() {
+    let client = client(&[Fault::None, Fault::Dead, Fault::None, Fault::None]).await;
+    let mut fastest = Duration::MAX;
+    // A busy machine may delay some of the attempts.
+    for _ in 0..10 {
+        let started = std::time::Instant::now();
+        assert_eq!(client.status().await.unwrap().replicas.values().flatten().count(), 3);
+        fastest = fastest.min(started.elapsed());
+    }
+    assert!(fastest < Duration::from_millis(limits::STRAGGLERS_MS), "{fastest:?}");
+}
+
 /// Whoever controls the network answers for all replicas, alike: with keys of its own, with those of the replicas but
 /// one for another, and in plain HTTP.
 #[tokio::test]

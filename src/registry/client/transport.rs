@@ -2,12 +2,14 @@
 //!
 //! Requests use TLS, and the replica must prove that it holds its current link key ([`crate::tls`]). An attacker on the
 //! path can therefore suppress responses but not forge them. The transport also keeps the client's configuration current,
-//! as [`crate::configuration`] specifies. A replica whose host name fails is reached by IP address ([`connect`]).
+//! as [`crate::configuration`] specifies. A replica whose host name fails is reached by IP address ([`connect`]),
+//! and one without a direct route through the [proxy](crate::proxy).
 
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -29,9 +31,10 @@ use crate::Cluster;
 use crate::cluster::Replica;
 use crate::configuration::current::Current;
 use crate::configuration::{PROOF_PATH, REVISION_HEADER};
-use crate::fetch::get_plain;
+use crate::fetch::{get_by_any_route, get_plain};
 use crate::internal::RESTORED_HEADER;
 use crate::limits;
+use crate::proxy::{self, Attempt, Proxy};
 use crate::tls::{Pinned, client_config_of_owner, server_name};
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_link::connect::{self, AddressBook};
@@ -72,9 +75,24 @@ struct Pool {
 enum Failure {
     /// With the addresses of the servers that presented another key.
     #[error("the server's TLS key is not the replica's link key")]
-    WrongKey(Vec<SocketAddr>),
+    WrongKey(Vec<String>),
     #[error("{0}")]
     Other(String),
+}
+
+impl Failure {
+    fn into_wrong_keys(self) -> Vec<String> {
+        match self {
+            Self::WrongKey(servers) => servers,
+            Self::Other(_) => Vec::new(),
+        }
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Other(error.to_string())
+    }
 }
 
 /// What a replica answered.
@@ -260,7 +278,12 @@ impl Transport {
         if let Err(Failure::WrongKey(servers)) = result {
             let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
             for server in servers {
-                accept(get_plain(&server.to_string(), PROOF_PATH, cap, within).await.ok());
+                // `NO_PROXY` may list the replica's host name, while `server` is an IP address.
+                let reply = match Proxy::for_target(api) {
+                    Some(_) => get_by_any_route(server, PROOF_PATH, cap, within).await,
+                    None => get_plain(server, PROOF_PATH, cap, within).await,
+                };
+                accept(reply.ok());
             }
         } else {
             let request = Request::get(PROOF_PATH).body(Bytes::new()).expect("a valid path");
@@ -282,8 +305,8 @@ impl Transport {
 impl Pool {
     fn new(replica: Replica, book: &Arc<AddressBook>) -> Self {
         let tls = TlsConnector::from(Arc::new(client_config_of_owner(Pinned::new([(replica.id, replica.link)]))));
-        let target =
-            Arc::new(Target { replica: replica.clone(), tls, book: Arc::clone(book), error: Mutex::default() });
+        let (book, error, prefers_proxy) = (Arc::clone(book), Mutex::default(), AtomicBool::new(false));
+        let target = Arc::new(Target { replica: replica.clone(), tls, book, error, prefers_proxy });
         let http = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             // Well below the server's timeout, so that no request uses a connection that is closing.
@@ -328,37 +351,93 @@ struct Target {
     book: Arc<AddressBook>,
     /// Why the last connection could not be opened.
     error: Mutex<Option<String>>,
+    /// Whether the last connection went through the proxy. That route then gets the head start.
+    prefers_proxy: AtomicBool,
+}
+
+/// Why a route failed.
+struct RouteError {
+    message: String,
+    /// The addresses of the servers that presented another key.
+    wrong_keys: Vec<String>,
 }
 
 impl Target {
     async fn connect(self: Arc<Self>) -> Result<Link, Failure> {
         let (api, fallbacks) = (&self.replica.api, fallbacks(&self.replica, &self.book));
-        let result = connect::race(api, &fallbacks, |address| open(address, self.tls.clone())).await;
-        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = result.as_ref().err().map(ToString::to_string);
+        let mut routes: Vec<Attempt<'_, Link, RouteError>> = Vec::new();
+        if let Some(proxy) = Proxy::for_target(api) {
+            let deadline = Instant::now() + proxy::TIMEOUT;
+            let mut addresses: Vec<String> = fallbacks.iter().map(ToString::to_string).collect();
+            addresses.dedup();
+            addresses.retain(|address| proxy.applies_to(address));
+            for address in std::iter::once(api.clone()).chain(addresses) {
+                routes.push(Box::pin(self.connect_through(proxy, address, deadline)));
+            }
+        }
+        let place = usize::from(self.prefers_proxy.load(Ordering::Relaxed)).min(routes.len());
+        routes.insert(place, Box::pin(self.connect_directly(&fallbacks)));
+
+        let result = proxy::race(routes, Duration::from_millis(limits::ATTEMPT_DELAY_MS)).await;
+        let result = result.map_err(|errors| {
+            let mut messages: Vec<&str> = errors.iter().map(|error| error.message.as_str()).collect();
+            messages.dedup();
+            let message = messages.join("; ");
+            RouteError { message, wrong_keys: errors.into_iter().flat_map(|error| error.wrong_keys).collect() }
+        });
+        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = result.as_ref().err().map(|it| it.message.clone());
+        result.map_err(|RouteError { message, mut wrong_keys }| {
+            wrong_keys.dedup();
+            if wrong_keys.is_empty() { Failure::Other(message) } else { Failure::WrongKey(wrong_keys) }
+        })
+    }
+
+    async fn connect_directly(&self, fallbacks: &[SocketAddr]) -> Result<Link, RouteError> {
+        let result = connect::race(&self.replica.api, fallbacks, |address| open(address, self.tls.clone())).await;
         let (address, link) = result.map_err(|failed| {
-            let wrong_keys = failed.attempts.iter().filter(|(_, failure)| matches!(failure, Failure::WrongKey(_)));
-            let wrong_keys: Vec<SocketAddr> = wrong_keys.map(|(address, _)| *address).collect();
-            if wrong_keys.is_empty() { Failure::Other(failed.to_string()) } else { Failure::WrongKey(wrong_keys) }
+            let message = failed.to_string();
+            let wrong_keys = failed.attempts.into_iter().flat_map(|(_, failure)| failure.into_wrong_keys());
+            RouteError { message, wrong_keys: wrong_keys.collect() }
         })?;
-        self.book.record(api, address);
+        self.book.record(&self.replica.api, address);
+        self.prefers_proxy.store(false, Ordering::Relaxed);
+        Ok(link)
+    }
+
+    async fn connect_through(&self, proxy: &Proxy, address: String, deadline: Instant) -> Result<Link, RouteError> {
+        let failed = |message| RouteError { message, wrong_keys: Vec::new() };
+        let opening = async {
+            let tunnel = proxy.tunnel(&address).await.map_err(failed)?;
+            authenticate(tunnel, &address, &self.tls)
+                .await
+                .map_err(|failure| RouteError { message: proxy.error(&failure), wrong_keys: failure.into_wrong_keys() })
+        };
+        let link = timeout_at(deadline, opening).await.map_err(|_| failed(proxy.error("timed out")))??;
+        self.prefers_proxy.store(true, Ordering::Relaxed);
         Ok(link)
     }
 }
 
 async fn open(address: SocketAddr, tls: TlsConnector) -> Result<Link, Failure> {
     let opening = async {
-        let tcp = timeout(Duration::from_millis(limits::CONNECT_TIMEOUT_MS), TcpStream::connect(address)).await??;
+        let tcp = timeout(Duration::from_millis(limits::CONNECT_TIMEOUT_MS), TcpStream::connect(address)).await;
+        let tcp = tcp.map_err(io::Error::from)??;
         tcp.set_nodelay(true)?;
-        tls.connect(server_name(), tcp).await
+        authenticate(tcp, &address.to_string(), &tls).await
     };
     // As long as the longest request may wait for a replica that is busy.
-    let opened = timeout(Duration::from_millis(limits::CLIENT_TIMEOUT_MS), opening).await;
-    opened.unwrap_or_else(|elapsed| Err(elapsed.into())).map(|stream| Link(TokioIo::new(stream))).map_err(|error| {
-        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-            Some(rustls::Error::InvalidCertificate(_)) => Failure::WrongKey(vec![address]),
-            _ => Failure::Other(error.to_string()),
-        }
-    })
+    timeout(Duration::from_millis(limits::CLIENT_TIMEOUT_MS), opening).await.map_err(io::Error::from)?
+}
+
+/// Runs the TLS handshake with the server at `address`, which must prove the pinned key.
+async fn authenticate(stream: TcpStream, address: &str, tls: &TlsConnector) -> Result<Link, Failure> {
+    match tls.connect(server_name(), stream).await {
+        Ok(stream) => Ok(Link(TokioIo::new(stream))),
+        Err(error) => match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) => Err(Failure::WrongKey(vec![address.to_owned()])),
+            _ => Err(error.into()),
+        },
+    }
 }
 
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{PROOF_PATH, ProvenConfiguration, Rejected};
 use crate::cluster::Zone;
-use crate::fetch::get_plain;
+use crate::fetch::get_by_any_route;
 use crate::limits::{CONFIGURATION_POLL_MS, CONFIGURATION_RETRY_MS, MAX_CONFIGURATION_PROOF, REQUEST_TIMEOUT_MS};
 use crate::transport::Transport;
 use crate::{Client, Cluster, NotConfirmed};
@@ -84,7 +84,7 @@ impl Client {
     /// known address works, and then call [`Self::refresh`], because one server can return an outdated revision.
     pub async fn refresh_from(&self, address: &str) -> Result<(), Rejected> {
         check_address(address).map_err(Rejected::Unavailable)?;
-        let reply = get_plain(address, PROOF_PATH, MAX_CONFIGURATION_PROOF, self.timeout).await;
+        let reply = get_by_any_route(address, PROOF_PATH, MAX_CONFIGURATION_PROOF, self.timeout).await;
         match reply.map_err(Rejected::Unavailable)? {
             (StatusCode::OK, proof) => self.cluster.accept(&proof),
             (status, _) => Err(Rejected::Unavailable(format!("the server has no configuration to offer ({status})"))),

@@ -24,9 +24,7 @@ pub(super) async fn zones(cluster: &Current, id: ReplicaId) -> Vec<Check> {
             async { Some(ask(server, apex, &keys, &heartbeat::name(apex)?, Rtype::TXT).await) },
         );
         if soa == Reply::Silent {
-            let subject =
-                Subject::new("DNS service", "check the replica's listen address and firewall").ranked(Rank::Symptom);
-            checks.push(subject.result(Level::Failed, format!("does not answer at {server}")));
+            checks.push(silent().result(Level::Failed, format!("does not answer at {server}")));
             break;
         }
         // A zone's policy can disable the heartbeat.
@@ -43,6 +41,26 @@ pub(super) async fn zones(cluster: &Current, id: ReplicaId) -> Vec<Check> {
         }
     }
     checks
+}
+
+fn silent() -> Subject {
+    Subject::new("DNS service", "check the replica's listen address and firewall").ranked(Rank::Symptom)
+}
+
+/// Replaces the checks that blame each replica with one about the local network, if all `asked` replicas were silent.
+pub(super) fn merge_silence(checks: &mut Vec<Check>, asked: usize) {
+    let silent = silent();
+    if asked > 1 && checks.iter().filter(|check| check.subject == silent).count() == asked {
+        checks.retain(|check| check.subject != silent);
+        checks.push(no_dns_answer());
+    }
+}
+
+/// The result if no server answers over DNS.
+pub fn no_dns_answer() -> Check {
+    let remedy = "check the local network first: it may block DNS to other servers than its resolver. If other networks \
+                  get no answer either, check the replicas' listen addresses and firewalls";
+    Subject::new("DNS service", remedy).result(Level::Failed, "of every replica is unreachable from this host")
 }
 
 /// The answers at the published address are the predecessor's, and say nothing about this replica.

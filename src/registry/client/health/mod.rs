@@ -25,6 +25,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use tokio::task::JoinSet;
 
+pub use self::dnssec::no_dns_answer;
 pub use self::exposure::exposed_keys;
 pub use self::names::MemberNames;
 use self::problem::{Problem, Rank};
@@ -182,6 +183,7 @@ impl Client {
         let (results, reports): (Vec<_>, Vec<_>) = tasks.join_all().await.into_iter().unzip();
         checks.extend(pki::chain(authorities.as_ref(), local_time()));
         checks.extend(merge(results));
+        dnssec::merge_silence(&mut checks, reports.len());
         checks.extend(reported::zones_without_primary(&reports, &self.cluster));
         checks
     }

@@ -23,7 +23,8 @@ const CA_LEAD: u64 = 365 * 86_400;
 const CRL_LEAD: u64 = CRL_VALIDITY_S / 2;
 /// Seconds of warning before a root's CRL expires: the operators have to sign the next one offline.
 const ROOT_CRL_LEAD: u64 = 60 * 86_400;
-/// How long to wait for a missing CRL. A cluster signs its first one just after its first certificate.
+/// How long to wait for a missing CRL. A cluster signs its first one just after its first certificate. This does not
+/// depend on distance, because a request that has started may finish.
 const FIRST_CRL_WAIT: Duration = Duration::from_secs(5);
 
 const CA_REMEDY: &str = "check the local clock, then renew the issuing CA and the TSA certificate with `torrens proposal \

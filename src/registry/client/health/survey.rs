@@ -17,8 +17,9 @@ use super::problem::{Problem, Rank};
 use super::{Check, Level, Subject, sanitized};
 use crate::cluster::Replica;
 use crate::diagnosis::Trouble;
-use crate::fetch::get_plain;
-use crate::limits::{MAX_ANSWER, MAX_HEALTH_FINDINGS, MAX_OUTCOME_ANSWER, SURVEY_TIMEOUT_MS};
+use crate::fetch::get_over;
+use crate::limits::{DIAGNOSIS_TIMEOUT_MS, MAX_ANSWER, MAX_HEALTH_FINDINGS, MAX_OUTCOME_ANSWER, SURVEY_TIMEOUT_MS};
+use crate::proxy::Proxy;
 use crate::report::health::{Diagnosis, Finding};
 use crate::{Client, Refused, Transport};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -26,6 +27,7 @@ use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
 const WITHIN: Duration = Duration::from_millis(SURVEY_TIMEOUT_MS);
+const PORT_CLOSED: &str = "the port is closed";
 
 /// What each replica of one epoch answered.
 pub struct Survey {
@@ -66,7 +68,7 @@ impl Client {
 }
 
 async fn ask(transport: Transport, id: ReplicaId) -> (ReplicaId, Reply) {
-    let answer = transport.get(id, "/v1/health", MAX_ANSWER, WITHIN).await;
+    let answer = transport.get(id, "/v1/health", MAX_ANSWER, Duration::from_millis(DIAGNOSIS_TIMEOUT_MS)).await;
     let replica = &transport.members().replicas[id.index()];
     let trouble = |what, remedy: &str| Trouble { replica: Some(id), what, remedy: remedy.into() };
     let reply = match answer {
@@ -96,40 +98,60 @@ pub(crate) fn message(body: &[u8]) -> Option<String> {
     serde_json::from_slice::<Refused>(body).ok().map(|problem| sanitized(&problem.message))
 }
 
-/// Repeats the steps of a failed request one by one, to see which fails. Returns the cause and its remedy.
-async fn why_unreachable(replica: &Replica) -> (String, &'static str) {
-    if let Ok(Ok(sockets)) = timeout(WITHIN, lookup_host(&replica.api)).await {
-        return why_no_answer(&sockets.collect::<Vec<_>>()).await;
+/// The cause of a failure, and its remedy.
+type Cause = (String, &'static str);
+
+/// Repeats the steps of a failed request one by one, to see which fails.
+async fn why_unreachable(replica: &Replica) -> Cause {
+    let direct = async {
+        if let Ok(Ok(sockets)) = timeout(WITHIN, lookup_host(&replica.api)).await {
+            return (String::new(), connect(&sockets.collect::<Vec<_>>()).await);
+        }
+        // Requests then go to the replica's IP address.
+        let port = replica.api.rsplit(':').next().and_then(|port| port.parse().ok());
+        let fallback = SocketAddr::new(replica.dns.ip(), port.unwrap_or_default());
+        (format!("its host name does not resolve, and at {fallback} "), connect(&[fallback]).await)
+    };
+    let (mut context, mut stream) = direct.await;
+    if let Some(proxy) = Proxy::for_target(&replica.api).filter(|_| stream.is_err()) {
+        match proxy.tunnel(&replica.api).await {
+            Ok(tunnel) => (context, stream) = (proxy.error(""), Ok(tunnel)),
+            Err(error) => context = format!("{error}; without the proxy, {context}"),
+        }
     }
-    // Requests then go to the replica's IP address.
-    let port = replica.api.rsplit(':').next().and_then(|port| port.parse().ok());
-    let fallback = SocketAddr::new(replica.dns.ip(), port.unwrap_or_default());
-    let (why, remedy) = why_no_answer(&[fallback]).await;
-    (format!("its host name does not resolve, and at {fallback} {why}"), remedy)
+    let (why, remedy) = match stream {
+        Ok(stream) => why_no_answer(stream, &replica.api).await,
+        Err(cause) => cause,
+    };
+    (context + &why, remedy)
 }
 
-async fn why_no_answer(sockets: &[SocketAddr]) -> (String, &'static str) {
+async fn connect(sockets: &[SocketAddr]) -> Result<TcpStream, Cause> {
     const PATH: &str = "check that the host is up (`systemctl status torrens-replica`), and the route and the firewall";
+    match timeout(WITHIN, TcpStream::connect(sockets)).await {
+        Ok(Ok(stream)) => Ok(stream),
+        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
+            Err((PORT_CLOSED.into(), Condition::Unreachable.remedy()))
+        }
+        Ok(Err(error)) => Err((format!("the connection failed: {error}"), PATH)),
+        Err(_) => Err(("the connection timed out".into(), PATH)),
+    }
+}
+
+async fn why_no_answer(stream: TcpStream, api: &str) -> Cause {
     const HUNG: &str = "check whether the process is stopped or overloaded (`systemctl status torrens-replica`)";
     const KEY: &str = "follow the replica's own advice or its log. If it has none, check that this address and the \
                        cluster file are current (`torrens trust refresh --from HOST:PORT`)";
-    let address = match timeout(WITHIN, async { TcpStream::connect(sockets).await?.peer_addr() }).await {
-        Ok(Ok(address)) => address.to_string(),
-        Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
-            return ("the port is closed".into(), Condition::Unreachable.remedy());
-        }
-        Ok(Err(error)) => return (format!("the connection failed: {error}"), PATH),
-        Err(_) => return ("the connection timed out".into(), PATH),
-    };
     // A replica that has lost its keys can explain that only without TLS.
     let unproven = "the server there did not prove this member's link key";
-    match get_plain(&address, "/readyz", MAX_OUTCOME_ANSWER, WITHIN).await.map(|(_, body)| message(&body)) {
-        Ok(Some(reason)) => {
+    let response = timeout(WITHIN, get_over(stream, api, "/readyz", MAX_OUTCOME_ANSWER)).await;
+    match response.ok().and_then(Result::ok).map(|(_, body)| message(&body)) {
+        Some(Some(reason)) => {
             let remedy = keyless(&reason).map_or(KEY, Condition::remedy);
             (format!("{unproven}. Without authentication, it reports: {reason}"), remedy)
         }
-        Ok(None) => (format!("{unproven} in time"), KEY),
-        Err(_) => ("the port is open, but the server does not respond".into(), HUNG),
+        Some(None) => (format!("{unproven} in time"), KEY),
+        None => ("the port is open, but the server does not respond".into(), HUNG),
     }
 }
 
@@ -156,6 +178,32 @@ impl Survey {
     #[doc(hidden)]
     pub fn outage(&self) -> Option<Problem> {
         Some(Outage::of(&self.committee, |id| self.condition(id))?.problem(&self.committee))
+    }
+
+    /// Unstable: the problem to report if no replica answers. This host's network is then the likelier cause.
+    #[doc(hidden)]
+    pub fn isolation(&self) -> Option<Problem> {
+        const LOCAL: &str = "check the local network first: the connection, the firewall, and HTTPS_PROXY if this host \
+                             needs a proxy (docs/proxies.md)";
+        if self.committee.ids().any(|id| self.condition(id) != Condition::Unreachable) {
+            return None;
+        }
+        let is_closed = |reply: &Reply| matches!(reply, Reply::Unreachable(it) if it.what.ends_with(PORT_CLOSED));
+        // A refused connection shows that packets arrive somewhere, so the replicas may really be down.
+        let (what, otherwise) = match self.outage().filter(|_| self.replies.values().any(is_closed)) {
+            Some(outage) => (
+                "either a firewall rejects its connections, or all are down and there is no quorum",
+                format!("If other networks cannot reach the replicas either, {}", outage.trouble.remedy),
+            ),
+            None => (
+                "the state of the cluster is unknown",
+                "Then try from another network. If the replicas have moved, run `torrens trust refresh --from \
+                 HOST:PORT`"
+                    .into(),
+            ),
+        };
+        let (what, remedy) = (format!("no replica's API answers this host: {what}"), format!("{LOCAL}. {otherwise}"));
+        Some(Problem { replicas: self.committee.everybody(), ..Problem::new(Rank::Quorum, None, what, remedy) })
     }
 
     /// Unstable: like [`Self::trouble_of`], with its rank.

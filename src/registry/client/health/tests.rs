@@ -88,6 +88,24 @@ fn one_replica_can_report_findings_and_names_only_about_itself() {
 }
 
 #[test]
+fn a_replica_that_answers_only_the_survey_counts_towards_the_quorum() {
+    let word = |id: u8| {
+        let status = serde_json::json!({
+            "id": id, "round": 4, "pending_signatures": 0, "peers_connected": [0, 1, 3], "version": "0.1.0",
+        });
+        crate::ReplicaWord { height: 1, zones_as_agreed: true, status: serde_json::from_value(status).unwrap() }
+    };
+    let body = crate::report::ClusterStatus { network: cluster().network, rules: 0, zones: Vec::new(), beacon: None };
+    let replicas = (0..4).map(|id| (ReplicaId(id), (id < 2).then(|| word(id)))).collect();
+    let status = Status { cluster: crate::Agreed { height: 1, agreed_time: NOW, body }, replicas };
+    for (ready, has_quorum) in [(&[0, 1, 3][..], true), (&[0, 1], false)] {
+        let replies = ready.iter().map(|&id| (ReplicaId(id), survey::Reply::Diagnosis(Box::default()))).collect();
+        let problems = status.problems(Some(&Survey { committee: cluster().committee, replies }), &cluster(), NOW);
+        assert_eq!(problems.iter().all(|problem| problem.rank != Rank::Quorum), has_quorum, "{problems:?}");
+    }
+}
+
+#[test]
 fn seats_get_names_but_paths_and_hosts_do_not() {
     let names = MemberNames { by_peer_id: [(ReplicaId(4), "Museum".into())].into(), peer_ids: vec![ReplicaId(4)] };
     let annotated = names.annotate("replica-0, replica-4 and replica-0.");

@@ -166,7 +166,7 @@ impl Client {
                     until = deadline - self.timeout / 2;
                 }
                 Reply::Throttled(message) => throttled.note(id, &message),
-                Reply::UnknownRoute | Reply::Halted => {}
+                Reply::UnknownRoute | Reply::Halted | Reply::Failed => {}
             }
         }
         if !unsupported.is_empty() {

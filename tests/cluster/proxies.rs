@@ -1,0 +1,227 @@
+//! Commands and the agent use the proxy in `HTTPS_PROXY`, and do not depend on it.
+
+use std::fs;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use proptest::prelude::*;
+use torrens::client::Cluster;
+use torrens::client::internal::Proxy;
+
+use crate::cluster::monitoring::expect_status;
+use crate::support::owner::NAME;
+use crate::support::paths::Path::{Closed, Far, Near, Silent};
+use crate::support::paths::{CLOSED_OFFSET, Remote, forward, serve};
+use crate::support::process::{Process, Run};
+use crate::support::testbed::Testbed;
+use crate::support::text_input;
+
+const USER_INFO: &str = "alice:s3cr%40t";
+/// `alice:s3cr@t` in Base64.
+const CREDENTIALS: &str = "YWxpY2U6czNjckB0";
+
+#[derive(Clone, Copy, Debug)]
+enum Behaviour {
+    Works,
+    Dead,
+    Refuses,
+    Hangs,
+    /// Confirms the tunnel, and then forwards nothing.
+    Stalls,
+    /// Connects to another replica than the requested one.
+    Misdirects,
+    /// Does not speak HTTP.
+    Babbles,
+}
+
+struct TestProxy {
+    url: String,
+    requests: Arc<Mutex<Vec<String>>>,
+}
+
+impl TestProxy {
+    /// It connects only to the testbed, and maps each closed port to the replica's real one.
+    fn start(bed: &Testbed, behaviour: Behaviour) -> Self {
+        let (base, requests) = (bed.ports.base, Arc::<Mutex<Vec<String>>>::default());
+        let log = Arc::clone(&requests);
+        let handle = move |mut stream: TcpStream| {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let target = head.first().and_then(|line| line.strip_prefix("CONNECT ")?.strip_suffix(" HTTP/1.1"));
+            let Some(target) = target else { return Ok(()) };
+            log.lock().unwrap().push(target.to_owned());
+            let offset = target.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()?.checked_sub(base));
+            let offset = offset.filter(|it| *it < 80).map(|it| it - it % 20 + it % CLOSED_OFFSET);
+            let mut reply = |status: &str| write!(stream, "HTTP/1.1 {status}\r\n\r\n");
+            if !head.contains(&format!("Proxy-Authorization: Basic {CREDENTIALS}")) {
+                return reply("407 Proxy Authentication Required");
+            }
+            let offset = match (behaviour, offset) {
+                (Behaviour::Works, Some(offset)) => offset,
+                (Behaviour::Misdirects, Some(offset)) => (offset + 20) % 80,
+                (Behaviour::Hangs, _) => return io::copy(&mut stream, &mut io::sink()).map(drop),
+                (Behaviour::Stalls, _) => return reply("200 OK").and(io::copy(&mut stream, &mut io::sink())).map(drop),
+                (Behaviour::Babbles, _) => return stream.write_all(b"\x05\xff\x1b[2J"),
+                _ => return reply("403 Forbidden"),
+            };
+            reply("200 Connection established")?;
+            forward(stream, base + offset, Duration::ZERO)
+        };
+        let port = if matches!(behaviour, Behaviour::Dead) { base + 190 } else { serve(handle) };
+        Self { url: format!("http://{USER_INFO}@127.0.0.1:{port}"), requests }
+    }
+
+    fn take_requests(&self) -> Vec<String> {
+        std::mem::take(&mut self.requests.lock().unwrap())
+    }
+}
+
+/// Runs the command with a debug log, and checks that it prints no credentials.
+fn run(command: &mut Command, proxy: &str) -> Run {
+    let run = Run::of(command.env("HTTPS_PROXY", proxy).env("TORRENS_LOG", "debug"));
+    let printed = run.out.clone() + &run.err;
+    assert!(!printed.contains("s3cr") && !printed.contains(CREDENTIALS), "{printed}");
+    run
+}
+
+fn bed_with_title() -> Testbed {
+    let bed = Testbed::start(&[]);
+    bed.key("alice");
+    bed.run(&format!("title register {NAME} --key alice.key")).ok();
+    bed
+}
+
+#[test]
+fn commands_and_the_agent_work_where_only_the_proxy_reaches_the_cluster() {
+    let bed = bed_with_title();
+    let (remote, proxy) = (Remote::new(&bed, [Closed; 4]), TestProxy::start(&bed, Behaviour::Works));
+    let through = |words: &str| run(&mut remote.command(words), &proxy.url).ok();
+    expect_status(&bed, "All is well.");
+    assert!(through("status").contains("All is well."));
+    through("check names.example");
+    run(remote.command(&format!("title set {NAME} --key alice.key")).arg("@ A 192.0.2.1"), &proxy.url).ok();
+
+    let fingerprint = Cluster::load(&bed.path("cluster.toml")).unwrap().fingerprint();
+    let mut add = remote.command(&format!("trust add http://127.0.0.1:{}", bed.http(0) + CLOSED_OFFSET));
+    run(add.args(["--out", "fetched.toml", "--fingerprint", &fingerprint]), &proxy.url).ok();
+    assert_eq!(fs::read_to_string(bed.file("fetched.toml")).unwrap(), bed.text("cluster.toml"));
+
+    // Without a zone, nsupdate asks the agent for the SOA record, which the agent fetches over DNS.
+    let (remote, port) = (Remote::new(&bed, [Closed; 4]), bed.ports.base + 180);
+    let mut agent = remote.command(&format!("agent --key alice.key --listen 127.0.0.1:{port}"));
+    agent.env("https_proxy", &proxy.url).stdout(Stdio::piped());
+    let mut agent = Process::start(&mut agent, &bed.path("agent.log"));
+    let mut output = BufReader::new(agent.stdout());
+    output.read_line(&mut String::new()).unwrap();
+    let script = format!("server 127.0.0.1 {port}\nupdate add www.{NAME} 300 A 192.0.2.7\nsend\n");
+    fs::write(bed.file("script"), script).unwrap();
+    let key = remote.home().join(format!("torrens/agent-{port}/nsupdate.key"));
+    Run::of(Command::new("nsupdate").arg("-k").arg(key).arg(bed.file("script"))).ok();
+    let shown = bed.run(&format!("title show {NAME}")).ok();
+    assert!(shown.contains("192.0.2.1") && shown.contains("192.0.2.7"), "{shown}");
+    drop(agent);
+
+    let proxy = TestProxy::start(&bed, Behaviour::Works);
+    let show = |no_proxy: &str| {
+        run(remote.command(&format!("title show {NAME} --timeout 2")).env("NO_PROXY", no_proxy), &proxy.url).code
+    };
+    assert_eq!((show("example.org, 127.0.0.0/8"), proxy.take_requests()), (3, Vec::new()));
+    assert_eq!(show("example.org,127.0.0.2"), 0);
+}
+
+#[test]
+fn a_broken_proxy_is_named_and_never_breaks_a_direct_connection() {
+    let bed = &bed_with_title();
+    let url = |behaviour| TestProxy::start(bed, behaviour).url;
+    let cases = [
+        (url(Behaviour::Dead), "cannot connect to the proxy"),
+        (url(Behaviour::Refuses), "the proxy answered 403 Forbidden"),
+        (url(Behaviour::Hangs), "timed out"),
+        (url(Behaviour::Stalls), "timed out"),
+        (url(Behaviour::Babbles), "invalid HTTP"),
+        (url(Behaviour::Misdirects), "the server's TLS key is not the replica's link key"),
+        (url(Behaviour::Works).replace("%40t", "et"), "missing or wrong credentials"),
+        (url(Behaviour::Works).replace("http", "socks5"), "only http:// proxies are supported"),
+        (format!("http://{USER_INFO}"), "invalid URL"),
+    ];
+    std::thread::scope(|scope| {
+        for (url, error) in &cases {
+            scope.spawn(move || {
+                let show = |paths, options: &str| {
+                    run(&mut Remote::new(bed, paths).command(&format!("title show {NAME} {options}")), url)
+                };
+                // With these paths, the read needs the distant replica, and the proxy is tried for it.
+                show([Near, Closed, Silent, Far], "").ok();
+                let failed = show([Closed; 4], "--timeout 5");
+                let message = failed.err.lines().find(|line| line.contains("not confirmed within")).unwrap_or_default();
+                let expected = format!("through the proxy in HTTPS_PROXY: {error}");
+                assert!(failed.code == 3 && message.contains(&expected), "{error}: {message}");
+            });
+        }
+    });
+}
+
+fn settings(variables: &[(&str, &str)]) -> Option<Proxy> {
+    Proxy::from_variables(|name| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned()))
+}
+
+#[test]
+fn the_first_variable_that_is_set_names_the_proxy() {
+    let address = |variables: &[_]| settings(variables).and_then(|proxy| proxy.address().ok().map(str::to_owned));
+    for (url, expected) in [
+        ("proxy.example:3128", Some("proxy.example:3128")),
+        (" HTTP://proxy.example/ ", Some("proxy.example:80")),
+        ("http://a:b@c/d@[2001:db8::1]:8080", Some("[2001:db8::1]:8080")),
+        ("http://proxy.example:65536", None),
+        ("http://proxy.example:0", None),
+        ("http://user:password", None),
+        ("http://:3128", None),
+        ("http://a[b:c]:80", None),
+        ("http://[::1]b:80", None),
+        ("https://proxy.example", None),
+    ] {
+        assert_eq!(address(&[("HTTPS_PROXY", url)]).as_deref(), expected, "{url}");
+    }
+    let all = [("https_proxy", ""), ("HTTPS_PROXY", "a:1"), ("ALL_PROXY", "b:1"), ("HTTP_PROXY", "c:1")];
+    assert_eq!([0, 2, 3].map(|from| address(&all[from..])), [Some("a:1".into()), Some("b:1".into()), None]);
+}
+
+#[test]
+fn no_proxy_matches_domains_addresses_prefixes_and_ports() {
+    for (list, target, is_excluded) in [
+        ("*", "192.0.2.1:53", true),
+        ("a.test, Example.ORG", "r1.example.org.:5304", true),
+        (".example.org", "example.org:5304", true),
+        ("*.example.org", "r1.example.org:5304", true),
+        ("ample.org", "example.org:5304", false),
+        ("example.org:5304", "example.org:5304", true),
+        ("example.org:443", "example.org:5304", false),
+        ("192.0.2.0/24", "192.0.2.1:53", true),
+        ("192.0.2.0/24", "example.org:53", false),
+        ("2.1", "192.0.2.1:53", false),
+        ("2001:db8::/32", "[2001:db8::1]:53", true),
+        ("2001:DB8:0::1", "[2001:db8::1]:53", true),
+        ("[2001:db8::1]:53", "[2001:db8::1]:53", true),
+        (",.,:", "example.org:5304", false),
+    ] {
+        let proxy = settings(&[("HTTPS_PROXY", "proxy.example"), ("no_proxy", list)]).unwrap();
+        assert_eq!(!proxy.applies_to(target), is_excluded, "{list} {target}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn any_settings_parse_without_a_panic(text in r"(http://)?[a-c0-9:@/%,.*\[\] é]{0,24}") {
+        text_input::proxy_settings(&text);
+    }
+
+    #[test]
+    fn credentials_never_become_part_of_the_address(user_info in r"\PC{0,24}", port in 1..=u16::MAX) {
+        let proxy = settings(&[("HTTPS_PROXY", &format!("http://{user_info}@proxy.example:{port}"))]).unwrap();
+        let expected = format!("proxy.example:{port}");
+        prop_assert_eq!(proxy.address(), Ok(expected.as_str()));
+    }
+}
