@@ -13,6 +13,16 @@ const HOST_FEATURES: [&str; 7] = ["ALIAS", "ANAME", "AWS", "URL", "URL301", "FRA
 pub(super) const CUT_TEXT: &str =
     "the semicolon starts a comment, so the text ends there: put the whole value in double quotes";
 
+const INVISIBLE: &str =
+    "the line has a no-break space or an invisible character outside quotes: type it again with ordinary spaces";
+
+/// Web pages and terminals leave such characters in copied text.
+fn has_invisible(entry: &Entry<'_>) -> bool {
+    let is_invisible = |it: char| it.is_control() || it.is_whitespace() || ['\u{200b}', '\u{feff}'].contains(&it);
+    let mut words = entry.tokens.iter().filter(|token| !token.quoted);
+    words.any(|word| word.text.contains(|it| it != ' ' && is_invisible(it)))
+}
+
 /// Checks an entry before it is parsed. Returns a warning or an error.
 pub(super) fn check(entry: &Entry<'_>, dialect: Dialect) -> Result<Option<String>, String> {
     if dialect == Dialect::Strict {
@@ -28,6 +38,7 @@ pub(super) fn check(entry: &Entry<'_>, dialect: Dialect) -> Result<Option<String
         Dialect::Typed { .. } if first.eq_ignore_ascii_case("$GENERATE") => {
             Err("$GENERATE is allowed only in zone files: import a file instead".into())
         }
+        _ if has_invisible(entry) => Ok(Some(INVISIBLE.into())),
         _ if entry.starts_blank => Ok(None),
         Dialect::Typed { has_several_lines: true } if first == "IN" => {
             Err("the line has no name: write one before IN, or indent the line below a record with that name".into())
@@ -42,6 +53,9 @@ pub(super) fn check(entry: &Entry<'_>, dialect: Dialect) -> Result<Option<String
 
 /// Adds a remedy to the error for a record that only its previous DNS host can serve.
 pub(super) fn explain(entry: &Entry<'_>, message: String) -> String {
+    if has_invisible(entry) {
+        return INVISIBLE.into();
+    }
     let is_unknown = |word: &str| message.starts_with(&format!("{word:?} is not a record type"));
     match entry.tokens.iter().map(|token| token.text).find(|word| is_unknown(word)) {
         Some(word) if HOST_FEATURES.iter().any(|feature| feature.eq_ignore_ascii_case(word)) => format!(

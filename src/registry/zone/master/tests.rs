@@ -361,3 +361,15 @@ fn a_txt_record_with_more_strings_than_the_token_limit_round_trips() {
     let Checked { zone: read, errors, .. } = checked(&zone.to_text());
     assert_eq!((errors.to_string(), read), (String::new(), Some(zone)));
 }
+
+#[test]
+fn a_zone_name_without_its_dot_is_reported_at_the_soa_record() {
+    let check = |text: &str| check_zone(text, "f", Some(name("a.example.")), &mut |_| unreachable!());
+    let refused = check("$TTL 60\na.example SOA ns. h. 1 1 1 1 1\na.example. NS ns.");
+    assert!(refused.zone.is_none() && refused.warnings.is_empty(), "{refused:?}");
+    let accepted = check("$ORIGIN a.example\n@ 60 SOA ns. h. 1 1 1 1 1\n@ NS ns.");
+    assert_eq!(accepted.zone.unwrap().apex, name("a.example.a.example."));
+    for findings in [refused.errors, accepted.warnings].map(|findings| findings.to_string()) {
+        assert!(findings.starts_with("f:2: ") && findings.contains("a.example. with its trailing dot"), "{findings}");
+    }
+}
