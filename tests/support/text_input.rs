@@ -6,7 +6,7 @@ use torrens::ca::certificate::{from_pem, to_pem};
 use torrens::ca::crl::edition;
 use torrens::ca::outside::Chain;
 use torrens::client::internal::Proxy;
-use torrens::client::internal::keys::{Key, KeyRecord, Pin, Purpose, Slot};
+use torrens::client::internal::keys::{Choice, Fingerprint, Key, KeyRecord, Pin, Purpose, Slot};
 use torrens::client::internal::public_key;
 use torrens::client::internal::sheet::{Codes, Owners};
 use torrens::client::passkey::Passkey;
@@ -59,6 +59,12 @@ pub fn text_file(bytes: &[u8]) {
         if let Some(prefix) = line.parse::<Prefix>().ok().or(named) {
             assert_eq!((prefix.to_string().parse(), Prefix::of_title(&prefix.title())), (Ok(prefix), Some(prefix)));
         }
+        if let Ok(fingerprint) = line.parse::<Fingerprint>() {
+            assert_eq!(fingerprint.to_string().parse(), Ok(fingerprint));
+        }
+        if let Ok(digits) = input::fingerprint::read(line, 10) {
+            assert_eq!(digits.len(), 10);
+        }
         if let Ok(pin) = line.parse::<Pin>() {
             assert_eq!(pin.to_string(), line.trim());
         }
@@ -92,6 +98,12 @@ fn outside_chain(certificates: Vec<Vec<u8>>) {
 
 /// Every record that publishes a key must be found again by that key's fingerprints.
 fn published_keys(path: &Path, bytes: &[u8]) {
+    for purpose in Purpose::ALL {
+        let slot = Slot::new(Name::parse("a.example.", None).unwrap(), purpose, None).unwrap();
+        if let Ok(Choice { keys, .. }) = Choice::new(path, bytes, &slot) {
+            assert!(!keys.is_empty() && keys.iter().all(|key| slot.records(key, 0).is_ok()));
+        }
+    }
     for key in Key::read(path, bytes).unwrap_or_default() {
         for purpose in Purpose::ALL {
             let slot = Slot::new(Name::parse("a.example.", None).unwrap(), purpose, None).unwrap();

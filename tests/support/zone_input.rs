@@ -6,7 +6,7 @@ use torrens::zone::name::Name;
 use torrens::zone::prefix::{Partition, Titles};
 use torrens::zone::rdata::{check_rdata, rdata_to_text};
 use torrens::zone::rrset::Rtype;
-use torrens_zone::internal::Import;
+use torrens_zone::internal::{FileQuota, Import, read_arguments, read_title_file};
 
 /// Two bytes of type, and RDATA. If it is valid, its canonical form is so too, and its text is read back.
 pub fn rdata(bytes: &[u8]) {
@@ -24,9 +24,23 @@ pub fn rdata(bytes: &[u8]) {
     }
 }
 
+/// An owner's file or argument. The records that it holds, printed, are read back.
+fn owners_records(text: &str) {
+    let (title, quota) = (Name::parse("example.", None).unwrap(), FileQuota { rrsets: 512, bytes: 65_536 });
+    let read = [read_title_file(text, "", &title, 60, quota), read_arguments(&[text.into()], &title, 60)];
+    for it in read.iter().flatten().flat_map(|read| &read.rrsets) {
+        for rdata in it.rrset.rdatas() {
+            let line = format!("@ {} {}", it.rrset.rtype, rdata_to_text(it.rrset.rtype, rdata));
+            let again = read_arguments(std::slice::from_ref(&line), &title, 60).unwrap();
+            assert_eq!(again.rrsets[0].rrset.rdatas(), std::slice::from_ref(rdata), "{line}");
+        }
+    }
+}
+
 /// A master file. If it holds a zone, that zone's records, printed, hold it too.
 pub fn zone_file(bytes: &[u8]) {
     let Ok(text) = text_from_bytes(bytes.to_vec()) else { return };
+    owners_records(&text);
     let mut loader =
         |path: &str| if path == "part.inc" { Ok("a A 192.0.2.1\n".into()) } else { Err("none".to_string()) };
     let checked = check_zone(&text, "zone", None, &mut loader);

@@ -5,7 +5,9 @@ use std::path::Path;
 use data_encoding::BASE64;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use torrens::client::internal::keys::{Key, SshKey};
+use torrens::client::input::fingerprint::matches;
+use torrens::client::internal::keys::{Choice, Fingerprint, Key, Purpose, Slot, SshKey};
+use torrens::zone::name::Name;
 
 use super::{fingerprint, shell, ssh_key};
 use crate::support::text_input::text_file;
@@ -68,8 +70,84 @@ fn a_chain_supplies_its_end_entity_in_any_order() {
     assert_eq!(Key::read(Path::new("file"), der).unwrap(), expected);
 }
 
+#[test]
+fn keys_are_chosen_by_name_and_purpose() {
+    use Purpose::{Signing, SshHost, SshUser, Tls};
+    let folder = tempfile::tempdir().unwrap();
+    let run = |script: &str| shell(folder.path(), script).ok();
+    ssh_key(folder.path(), "id", "ed25519");
+    ssh_key(folder.path(), "other", "ed25519");
+    let leaf = "-CA issuer -CAkey issuer.key -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:";
+    for (file, options) in [
+        ("root", "-addext keyUsage=keyCertSign".to_owned()),
+        ("issuer", "-CA root -CAkey root.key".into()),
+        ("own", String::new()),
+        ("leaf", format!("{leaf}ssh-gw.a.example")),
+        ("wildcard", format!("{leaf}'*.a.example'")),
+        ("foreign", format!("{leaf}b.example")),
+    ] {
+        run(&format!(
+            "openssl req -x509 -newkey ed25519 -nodes -keyout {file}.key -out {file} -subj /CN={file} {options}"
+        ));
+    }
+    let scan = "echo \"# banner\nb.example $(cat other.pub)\nssh-gw.a.example,192.0.2.1 $(cat id.pub)\"";
+    let hashed = format!("{scan} >known; ssh-keygen -q -H -f known >/dev/null 2>&1; cat known");
+    // The result is the file with the expected key and whether there is a warning, or part of an error.
+    for (script, purpose, expected) in [
+        (scan, SshHost, Ok(("id.pub", true))),
+        (&hashed, SshHost, Ok(("id.pub", true))),
+        ("echo \"[SSH-GW.a.example]:2222 $(cat id.pub)\"", SshHost, Ok(("id.pub", false))),
+        ("echo \"ssh-gw.a.example $(cat id.pub)\"", Signing, Ok(("id.pub", false))),
+        ("echo \"*.a.example $(cat id.pub)\"", SshHost, Err("file:1: the keys are listed for other names")),
+        ("echo \"@revoked ssh-gw.a.example $(cat id.pub)\"", SshHost, Err("options")),
+        ("echo \"ssh-gw.a.example namespaces=git $(cat id.pub)\"", Signing, Err("options")),
+        (scan, SshUser, Err("file:2: options and host names")),
+        ("cat issuer root", Tls, Err("cert.pem")),
+        ("cat root", Tls, Err("cert.pem")),
+        ("cat foreign issuer leaf leaf", Tls, Ok(("leaf", false))),
+        ("cat wildcard issuer", Tls, Ok(("wildcard", false))),
+        ("cat leaf wildcard", Tls, Err("several keys")),
+        ("cat foreign issuer", Tls, Ok(("foreign", true))),
+        ("cat own", Tls, Ok(("own", true))),
+        ("cat leaf", SshHost, Err("not an SSH key")),
+    ] {
+        let (slot, text) =
+            (Slot::new(Name::parse("ssh-gw.a.example.", None).unwrap(), purpose, None).unwrap(), run(script));
+        text_file(text.as_bytes());
+        match (Choice::new(Path::new("file"), text.as_bytes(), &slot), expected) {
+            (Ok(Choice { keys, doubt }), Ok((file, warns))) => {
+                assert_eq!((keys, doubt.is_some()), (Key::load(&folder.path().join(file)).unwrap(), warns), "{script}");
+            }
+            (Err(error), Err(part)) => assert!(error.to_string().contains(part), "{script}: {error}"),
+            (result, _) => panic!("{script}: {:?}", result.map(|it| it.keys)),
+        }
+    }
+    let printed = run("ssh-keygen -l -f id.pub").parse::<Fingerprint>().unwrap();
+    assert_eq!(printed.to_string(), fingerprint(folder.path(), "id"));
+    let tlsa = format!("3 1 1 {}", "ab".repeat(32));
+    assert_eq!(read(&tlsa).unwrap()[0].fingerprints(), [tlsa.parse::<Fingerprint>().unwrap()]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+
+    #[test]
+    fn a_pasted_fingerprint_is_equal_different_or_malformed(
+        digits in "[0-9a-f]{20}", label in "(|Fingerprint: |Plan fingerprint=|the fingerprint is \")",
+        separator in "(| |-|:|\u{a0}|\r\n> )", end in "[.\"\n]{0,2}", at in 0usize..20, is_upper: bool,
+    ) {
+        let paste = |typed: &str| {
+            let groups: Vec<_> = typed.as_bytes().chunks(4).map(String::from_utf8_lossy).collect();
+            let text = format!("{label}{}{end}", groups.join(&separator));
+            matches(&if is_upper { text.to_uppercase() } else { text }, &digits)
+        };
+        let with = |text: &str| format!("{}{text}{}", &digits[..at], &digits[at + 1..]);
+        prop_assert_eq!(paste(&digits), Ok(true));
+        prop_assert_eq!(paste(&with(if &digits[at..=at] == "0" { "1" } else { "0" })), Ok(false));
+        for typo in ["", "o", "00", "\u{430}"] {
+            prop_assert!(paste(&with(typo)).is_err(), "{}", typo);
+        }
+    }
 
     #[test]
     fn a_record_holds_exactly_one_key(point in any::<[u8; 32]>(), application in "ssh:[ -~]{0,300}", extra in "(?s).{1,9}", cut in 1usize..60) {

@@ -194,10 +194,13 @@ fn openssh<'a>(line: &'a str, following: impl Iterator<Item = &'a str>) -> Resul
     if hosts.iter().any(is_option) {
         return Err(OPTIONS);
     }
-    if !is_type(kind) {
-        return Err(if words.any(is_type) { OPTIONS } else { UNKNOWN });
-    }
-    Ok((SshKey::from_words(kind, words.chain(following.flat_map(str::split_whitespace)))?, hosts))
+    let has_options = hosts.is_empty() && words.clone().any(is_type);
+    let key = match is_type(kind) {
+        true => SshKey::from_words(kind, words.chain(following.flat_map(str::split_whitespace))),
+        false => Err(UNKNOWN),
+    };
+    // A host name can start like a key type.
+    Ok((key.map_err(|why| if has_options && [UNKNOWN, CORRUPT].contains(&why) { OPTIONS } else { why })?, hosts))
 }
 
 /// Reads the lines after the begin marker. A header contains a colon, and continues after a backslash (RFC 4716 §3.3).
