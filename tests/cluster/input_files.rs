@@ -277,3 +277,10 @@ fn a_buffer_follows_the_size_of_the_file_or_pipe() {
         }
     }
 }
+
+#[test]
+fn a_saved_invitation_is_not_read_as_a_plan() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("mail"), "Run this:\r\n> torrens network join torrens-join:AAAA\r\n").unwrap();
+    run(folder.path(), "network join mail --dir replica --root-share share").wrong("the invitation is truncated");
+}

@@ -35,8 +35,12 @@ impl Source {
             return Err(Failure::Usage(format!("{source}: not signed by all operators of the cluster")));
         }
         let found = cluster.fingerprint();
+        let is_equal = |text| {
+            input::fingerprint::matches(text, &found)
+                .map_err(|error| Failure::Usage(format!("{error}. Nothing was changed")))
+        };
         match fingerprint {
-            Some(expected) if input::fingerprint::matches(expected, &found)? => Ok((cluster, text)),
+            Some(expected) if is_equal(expected)? => Ok((cluster, text)),
             Some(expected) => Err(Failure::Usage(format!(
                 "{source}: the cluster's fingerprint is {found}, not {expected}. Nothing was changed"
             ))),
