@@ -53,6 +53,8 @@ fn a_zone_file_is_served_in_its_own_case_and_hidden_records_are_reported() {
     fs::write(bed.file("transfer"), transfer).unwrap();
     Run::of(Command::new("ldns-verify-zone").args(["-ZZ", &bed.file("transfer")])).ok();
 
+    let preview = bed.json(&format!("title add {NAME} --key alice.key --dry-run"), &["lab NS ns.example."]);
+    assert_eq!(preview["notices"][0]["code"], "hidden-by-delegation");
     assert!(warnings(&["lab NS ns.example."]).contains(&format!("hides a.lab.{NAME}. A")));
     assert!(warnings(&["b.lab TXT x"]).contains(&format!("hides b.lab.{NAME}. TXT from")));
     assert_eq!(warnings(&["other TXT x"]), "[]");
@@ -60,6 +62,26 @@ fn a_zone_file_is_served_in_its_own_case_and_hidden_records_are_reported() {
     assert!(warnings(&["_acme-challenge.b.app TXT x"]).contains(&format!("does not answer for b.app.{NAME}")));
     fs::write(bed.file("range"), "$GENERATE 1-1999000 h$ A 192.0.2.1").unwrap();
     bed.run(&format!("title set {NAME} --key alice.key --file range")).refused("quota of 100000 RRsets");
+    // These records are within the quota.
+    let ranges: String = (1..=6).map(|last| format!("$GENERATE 1-90000 h$ A 192.0.2.{last}\n")).collect();
+    fs::write(bed.file("range"), ranges).unwrap();
+    let mut command = Command::new("prlimit");
+    command.args(["--data=402653184", env!("CARGO_BIN_EXE_torrens"), "title", "set", NAME, "--dry-run"]);
+    for (option, file) in [("--key", "alice.key"), ("--file", "range"), ("--state", "limited")] {
+        command.args([option, &bed.file(file)]);
+    }
+    Run::of(command.arg("--cluster").arg(bed.path("cluster.toml"))).wrong("MiB of memory");
+    // Only the names around an edit are read from a title of this size.
+    fs::write(bed.file("range"), "$GENERATE 1-600 h$.pool A 192.0.2.1").unwrap();
+    assert_eq!(warnings(&["--file", "range"]), "[]");
+    for (record, expected) in [
+        ("app NS ns.example.", "hides *.app."),
+        ("pool NS ns.example.", "and 597 more"),
+        ("c.lab TXT x", "hides c.lab."),
+        ("c.app TXT x", "does not answer for c.app."),
+    ] {
+        assert!(warnings(&[record, "--dry-run"]).contains(expected), "{record}");
+    }
     assert!(warnings(&["--delete", "w\u{435}b", "A"]).contains("U+0435"));
 }
 

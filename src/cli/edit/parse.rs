@@ -1,5 +1,6 @@
 //! Builds edits from command lines and zone files.
 
+use std::hint::black_box;
 use std::path::Path;
 use std::slice;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use super::notice::locate;
 use super::records::{EXPORT_HEADER, Place};
 use super::{Edit, EditError, Notice, Verb, hosts};
 use crate::cli::operation::{Owner, missing_title};
-use crate::cli::output::Report;
+use crate::cli::output::{Failure, Report};
 use torrens_client::shell::shell_word;
 use torrens_registry::directory::quota::Quota;
 use torrens_zone::confusable;
@@ -26,6 +27,10 @@ use torrens_zone::rrset::Rrset;
 const DEFAULT_TTL: u32 = 3600;
 /// Bytes of a file that needs little memory, whatever it has besides ranges.
 const SMALL_FILE: usize = 64 * 1024;
+/// Estimated bytes of the copies in the plan, the journal and the report.
+const MEMORY_PER_RRSET: usize = 1200;
+const MEMORY_PER_RECORD: usize = 800;
+const MEMORY_PER_BYTE: usize = 16;
 /// Starts the reader's warning about an RRset that it does not load.
 const SKIPPED: &str = "skipped ";
 
@@ -117,6 +122,7 @@ impl Edit {
             }
             rejected
         })?;
+        check_memory(&read.rrsets)?;
         let is_export = text.trim_start_matches('\u{feff}').starts_with(EXPORT_HEADER);
         let skipped: Vec<String> =
             read.warnings.iter().filter_map(|finding| Some(finding.message.strip_prefix(SKIPPED)?.into())).collect();
@@ -181,6 +187,23 @@ fn requote(word: &str) -> String {
 
 fn bad_record(message: &str) -> EditError {
     Report::refused("bad-record", message).into()
+}
+
+/// Fails if the process cannot get the memory to plan these records. A failed allocation would abort it later.
+fn check_memory(rrsets: &[ReadRrset]) -> Result<(), Failure> {
+    let records = rrsets.iter().flat_map(|it| it.rrset.rdatas());
+    let needed = records.fold(rrsets.len() * MEMORY_PER_RRSET, |sum, rdata| {
+        sum.saturating_add(MEMORY_PER_RECORD + MEMORY_PER_BYTE * rdata.len())
+    });
+    let mut probe = Vec::<u8>::new();
+    let reserved = probe.try_reserve_exact(needed);
+    black_box(&probe);
+    reserved.map_err(|_| {
+        let mebibytes = needed >> 20;
+        Failure::Usage(format!(
+            "these records need about {mebibytes} MiB of memory, which is not available: split the file"
+        ))
+    })
 }
 
 /// The most that the title can hold. It is not looked up for a file that is cheap to read whole.
