@@ -21,6 +21,9 @@ pub(crate) const MAX_ROOT_USAGE_PAGES: usize = 20;
 /// How long a command waits for the usage of a root.
 pub(crate) const ROOT_USAGE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(3);
 
+/// Characters of a key's label in `torrens ui`.
+pub(crate) const MAX_UI_LABEL: usize = 60;
+
 /// Grants of one kind that a text report lists. The JSON output has all of them.
 pub(crate) const MAX_LISTED_GRANTS: usize = 50;
 /// Certificates that one removal revokes, so that its request fits into an operation.

@@ -4,7 +4,6 @@
 //! JSON output are derived.
 
 mod change;
-mod entry;
 mod forecast;
 mod list;
 mod plan;
@@ -13,9 +12,8 @@ mod sweep;
 mod timing;
 
 pub use self::change::Change;
-pub use self::entry::{Entry, Kind};
-pub use self::list::{AccessList, granting_records};
+pub use self::list::{AccessList, granting_record, granting_records};
 pub use self::plan::{Plan, Preview};
 pub use self::selector::{Selection, select};
 pub use self::sweep::{Sweep, SweepArgs, without_signer};
-pub use self::timing::Rule;
+pub use torrens_client::internal::grants::{Entry, Kind, Rule};

@@ -83,6 +83,13 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
+/// Items that only the project's tests use. They are unstable: any release may change them.
+#[doc(hidden)]
+#[cfg(any(test, debug_assertions))]
+pub mod internal {
+    pub use super::ui::fuzz::ui_request;
+}
+
 pub use operation::local_time;
 pub use output::{Exit, Failure, Report};
 

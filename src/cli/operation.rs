@@ -17,7 +17,7 @@ use super::output::{Exit, Failure, Report, date};
 use super::replacement::Replacement;
 use crate::limits;
 use torrens_client::came_too_late;
-use torrens_client::internal::describe;
+use torrens_client::internal::Description;
 use torrens_client::internal::edit::backoff;
 pub use torrens_client::local_time;
 use torrens_client::prefixes::Placement;
@@ -219,9 +219,9 @@ impl Owner {
 
     /// Shows an operation to the person who must approve it before it is signed, if there is one.
     pub async fn approve(&self, operation: &Operation) -> Result<(), Failure> {
-        let description = || describe(operation, &self.signers());
+        let description = || Description::of(operation, &self.signers());
         super::review::before_signing(description).await?;
-        show_for_agent(&self.local_keys(), description);
+        show_for_agent(&self.local_keys(), || description().to_string());
         Ok(())
     }
 

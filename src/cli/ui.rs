@@ -6,11 +6,18 @@
 mod assets;
 mod certificate;
 mod commands;
+mod form;
+#[cfg(any(test, debug_assertions))]
+pub(super) mod fuzz;
 mod guard;
 mod jobs;
+mod labels;
+mod losses;
 mod query;
+mod record;
 mod server;
 mod task;
+mod work;
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;

@@ -1,7 +1,9 @@
 //! `torrens ui` in Chromium.
 
 mod byzantine;
+mod forms;
 mod guards;
+mod moving;
 mod user;
 
 use std::fs;
@@ -21,8 +23,12 @@ const OPTIONS: &str = "--key alice.key --key bob.key --certificates tls";
 const MARKUP: &str = "<script>alert(1)</script><img src=x onerror=alert(1)>";
 
 fn testbed() -> Testbed {
+    testbed_with("")
+}
+
+fn testbed_with(setting: &str) -> Testbed {
     let policy = tempfile::NamedTempFile::new().unwrap();
-    fs::write(policy.path(), "[default]\nterm = \"365d\"\n").unwrap();
+    fs::write(policy.path(), format!("[default]\nterm = \"365d\"\n{setting}\n")).unwrap();
     let bed = Testbed::start(&["--policy", policy.path().to_str().unwrap()]);
     for key in ["alice", "bob", "recovery", "new"] {
         bed.key(key);
@@ -49,6 +55,7 @@ fn every_task_works_by_keyboard_and_only_for_the_owner() {
     let mut user = User::unlock(&ui, Input::Keyboard);
     register(&bed, &mut user);
     guards::unreviewed_and_invalid_tasks_change_nothing(&bed, &ui);
+    forms::records_mean_what_was_typed(&ui);
     manage(&bed, &ui, &mut user);
     guards::a_page_on_another_port_gets_nothing(&bed, &ui, &mut user);
     assert!(ui.process.stop().success());
@@ -80,10 +87,17 @@ fn register(bed: &Testbed, user: &mut User) {
     user.review(&["xn--", &torrens_zone::confusable::warning("\u{430}lice.names.example").unwrap()]);
     user.activate("Back");
     user.fill("Name", NAME);
-    user.review(&[NAME, "New owner", &public_key(bed, "alice")]);
-    user.sign();
+    user.review(&[
+        NAME,
+        "New owner",
+        &format!("you (alice.key) {}", public_key(bed, "alice")),
+        "Network ID",
+        "Sequence",
+    ]);
+    user.sign_and_see(&["is yours until"]);
+    user.activate("Not now");
     assert_eq!(title(bed)["owner"], public_key(bed, "alice"));
-    user.activate(NAME);
+    user.sees(&["This name has no recovery key."]);
 }
 
 fn manage(bed: &Testbed, ui: &Ui, user: &mut User) {
@@ -104,10 +118,10 @@ fn manage(bed: &Testbed, ui: &Ui, user: &mut User) {
 }
 
 fn edit_and_undo(bed: &Testbed, user: &mut User) {
-    user.activate("Add records");
+    user.activate("Paste records");
     user.fill("Records", "www A 192.0.2");
     user.activate("Review");
-    user.sees(&["bad-record"]);
+    user.is_told("Records", "192.0.2");
     user.inspect("error");
     assert_eq!(user.browser.eval("document.activeElement.value"), "www A 192.0.2");
     user.fill("Records", &format!("www 300 A 192.0.2.7\n@ TXT \"v=spf1 -all\"\n@ TXT \"{MARKUP}\""));
@@ -125,13 +139,13 @@ fn edit_and_undo(bed: &Testbed, user: &mut User) {
     assert_eq!(title(bed)["records"], records);
 
     user.activate("Edit www A");
-    user.fill("Records", "www 300 A 192.0.2.8");
-    user.review(&[&format!("- www.{NAME}. 300 IN A 192.0.2.7"), &format!("+ www.{NAME}. 300 IN A 192.0.2.8")]);
+    user.fill("IPv4 address", "192.0.2.8");
+    user.review(&[&format!("Remove\twww.{NAME}\tA\t300\t192.0.2.7"), &format!("Add\twww.{NAME}\tA\t300\t192.0.2.8")]);
     user.inspect("preview");
     user.sign();
     bed.await_records(1, &format!("www.{NAME}"), "A", &["192.0.2.8"]);
     user.activate("Undo");
-    user.review(&[&format!("+ www.{NAME}. 300 IN A 192.0.2.7")]);
+    user.review(&[&format!("Add\twww.{NAME}\tA\t300\t192.0.2.7")]);
     user.sign();
     assert_eq!(title(bed)["records"], records);
 }
@@ -187,14 +201,16 @@ fn transfer_and_accept(bed: &Testbed, user: &mut User) {
     user.review(&[&bob]);
     user.sign();
     user.activate("My names");
-    user.sees(&["Alerts", "is offered to this key"]);
+    user.sees(&["Alerts", "This name is offered to you."]);
     user.inspect("names");
     user.activate("Accept");
     user.review(&["New owner", &bob]);
     user.activate("Sign");
     user.sees(&["another request", "SSHFP"]);
-    user.sign();
-    user.sees(&["Nothing needs your attention"]);
+    user.sign_and_see(&["is yours"]);
+    user.activate("Not now");
+    user.activate("My names");
+    assert!(!user.sees(&["Nothing needs your attention"]).contains("no longer own"), "both keys are the user's");
     let title = title(bed);
     assert!(title["owner"] == bob && !title["records"].to_string().contains("SSHFP"), "{title}");
 }
@@ -208,9 +224,15 @@ fn request_recovery(bed: &Testbed, owner: &str, delay: &str) {
 fn cancel_a_recovery(bed: &Testbed, user: &mut User) {
     request_recovery(bed, "bob", "7d");
     user.returns();
-    user.sees(&["Alerts", "A recovery is pending", &public_key(bed, "new")]);
+    user.sees(&["Alerts", "You will lose this name on ", " unless you cancel.", &public_key(bed, "new")[8..16]]);
     user.activate(NAME);
-    user.sees(&["A recovery is pending", "192.0.2.7", &public_key(bed, "bob")]);
+    user.sees(&[
+        "You will lose this name",
+        "192.0.2.7",
+        &public_key(bed, "bob"),
+        "Gains access",
+        &public_key(bed, "new"),
+    ]);
     user.inspect("name");
     user.activate("Cancel request");
     user.review(&["cancel"]);
@@ -292,7 +314,7 @@ fn a_title_of_ten_thousand_hosts_is_paged_searched_and_edited() {
 
     user.fill("Filter records", "h19999");
     user.activate("Edit h19999");
-    user.fill("Records", "h19999 300 A 192.0.2.2");
+    user.fill("IPv4 address", "192.0.2.2");
     user.review(&["1 removed, 1 added"]);
     user.sign();
     user.sees(&["h19999\tA\t300\t192.0.2.2"]);

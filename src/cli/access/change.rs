@@ -1,18 +1,21 @@
 //! The difference between two access lists.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde_json::json;
 
-use super::timing::Timing;
-use super::{AccessList, Entry, Kind};
-use crate::cli::output::Report;
+use super::{AccessList, Entry, Kind, granting_record};
+use crate::cli::output::{Failure, Report};
 use crate::limits::MAX_LISTED_GRANTS;
+use torrens_client::Client;
+use torrens_client::internal::PendingProtection;
+use torrens_client::internal::grants::Timing;
 use torrens_client::report::protection::{WaitingReport, in_units};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::internal::access::{Grant, RecordKind};
+use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 
 #[derive(Clone, Default, Debug, Serialize)]
@@ -67,6 +70,27 @@ impl Change {
             surviving: after.entries(&survivors(before, after, signers)),
             ..Self::default()
         }
+    }
+
+    /// The grants among removed and added record lines. A new TTL changes no access.
+    pub fn of_records(removed: &[String], added: &[String]) -> Self {
+        let entries = |lines: &[String]| -> BTreeSet<Entry> {
+            let records = lines.iter().filter_map(|line| granting_record(line));
+            records.map(|(kind, record)| Entry::of_record(kind, &record)).collect()
+        };
+        let (removed, added) = (entries(removed), entries(added));
+        Self { added: Vec::from_iter(&added - &removed), removed: Vec::from_iter(&removed - &added), ..Self::default() }
+    }
+
+    /// What each pending request would change of the title's keys and settings, by the party that made it.
+    pub async fn pending(client: &Client, name: &Name) -> Result<BTreeMap<String, Self>, Failure> {
+        let Ok(before) = AccessList::signers(client, name).await? else { return Ok(BTreeMap::new()) };
+        let requests = client.title_access(name).await?.into_iter().flat_map(|state| state.waiting);
+        let change = |request: PendingProtection| {
+            let after = AccessList { protection: request.protection.meant()?, ..before.clone() };
+            Some((request.by, Self { surviving: Vec::new(), ..Self::between(&before, &after, &[]) }))
+        };
+        Ok(requests.filter_map(change).collect())
     }
 
     pub fn is_delayed(&self) -> bool {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::AccessList;
-use super::timing::Timing;
 use crate::cli::output::Failure;
 use torrens_client::Client;
+use torrens_client::internal::grants::Timing;
 use torrens_client::internal::new_owner;
 use torrens_client::report::protection::{Keys, WaitingReport, of_party};
 use torrens_core::crypto::ed25519::PublicKey;

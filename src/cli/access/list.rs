@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::entry::consent_text;
 use crate::cli::operation::{missing_title, protection_of};
 use crate::cli::output::{Failure, Report};
 use crate::cli::spinner::spinner;
+use torrens_client::internal::grants::{Entry, certifies, certifies_any, consent_text};
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::ListedCertificate;
 use torrens_client::report::protection::WaitingReport;
 use torrens_client::{Client, local_time};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
-use torrens_registry::ca::acme::consent::{self, Consents};
+use torrens_registry::ca::acme::consent::Consents;
 use torrens_registry::ca::crl::{Serial, serial_from_text};
-use torrens_registry::directory::protection::{Delegate, Protection};
+use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_registry::internal::access::{Access, Grant, Record, RecordKind};
 use torrens_zone::case::Case;
@@ -23,8 +23,6 @@ use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
 use torrens_zone::rdata::rtype_from_text;
-use torrens_zone::records::CHALLENGE_LABEL;
-use torrens_zone::rrset::Rtype;
 
 #[derive(Clone)]
 pub struct AccessList {
@@ -138,36 +136,26 @@ impl AccessList {
             let Some(account) = &certificate.line.account else { return false };
             let authorized = consents.of_thumbprint(account, (&self.title.zone, &self.title.name), self.now);
             let Some(names) = &certificate.names else {
-                return !authorized.include(&self.title.name) && delegations().any(|it| self.certifies_any(it));
+                return !authorized.include(&self.title.name)
+                    && delegations().any(|it| certifies_any(it, self.version));
             };
             let names: Vec<Name> = names.iter().filter_map(|it| subject_name(it)).collect();
             !names.iter().all(|name| authorized.include(name))
-                && delegations().any(|delegate| names.iter().any(|name| self.certifies(delegate, name)))
+                && delegations().any(|delegate| names.iter().any(|name| certifies(delegate, self.version, name)))
         });
         let records = inside.into_iter().map(|(kind, record)| Grant::Record(*kind, record.clone()));
         records.chain(certificates.map(|(serial, _)| Grant::Certificate(*serial))).collect()
     }
 
-    /// Whether a delegation can answer, redirect or waive the ACME challenge for `host`.
-    fn certifies(&self, delegate: &Delegate, host: &Name) -> bool {
-        let host = &host.parent().filter(|_| host.is_wildcard()).unwrap_or_else(|| host.clone());
-        let reaches = |name: &Name, rtype| delegate.reaches(self.version, Titles::Prefixes, name, rtype);
-        if consent::is_place(&delegate.name) {
-            let covers = delegate.name.parent().is_some_and(|name| Titles::Prefixes.covers(&name, host));
-            return covers && reaches(&delegate.name, Rtype::TXT);
-        }
-        Name::parse(CHALLENGE_LABEL, Some(host))
-            .is_ok_and(|name| reaches(&name, Rtype::TXT) || reaches(&name, Rtype::CNAME))
+    /// Describes grants of this list, grouped by kind.
+    pub fn entries<'a>(&self, grants: impl IntoIterator<Item = &'a Grant>) -> Vec<Entry> {
+        let mut entries: Vec<Entry> = grants.into_iter().map(|grant| self.entry(grant)).collect();
+        entries.sort();
+        entries
     }
 
-    pub(super) fn certifies_any(&self, delegate: &Delegate) -> bool {
-        let name = &delegate.name;
-        let is_host = name.labels().next().is_some_and(|label| !label.starts_with(b"_"));
-        if is_host {
-            self.certifies(delegate, name)
-        } else {
-            name.parent().is_some_and(|it| self.certifies(delegate, &it))
-        }
+    pub fn entry(&self, grant: &Grant) -> Entry {
+        Entry::of(grant, &self.protection, self.version, &self.certificates)
     }
 }
 
@@ -181,14 +169,17 @@ fn subject_name(host: &str) -> Option<Name> {
 
 /// The title's records that grant access or hand control to another server.
 pub fn granting_records(title: &TitleReport) -> impl Iterator<Item = (RecordKind, Record)> {
-    title.records.iter().filter_map(|line| {
-        let mut fields = line.splitn(5, ' ');
-        let (name, rtype) = (Name::parse(fields.next()?, None).ok()?, rtype_from_text(fields.nth(2)?)?);
-        let kind = RecordKind::of(&name, rtype)?;
-        let text = format!(". 0 IN {rtype} {}", fields.next().unwrap_or_default());
-        let parsed = check_records_with(Case::Preserved, &[text], &Name::root(), 0).ok();
-        // A record that this release cannot parse is still listed.
-        let rdata = parsed.and_then(|(rrsets, _)| rrsets.first()?.1.rdatas().first().cloned()).unwrap_or_default();
-        Some((kind, Record { name, rtype, rdata }))
-    })
+    title.records.iter().filter_map(|line| granting_record(line))
+}
+
+/// Reads a line of a title's report. Returns `None` for a record that grants nothing.
+pub fn granting_record(line: &str) -> Option<(RecordKind, Record)> {
+    let mut fields = line.splitn(5, ' ');
+    let (name, rtype) = (Name::parse(fields.next()?, None).ok()?, rtype_from_text(fields.nth(2)?)?);
+    let kind = RecordKind::of(&name, rtype)?;
+    let text = format!(". 0 IN {rtype} {}", fields.next().unwrap_or_default());
+    let parsed = check_records_with(Case::Preserved, &[text], &Name::root(), 0).ok();
+    // A record that this release cannot parse is still listed.
+    let rdata = parsed.and_then(|(rrsets, _)| rrsets.first()?.1.rdatas().first().cloned()).unwrap_or_default();
+    Some((kind, Record { name, rtype, rdata }))
 }

@@ -2,12 +2,13 @@
 
 use serde_json::json;
 
-use super::timing::Timing;
 use super::{AccessList, Change, Kind};
 use crate::cli::cert::warn_of_unlisted;
 use crate::cli::operation::{Accepted, Done, Owner};
 use crate::cli::output::{Exit, Failure, Report};
+use crate::cli::review;
 use torrens_client::Client;
+use torrens_client::internal::grants::Timing;
 use torrens_client::report::protection::WaitingReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::Action;
@@ -62,6 +63,7 @@ impl Preview {
         }
         let mut change = Change::between(&before, &after, &signers);
         change.timing = timing;
+        review::forecast(&change);
         Ok(Plan { before, change, signers, conflict })
     }
 

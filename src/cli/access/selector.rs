@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::AccessList;
-use super::entry::key_record;
 use crate::cli::cluster::public_key;
 use crate::cli::output::Failure;
+use torrens_client::internal::grants::key_record;
 use torrens_client::internal::keys::{Fingerprint, Key, SshKey};
 use torrens_client::internal::public_key::has_prefix;
 use torrens_client::{Client, input};

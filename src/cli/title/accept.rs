@@ -84,6 +84,7 @@ impl Args {
                     owner.key = key;
                 }
                 owner.receipt = None;
+                super::owned::remember(&owner.client, &owner.key.public(), name);
                 let summary_end = report.text.len();
                 if let Err(error) = self.handle_keys(&owner, &mut report).await {
                     self.add_failure(error, &mut report);

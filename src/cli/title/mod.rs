@@ -10,6 +10,7 @@ mod export;
 mod history;
 mod keep;
 pub(super) mod list;
+pub(super) mod owned;
 mod pending;
 mod pins;
 mod protect;

@@ -54,6 +54,7 @@ impl Args {
             Done::Told(report) => return Ok(self.explain(&owner, report).await),
             Done::Accepted(accepted) => accepted,
         };
+        super::owned::remember(&owner.client, &owner.key.public(), &owner.name);
         let (name, repeated) = (&owner.name, self.owner.repeated());
         let (ends, second) = (end_of_term(&owner).await, second_key(&owner, &repeated).await);
         let placement = owner.client.prefix_of(name).await.ok().flatten();

@@ -15,7 +15,8 @@ const SHARED: &[(&str, &[u8])] = files! {
 const OWN: &[(&str, &[u8])] = files! {
     "/", "page/",
     "index.html", "ui.css",
-    "alerts.js", "client.js", "controls.js", "dialog.js", "main.js", "name.js", "names.js", "tables.js", "tasks.js"
+    "access.js", "alerts.js", "changes.js", "client.js", "controls.js", "dialog.js", "keys.js", "main.js", "name.js",
+    "names.js", "record.js", "records.js", "tables.js", "tasks.js"
 };
 
 /// The media type and content of the file at a URL's path.

@@ -12,11 +12,14 @@ use crate::cli::output::{Failure, Report, redact_usage_error};
 use torrens_client::input::InputError;
 use torrens_client::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_zone::name::Name;
 
 /// The options that `torrens ui` passes on.
 pub(super) struct Commands {
     pub keys: Vec<Key>,
     pub cluster: ClusterArgs,
+    /// The cluster's zones at the start.
+    pub zones: Vec<Name>,
     pub certificates: PathBuf,
 }
 
@@ -38,10 +41,10 @@ impl Commands {
                 keys.push(Key { file, public });
             }
         }
-        cluster.client()?;
+        let zones = cluster.client()?.cluster().zones.iter().map(|zone| zone.name.clone()).collect();
         let certificates = std::path::absolute(certificates)
             .map_err(|error| InputError::new(certificates, None, error.to_string()))?;
-        Ok(Self { keys, cluster, certificates })
+        Ok(Self { keys, cluster, zones, certificates })
     }
 
     pub(super) fn key(&self, index: usize) -> Result<&Key, Failure> {
@@ -51,7 +54,7 @@ impl Commands {
     /// Starts a command line with a subcommand such as `title show`, and the cluster's options.
     pub(super) fn line(&self, subcommand: &'static str) -> Result<Line, Failure> {
         let words = subcommand.split_whitespace().map(OsString::from).collect();
-        Ok(Line { words, name: None }
+        Ok(Line { words, positionals: Vec::new() }
             .option("cluster", self.cluster.file()?)
             .option("timeout", self.cluster.timeout.as_secs_f64().to_string())
             .optional("state", self.cluster.state.as_ref()))
@@ -59,15 +62,24 @@ impl Commands {
 }
 
 /// A command line in which no text from the page can become an option.
+#[derive(Clone)]
 pub(super) struct Line {
     words: Vec<OsString>,
-    name: Option<OsString>,
+    positionals: Vec<OsString>,
+}
+
+/// A line without a subcommand.
+#[derive(Parser)]
+pub(super) struct Bare {
+    #[command(flatten)]
+    pub owner: OwnerArgs,
 }
 
 impl Line {
-    /// Sets the positional argument.
-    pub(super) fn name(self, name: &str) -> Self {
-        Self { name: Some(name.into()), ..self }
+    /// Appends a positional argument.
+    pub(super) fn name(mut self, name: &str) -> Self {
+        self.positionals.push(name.into());
+        self
     }
 
     pub(super) fn flag(mut self, flag: &'static str, is_set: bool) -> Self {
@@ -92,17 +104,15 @@ impl Line {
 
     /// For a line without a subcommand.
     pub(super) fn owner(self) -> Result<Owner, Failure> {
-        #[derive(Parser)]
-        struct Bare {
-            #[command(flatten)]
-            owner: OwnerArgs,
-        }
         self.parse::<Bare>()?.owner.open()
     }
 
-    fn parse<P: Parser>(self) -> Result<P, Failure> {
-        let words = [OsString::from("torrens")].into_iter().chain(self.words).chain(["--".into()]).chain(self.name);
-        P::try_parse_from(words).map_err(|error| {
+    pub(super) fn arguments(self) -> impl Iterator<Item = OsString> {
+        [OsString::from("torrens")].into_iter().chain(self.words).chain(["--".into()]).chain(self.positionals)
+    }
+
+    pub(super) fn parse<P: Parser>(self) -> Result<P, Failure> {
+        P::try_parse_from(self.arguments()).map_err(|error| {
             // The later paragraphs are about the usage of the command line.
             let text = redact_usage_error(error).to_string();
             Failure::Usage(text.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default().into())

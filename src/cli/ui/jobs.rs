@@ -12,6 +12,7 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
+use super::work::without_uploads;
 use crate::cli::output::{Exit, Failure, Report, readable};
 use crate::cli::review::{Review, Reviewer, Subject};
 use crate::limits::MAX_UI_REVIEWS;
@@ -23,7 +24,7 @@ const STACK_BYTES: usize = 8 << 20;
 #[derive(Serialize)]
 #[serde(tag = "step", rename_all = "lowercase")]
 pub(super) enum Step {
-    Review { id: u64, subject: Subject, warnings: Vec<String> },
+    Review { id: u64, subject: Box<Subject>, warnings: Vec<String> },
     Done { status: Status, text: String, json: Value, warnings: Vec<String> },
 }
 
@@ -45,7 +46,7 @@ impl Step {
             Err(Failure::Usage(text)) => (Status::Failed, text, Value::Null),
             Err(Failure::NotConfirmed(text)) => (Status::Unconfirmed, text, Value::Null),
         };
-        Self::Done { status, text: readable(&text).into_owned(), json, warnings }
+        Self::Done { status, text: without_uploads(&readable(&text)), json, warnings }
     }
 
     fn failed(failure: Failure) -> Self {
@@ -113,7 +114,7 @@ impl Jobs {
         if paused.len() > MAX_UI_REVIEWS {
             paused.pop_first();
         }
-        Step::Review { id, subject, warnings }
+        Step::Review { id, subject: Box::new(subject), warnings }
     }
 
     fn paused(&self) -> MutexGuard<'_, BTreeMap<u64, Paused>> {
@@ -141,7 +142,7 @@ impl Warnings {
 
 impl Write for Warnings {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        let _ = self.0.send(readable(String::from_utf8_lossy(event).trim()).into_owned());
+        let _ = self.0.send(without_uploads(&readable(String::from_utf8_lossy(event).trim())));
         Ok(event.len())
     }
 

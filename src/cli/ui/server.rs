@@ -43,9 +43,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Call {
+pub(super) enum Call {
     Query(Query),
-    Start(Task),
+    Start(Box<Task>),
     Approve(u64),
     Decline(u64),
 }
@@ -96,7 +96,13 @@ impl Server {
         let step = match call {
             Call::Query(query) => self.jobs.start(move |_| async move { query.run(&commands).await }).await,
             Call::Start(task) => {
-                self.jobs.start(move |reviewer| async move { task.run(&commands, &reviewer).await }).await
+                let run = move |reviewer| async move {
+                    match task.prepare(&commands) {
+                        Ok((line, work)) => work.run(line, &commands, &reviewer).await,
+                        Err(invalid) => invalid.finish(),
+                    }
+                };
+                self.jobs.start(run).await
             }
             Call::Approve(review) => self.jobs.answer(review, true).await,
             Call::Decline(review) => self.jobs.answer(review, false).await,

@@ -1,14 +1,18 @@
-//! What the page can change. Every task waits for a review before it signs.
+//! What the page can change. This module checks a task and translates it, without any I/O.
 
+use data_encoding::BASE64;
 use serde::Deserialize;
 
 use super::certificate::Order;
 use super::commands::{Commands, Line};
-use crate::cli::edit::undo::{self, Target};
-use crate::cli::edit::{self, Edit, EditError};
-use crate::cli::operation::Owner;
-use crate::cli::output::{Failure, Report};
-use crate::cli::review::{Reviewer, Subject};
+use super::form::{self, Errors, Invalid};
+use super::record::RecordForm;
+use super::work::{Upload, Work};
+use crate::cli::cluster::title_name;
+use crate::cli::output::Failure;
+use torrens_client::internal::public_key;
+use torrens_core::text::secret;
+use torrens_zone::rdata::rtype_from_text;
 
 #[derive(Deserialize)]
 pub(super) struct Task {
@@ -20,66 +24,103 @@ pub(super) struct Task {
 }
 
 #[derive(Deserialize)]
-#[serde(tag = "kind", rename_all = "lowercase")]
+#[serde(tag = "kind", rename_all = "kebab-case")]
 enum Kind {
     Register { invitation: Option<String> },
+    // The lines to add are read together, like a zone file.
     Edit { remove: Vec<String>, add: Vec<String> },
+    Record { record: RecordForm, replaces: Option<String> },
+    Import { file_base64: String, prune: bool, apply_access: bool },
     Undo { by_anyone: bool },
     Renew,
     Transfer { to: String },
     Accept { keep_certificates: bool, clear_keys: bool },
     Cancel { requested_by: Option<String> },
     Complete,
+    AddRecovery { key: String, delay: Option<String> },
+    Delegate { key: String, owner: String, types: String },
+    Publish { key: String, owner: String, purpose: String, port: Option<String> },
+    RemoveAccess { id: String, keep: Vec<String> },
     Issue(Order),
     Revoke { serial: String, reason: String },
 }
 
 impl Task {
-    pub(super) async fn run(self, commands: &Commands, reviewer: &Reviewer) -> Result<Report, Failure> {
+    pub(super) fn prepare(self, commands: &Commands) -> Result<(Line, Work), Invalid> {
         if self.keys.is_empty() {
-            return Err(Failure::Usage("select a key to sign with".into()));
+            return Err(Failure::Usage("select a key to sign with".into()).into());
         }
         warn_if_confusable(&self.name);
-        let command = |subcommand| -> Result<Line, Failure> {
-            let line = commands.line(subcommand)?.name(&self.name);
+        let command_for = |subcommand, name: &str| -> Result<Line, Failure> {
+            let line = commands.line(subcommand)?.name(name);
             self.keys.iter().try_fold(line, |line, &key| Ok(line.option("key", &commands.key(key)?.file)))
         };
-        let line = match self.kind {
+        let command = |subcommand| command_for(subcommand, &self.name);
+        let title = || title_name(&self.name).map_err(Failure::Usage);
+        let request = |line| (line, Work::Request);
+        Ok(match self.kind {
             Kind::Register { invitation } => {
-                command("title register")?.flag("sealed", true).optional("invitation", invitation)
+                request(command("title register")?.flag("sealed", true).optional("invitation", invitation))
             }
             Kind::Edit { remove, add } => {
-                let owner = command("")?.owner()?;
-                let edit = Edit::default().remove_lines(&remove, &owner.name);
-                let edit = edit.and_then(|edit| edit.add_lines(&add, &owner.name));
-                return edit::finish(preview_and_apply(&owner, edit, reviewer).await);
+                let add = (!add.is_empty()).then(|| add.join("\n")).into_iter().collect();
+                (command("")?, Work::Edit { remove, add, field: "records" })
             }
-            Kind::Undo { by_anyone } => {
-                let owner = command("")?.owner()?;
-                let edit =
-                    undo::prepare(&owner, if by_anyone { Target::Latest } else { Target::Mine }, by_anyone).await;
-                return edit::finish(preview_and_apply(&owner, edit, reviewer).await);
+            Kind::Record { record, replaces } => {
+                let (remove, add) = (replaces.into_iter().collect(), vec![record.line(&title()?, &commands.zones)?]);
+                (command("")?, Work::Edit { remove, add, field: record.last_field() })
             }
-            Kind::Renew => command("title renew")?,
+            Kind::Import { file_base64, prune, apply_access } => {
+                let bytes = BASE64.decode(file_base64.as_bytes()).map_err(|_| Invalid::field("file", "not base64"))?;
+                let line = command("title set")?.flag("prune", prune);
+                let line = line.flag("apply-access", apply_access).flag("skip-access", !apply_access);
+                (line, Work::Upload { upload: Upload::ZoneFile, bytes, signers: command("")? })
+            }
+            Kind::Undo { by_anyone } => (command("")?, Work::Undo { by_anyone }),
+            Kind::Renew => request(command("title renew")?),
             Kind::Transfer { to } => {
                 warn_if_confusable(&to);
-                command("title transfer")?.option("to", to).flag("yes", true)
+                request(command("title transfer")?.option("to", to).flag("yes", true))
             }
-            Kind::Accept { keep_certificates, clear_keys } => {
-                command("title accept")?.flag("keep-certificates", keep_certificates).flag("clear-keys", clear_keys)
+            Kind::Accept { keep_certificates, clear_keys } => request(
+                command("title accept")?.flag("keep-certificates", keep_certificates).flag("clear-keys", clear_keys),
+            ),
+            Kind::Cancel { requested_by } => request(command("title cancel")?.optional("requested-by", requested_by)),
+            Kind::Complete => request(command("title complete")?),
+            Kind::AddRecovery { key, delay } => {
+                let key = public_key::parse(&key).map_err(|message| Invalid::field("key", message))?;
+                (command("title protect")?.optional("delay", delay), Work::AddRecovery(title()?, key))
             }
-            Kind::Cancel { requested_by } => command("title cancel")?.optional("requested-by", requested_by),
-            Kind::Complete => command("title complete")?,
-            Kind::Issue(order) => {
-                return reviewer
-                    .supervise(order.issue(command("cert issue")?, &self.name, &commands.certificates))
-                    .await;
+            Kind::Delegate { key, owner, types } => {
+                let mut errors = Errors::default();
+                let key = errors.check("key", public_key::parse(&key));
+                let owner = errors.check("owner", form::owner(&owner, &title()?, &commands.zones));
+                let types = errors.check("types", type_list(&types));
+                let ((key, owner), types) = errors.finish(key.zip(owner).zip(types))?;
+                request(command("title protect")?.option("delegate", format!("{key}={owner}:{types}")))
             }
+            Kind::Publish { key, owner, purpose, port } => {
+                // It would be written to a temporary file.
+                if secret::is_recognized(&key) {
+                    return Err(Invalid::field(
+                        "key",
+                        "this is a secret, and must not be published: use the .pub file",
+                    ));
+                }
+                let host = form::owner(&owner, &title()?, &commands.zones).map_err(|it| Invalid::field("owner", it))?;
+                let line = command_for("key publish", &host.to_string())?.option("for", purpose);
+                let work = Work::Upload { upload: Upload::PublicKey, bytes: key.into_bytes(), signers: command("")? };
+                (line.optional("port", port), work)
+            }
+            Kind::RemoveAccess { id, keep } => {
+                let line = command("title access")?.option("remove", id).flag("yes", true);
+                request(keep.iter().fold(line, |line, id| line.option("keep", id)))
+            }
+            Kind::Issue(order) => (command("cert issue")?, Work::Issue { order, host: self.name.clone() }),
             Kind::Revoke { serial, reason } => {
-                command("cert revoke")?.option("serial", serial).option("reason", reason)
+                request(command("cert revoke")?.option("serial", serial).option("reason", reason))
             }
-        };
-        reviewer.supervise(line.run()).await
+        })
     }
 }
 
@@ -90,19 +131,9 @@ fn warn_if_confusable(name: &str) {
     }
 }
 
-/// Like `--dry-run`, then `--only-if`. The user approves the effect, because the operations do not say which records
-/// they replace, and there can be many of them.
-async fn preview_and_apply(
-    owner: &Owner,
-    edit: Result<Edit, EditError>,
-    reviewer: &Reviewer,
-) -> Result<Report, EditError> {
-    let edit = edit?;
-    let plan = edit::plan(owner, &edit).await?;
-    let edit = edit.only_if(plan.fingerprint());
-    if !plan.diff.is_empty() {
-        plan.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        reviewer.ask(Subject::Records { removed: plan.diff.removed, added: plan.diff.added }).await?;
-    }
-    Ok(edit::apply(owner, &edit).await?.report(""))
+/// Reads types separated by commas or spaces, and joins them as `--delegate` expects.
+fn type_list(text: &str) -> Result<String, String> {
+    let types = text.split([',', ' ']).filter(|word| !word.is_empty());
+    let types: Option<Vec<String>> = types.map(|word| Some(rtype_from_text(word)?.to_string())).collect();
+    types.map(|types| types.join(",")).ok_or_else(|| "enter record types, such as A, AAAA".into())
 }

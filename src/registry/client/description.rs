@@ -1,8 +1,10 @@
 //! Describes an operation to the people who sign it.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use data_encoding::HEXLOWER;
+use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use crate::limits::MAX_CERTIFICATE_VALIDITY_S;
@@ -27,32 +29,7 @@ use torrens_zone::rrset::Rtype;
 /// The result depends only on the inputs of that digest. It is printable ASCII: a summary line, then one indented line
 /// per field. Only the summary is ever abridged.
 pub fn describe(operation: &Operation, signers: &[PublicKey]) -> String {
-    let Operation { network, zone, title, sequence, previous, valid_until, action } = operation;
-    let request = AccessRequest::from_action(action);
-    let summary = match (&request, action) {
-        (Some(AccessRequest::Stolen { .. }), _) => "to set its keys and end all access that is not kept".into(),
-        (None, Action::Protect { .. } | Action::ProtectWithCertificates { .. }) => {
-            "to set its keys and protection".into()
-        }
-        _ => asked_for(action),
-    };
-    let mut text = Description(format!("{title}: {summary}\n"));
-    if let Some(prefix) = Prefix::of_title(title) {
-        text.field("Prefix", prefix);
-    }
-    if let Some(owner) = new_owner(action, signers) {
-        text.field("New owner", owner);
-    }
-    match &request {
-        Some(request) => text.access_request(request),
-        None => text.action(action),
-    }
-    text.list("Signers", signers);
-    text.field("Submit before", exact_time(*valid_until));
-    text.field("Zone", zone);
-    text.field("Cluster", network);
-    text.field("Sequence", format_args!("{sequence}, after {previous}"));
-    text.0
+    Description::of(operation, signers).to_string()
 }
 
 /// The signer who owns the title after a registration or an acceptance.
@@ -77,14 +54,56 @@ fn condition(condition: &Condition) -> String {
     }
 }
 
-struct Description(String);
+/// The parts of [`describe`].
+#[derive(Serialize)]
+pub struct Description {
+    pub summary: String,
+    /// Labels and values. An empty label continues the previous field.
+    pub fields: Vec<(&'static str, String)>,
+}
+
+impl fmt::Display for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", self.summary)?;
+        self.fields.iter().try_for_each(|(label, value)| writeln!(f, "  {label:<15}{value}"))
+    }
+}
 
 impl Description {
-    fn field(&mut self, label: &str, value: impl std::fmt::Display) {
-        self.0 += &format!("  {label:<15}{value}\n");
+    pub fn of(operation: &Operation, signers: &[PublicKey]) -> Self {
+        let Operation { network, zone, title, sequence, previous, valid_until, action } = operation;
+        let request = AccessRequest::from_action(action);
+        let summary = match (&request, action) {
+            (Some(AccessRequest::Stolen { .. }), _) => "to set its keys and end all access that is not kept".into(),
+            (None, Action::Protect { .. } | Action::ProtectWithCertificates { .. }) => {
+                "to set its keys and protection".into()
+            }
+            _ => asked_for(action),
+        };
+        let mut text = Self { summary: format!("{title}: {summary}"), fields: Vec::new() };
+        if let Some(prefix) = Prefix::of_title(title) {
+            text.field("Prefix", prefix);
+        }
+        if let Some(owner) = new_owner(action, signers) {
+            text.field("New owner", owner);
+        }
+        match &request {
+            Some(request) => text.access_request(request),
+            None => text.action(action),
+        }
+        text.list("Signers", signers);
+        text.field("Submit before", exact_time(*valid_until));
+        text.field("Zone", zone);
+        text.field("Network ID", network);
+        text.field("Sequence", format_args!("{sequence}, after {previous}"));
+        text
     }
 
-    fn list(&mut self, mut label: &str, values: impl IntoIterator<Item: std::fmt::Display>) {
+    fn field(&mut self, label: &'static str, value: impl fmt::Display) {
+        self.fields.push((label, value.to_string()));
+    }
+
+    fn list(&mut self, mut label: &'static str, values: impl IntoIterator<Item: fmt::Display>) {
         for value in values {
             self.field(std::mem::take(&mut label), value);
         }
@@ -247,7 +266,7 @@ impl Description {
         self.list("Delegates", delegates.iter().map(delegate));
     }
 
-    fn key_set(&mut self, label: &str, set: Option<&KeySet>) {
+    fn key_set(&mut self, label: &'static str, set: Option<&KeySet>) {
         let Some(set) = set else { return self.field(label, "none") };
         self.field(label, format_args!("{} of {} must sign", set.needed(), set.keys().len()));
         self.list("", set.keys());

@@ -5,7 +5,7 @@ pub mod sheet;
 
 pub use crate::access_state::{AccessState, BlockedKeyLine, PendingProtection};
 pub use crate::authorities::root_usage::{DependentCertificate, RootUsage};
-pub use crate::description::{describe, new_owner};
+pub use crate::description::{Description, describe, new_owner};
 pub use crate::health::condition::{Condition, Outage};
 pub use crate::health::problem::{Problem, Rank, Triage};
 pub use crate::key_titles::{KeyPage, Role, TitleSummary};
@@ -24,6 +24,11 @@ pub mod edit {
     pub use crate::edit::batches::fits_one_operation;
     pub use crate::edit::editor::{Editor, Ended, Options, Plan, Reading};
     pub use crate::edit::records::{Place, change, contains, with, without};
+}
+
+/// The entries of a title's access list, and the delays of its key changes.
+pub mod grants {
+    pub use crate::grants::*;
 }
 
 /// Keys that owners publish for SSH, signatures and TLS.

@@ -65,6 +65,7 @@ mod epochs;
 pub mod fetch;
 #[doc(hidden)]
 pub mod files;
+mod grants;
 pub mod head;
 #[doc(hidden)]
 pub mod health;

@@ -39,11 +39,10 @@ fn the_stated_delays_are_enforced() {
             let lines = text.split_once("Key changes and transfers:\n").unwrap().1.lines();
             let rules: Vec<&str> = lines.map_while(|line| line.strip_prefix("    ")).collect();
             assert_eq!(rules[0], *rule);
-            // The owners' page shares the code that draws these rows.
             browser.open(&format!("http://127.0.0.1:{}/?{index}#/{}", scene.bed.http(0), title.name));
             browser.shows(&[&title.name, &rules.join("\n")]);
             if text.contains(scene.id("d")) {
-                browser.shows(&["Delegated keys", scene.id("d")]);
+                browser.shows(&["Delegated key", scene.id("d")]);
             }
             let rekey = title.run("title rekey NAME --key a.key --new-key new.key");
             assert_eq!(rekey.code != 0, rule.ends_with("never"), "{rekey:?}");

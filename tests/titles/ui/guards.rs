@@ -2,10 +2,12 @@
 
 use std::process::Command;
 
+use data_encoding::BASE64;
 use serde_json::{Value, json};
 
 use super::user::{Ui, User};
 use super::{NAME, title};
+use crate::support::corpus;
 use crate::support::process::Run;
 use crate::support::testbed::Testbed;
 
@@ -20,7 +22,7 @@ fn credentials(ui: &Ui) -> [String; 2] {
     [format!("Origin: {}", ui.origin), format!("Authorization: Bearer {}", ui.code)]
 }
 
-fn call(ui: &Ui, request: Value) -> Value {
+pub fn call(ui: &Ui, request: Value) -> Value {
     let [origin, code] = credentials(ui);
     let response = curl(ui, "/api", &[&origin, &code], &["-d", &request.to_string()]);
     serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).expect(&response)
@@ -64,6 +66,8 @@ pub fn unreviewed_and_invalid_tasks_change_nothing(bed: &Testbed, ui: &Ui) {
         call(ui, json!({ "start": task }))
     };
     let key = std::fs::read_to_string(bed.file("alice.key")).unwrap();
+    let import =
+        |text: &str| json!({ "file_base64": BASE64.encode(text.as_bytes()), "prune": false, "apply_access": false });
     for (kind, more, error) in [
         ("renew", json!({ "keys": [] }), "select a key"),
         ("renew", json!({ "keys": [9] }), "there is no key 9"),
@@ -72,6 +76,14 @@ pub fn unreviewed_and_invalid_tasks_change_nothing(bed: &Testbed, ui: &Ui) {
         ("transfer", json!({ "to": key }), "not shown"),
         ("register", json!({ "invitation": "alice.key" }), "no invitation"),
         ("edit", json!({ "remove": [], "add": ["$INCLUDE alice.key"] }), "bad-record"),
+        ("import", import("$INCLUDE alice.key"), "$INCLUDE"),
+        ("import", import(&key), "not a zone file"),
+        ("add-recovery", json!({ "key": "bob.key" }), "key: expected"),
+        ("add-recovery", json!({ "key": key }), "key: expected"),
+        ("delegate", json!({ "key": "bob.key", "owner": "", "types": "" }), "key: expected"),
+        ("publish", json!({ "key": key, "owner": "", "purpose": "ssh-user" }), "key: this is a secret"),
+        ("publish", json!({ "key": "alice.key", "owner": "", "purpose": "ssh-user" }), "expected an SSH public key"),
+        ("remove-access", json!({ "id": "--help", "keep": [] }), "no-such-key"),
         ("issue", json!({ "name": "../../x" }), "invalid value"),
         ("issue", json!({ "days": "48" }), "--days"),
         ("issue", json!({ "csr": key }), "request.csr"),
@@ -96,4 +108,14 @@ pub fn a_page_on_another_port_gets_nothing(bed: &Testbed, ui: &Ui, user: &mut Us
     let request = json!({ "method": "POST", "headers": { "Authorization": format!("Bearer {}", ui.code) } });
     let fetch = format!("fetch('{}/api', {request}).then(() => 'answered', () => 'blocked')", ui.origin);
     assert_eq!(user.browser.eval(&fetch), "blocked");
+}
+
+#[test]
+fn mutated_requests_select_no_file_or_command() {
+    for task in ["register", "paste", "srv", "txt", "import", "recovery", "delegate", "publish", "remove", "undo"] {
+        assert!(torrens::cli::internal::ui_request(&corpus::file("ui_request", task)), "{task}");
+    }
+    corpus::replay("ui_request", 500, |bytes| {
+        torrens::cli::internal::ui_request(bytes);
+    });
 }

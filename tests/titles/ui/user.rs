@@ -63,6 +63,7 @@ impl User {
     pub fn sees(&mut self, parts: &[&str]) -> String {
         eventually(&format!("{parts:?}"), || {
             let text = self.text();
+            assert!(!["[object ", "undefined"].iter().any(|it| text.contains(it)), "{text}");
             if parts.iter().all(|part| text.contains(part)) { Ok(text) } else { Err(text) }
         })
     }
@@ -123,10 +124,45 @@ impl User {
         self.sees(&[&["before you sign"], parts].concat());
     }
 
+    /// Types the start of an option of a drop-down list.
+    #[track_caller]
+    pub fn choose(&mut self, label: &str, option: &str) {
+        // A click would open a native menu.
+        let input = std::mem::replace(&mut self.input, Input::Keyboard);
+        self.reach(label);
+        self.input = input;
+        self.browser.types(option);
+    }
+
+    /// Selects a file for the open dialog.
+    pub fn upload(&mut self, file: &str) {
+        let input =
+            self.browser.call("Runtime.evaluate", json!({ "expression": "document.querySelector('[type=file]')" }));
+        self.browser.call("DOM.setFileInputFiles", json!({ "objectId": input["result"]["objectId"], "files": [file] }));
+    }
+
+    /// Waits for an error beside the focused field.
+    #[track_caller]
+    pub fn is_told(&mut self, label: &str, error: &str) {
+        self.sees(&[error]);
+        let field = self.browser.eval(
+            "{ const it = document.activeElement; [it.labels[0].textContent, it.ariaInvalid, it.nextElementSibling.textContent] }",
+        );
+        assert!(field[0] == label && field[1] == "true" && field[2].as_str().unwrap().contains(error), "{field}");
+    }
+
+    /// Signs, and leaves the result open.
+    #[track_caller]
+    pub fn sign_and_see(&mut self, parts: &[&str]) {
+        self.sees(&["before you sign"]);
+        self.activate("Sign");
+        let text = self.sees(&[&["Done."], parts].concat());
+        assert!(!text.contains("torrens "), "a result suggests no command: {text}");
+    }
+
     #[track_caller]
     pub fn sign(&mut self) {
-        self.activate("Sign");
-        self.sees(&["accepted at position"]);
+        self.sign_and_see(&[]);
         self.activate("Close");
     }
 
@@ -141,6 +177,10 @@ impl User {
         if self.input == Input::Mouse {
             self.screenshot(view);
             nothing_is_inaccessible(&mut self.browser);
+            let overflow = self.browser.eval(
+                "{ const it = document.querySelector('dialog[open]'); it ? it.scrollWidth - it.clientWidth : 0 }",
+            );
+            assert_eq!(overflow, 0, "{view} at 390 pixels");
             self.screenshot(&format!("{view}-narrow"));
             self.use_desktop();
         }

@@ -27,6 +27,22 @@ fn press(browser: &mut Browser, button: &str) {
     browser.press("Enter");
 }
 
+/// Its pages end within an RRset and within the certificates.
+fn the_access_list_is_that_of_the_command(bed: &Testbed, browser: &mut Browser) {
+    browser.shows(&["Owner’s key"]);
+    let mut listed = browser.texts(".access code");
+    for page in ["Page 2", "Page 3"] {
+        press(browser, "Next access");
+        lists(browser, "[aria-labelledby=access] .none", &[page]);
+        listed.extend(browser.texts(".access code"));
+    }
+    listed.sort();
+    let access = bed.json("title access alice.names.example", &[]);
+    let mut ids: Vec<&str> = access["grants"].as_array().unwrap().iter().map(|it| it["id"].as_str().unwrap()).collect();
+    ids.sort_unstable();
+    assert_eq!((listed.len(), listed), (58, ids.into_iter().map(String::from).collect()));
+}
+
 #[test]
 #[ignore = "long"]
 fn a_large_title_is_paged_and_filtered_and_each_host_has_a_page() {
@@ -35,10 +51,10 @@ fn a_large_title_is_paged_and_filtered_and_each_host_has_a_page() {
     bed.run("title register alice.names.example --key alice.key").ok();
     let set = "title set alice.names.example --key alice.key";
     // More than one request searches, and an RRset that is longer than a page.
-    let text = "x".repeat(250);
+    let (text, digest) = ("x".repeat(250), "0".repeat(62));
     let records = format!(
         "$TTL 300\n$GENERATE 1-600 h$ TXT {text}\n$GENERATE 1-60 pool A 192.0.2.$\n\
-         www A 198.51.100.1\na.www A 198.51.100.2\nxwww A 198.51.100.3\n"
+         $GENERATE 10-39 mail TLSA 3 1 1 {digest}$\nwww A 198.51.100.1\na.www A 198.51.100.2\nxwww A 198.51.100.3\n"
     );
     std::fs::write(bed.file("records"), records).unwrap();
     bed.run(&format!("{set} --file records")).ok();
@@ -54,6 +70,7 @@ fn a_large_title_is_paged_and_filtered_and_each_host_has_a_page() {
         assert_eq!(browser.texts(list).len(), 25, "{list}");
     }
     nothing_is_inaccessible(&mut browser);
+    the_access_list_is_that_of_the_command(&bed, &mut browser);
     press(&mut browser, "Next certificates");
     lists(&mut browser, CERTIFIED_HOSTS, &["c22.alice.names.example", "c23.alice.names.example"]);
     press(&mut browser, "Next history");

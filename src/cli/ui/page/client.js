@@ -2,16 +2,16 @@
 // Requests to the program that serves the page.
 
 /**
- * @typedef {{description: string} | {removed: string[], added: string[]}} Subject
+ * @typedef {{request: {summary: string, fields: string[][]}, access: object | null, records: object | null}} Subject
  * @typedef {{step: "review", id: number, subject: Subject, warnings: string[]}} Review
  * @typedef {{step: "done", status: "succeeded" | "failed" | "unconfirmed", text: string, json: any, warnings: string[]}} Done
- * @typedef {{file: string, checksummed: string}} Key
+ * @typedef {{file: string, id: string, checksummed: string}} Key
  */
 
 /** Unlike a cookie, session storage is private to this port, and to this tab. */
 const STORED_CODE = "access-code";
 
-export const session = { keys: /** @type {Key[]} */ ([]), zones: [""], fingerprint: "", certificates: "" };
+export const session = { keys: /** @type {Key[]} */ ([]), labels: /** @type {Record<string, string>} */ ({}), zones: [""], fingerprint: "", certificates: "" };
 
 /** @param {string} code */
 export async function unlock(code) {
@@ -41,7 +41,13 @@ export async function call(request) {
  * @param {object} query
  */
 export async function query(query) {
-  const { status, text, json } = /** @type {Done} */ (await call({ query }));
-  if (status !== "succeeded") throw new Error(text);
-  return json;
+  const step = /** @type {Done} */ (await call({ query }));
+  if (step.status !== "succeeded") throw new Error(reason(step));
+  return step.json;
 }
+
+/**
+ * Why a step failed, without the prefix that a terminal shows.
+ * @param {Done} step
+ */
+export const reason = ({ text }) => text.replace(/^refused[^:(]*\([\w-]+\): /, "").trim();

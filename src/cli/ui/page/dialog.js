@@ -1,34 +1,29 @@
 // Takes a task from its form, through the review, to its result.
-import { call, session } from "./client.js";
-import { actions, button, checkbox, onSubmit, primary, problem, submit } from "./controls.js";
+import { accessChanges, paged, recordChanges, signedFields, timing } from "./changes.js";
+import { call, reason, session } from "./client.js";
+import { actions, button, checkbox, markErrors, onSubmit, primary, problem, submit } from "./controls.js";
+import { isOwn, setLabel, withNames } from "./keys.js";
 import { el, say } from "./page/dom.js";
-import { List, PAGE, local } from "./page/list.js";
-import { digits } from "./page/words.js";
+import { keyNames, plain, time, upper } from "./page/words.js";
 
-export class TaskDialog {
-  /** Whether something has been approved. */
-  isSigned = false;
+export const announceChange = () => dispatchEvent(new Event("changed"));
 
-  /** `build` makes the task from the form's data. `key` is the index of the key that signs by default. */
-  constructor({ heading, key = 0, fields = [], build }) {
-    const choices = session.keys.map(({ file }, index) => checkbox("keys", file, { value: index, checked: index === key }));
-    const signers = el("fieldset", { hidden: choices.length === 1 }, el("legend", null, "Sign with"), choices);
-    const start = (data) => this.send({ start: { ...build(data), keys: data.getAll("keys").map(Number) } }, "Preparing the request…");
-    this.problem = problem();
-    this.form = onSubmit(el("form", null, fields, signers, this.problem, actions(submit("Review"), this.closer())), start);
+export class Dialog {
+  constructor(heading) {
     this.heading = el("h2", { id: "task", tabindex: "-1" }, heading);
     this.status = el("p", { role: "status" });
-    this.content = el("div", null, this.form);
+    this.content = el("div");
     this.element = el("dialog", { "aria-labelledby": "task" }, this.heading, this.status, this.content);
-    this.element.addEventListener("close", () => this.closed());
-    this.hasForm = fields.length > 0 || choices.length > 1;
-    document.body.append(this.element);
-    this.element.showModal();
-    if (this.hasForm) this.showForm("");
-    else start(new FormData(this.form));
+    this.element.addEventListener("close", () => this.element.open || this.closed());
+    this.open();
   }
 
-  closer = () => button("Close", () => this.element.close());
+  open() {
+    document.body.append(this.element);
+    this.element.showModal();
+  }
+
+  closer = (text = "Close") => button(text, () => this.element.close());
 
   /** The focus never starts on a button, so that a held key cannot sign. */
   show(status, ...content) {
@@ -37,28 +32,75 @@ export class TaskDialog {
     this.heading.focus();
   }
 
-  showForm(error) {
+  closed() {
+    this.element.remove();
+    // The change may have removed the button that opened the dialog.
+    if (document.activeElement === document.body) document.querySelector("h1").focus({ preventScroll: true });
+  }
+}
+
+/**
+ * A task has a `heading`, `fields`, and the index of the `key` that signs by default. Its functions are:
+ * - `build(data)`: the request for the form's data;
+ * - `intent(request)`: what signing will do;
+ * - `outcome(result, request)`: what has happened, as `{ text, next }`, where `next` has the `label` and `action` of a next step;
+ * - `extra(entry, restart)`: controls for an entry that loses access.
+ * A field named `label` names the keys that gain access.
+ */
+export class TaskDialog extends Dialog {
+  /** Whether something has been approved. */
+  isSigned = false;
+
+  constructor(task) {
+    const { heading, key = 0, fields = [] } = task;
+    super(heading);
+    this.task = task;
+    const choices = session.keys.map(({ file }, index) => checkbox("keys", file, { value: index, checked: index === key }));
+    const signers = el("fieldset", { hidden: choices.length === 1 }, el("legend", null, "Sign with"), choices);
+    this.problem = problem();
+    this.form = onSubmit(el("form", null, fields, signers, this.problem, actions(submit("Review"), this.closer())), () => this.start());
+    this.hasForm = fields.length > 0 || choices.length > 1;
+    if (this.hasForm) this.showForm();
+    else this.start();
+  }
+
+  async start() {
+    const data = new FormData(this.form);
+    this.decline();
+    this.label = data.get("label")?.trim();
+    try {
+      this.request = await this.task.build(data);
+    } catch (error) {
+      return this.showForm(error.message);
+    }
+    this.send({ start: { ...this.request, keys: data.getAll("keys").map(Number) } }, "Preparing the request…");
+  }
+
+  showForm(error = "", fields = {}) {
     this.show("", this.form);
-    say(this.problem, error);
-    if (this.hasForm) this.form.querySelector("input, textarea, select").focus();
+    const invalid = markErrors(this.form, fields);
+    say(this.problem, invalid ? "" : upper(error));
+    if (this.hasForm) (invalid ?? this.form.querySelector("input, textarea, select")).focus();
   }
 
   async send(request, status) {
     this.show(status, !this.isSigned && actions(this.closer()));
     const step = await call(request);
     this.review = step.id;
-    if (!this.element.open) {
-      if (!this.isSigned) return this.decline();
-      // Closing does not withdraw a signed request, so its result must be seen.
-      document.body.append(this.element);
-      this.element.showModal();
-    }
-    if (this.isSigned) dispatchEvent(new Event("changed"));
+    if (!this.element.open && !this.isSigned) return this.decline();
+    if (this.isSigned && step.status === "succeeded") await this.saveLabels(step.warnings);
+    // Closing does not withdraw a signed request, so its result must be seen.
+    if (!this.element.open) this.open();
+    if (this.isSigned) announceChange();
     if (step.step === "review") this.showReview(step);
-    else this.showResult(step);
+    else await this.showResult(step);
   }
 
-  showReview({ id, subject, warnings }) {
+  async saveLabels(warnings) {
+    for (const id of this.labelled) await setLabel(id, this.label).catch(({ message }) => warnings.push(`The label was not saved: ${message}`));
+  }
+
+  showReview({ id, subject: { request, access, records }, warnings }) {
     const sign = () => {
       this.review = undefined;
       this.isSigned = true;
@@ -66,19 +108,40 @@ export class TaskDialog {
     };
     const back = () => {
       this.decline();
-      this.showForm("");
+      this.showForm();
     };
-    const content = subject.description ? el("pre", null, subject.description) : difference(subject);
-    this.show(`${this.isSigned ? "The task needs another request. " : ""}Check this before you sign it.`, notes(warnings), content, actions(primary("Sign", sign), this.hasForm && !this.isSigned && button("Back", back), this.closer()));
+    this.seen = warnings;
+    this.labelled = new Set(this.label ? access?.added.map((entry) => entry.id).filter((key) => !isOwn(key)) : []);
+    const names = new Map([...keyNames, ...[...this.labelled].map((key) => [key, this.label])]);
+    const intent = this.isSigned ? "The task needs another request." : this.task.intent?.(this.request);
+    this.show("Check this before you sign it.",
+      intent && el("p.lead", null, intent),
+      access && !records && el("p", null, timing(access)),
+      notes(warnings, records?.notices, ["edit", "import"].includes(this.request.kind)),
+      records && recordChanges(records),
+      access && accessChanges(access, names, (entry) => this.task.extra?.(entry, () => this.start())),
+      signedFields(request, names),
+      actions(primary("Sign", sign), this.hasForm && !this.isSigned && button("Back", back), this.closer()));
   }
 
-  showResult({ status, text, json, warnings }) {
-    const isUncertain = status === "unconfirmed" && this.isSigned;
+  async showResult(step) {
+    const { status, json } = step;
+    const [wasSigned, warnings] = [this.isSigned, step.warnings.filter((warning) => !(this.isSigned && this.seen.includes(warning)))];
     this.isSigned = false;
-    if (status !== "succeeded" && !isUncertain) return this.showForm([text.trim(), ...warnings].join("\n"));
-    const summary = isUncertain ? "Not confirmed. It may still take effect, so check the name’s history before you repeat it." : json.waits_until ? "Requested." : "Done.";
-    const isLong = json?.removed?.length + json?.added?.length > PAGE;
-    this.show(summary, notes(warnings), isLong ? difference(json) : el("pre", null, text.trim()), actions(this.closer()));
+    if (status === "unconfirmed" && wasSigned) {
+      return this.show("Not confirmed.", el("p.lead", null, "It may still take effect, so check the name’s history before you repeat it."), notes([reason(step), ...warnings]), actions(this.closer()));
+    }
+    if (status !== "succeeded") return this.showForm([reason(step), json?.code && `(Error code: ${json.code})`, ...warnings].filter(Boolean).join("\n"), json?.fields);
+    if (!wasSigned) return this.show("Nothing to do.", el("p.lead", null, "This is already in place, so nothing was signed."), notes(warnings), actions(this.closer()));
+    const { text, next } = json.waits_until ? waiting(json, this.request) : await this.task.outcome(json, this.request);
+    const proceed = () => {
+      this.element.close();
+      this.element.remove();
+      next.action();
+    };
+    this.show(json.waits_until ? "Requested." : "Done.",
+      el("p.lead", null, text), json.visible === false && el("p", null, "The name servers are still signing the change."), notes(warnings), next && el("p", null, next.why),
+      actions(next && primary(next.label, proceed), this.closer(next && "Not now")));
   }
 
   decline() {
@@ -87,22 +150,30 @@ export class TaskDialog {
   }
 
   closed() {
-    if (this.element.open) return;
     // A task that stops halfway reports what it has done.
     if (this.isSigned && this.review !== undefined) this.send({ decline: this.review }, "Stopping…");
     else this.decline();
-    this.element.remove();
-    // The change may have removed the button that opened the dialog.
-    if (document.activeElement === document.body) document.querySelector("h1").focus({ preventScroll: true });
+    super.closed();
   }
 }
 
-const notes = (warnings) => warnings.length > 0 && el("ul.alerts", { "aria-label": "Warnings" }, warnings.map((warning) => el("li", null, warning)));
+/** Opens a task for a title. `target` has its `name`, and the index of the `key` that signs by default. */
+export function openTask(verb, { name, key }, task) {
+  new TaskDialog({ ...task, heading: `${verb} ${plain(name)}`, key, build: async (data) => ({ name, ...(await task.build(data)) }) });
+}
 
-function difference({ removed, added }) {
-  const lines = [...removed.map((line) => `- ${line}`), ...added.map((line) => `+ ${line}`)];
-  const draw = (page) => el("ul.diff", null, page.map((line) => el("li", null, el(line.startsWith("-") ? "del" : "ins", null, line))));
-  const list = new List("changes", local(() => lines, String), draw);
-  list.load();
-  return [el("p", null, el("b", null, `Records: ${digits(removed.length)} removed, ${digits(added.length)} added.`)), list.element];
+function waiting({ waits_until: until }, { kind }) {
+  const step = kind === "transfer" ? "The recipient can accept the name from " : "Come back to complete the request from ";
+  return { text: ["Nothing has changed yet. ", step, time(until), ". Until then, it can be cancelled."] };
+}
+
+/** Every provider's export has records to skip. */
+const isRoutine = ({ code }) => code === "record-skipped";
+
+/** `warnings` are what the command printed, which includes the text of its `notices`. */
+function notes(warnings, notices = [], withLines = false) {
+  const others = [...new Set(warnings)].filter((warning) => !notices.some(({ message }) => warning.endsWith(message))).map((message) => ({ message }));
+  const all = [...others, ...notices].sort((a, b) => isRoutine(a) - isRoutine(b));
+  const item = ({ code, message, line }) => el("li", { class: isRoutine({ code }) && "routine" }, el("p", null, withLines && line && `Line ${line}: `, withNames(message)));
+  return all.length > 0 && paged("warnings", all, ({ message }) => message, (page) => el("ul.alerts", { "aria-label": "Warnings" }, page.map(item)));
 }

@@ -1,6 +1,7 @@
 // Asks for the access code, then shows the user's names at `#`, and one name at `#/NAME`.
 import { session, storedCode, unlock } from "./client.js";
 import { actions, field, onSubmit, problem, submit } from "./controls.js";
+import { nameKeys } from "./keys.js";
 import { NameView } from "./name.js";
 import { NamesView } from "./names.js";
 import { el, say } from "./page/dom.js";
@@ -47,7 +48,8 @@ function route() {
 }
 
 function start() {
-  say(document.getElementById("cluster"), `Cluster ${session.fingerprint}`);
+  nameKeys();
+  say(document.getElementById("cluster"), `Cluster fingerprint ${session.fingerprint}`);
   const search = document.querySelector(".search");
   onSubmit(search, (data) => (location.hash = `#/${encodeURIComponent(data.get("query").trim())}`)).hidden = false;
   const poll = () => document.hidden || refresh();

@@ -1,5 +1,5 @@
 // The first view: the alerts and the names of the user's keys.
-import { alertList, byUrgency, merge } from "./alerts.js";
+import { alertItems, alertList, byUrgency, lossItem, merge } from "./alerts.js";
 import { query, session } from "./client.js";
 import { actions, primary, problem } from "./controls.js";
 import { el, facts, say, section, table } from "./page/dom.js";
@@ -11,9 +11,11 @@ const row = ({ name, roles, expiry, protection }) => [nameLink(name), roles.join
 
 export class NamesView {
   titles = [];
+  lost = [];
   problem = problem();
-  alerts = new List("alerts", local(() => this.titles.flatMap(({ alerts }) => alerts).sort(byUrgency), ({ name, message }) => `${name} ${message}`), alertList, { empty: "Nothing needs your attention." });
-  names = new List("names", local(() => this.titles, ({ name, roles }) => `${name} ${roles}`), (titles) => table("Names", ["Name", "Your role", "Recovery key", "Expires"], titles.map(row)), { empty: "You have no names yet." });
+  losses = new List("lost names", local(() => this.lost, ({ name }) => name), (lost) => alertList(lost.map(lossItem), "Lost names"), { empty: "" });
+  alerts = new List("alerts", local(() => this.titles.flatMap(({ alerts }) => alerts).sort(byUrgency), ({ name, message }) => `${name} ${message}`), (alerts) => alertList(alertItems(alerts)));
+  names = new List("names", local(() => this.titles, ({ name, roles }) => `${name} ${roles}`), (titles) => table("Names", ["Name", "Your role", "Recovery key", "Expires"], titles.map(row)));
 
   constructor() {
     say(this.alerts.note, "Loading…");
@@ -21,6 +23,7 @@ export class NamesView {
     keys.classList.add("own");
     this.element = el("article.card", null,
       el("h1", { tabindex: "-1" }, "My names"),
+      this.losses.element,
       this.problem,
       section("Alerts", this.alerts.element),
       section("Names", el("div", null, this.names.element, actions(primary("Register a name", register)))),
@@ -28,16 +31,21 @@ export class NamesView {
   }
 
   async update() {
-    const entries = new Map();
+    const [entries, lost] = [new Map(), new Map()];
     try {
       for (const key of session.keys.keys()) {
-        for (const title of (await query({ kind: "names", key })).titles) entries.set(title.name, [...(entries.get(title.name) ?? []), { ...title, key }]);
+        const found = await query({ kind: "names", key });
+        for (const title of found.titles) entries.set(title.name, [...(entries.get(title.name) ?? []), { ...title, key }]);
+        for (const loss of found.lost) lost.set(loss.name, loss);
       }
     } catch (error) {
       say(this.alerts.note, "Cannot check for new alerts.");
       throw error;
     }
     this.titles = [...entries.keys()].sort().map((name) => merge(entries.get(name)));
-    await Promise.all([this.alerts.load(), this.names.load()]);
+    this.lost = [...lost.values()];
+    this.alerts.options.empty = lost.size > 0 ? "No other alerts." : "Nothing needs your attention.";
+    this.names.options.empty = lost.size > 0 ? "You have no other names." : "You have no names yet.";
+    await Promise.all([this.losses.load(), this.alerts.load(), this.names.load()]);
   }
 }

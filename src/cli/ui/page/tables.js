@@ -2,6 +2,8 @@
 import { button } from "./controls.js";
 import { el, table } from "./page/dom.js";
 import { date } from "./page/words.js";
+import { parts, relative } from "./record.js";
+import { editRecord, removeRecord } from "./records.js";
 import * as tasks from "./tasks.js";
 
 /** The label also tells `renew` which rows differ, because it cannot compare event listeners. */
@@ -11,12 +13,11 @@ const withActions = (target, cells, last) => (target.key === undefined ? cells :
 const actionsHeader = () => el("span.unseen", null, "Actions");
 
 export function records(target, lines) {
-  const relative = (owner) => (owner === target.name ? "@" : owner.endsWith(`.${target.name}`) ? owner.slice(0, -target.name.length - 1) : owner);
   return table("Records", withActions(target, ["Name", "Type", "TTL", "Data"], actionsHeader()), lines.map((line) => {
-    const [owner, ttl, , type, ...words] = line.split(" ");
-    const [name, data] = [relative(owner), words.join(" ")];
+    const { owner, ttl, type, data } = parts(line);
+    const name = relative(owner, target.name);
     const subject = `${name} ${type} ${data}`;
-    const buttons = [rowButton("Edit", subject, () => tasks.editRecords(target, line)), rowButton("Remove", subject, () => tasks.removeRecord(target, line))];
+    const buttons = [rowButton("Edit", subject, () => editRecord(target, line)), rowButton("Remove", subject, () => removeRecord(target, line))];
     return withActions(target, [name, type, ttl, data], buttons);
   }));
 }

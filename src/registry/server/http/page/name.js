@@ -5,7 +5,7 @@ import { el, facts, renew, section, table } from "./dom.js";
 import { keyDetails } from "./keys.js";
 import { List } from "./list.js";
 import { proposals } from "./proposals.js";
-import { historyPage, holder, timeline } from "./title.js";
+import { grants, historyPage, holder, timeline } from "./title.js";
 import { broken, date, digits, event, nameLink, place, plain, span, time } from "./words.js";
 
 /** Reading history counts against the client's rate limit for submissions. */
@@ -20,6 +20,7 @@ export class Card {
     this.news = el("p.unseen", { role: "status" });
     const listed = (what, draw) => new List(what, (from, filter) => get(`${this.path}/${what}`, { from, filter }), draw);
     this.records = listed("records", (lines) => records(this.lookup.name, lines));
+    this.access = listed("access", grants);
     this.certificates = listed("certificates", issued);
     this.history = new List("history", (from, filter) => this.entries(from, filter), (entries) => timeline(this.lookup.name, entries), { requests: HISTORY_REQUESTS });
     // An approved change of keys is only a proposal until its notice ends.
@@ -32,6 +33,7 @@ export class Card {
       keys: section("DNSSEC keys"),
       proposals: section("Pending proposals", this.proposals.element),
       records: section("Records", this.records.element),
+      access: section("Access", this.access.element),
       certificates: section("Certificates", this.certificates.element),
       history: section("History", this.history.element),
       claim: section("Register this name"),
@@ -58,6 +60,7 @@ export class Card {
     const { lookup, title } = this;
     await Promise.all([
       lookup && this.records.refresh(title?.head ?? state?.height),
+      title && this.access.refresh(state?.height),
       lookup && this.certificates.refresh(state?.height),
       title && title.name === lookup.name && this.history.refresh(title.head),
       this.zone && this.proposals.refresh(state?.height),
@@ -88,10 +91,11 @@ export class Card {
       source: ["This is an unverified report from one replica."],
       pending: title?.protection?.waiting?.map(pending),
       lead: [...standing(lookup, title, exists), ...redirection(lookup)],
-      facts: title ? [holder(title)] : zone && [apex(zone, cluster)],
+      facts: title ? [holder(title, lookup.decisions)] : zone && [apex(zone, cluster)],
       keys: ring && keyDetails(ring),
       proposals: Boolean(zone),
       records: exists,
+      access: Boolean(title),
       certificates: Boolean(title || certificate || this.certificates.filter.value),
       history: title?.name === lookup.name,
       claim: lookup.open_to && [registration(lookup.title, lookup.open_to, cluster)],

@@ -1,56 +1,33 @@
 // The parts of a title's view that the owners' local page shares.
 import { el, facts } from "./dom.js";
 import { PAGE, matches } from "./list.js";
-import { event, place, span, time } from "./words.js";
+import { event, place, time } from "./words.js";
 
-export function holder(title) {
-  const { owner, since, expiry, offered_to: to, protection } = title;
-  const owners = protection?.owners ?? { needed: 1, keys: [owner] };
-  // Those who wait to be owners may have some, too.
-  const hardware = protection?.waiting ? 0 : (title.hardware?.length ?? 0);
-  const kind = hardware === owners.keys.length ? "a P-256 key" : hardware > 0 && `${hardware} of them P-256 keys`;
+/** `decisions` are the sentences of `torrens title access`. */
+export function holder({ since, expiry, hardware }, decisions) {
   return facts([
-    [owners.keys.length > 1 ? "Owners’ keys" : "Owner’s key", keys(owners, kind)],
     ["Registered", time(since)],
     ...term(expiry),
-    ["Offered to", to && el("code.whole", null, to)],
-    ["Locked by", protection?.lock && keys(protection.lock)],
-    ["Recovery by", protection?.recovery && keys(protection.recovery)],
-    ["Delegated keys", protection?.delegates && el("div.keys", null, protection.delegates.flatMap(delegate))],
-    ["Key changes and transfers", el("div.keys", null, decisions(title, owners).map((rule) => el("div", null, rule)))],
+    ["P-256 keys", hardware?.length],
+    ["Key changes and transfers", el("div", null, decisions.map((rule) => el("div", null, rule)))],
   ]);
 }
 
-const delegate = ({ key, name, types }) => [el("code.whole", null, key), el("span", null, `${types.join(", ") || "All records"} at and below ${name}`)];
+const KINDS = {
+  owner: "Owner’s key", lock: "Lock key", recovery: "Recovery key", offer: "Offered to", delegate: "Delegated key",
+  "acme-account": "ACME account", "acme-challenge": "ACME challenge", "challenge-alias": "ACME alias", certificate: "Certificate",
+  "ssh-user": "SSH login key", "ssh-host": "SSH host key", signing: "Signing key", tls: "TLS key", referral: "Referral",
+};
 
-/** When each group of signers can change the keys or transfer the name. A test compares this with `torrens title access`. */
-function decisions(title, owners) {
-  const { lock, recovery, delay } = title.protection ?? {};
-  const rule = (who, seconds) => `${who}: ${effect(seconds, lock ? "the owners or the lock" : "the owners")}`;
-  const single = !lock && owners.needed === 1 ? singleKeyDelay(title) : 0;
-  return [
-    single === 0 ? rule("The owners alone", lock ? delay : 0) : rule("One owner key", single),
-    single !== 0 && owners.keys.length > 1 && rule("Two owner keys", 0),
-    lock && rule("The lock alone", delay),
-    recovery && rule("The recovery keys alone", delay),
-    (lock || recovery) && rule("Any two parties", 0),
-  ].filter(Boolean);
-}
+export const role = (kind) => KINDS[kind] ?? kind;
 
-function effect(seconds, objectors) {
-  if (seconds === 0) return "at once";
-  return seconds == null ? "never" : `after ${span(seconds * 1000)}, unless ${objectors} cancel`;
-}
+/** An entry of the access list. `who` is what the reader calls its holder. */
+export const grant = ({ kind, id, can, who }, ...more) => el("li", null,
+  el("b", null, role(kind)),
+  el("div", null, who && el("b", null, who), el("div", null, `Can ${can.replace(/\.(?=[ ;,]|$)/g, "")}`), el("code.whole.about", null, id)),
+  ...more);
 
-/** Seconds that the zone's policy delays one owner key, or null if that key never decides. */
-function singleKeyDelay({ since, protection, terms }) {
-  const { decision, setup } = terms?.delays?.now ?? { decision: 0, setup: 0 };
-  if (!protection?.recovery) return Date.now() < since + setup * 1000 ? 0 : decision;
-  const delays = [decision, protection.delay].filter((seconds) => seconds != null);
-  return delays.length > 0 ? Math.min(...delays) : null;
-}
-
-const keys = ({ needed, keys }, kind) => el("div.keys", null, keys.length > 1 && `${needed} of these ${keys.length} together`, ...keys.map((key) => el("code.whole", null, key)), kind && el("span", null, kind));
+export const grants = (entries) => el("ul.access", null, entries.map((entry) => grant(entry)));
 
 /** When the name is somebody else's to take, if its owner does nothing. */
 function term(told) {

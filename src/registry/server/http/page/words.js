@@ -48,9 +48,12 @@ export function time(ms, text = moment.format(ms)) {
 
 export const date = (ms) => time(ms, day.format(ms));
 
-/** A key by its first characters, whole in its title. */
+/** What the reader calls each key. Only the owners' page has entries. */
+export const keyNames = new Map();
+
+/** A key by its name or its first characters, whole in its title. */
 export function shortKey(key) {
-  return el("span.key", { title: key }, `${key.replace(/^ed25519:/, "").slice(0, 8)}…`);
+  return el("span.key", { title: key }, keyNames.get(key) ?? `${key.replace(/^ed25519:/, "").slice(0, 8)}…`);
 }
 
 /** What happened to a title: its own name is left out, keys are shortened. */

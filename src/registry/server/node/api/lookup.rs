@@ -4,8 +4,10 @@
 //! GET /v1/lookup/{name}                               its zone and title, and who may register it
 //! GET /v1/lookup/{name}/records?filter=&from=         the records at the name and below it
 //! GET /v1/lookup/{name}/certificates?filter=&from=    the certificates for the name and those below it
+//! GET /v1/lookup/{name}/access?filter=&from=          the access list of its title
 //! ```
 
+mod access;
 mod scan;
 
 use std::collections::BTreeSet;
@@ -47,7 +49,8 @@ pub(crate) fn router(api: Arc<Api>, reads: Arc<Rates>) -> Router {
         .route("/v1/lookup/{name}", get(lookup))
         .route("/v1/title-of/{name}", get(title_of))
         .route("/v1/lookup/{name}/records", get(records))
-        .route("/v1/lookup/{name}/certificates", get(certificates));
+        .route("/v1/lookup/{name}/certificates", get(certificates))
+        .route("/v1/lookup/{name}/access", get(access::list));
     state_routes(routes, api, reads)
 }
 
@@ -61,6 +64,8 @@ struct Lookup {
     open_to: Option<OpenTo>,
     /// The first RRset at the name, or the delegation, DNAME or wildcard that answers for it.
     source: Option<Source>,
+    /// When key changes and transfers of `title` take effect, as sentences. Empty unless it is registered.
+    decisions: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -80,6 +85,7 @@ async fn lookup(
         Some(Lookup {
             open_to: title.as_ref().and_then(|title| open_to(snapshot, zone, title)),
             source: source(&snapshot.directory, zone, &name),
+            decisions: title.as_ref().and_then(|title| access::decisions(snapshot, title)).unwrap_or_default(),
             zone: zone.apex.clone(),
             title,
             name,

@@ -1,17 +1,18 @@
 //! Describes a grant: who holds it, and what they can do.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
 
-use super::AccessList;
-use torrens_client::internal::keys::{KeyRecord, Purpose};
+use super::certifies_any;
+use crate::keys::record::{KeyRecord, Purpose};
+use crate::report::pages::ListedCertificate;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::{account, consent};
-use torrens_registry::ca::crl::{Serial, serial_text};
-use torrens_registry::directory::protection::{Delegate, Party};
+use torrens_registry::ca::crl::Serial;
+use torrens_registry::directory::protection::{Delegate, Party, Protection};
 use torrens_registry::internal::access::{Grant, Record, RecordKind};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
@@ -123,7 +124,7 @@ impl Entry {
     }
 }
 
-pub(super) fn key_record(Record { name, rtype, rdata }: &Record) -> Option<KeyRecord> {
+pub fn key_record(Record { name, rtype, rdata }: &Record) -> Option<KeyRecord> {
     KeyRecord::parse(&format!("{name} 0 IN {rtype} {}", rdata_to_text(*rtype, rdata)))
 }
 
@@ -133,7 +134,7 @@ fn account_of(record: &Record) -> Option<String> {
 }
 
 /// The joined strings of an authorization record.
-pub(super) fn consent_text(record: &Record) -> Option<Vec<u8>> {
+pub fn consent_text(record: &Record) -> Option<Vec<u8>> {
     let is_consent = record.rtype == Rtype::TXT && consent::is_place(&record.name);
     let (mut rest, mut text) = (is_consent.then_some(record.rdata.as_slice())?, Vec::new());
     while let Some((&length, tail)) = rest.split_first() {
@@ -144,32 +145,31 @@ pub(super) fn consent_text(record: &Record) -> Option<Vec<u8>> {
     Some(text)
 }
 
-impl AccessList {
-    /// Describes grants of this list, grouped by kind.
-    pub fn entries<'a>(&self, grants: impl IntoIterator<Item = &'a Grant>) -> Vec<Entry> {
-        let mut entries: Vec<Entry> = grants.into_iter().map(|grant| self.entry(grant)).collect();
-        entries.sort();
-        entries
-    }
-
-    pub fn entry(&self, grant: &Grant) -> Entry {
+impl Entry {
+    /// `version` is the active protocol version. If `grant` is a certificate, `certificates` must contain it.
+    pub fn of(
+        grant: &Grant,
+        protection: &Protection,
+        version: u16,
+        certificates: &BTreeMap<Serial, ListedCertificate>,
+    ) -> Self {
         match grant {
-            Grant::Signer { party, key, needed } => self.signer(*party, key, *needed),
-            Grant::Offer(key) => Entry {
+            Grant::Signer { party, key, needed } => Self::of_signer(protection, *party, key, *needed),
+            Grant::Offer(key) => Self {
                 kind: Kind::Offer,
                 id: key.to_string(),
                 scope: Scope::Title { threshold: 1 },
                 can: "accept the name and become its only owner".into(),
             },
-            Grant::Delegate(delegate) => self.delegate(delegate),
-            Grant::Record(kind, record) => Entry::of_record(*kind, record),
-            Grant::Certificate(serial) => self.certificate(serial),
+            Grant::Delegate(delegate) => Self::of_delegate(delegate, version),
+            Grant::Record(kind, record) => Self::of_record(*kind, record),
+            Grant::Certificate(serial) => Self::of_certificate(&certificates[serial]),
         }
     }
 
-    fn signer(&self, party: Party, key: &PublicKey, threshold: u8) -> Entry {
+    fn of_signer(protection: &Protection, party: Party, key: &PublicKey, threshold: u8) -> Self {
         let (kind, can) = match party {
-            Party::Owners if self.protection.locks_records => (
+            Party::Owners if protection.locks_records => (
                 Kind::Owner,
                 "request and cancel key changes and transfers; change records and get certificates with a second party",
             ),
@@ -182,10 +182,10 @@ impl AccessList {
             }
         };
         let can = if threshold > 1 { format!("{can} ({threshold} keys must sign)") } else { can.into() };
-        Entry { kind, id: key.to_string(), scope: Scope::Title { threshold }, can }
+        Self { kind, id: key.to_string(), scope: Scope::Title { threshold }, can }
     }
 
-    fn delegate(&self, delegate: &Delegate) -> Entry {
+    fn of_delegate(delegate: &Delegate, version: u16) -> Self {
         let Delegate { key, name, types } = delegate;
         let types: Vec<String> = types.iter().map(ToString::to_string).collect();
         let listed = if types.is_empty() { "all".into() } else { types.join(", ") };
@@ -193,25 +193,24 @@ impl AccessList {
         let mut places = Name::parse("_ssh-user", Some(name)).into_iter().chain([name.clone()]);
         if places.any(|place| {
             RecordKind::of(&place, Rtype::TXT) == Some(RecordKind::Login)
-                && delegate.reaches(self.version, Titles::Prefixes, &place, Rtype::TXT)
+                && delegate.reaches(version, Titles::Prefixes, &place, Rtype::TXT)
         }) {
             can += "; publish login keys";
         }
-        if self.certifies_any(delegate) {
+        if certifies_any(delegate, version) {
             can += "; get certificates through ACME";
         }
-        Entry { kind: Kind::Delegate, id: key.to_string(), scope: Scope::Subtree { name: name.clone(), types }, can }
+        Self { kind: Kind::Delegate, id: key.to_string(), scope: Scope::Subtree { name: name.clone(), types }, can }
     }
 
-    fn certificate(&self, serial: &Serial) -> Entry {
-        let listed = &self.certificates[serial];
+    pub fn of_certificate(listed: &ListedCertificate) -> Self {
         let (names, account) = (listed.names.clone().unwrap_or_default(), listed.line.account.clone());
         let hosts = if names.is_empty() { "a host".into() } else { Vec::from_iter(names.clone()).join(", ") };
         let by = account.as_ref().map_or_else(|| "an owner".into(), |account| format!("ACME account {account}"));
         let expires = listed.line.expires;
-        Entry {
+        Self {
             kind: Kind::Certificate,
-            id: serial_text(serial),
+            id: listed.line.serial.clone(),
             can: format!("authenticate as {hosts} until {expires}; ordered by {by}"),
             scope: Scope::Certificate { names, account, expires },
         }

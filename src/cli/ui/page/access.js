@@ -1,0 +1,93 @@
+// The access list, and the tasks that change it. The program decides what is on the list.
+import { session } from "./client.js";
+import { actions, button, field, markErrors, onSubmit, optional, options, submit } from "./controls.js";
+import { Dialog, announceChange, openTask } from "./dialog.js";
+import { isOwn, setLabel } from "./keys.js";
+import { el } from "./page/dom.js";
+import { grant, role } from "./page/title.js";
+import { plain, span, time } from "./page/words.js";
+import { ownerField } from "./record.js";
+
+const labelField = (hint, value) => field("input", "label", "Label", `${hint} It stays on this machine.`, { maxlength: 60, value });
+const keyField = () => field("input", "key", "Public key", "The output of the second command. An SSH public key also works.", { required: true });
+const howToGenerate = (where, file) => el("p.steps", null, `${where}, create a key and show its public half:`, el("code", null, `torrens key generate --out ${file}\ntorrens key show --checksum ${file}`));
+
+/** It has buttons to remove entries if `target` names a key. */
+export function accessList(target, entries) {
+  return el("ul.access", null, entries.map((entry) => {
+    const { kind, id, who, isLastOwner } = entry;
+    const rowButton = (verb, action) => button(verb, action, { "aria-label": `${verb} ${role(kind)} ${who ?? id}` });
+    // An offer is cancelled from its alert.
+    const canRemove = target.key !== undefined && !isLastOwner && kind !== "offer";
+    return grant(entry, actions(!isOwn(id) && rowButton("Label", () => relabel(entry)), canRemove && rowButton("Remove", () => remove(target, entry))));
+  }));
+}
+
+function relabel({ kind, id }) {
+  const dialog = new Dialog(`Label: ${role(kind)}`);
+  const input = labelField("Leave it empty to remove the label.", Object.hasOwn(session.labels, id) && session.labels[id]);
+  const form = el("form", null, el("code.whole", null, id), input, actions(submit("Save"), dialog.closer()));
+  const saved = () => {
+    dialog.element.close();
+    announceChange();
+  };
+  dialog.show("", onSubmit(form, (data) => setLabel(id, data.get("label")).then(saved, ({ message }) => markErrors(form, { label: message }).focus())));
+  form.elements.label.focus();
+}
+
+/** Why a name needs a recovery key. `singleKey` has the zone's `delay` for one key, and the time `from` which it applies. */
+export function recoveryAdvice(singleKey) {
+  const why = "A recovery key lets you regain the name if your key is lost or stolen.";
+  if (!singleKey || singleKey.from <= Date.now()) return [why];
+  const later = singleKey.delay ? `waits ${span(singleKey.delay * 1000)}` : "waits much longer";
+  return [why, " Until ", time(singleKey.from), `, adding one takes effect at once. After that, it ${later}.`];
+}
+
+export function addRecovery(target) {
+  const delay = field("select", "delay", "Waiting period", "If the recovery key asks for the name, you have this long to cancel.", {}, options({ "3d": "3 days", "7d": "7 days", "14d": "14 days", "30d": "30 days" }, "7d"));
+  openTask("Add a recovery key to", target, {
+    fields: [howToGenerate("On another device, which you keep safe", "recovery.key"), keyField(), labelField("Such as “USB stick in the safe”."), !target.hasSecondKey && delay],
+    build: (data) => ({ kind: "add-recovery", key: data.get("key"), delay: optional(data, "delay") }),
+    intent: ({ name }) => `The holder of this key will be able to take over ${plain(name)}, unless you cancel their request in time.`,
+    outcome: (_, { name }) => ({ text: `${plain(name)} has a new recovery key. Keep it apart from your everyday key.` }),
+  });
+}
+
+export function addDelegate(target) {
+  const types = field("input", "types", "Record types", "Such as A, AAAA. Leave it empty to allow all.");
+  openTask("Delegate part of", target, {
+    fields: [howToGenerate("A delegated key changes only the records that you allow. On the server", "server.key"), keyField(), labelField("Such as “web server”."), el("div.row", null, ownerField(target.name, "At and below"), types)],
+    build: (data) => ({ kind: "delegate", key: data.get("key"), owner: data.get("owner"), types: data.get("types") }),
+    intent: () => "The holder of this key will be able to change these records without you.",
+    outcome: () => ({ text: "The key is delegated. You can remove it from the access list." }),
+  });
+}
+
+export function publishKey(target) {
+  const purposes = Object.fromEntries(["ssh-user", "ssh-host", "signing", "tls"].map((kind) => [kind, role(kind)]));
+  const purpose = field("select", "purpose", "Purpose", "", {}, options(purposes));
+  const port = field("input", "port", "Port", "", { type: "number", min: 1, max: 65535, value: 443 });
+  port.hidden = true;
+  purpose.addEventListener("change", ({ target: select }) => (port.hidden = select.value !== "tls"));
+  const key = field("textarea", "key", "Public key", "The contents of a .pub file, or for TLS a certificate in PEM. Never a private key.", { required: true, rows: 4 });
+  openTask("Publish a key under", target, {
+    fields: [el("div.row", null, purpose, ownerField(target.name, "Host"), port), key, labelField("Such as “laptop”.")],
+    build: (data) => ({ kind: "publish", key: data.get("key"), owner: data.get("owner"), purpose: data.get("purpose"), port: port.hidden ? undefined : optional(data, "port") }),
+    intent: () => "Those who look up this name’s keys will trust this one.",
+    outcome: () => ({ text: "The key is published. You can remove it from the access list." }),
+  });
+}
+
+function remove(target, { id }) {
+  const keep = [];
+  const keeper = (entry, restart) => entry.id !== id && actions(button("Keep", () => {
+    keep.push(entry.id);
+    restart();
+  }, { "aria-label": `Keep ${role(entry.kind)} ${entry.who ?? entry.id}` }));
+  openTask("Remove access to", target, {
+    build: () => ({ kind: "remove-access", id, keep }),
+    intent: () => (isOwn(id) ? "You will lose this access." : "Its holder will lose this access, with anything that it may have granted and that you do not keep."),
+    extra: keeper,
+    outcome: ({ access: { removed } }) => ({ text: removed.length > 1 ? `${removed.length} entries were removed from the access list.` : "The entry was removed from the access list." }),
+  });
+}
