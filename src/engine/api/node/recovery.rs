@@ -1,14 +1,18 @@
 //! A node's part in a forced recovery.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use super::process::Request;
 use super::{Node, NodeError, member_keys};
 use torrens_core::committee::ReplicaId;
-use torrens_state::decision::{Refusal, Report, Step, Submission};
+use torrens_core::time::Timestamp;
+use torrens_runtime::clock;
+use torrens_state::decision::{Refusal, Report, Step, Submission, clock_epoch};
 
 impl Node {
     /// This node's state and nonce, for a [forced recovery](crate::decision). Poll all nodes until their offers have the same
@@ -17,13 +21,24 @@ impl Node {
         self.ask(Request::RecoveryReport).await
     }
 
-    /// Approves giving up everything after this node's state. Wait until the result's terms have
-    /// [settled](crate::decision::Terms::settled_at), and pass it to [`Self::submit_decision`] on every node.
+    /// Approves giving up everything after this node's state. This takes up to five minutes, until the terms have
+    /// [settled](crate::decision::Terms::settled_at). Pass the result to [`Self::submit_decision`] on every node.
     ///
     /// `reports` are by seat. This node's must be the one that its operator has reviewed; the others need not be trusted.
     /// Returns `None` unless a quorum has that state, the node still has it, and no report is ahead. To give up a member's later
     /// changes, leave out its report.
     pub async fn approve_recovery(
+        &self,
+        reports: &BTreeMap<ReplicaId, Report>,
+    ) -> Result<Option<Submission>, NodeError> {
+        let submission = self.approve_at_once(reports).await?;
+        if let Some(terms) = submission.as_ref().map(|submission| &submission.decision.terms) {
+            sleep(settling_time(terms.epoch, terms.settled_at(), clock::system())).await;
+        }
+        Ok(submission)
+    }
+
+    pub(super) async fn approve_at_once(
         &self,
         reports: &BTreeMap<ReplicaId, Report>,
     ) -> Result<Option<Submission>, NodeError> {
@@ -48,5 +63,22 @@ impl Node {
         let (reply, answer) = oneshot::channel();
         self.handle.inputs.try_send(request(reply).into()).map_err(|_| Refusal::Unavailable)?;
         Ok(answer.await.map_err(|_| Refusal::Unavailable)?)
+    }
+}
+
+/// An epoch that is further ahead of the clock follows a remembered one, and needs no wait.
+fn settling_time(epoch: u64, settled_at: Timestamp, now: Timestamp) -> Duration {
+    Duration::from_millis(if epoch <= clock_epoch(now) + 1 { settled_at.0.saturating_sub(now.0) } else { 0 })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_approval_waits_only_for_an_epoch_that_the_clock_has_numbered() {
+        let now = Timestamp(1_800_000_000_000);
+        let wait = |ahead, settled_at| settling_time(clock_epoch(now) + ahead, Timestamp(settled_at), now).as_millis();
+        assert_eq!([wait(0, now.0 + 7), wait(1, now.0 + 7), wait(2, now.0 + 7), wait(0, now.0 - 7)], [7, 7, 0, 0]);
     }
 }

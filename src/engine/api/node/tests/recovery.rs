@@ -43,7 +43,7 @@ async fn a_quorum_gives_up_lost_history_and_its_holder_stops() {
             if reports.values().all(|report| report.decided.is_some()) {
                 return;
             }
-            if let Some(submission) = cluster.node(operator).approve_recovery(&reports).await.unwrap() {
+            if let Some(submission) = cluster.node(operator).approve_at_once(&reports).await.unwrap() {
                 for member in 1..4 {
                     // A node refuses if it has caught up further since its report.
                     let _ = cluster.node(member).submit_decision(&submission).await;
