@@ -130,7 +130,7 @@ build: setup
 	cargo test --no-run
 
 test: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
-	tests/run.sh $(TESTS)
+	tests/run.sh --no-fail-fast $(TESTS)
 
 # The Terraform test needs programs that Debian lacks; see tests/agent/updates.rs.
 test-long: setup $(PYTHON)/ready $(SECURITY_KEY)/ready $(CLIENTS)/ready
