@@ -7,6 +7,7 @@ use crate::cli::operation::{missing_title, protection_of};
 use crate::cli::output::{Failure, Report};
 use crate::cli::spinner::spinner;
 use torrens_client::internal::grants::{Entry, certifies, certifies_any, consent_text};
+use torrens_client::limits::MAX_CERTIFICATE_PAGE;
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::ListedCertificate;
 use torrens_client::report::protection::WaitingReport;
@@ -36,6 +37,8 @@ pub struct AccessList {
     pub(super) records: BTreeSet<(RecordKind, Record)>,
     /// Those that are neither expired nor revoked.
     pub certificates: BTreeMap<Serial, ListedCertificate>,
+    /// No certificate up to this position is missing from the list.
+    pub(super) reviewed: u64,
     /// Whether the records and certificates have been read. That takes many requests for a large title.
     pub(super) is_complete: bool,
 }
@@ -62,6 +65,7 @@ impl AccessList {
             now: answer.agreed_time.max(local_time()),
             records: BTreeSet::new(),
             certificates: BTreeMap::new(),
+            reviewed: 0,
             is_complete: false,
         }))
     }
@@ -73,9 +77,14 @@ impl AccessList {
         }
         let (name, progress) = (&self.title.name, spinner());
         progress.set_message(format!("reading the records and certificates of {name}"));
-        let (title, certificates) = tokio::try_join!(client.title(name), client.certificates_with_names(name))?;
+        let (title, mut certificates) = tokio::try_join!(client.title(name), client.certificates_with_names(name))?;
         if title.body.as_ref().is_some_and(|title| title.omitted > 0) {
             return Err(Failure::Usage(format!("the replicas are too old to list all records of {name}")));
+        }
+        self.reviewed = certificates.iter().map(|it| it.line.position).max().unwrap_or(0);
+        // Pages are ordered by expiry, so a certificate that was ordered between two of them can be missing.
+        if certificates.len() >= MAX_CERTIFICATE_PAGE {
+            certificates = client.certificates_with_names(name).await?;
         }
         self.records = title.body.iter().flat_map(granting_records).collect();
         let valid = certificates.into_iter().filter(|it| it.line.revoked.is_none());

@@ -149,12 +149,12 @@ fn removal(list: &AccessList, Selection { grants, accounts }: &Selection, swept:
         }
     }
     let position = |serial: &Serial| list.certificates[serial].line.position;
-    removal.reviewed = may_order.then(|| list.certificates.keys().map(position).max().unwrap_or(0));
+    removal.reviewed = may_order.then_some(list.reviewed);
     if removal.certificates.len() > MAX_REMOVED_CERTIFICATES {
         // Replicas revoke the rest as if they had been ordered after the review.
         removal.certificates.sort_by_key(position);
         removal.certificates.truncate(MAX_REMOVED_CERTIFICATES);
-        removal.reviewed = removal.certificates.last().map(position);
+        removal.reviewed = removal.certificates.last().map(|last| position(last).min(list.reviewed));
         tracing::warn!("too many certificates to name: the holder's newer ones are revoked too, and cannot be kept");
     }
     removal
