@@ -34,6 +34,7 @@ use torrens_registry::directory::operation::{Action, Operation, SignedOperation}
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_QUOTAS};
+use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::access::AccessRequest;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
@@ -321,7 +322,8 @@ async fn write_receipt(
             done.position
         ))
     })?;
-    receipt.operation = Some(Bytes(operation));
+    // The commit of a staged update lacks its parts, so the receipt names it only by its digest.
+    receipt.operation = (!Staged::is_meant(&operation)).then_some(Bytes(operation));
     file.finish(&receipt.to_text())
 }
 

@@ -79,7 +79,7 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
     let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory());
     // 300 of these records exceed one operation.
     for (case, hosts, is_conditional, attempts) in
-        [("small", 1, false, 2), ("staged", 300, false, 2), ("if", 1, true, 9)]
+        [("small", 1, false, 2), ("staged", 300, false, 2), ("if", 1, true, 17)]
     {
         let names: Vec<Name> = (0..hosts).map(|host| name(&format!("h{host}.{case}."))).collect();
         let add = names.iter().fold(Edit::default(), |edit, name| edit.add(name.clone(), txt(b'o', 255)));

@@ -121,7 +121,7 @@ impl Merger {
                     }
                     batch.add(step);
                     if !update.prerequisites.is_empty() {
-                        let observed = update.prerequisites.iter().map(|it| snapshot.observe(it));
+                        let observed = update.prerequisites.iter().filter_map(|it| snapshot.observe(it));
                         batch.conditions.get_or_insert_default().extend(observed);
                     }
                     write(&mut snapshot.records, &step.changes);
@@ -238,22 +238,25 @@ impl Batch {
 }
 
 impl Snapshot {
-    /// What a prerequisite sees of the owners' records.
-    fn observe(&self, prerequisite: &Prerequisite) -> Condition {
+    /// What a prerequisite sees of the owners' records. A title's own name is in use whatever they are.
+    fn observe(&self, prerequisite: &Prerequisite) -> Option<Condition> {
         let (name, rtype) = match prerequisite {
             Prerequisite::InUse { name } | Prerequisite::NotInUse { name } => (name, None),
             Prerequisite::Exists { name, rtype }
             | Prerequisite::Missing { name, rtype }
             | Prerequisite::Has { name, rtype, .. } => (name, Some(*rtype)),
         };
+        if rtype.is_none() && self.owner_keys.contains_key(&(name.clone(), Rtype::KEY)) {
+            return None;
+        }
         let at_name = self.records.range((name.clone(), Rtype(0))..=(name.clone(), Rtype(u16::MAX)));
-        match at_name.map(|(_, rrset)| rrset).find(|rrset| rtype.is_none_or(|rtype| rrset.rtype == rtype)) {
+        Some(match at_name.map(|(_, rrset)| rrset).find(|rrset| rtype.is_none_or(|rtype| rrset.rtype == rtype)) {
             None => Condition::Absent(name.clone(), rtype),
             Some(rrset) if matches!(prerequisite, Prerequisite::Has { .. }) => {
                 Condition::Equal(name.clone(), rrset.rtype, rrset.rdatas().to_vec())
             }
             Some(_) => Condition::Present(name.clone(), rtype),
-        }
+        })
     }
 
     fn evaluate(&self, update: &Update) -> Result<Step, Refusal> {

@@ -57,9 +57,15 @@ impl Attempts {
             return is_strict;
         }
         let removal = match &self.conditions {
-            Some(conditions) => {
-                is_starved.then(|| Removal { conditions: conditions.clone(), ..restate(changes, before) })
-            }
+            Some(conditions) => is_starved.then(|| {
+                let mut removal = Removal { conditions: conditions.clone(), ..restate(changes, before) };
+                // So far, any change of the title was a conflict. Now only those of the same RRsets are.
+                let is_last_resort = !removal.records.is_empty() && self.conflicts >= 2 * MAX_STRICT_TRIES;
+                if !removal.added.is_empty() && !is_last_resort {
+                    removal.conditions.extend(changes.iter().map(|change| unchanged(change, before)));
+                }
+                removal
+            }),
             // The first attempt remains a `Set`: its refusal reveals an outdated read, and every release can display it.
             // A replacement would be merged with a concurrent one, so it is restated only as the last resort.
             None => (self.is_draft || self.conflicts > 0)
@@ -104,6 +110,15 @@ fn added(change: &RecordChange, before: &Records) -> Option<(Name, Rrset)> {
     (!new.rdatas().is_empty() || old.is_some_and(|old| old.ttl != rrset.ttl)).then(|| (name.clone(), new))
 }
 
+/// The condition that the RRset which `change` replaces is still as it was read.
+fn unchanged(change: &RecordChange, before: &Records) -> Condition {
+    let (name, rtype) = change.place();
+    match before.get(&change.place()) {
+        Some(rrset) => Condition::Equal(name, rtype, rrset.rdatas().to_vec()),
+        None => Condition::Absent(name, Some(rtype)),
+    }
+}
+
 /// The equivalent request that names single records.
 fn restate(changes: &[RecordChange], before: &Records) -> Removal {
     let records = changes.iter().flat_map(|change| removed(change, before)).collect();
@@ -144,9 +159,10 @@ mod tests {
             (18, "draft", 0, &new_ttl, "remove 1 and add"),
             (18, "draft", 0, &remove, "remove 1"),
             (18, "conditional", 1, &remove, "strict"),
-            (18, "conditional", MAX_STRICT_TRIES, &replace, "remove 1 and add if"),
+            (18, "conditional", MAX_STRICT_TRIES, &replace, "remove 1 and add if if"),
+            (18, "conditional", 2 * MAX_STRICT_TRIES, &replace, "remove 1 and add if"),
             (18, "conditional", MAX_STRICT_TRIES, &remove, "remove 1 if"),
-            (18, "conditional", MAX_STRICT_TRIES, &add, "remove 0 and add if"),
+            (18, "conditional", 2 * MAX_STRICT_TRIES, &add, "remove 0 and add if if"),
             (18, "unprotected", 1, &remove, "set"),
         ] {
             let mut operation = Operation {

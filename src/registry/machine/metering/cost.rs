@@ -108,7 +108,7 @@ impl Demand {
             demand.checks += per_kib(MAX_STAGED_UPDATE.min(parts.len() * MAX_OPERATION), REQUEST_KIB);
             demand.changes = of_operation(operation).map_or(0, |(_, changes, _)| changes);
         } else if version >= WITH_ACCESS_CONTROL
-            && demand.changes == 1
+            && (1..=2).contains(&demand.changes)
             && let Ok(signed) = SignedOperation::from_bytes(bytes)
             && let Some(AccessRequest::Remove(removal)) = AccessRequest::from_action(&signed.operation.action)
         {

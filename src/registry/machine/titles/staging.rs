@@ -19,6 +19,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{RecordChange, VerifiedOperation};
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::staged::Staged;
+use torrens_registry::internal::access::AccessRequest;
 use torrens_registry::protocol::outcome::Accepted;
 
 /// The key prefix of the rows in [`Table::Meta`]. The part's digest follows.
@@ -116,6 +117,10 @@ impl Machine {
         };
         // Only certificates use the coin.
         let accepted = self.judge(&whole, proposer, &CoinValue::UNKNOWN, executed)?;
+        // The parts of a removal have paid for only one RRset each.
+        if let Some(AccessRequest::Remove(removal)) = AccessRequest::from_action(&whole.operation().action) {
+            self.changed_names = self.changed_names.wrapping_add(removal.records.len() + removal.added.len());
+        }
         staged.parts().iter().for_each(|digest| self.staging.remove(digest, &mut executed.rows));
         Ok(accepted)
     }

@@ -284,6 +284,8 @@ impl Step<'_> {
             access = self.note(&next, &places, is_decision(like) && *action != Action::Renew);
             access.thefts = changes.is_empty().then(|| self.check_pending(&next, &event, theft)).transpose()?;
             access.blocked = matches!(action, Action::Accept | Action::AcceptWithCertificates).then(Vec::new);
+            let swept: Vec<_> = edited.iter().filter(|_| theft.is_some()).map(|at| (at.clone(), Rtype::TXT)).collect();
+            let places = if swept.is_empty() { places } else { swept };
             access.removed_consents = access
                 .blocked
                 .as_ref()

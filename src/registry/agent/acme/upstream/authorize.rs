@@ -205,8 +205,7 @@ impl Upstream {
                 State::Unpublished => self.was_ever_removed(title).await?,
                 State::Uncertain { after } => {
                     let is_own = |entry: &HistoryLine| self.signers.contains(&entry.signer) && !entry.is_registration();
-                    self.may_have_written(title, owner, after, is_own).await?
-                        || after.is_none() && self.was_ever_removed(title).await?
+                    self.may_have_written(title, owner, after, is_own).await? || self.was_ever_removed(title).await?
                 }
                 // A rekey deletes all consents. An owner who then gives the agent the new key authorizes it again.
                 State::Published { sequence, owners: earlier } => {

@@ -13,6 +13,11 @@ use torrens_zone::rrset::Rtype;
 
 /// The title's consent records that can apply to `names`: those of the names and their ancestors.
 pub(crate) fn for_names(title: &Title, names: &[Name]) -> Consents {
+    Consents::read(texts_for(title, names).into_iter())
+}
+
+/// The texts that [`for_names`] parses, each with its owner name.
+pub(crate) fn texts_for(title: &Title, names: &[Name]) -> Vec<(Name, Vec<u8>)> {
     // The walk from the title down stops where the title has no more records, so a long name costs no more than a short
     // one.
     let has_records = |name: &Name| title.records.names_from(name).next().is_some_and(|(next, _)| next.is_within(name));
@@ -24,7 +29,7 @@ pub(crate) fn for_names(title: &Title, names: &[Name]) -> Consents {
         ancestors.extend(from_title.take_while(has_records));
     }
     let places = ancestors.iter().filter_map(consent::place);
-    Consents::read(places.flat_map(|at| texts(title.records.at(&at)).map(move |text| (at.clone(), text))))
+    places.flat_map(|at| texts(title.records.at(&at)).map(move |text| (at.clone(), text))).collect()
 }
 
 /// Like [`for_names`], for a name of `holder` in a zone that comes from a primary. There the apex can have consents

@@ -1,10 +1,10 @@
 //! Ends the ACME authorizations and certificates that go with a removed or stolen key.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ca::acme::consents;
 use crate::machine::{Executed, Machine};
-use torrens_registry::ca::acme::consent;
+use torrens_registry::ca::acme::consent::{self, Consents};
 use torrens_registry::ca::certificate::subject_in;
 use torrens_registry::ca::crl::{Reason, Serial};
 use torrens_registry::directory::protection::Delegate;
@@ -42,21 +42,35 @@ impl Machine {
 
     /// The certificates that the removed `accounts` have ordered since the review, or that a removed delegation can
     /// have authorized for an account without a consent.
-    fn unreviewed(&self, title: &Name, removed: &RemovedGrants, accounts: &BTreeSet<String>) -> Vec<Serial> {
-        let is_affected = |position: u64| {
-            let account = self
-                .certificates
-                .account(position)
-                .filter(|it| accounts.contains(*it) || !removed.delegations.is_empty())?;
-            let names = subject_in(self.certificates.to_be_signed(position)?)?;
-            let is_reached = names.iter().any(|name| removed.delegations.iter().any(|it| can_authorize(it, name)));
-            let (held, now) = (self.directory.title(title)?, self.core.progress.agreed_time);
-            let places = consents::for_names(held, &names).of_thumbprint(account, (&held.zone, title), now);
-            let has_consent = names.iter().all(|name| places.include(name));
-            Some(!has_consent && (is_reached || accounts.contains(account)))
-        };
+    fn unreviewed(&mut self, title: &Name, removed: &RemovedGrants, accounts: &BTreeSet<String>) -> Vec<Serial> {
+        let Some(held) = self.directory.title(title) else { return Vec::new() };
         let later = self.certificates.of_title(title).map(|(at, ..)| at).filter(|at| *at > removed.reviewed);
-        later.filter(|at| is_affected(*at) == Some(true)).filter_map(|at| self.certificates.serial(at)).collect()
+        let mut ordered = BTreeMap::<&str, Vec<(u64, Vec<Name>)>>::new();
+        for position in later {
+            let account = self.certificates.account(position);
+            if let Some(account) = account.filter(|it| accounts.contains(*it) || !removed.delegations.is_empty())
+                && let Some(names) = self.certificates.to_be_signed(position).and_then(subject_in)
+            {
+                ordered.entry(account).or_default().push((position, names));
+            }
+        }
+        // Each consent is parsed once, however many certificates it covers.
+        let names: Vec<Name> = ordered.values().flatten().flat_map(|(_, names)| names.iter().cloned()).collect();
+        let texts = consents::texts_for(held, &names);
+        let work = names.iter().map(Name::label_count).chain(texts.iter().map(|(_, text)| 1 + text.len() / 256)).sum();
+        let (consents, now) = (Consents::read(texts.into_iter()), self.core.progress.agreed_time);
+        let mut serials = Vec::new();
+        for (account, certificates) in ordered {
+            let places = consents.of_thumbprint(account, (&held.zone, title), now);
+            for (position, names) in certificates {
+                let is_reached = names.iter().any(|name| removed.delegations.iter().any(|it| can_authorize(it, name)));
+                if !names.iter().all(|name| places.include(name)) && (is_reached || accounts.contains(account)) {
+                    serials.extend(self.certificates.serial(position));
+                }
+            }
+        }
+        self.scanned_certificates = self.scanned_certificates.wrapping_add(work);
+        serials
     }
 }
 

@@ -10,7 +10,7 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
 
 impl Directory {
-    /// Unstable: the RDATA of the consents that changes of records have removed under the current holder, oldest first.
+    /// Unstable: the RDATA of the consents that changes of records or thefts have removed under the current holder, oldest first.
     #[doc(hidden)]
     pub fn removed_consents(&self, title: &Name) -> &[Vec<u8>] {
         self.access.removed_consents.get(title).map_or(&[], Vec::as_slice)

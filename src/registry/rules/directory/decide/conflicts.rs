@@ -57,7 +57,7 @@ impl Step<'_> {
                     if self.context.rules >= WITH_ACCESS_CONTROL =>
                 {
                     let recent = self.directory.recent(self.title);
-                    recent.seen(&current, operation.sequence).is_none_or(|seen| copy.has_new_keys_of(seen, signers))
+                    recent.seen(&current, operation.sequence).is_some_and(|seen| copy.has_new_keys_of(seen, signers))
                 }
                 _ => false,
             }

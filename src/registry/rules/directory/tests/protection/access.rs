@@ -358,7 +358,10 @@ fn removed_consents_are_remembered_until_the_title_changes_hands() {
             case.act(action, &[OWNER]).unwrap();
         }
         assert_eq!(case.directory.removed_consents(&name(ALICE)), [consent(b'a').rdata]);
-        case.act(Action::Transfer { to: public(9) }, &[OWNER, LOCK]).unwrap();
+        case.act(set(&["_validation-persist TXT d"]), &[OWNER]).unwrap();
+        case.act(stolen(&protected(), &[]), &[OWNER, LOCK, NEW_OWNER]).unwrap();
+        assert_eq!(case.directory.removed_consents(&name(ALICE)).last(), Some(&consent(b'd').rdata));
+        case.act(Action::Transfer { to: public(9) }, &[NEW_OWNER, LOCK]).unwrap();
         case.act(Action::Accept, &[9]).unwrap();
         assert!(case.directory.removed_consents(&name(ALICE)).is_empty());
     }
