@@ -61,7 +61,7 @@ struct Releases {
 impl Releases {
     async fn read(client: &Client, version: u16) -> Result<Self, Failure> {
         let (mut supporting, mut lacking) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
-        for (id, reply) in client.status().await?.replicas {
+        for (id, reply) in client.complete_status(client.status().await?).await.replicas {
             let Some(reply) = reply else { continue };
             let set = if reply.status.known_rules >= version { &mut supporting } else { &mut lacking };
             set.insert(id);
