@@ -76,7 +76,7 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
     let keys = ["alice.key", "server.key"].map(|file| Signer::load(owner.bed.file(file).as_ref()).unwrap());
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let _entered = runtime.enter();
-    let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory());
+    let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory()).long_running();
     // 300 of these records exceed one operation.
     for (case, hosts, is_conditional, attempts) in
         [("small", 1, false, 2), ("staged", 300, false, 2), ("if", 1, true, 17)]

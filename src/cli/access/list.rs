@@ -85,6 +85,7 @@ impl AccessList {
         // Pages are ordered by expiry, so a certificate that was ordered between two of them can be missing.
         if certificates.len() >= MAX_CERTIFICATE_PAGE {
             certificates = client.certificates_with_names(name).await?;
+            certificates.retain(|it| it.line.position <= self.reviewed);
         }
         self.records = title.body.iter().flat_map(granting_records).collect();
         let valid = certificates.into_iter().filter(|it| it.line.revoked.is_none());

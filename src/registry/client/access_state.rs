@@ -17,7 +17,7 @@ pub struct AccessState {
     pub waiting: Vec<PendingProtection>,
     /// The serial numbers of the first revoked certificates that do not fit into their CRL.
     pub unlisted: Vec<String>,
-    /// The thumbprints of the ACME accounts that have lost a consent record, even if they have one again.
+    /// The thumbprints of the ACME accounts that have lost a consent record, unless it was published again.
     pub removed_accounts: Vec<String>,
 }
 

@@ -167,7 +167,7 @@ pub const MAX_CERTIFICATE_ROW: usize = 16 * 1024;
 
 /// Debt from which a proposer's operations are deferred, in microseconds at the prices of `cost`. It bounds a burst.
 pub const BUDGET_LIMIT_US: u64 = 256_000;
-/// The price of each certificate, label or consent that a revocation examines, from protocol version 18.
+/// The price of each certificate, name or consent that a revocation examines, from protocol version 18.
 pub const CERTIFICATE_SCAN_US: u64 = 4;
 /// Debt that a correct proposer plans for: about 350 updates in flight. The rest is a margin for low estimates.
 pub const BUDGET_TARGET_US: u64 = 160_000;

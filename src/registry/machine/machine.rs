@@ -111,7 +111,7 @@ pub struct Machine {
     pub(crate) changed_names: usize,
     /// The same for the RRSIGs of algorithm 13 that those names need.
     pub(crate) ecdsa_rrsigs: usize,
-    /// The same for the certificates that revocations examined, with their labels and consents.
+    /// The same for the certificates that revocations examined, with their names and consents.
     pub(crate) scanned_certificates: usize,
     pub(crate) pruning: Pruning,
     pub(crate) recovery: Recovery,

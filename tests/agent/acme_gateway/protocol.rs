@@ -204,6 +204,15 @@ fn a_removed_consent_returns_only_through_an_owner() {
         fleet.start(&format!("--key {agent}.key"));
         assert_eq!(account.order(&fleet, &[NAME], None).status, if agent == new && !is_removed { 201 } else { 403 });
     }
+
+    // The account key may have been stolen with the owner key.
+    fleet.bed.run(&allow.replace("alice.key", "d.key")).ok();
+    fleet.bed.await_execution(0..4);
+    account.order(&fleet, &[NAME], None).ok();
+    fleet.bed.key("e");
+    fleet.bed.run(&format!("title rekey {NAME} --stolen --key d.key --new-key e.key")).ok();
+    fleet.start("--key e.key");
+    account.order(&fleet, &[NAME], None).refused("unauthorized");
 }
 
 #[test]

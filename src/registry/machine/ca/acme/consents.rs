@@ -13,23 +13,23 @@ use torrens_zone::rrset::Rtype;
 
 /// The title's consent records that can apply to `names`: those of the names and their ancestors.
 pub(crate) fn for_names(title: &Title, names: &[Name]) -> Consents {
-    Consents::read(texts_for(title, names).into_iter())
+    Consents::read(texts_for(title, names).0.into_iter())
 }
 
-/// The texts that [`for_names`] parses, each with its owner name.
-pub(crate) fn texts_for(title: &Title, names: &[Name]) -> Vec<(Name, Vec<u8>)> {
+/// The texts that [`for_names`] parses, each with its owner name, and the number of ancestors that were visited.
+pub(crate) fn texts_for(title: &Title, names: &[Name]) -> (Vec<(Name, Vec<u8>)>, usize) {
     // The walk from the title down stops where the title has no more records, so a long name costs no more than a short
     // one.
     let has_records = |name: &Name| title.records.names_from(name).next().is_some_and(|(next, _)| next.is_within(name));
-    let mut ancestors = BTreeSet::new();
+    let (mut ancestors, mut visited) = (BTreeSet::new(), 0);
     for name in names.iter().filter(|name| Titles::Prefixes.covers(&title.name, name)) {
         // The name of a prefix need not be an ancestor of its addresses.
         ancestors.extend(Some(title.name.clone()).filter(has_records));
         let from_title = (title.name.label_count()..).map_while(|labels| name.suffix(labels));
-        ancestors.extend(from_title.take_while(has_records));
+        ancestors.extend(from_title.take_while(has_records).inspect(|_| visited += 1));
     }
     let places = ancestors.iter().filter_map(consent::place);
-    places.flat_map(|at| texts(title.records.at(&at)).map(move |text| (at.clone(), text))).collect()
+    (places.flat_map(|at| texts(title.records.at(&at)).map(move |text| (at.clone(), text))).collect(), visited)
 }
 
 /// Like [`for_names`], for a name of `holder` in a zone that comes from a primary. There the apex can have consents

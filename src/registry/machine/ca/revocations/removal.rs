@@ -56,8 +56,8 @@ impl Machine {
         }
         // Each consent is parsed once, however many certificates it covers.
         let names: Vec<Name> = ordered.values().flatten().flat_map(|(_, names)| names.iter().cloned()).collect();
-        let texts = consents::texts_for(held, &names);
-        let work = names.iter().map(Name::label_count).chain(texts.iter().map(|(_, text)| 1 + text.len() / 256)).sum();
+        let (texts, visited) = consents::texts_for(held, &names);
+        let work = names.len() + visited + texts.iter().map(|(_, text)| 1 + text.len() / 256).sum::<usize>();
         let (consents, now) = (Consents::read(texts.into_iter()), self.core.progress.agreed_time);
         let mut serials = Vec::new();
         for (account, certificates) in ordered {

@@ -1,5 +1,7 @@
 //! The ACME consents that were removed from a title, so that an agent does not restore one that it never saw.
 
+use std::collections::BTreeSet;
+
 use super::grant::RecordKind;
 use super::recent::Place;
 use crate::directory::Directory;
@@ -10,25 +12,27 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
 
 impl Directory {
-    /// Unstable: the RDATA of the consents that changes of records or thefts have removed under the current holder, oldest first.
+    /// Unstable: the RDATA of the consents that a change of records or a theft has removed, and that nobody has published
+    /// again, oldest first. A new holder starts without any.
     #[doc(hidden)]
     pub fn removed_consents(&self, title: &Name) -> &[Vec<u8>] {
         self.access.removed_consents.get(title).map_or(&[], Vec::as_slice)
     }
 
-    /// The new list, if the change of these RRsets removes a consent.
+    /// The new list, if these changed RRsets include consents.
     pub(in crate::directory) fn consents_removed_by(
         &self,
         (title, next): (&Title, &Title),
         places: &[Place],
     ) -> Option<Vec<Vec<u8>>> {
+        places.iter().find(|(name, rtype)| RecordKind::of(name, *rtype) == Some(RecordKind::Consent))?;
         let mut deleted = deleted_consents(&title.records, &next.records, places);
+        let published = BTreeSet::from_iter(deleted_consents(&next.records, &title.records, places));
         deleted.retain(|rdata| rdata.len() <= MAX_REMOVED_CONSENT);
         deleted.sort();
         deleted.dedup();
-        deleted.first()?;
         let mut list = self.removed_consents(&title.name).to_vec();
-        list.retain(|rdata| deleted.binary_search(rdata).is_err());
+        list.retain(|rdata| deleted.binary_search(rdata).is_err() && !published.contains(rdata));
         list.extend(deleted);
         Some(list.split_off(list.len().saturating_sub(MAX_REMOVED_CONSENTS)))
     }

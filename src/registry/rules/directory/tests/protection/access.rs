@@ -358,7 +358,8 @@ fn removed_consents_are_remembered_until_the_title_changes_hands() {
             case.act(action, &[OWNER]).unwrap();
         }
         assert_eq!(case.directory.removed_consents(&name(ALICE)), [consent(b'a').rdata]);
-        case.act(set(&["_validation-persist TXT d"]), &[OWNER]).unwrap();
+        case.act(set(&["_validation-persist TXT a", "_validation-persist TXT d"]), &[OWNER]).unwrap();
+        assert!(!case.directory.removed_consents(&name(ALICE)).contains(&consent(b'a').rdata));
         case.act(stolen(&protected(), &[]), &[OWNER, LOCK, NEW_OWNER]).unwrap();
         assert_eq!(case.directory.removed_consents(&name(ALICE)).last(), Some(&consent(b'd').rdata));
         case.act(Action::Transfer { to: public(9) }, &[NEW_OWNER, LOCK]).unwrap();
