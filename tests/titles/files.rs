@@ -102,9 +102,14 @@ fn oversized_zones_are_refused_in_little_memory() {
     fs::File::create(folder.path().join("huge")).unwrap().set_len(1 << 33).unwrap();
     fs::write(folder.path().join("includes"), "$INCLUDE huge\n").unwrap();
     fs::write(folder.path().join("range"), "$TTL 60\n$GENERATE 1-99999999 h$.a. A 192.0.2.1\n").unwrap();
-    for (file, cause) in
-        [("huge", "1024 MiB"), ("includes", "1024 MiB"), ("range", "8000000 records"), ("/dev/zero", "binary data")]
-    {
+    fs::write(folder.path().join("large"), "$TTL 60\n$GENERATE 1-3000000 h$.a. A 192.0.2.1\n").unwrap();
+    for (file, cause) in [
+        ("large", "MiB of memory"),
+        ("huge", "1024 MiB"),
+        ("includes", "1024 MiB"),
+        ("range", "8000000 records"),
+        ("/dev/zero", "binary data"),
+    ] {
         let mut command = Command::new("prlimit");
         command.args(["--data=536870912", env!("CARGO_BIN_EXE_torrens"), "zone", "check", file]);
         let run = Run::of(command.current_dir(folder.path()));

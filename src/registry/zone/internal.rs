@@ -1,5 +1,6 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::master::size::memory_to_import;
 pub use crate::master::title::{FileQuota, Location, OwnerRecords, ReadRrset, Rejected, read_title_file};
 pub use crate::master::typed::read_arguments;
 pub use crate::prefix::classless::{addresses_named, alias_target, fills, is_classless, prefix_named, spellings};

@@ -1,12 +1,14 @@
 //! Zones' master files and what they include, read from disk.
 
 use std::fs;
+use std::hint::black_box;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use super::ConfigError;
 use crate::limits::{MAX_GENESIS, MAX_ZONE_FILE};
+use torrens_zone::internal::memory_to_import;
 use torrens_zone::master::{Checked, Findings, import_zone_within, redaction, text_from_bytes};
 use torrens_zone::name::Name;
 
@@ -66,6 +68,8 @@ impl Source {
 pub struct ZoneFiles {
     redactions: Vec<(String, &'static str)>,
     bytes_read: usize,
+    /// The estimated bytes that the records of all files take.
+    memory: usize,
 }
 
 impl ZoneFiles {
@@ -74,6 +78,13 @@ impl ZoneFiles {
         let bytes = read_bounded(path, MAX_ZONE_FILE - self.bytes_read).map_err(|error| error.to_string())?;
         self.bytes_read += bytes.len();
         let text = text_from_bytes(bytes)?;
+        // A failed allocation during the import would abort the process.
+        self.memory = self.memory.saturating_add(memory_to_import(&text));
+        let mut probe = Vec::<u8>::new();
+        if black_box(&mut probe).try_reserve_exact(self.memory).is_err() {
+            return Err(format!("its records need about {} MiB of memory, which is not available", self.memory >> 20));
+        }
+        drop(black_box(probe));
         self.redactions.extend(redaction(&text).map(|message| (path.display().to_string(), message)));
         Ok(text)
     }

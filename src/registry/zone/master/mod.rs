@@ -22,7 +22,7 @@ mod generate;
 mod habits;
 mod parse;
 mod signed;
-mod size;
+pub(crate) mod size;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -15,6 +15,10 @@ const SMALL_RANGE: usize = 4096;
 /// Room for the SOA, NS, DS and private records of an exported zone, which a title skips.
 const SKIPPED_RRSETS: usize = 4;
 
+/// Estimated bytes of memory for each imported record, and for each byte of its text.
+const MEMORY_PER_RECORD: usize = 800;
+const MEMORY_PER_BYTE: usize = 3;
+
 /// The limits of one file with its includes, and how much of them is used.
 #[derive(Clone, Copy)]
 pub(super) struct Budget {
@@ -111,6 +115,26 @@ impl Budget {
             }
         }
     }
+}
+
+/// Estimates the bytes of memory that importing `text` takes, without its includes. Returns 0 if the text has
+/// too many records to be imported at all.
+pub fn memory_to_import(text: &str) -> usize {
+    let (mut entries, mut records, mut bytes) = (Entries::new(text), 0usize, 0usize);
+    while records <= MAX_ZONE_RECORDS {
+        match entries.next_entry() {
+            Ok(None) => {
+                return records * MEMORY_PER_RECORD + MEMORY_PER_BYTE * bytes.min(MAX_ZONE_FILE);
+            }
+            Ok(Some(entry)) => {
+                let (count, length) = (records_in(&entry), entry.tokens.iter().map(|it| it.text.len()).sum());
+                records = records.saturating_add(count);
+                bytes = bytes.saturating_add(count.saturating_mul(length));
+            }
+            Err(_) => entries.skip_line(),
+        }
+    }
+    0
 }
 
 fn records_in(entry: &Entry<'_>) -> usize {
