@@ -36,9 +36,12 @@ impl Selection {
 
 /// `argument` is an entry's id, or a key, certificate or account in a form that users have.
 pub async fn select(client: &Client, list: &AccessList, argument: &str) -> Result<Selection, Failure> {
+    let mut grants = list.access().grants;
     // A file cannot shadow a literal key.
     let mut ids = match Path::new(argument) {
         path if !has_prefix(argument) && path.is_file() => ids_in_file(client, path).await?,
+        // Another key may have written this id, with somebody else's fingerprint in it.
+        _ if grants.iter().any(|grant| list.entry(grant).id == argument) => [argument.to_owned()].into(),
         _ => ids_in_text(argument),
     };
     ids.extend(public_key(argument).ok().map(|key| key.to_string()));
@@ -49,7 +52,6 @@ pub async fn select(client: &Client, list: &AccessList, argument: &str) -> Resul
             ids.extend(fingerprints);
         }
     }
-    let mut grants = list.access().grants;
     grants.retain(|grant| ids.contains(&list.entry(grant).id));
     let accounts = list.certificates.values().filter_map(|it| it.line.account.clone());
     Ok(Selection { grants, accounts: accounts.filter(|account| ids.contains(account)).collect() })

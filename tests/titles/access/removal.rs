@@ -85,6 +85,12 @@ fn removed_access_stays_removed() {
         title.run(last).refused(refusal);
         assert_eq!(title.access(), access, "case {index}");
     }
+    // A record that quotes a key's fingerprint does not stand for that key.
+    let quoted = r#""\"$(ssh-keygen -lf id1.pub | cut -d' ' -f2)\"""#;
+    let add = format!("title add NAME --key a.key '_acme-challenge TXT '{quoted}");
+    let remove = format!("title access NAME --key a.key --remove {quoted}");
+    let title = scene.title("quoted", &["key publish NAME --key a.key --for ssh-user id1.pub", &add, &remove]);
+    assert_eq!(title.access(), "owner:a ssh-user:id1");
     the_owner_chooses_what_to_keep(&scene);
     a_busy_thief_does_not_stop_the_rescue(&scene);
 }
