@@ -1,5 +1,6 @@
 //! Reads the files that hold public keys: OpenSSH, RFC 4716, TLSA data, and X.509 certificates in PEM or DER.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use sha2::{Digest, Sha512};
@@ -91,6 +92,7 @@ impl Found {
             keys.push(from_der(&der, line).ok_or_else(|| InputError::new(path, line, CORRUPT))?);
         }
         if !keys.is_empty() {
+            mark_issuers(&mut keys);
             return Ok(keys);
         }
         let lines = text.lines().map(str::trim).zip(1..);
@@ -148,6 +150,20 @@ impl Key {
                 let raw = info.subject_public_key.raw_bytes();
                 raw.try_into().ok().map(PublicKey).or_else(|| Some(Point::from_sec1(raw)?.identity()))
             }
+        }
+    }
+}
+
+/// A self-signed certificate that has issued another one in the file is a root, whatever its extensions say.
+fn mark_issuers(keys: &mut [Found]) {
+    let issuer_of = |found: &Found| {
+        let Key::Tls { certificate: Some(der), .. } = &found.key else { return None };
+        Certificate::from_der(der).ok()?.tbs_certificate().issuer().to_der().ok()
+    };
+    let issuers: BTreeSet<_> = keys.iter().filter(|it| it.role != Role::SelfSigned).filter_map(issuer_of).collect();
+    for found in keys.iter_mut().filter(|it| it.role == Role::SelfSigned) {
+        if issuer_of(found).is_some_and(|name| issuers.contains(&name)) {
+            found.role = Role::Issuer;
         }
     }
 }
