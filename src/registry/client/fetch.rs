@@ -19,8 +19,9 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 use tower_service::Service;
 
@@ -88,7 +89,9 @@ async fn get(uri: &Uri, routes: Routes, cap: usize, within: Duration) -> Fetched
     let host = uri.host().ok_or_else(|| format!("{uri}: invalid URL"))?;
     let address = &format!("{host}:{}", uri.port_u16().unwrap_or(if is_https(uri) { 443 } else { 80 }));
     let timed_out = || format!("{uri}: request timed out");
+    let (direct_is_running, direct_has_ended) = oneshot::channel::<()>();
     let mut attempts: Vec<Attempt<'_, _, _>> = vec![Box::pin(async move {
+        let _running = direct_is_running;
         let resolved = resolve(address, within).await;
         let resolved =
             &resolved.map_err(|error| format!("{error}. The server's IP address works in place of its name"))?;
@@ -99,9 +102,9 @@ async fn get(uri: &Uri, routes: Routes, cap: usize, within: Duration) -> Fetched
             let grace = deadline.min(Instant::now() + proxy::TIMEOUT);
             let response = timeout_at(deadline, request(uri, cap, || proxy.tunnel(address))).await;
             let (status, body) = response.map_err(|_| proxy.error("timed out"))??;
-            if !status.is_success() {
-                // It may be the proxy's own error page, which must not beat a slow direct response.
-                sleep_until(grace).await;
+            // It may be the proxy's own page, which must not beat a slow direct response.
+            if !status.is_success() || !is_https(uri) {
+                let _ = timeout_at(if status.is_success() { grace } else { deadline }, direct_has_ended).await;
             }
             Ok((status, body))
         }));
