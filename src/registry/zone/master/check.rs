@@ -330,6 +330,7 @@ pub(super) fn strings(rtype: Rtype, tokens: &[Token<'_>]) -> Option<String> {
     }
     pairs().any(|(one, other)| !other.glued && (!one.quoted || !other.quoted)).then(|| {
         let count = tokens.len();
-        format!("{count} strings will be concatenated without spaces: quote text that contains spaces")
+        let harm = if tokens[0].text.eq_ignore_ascii_case("v=spf1") { ", which breaks the SPF policy" } else { "" };
+        format!("{count} strings will be concatenated without spaces{harm}: quote text that contains spaces")
     })
 }

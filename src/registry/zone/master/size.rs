@@ -126,6 +126,7 @@ pub fn memory_to_import(text: &str) -> usize {
             Ok(None) => {
                 return records * MEMORY_PER_RECORD + MEMORY_PER_BYTE * bytes.min(MAX_ZONE_FILE);
             }
+            Ok(Some(entry)) if is_discarded(&entry) => {}
             Ok(Some(entry)) => {
                 let (count, length) = (records_in(&entry), entry.tokens.iter().map(|it| it.text.len()).sum());
                 records = records.saturating_add(count);
@@ -135,6 +136,12 @@ pub fn memory_to_import(text: &str) -> usize {
         }
     }
     0
+}
+
+/// Whether the entry looks like a signature or a denial record, which an import does not keep.
+fn is_discarded(entry: &Entry<'_>) -> bool {
+    let is_type = |text: &str| ["RRSIG", "NSEC", "NSEC3"].iter().any(|name| text.eq_ignore_ascii_case(name));
+    entry.tokens.iter().take(4).any(|token| is_type(token.text))
 }
 
 fn records_in(entry: &Entry<'_>) -> usize {
@@ -149,6 +156,13 @@ fn records_in(entry: &Entry<'_>) -> usize {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn signatures_take_no_memory_in_an_import() {
+        let signed = "a 60 IN A 192.0.2.1\na 60 IN NSEC b A\n\t60 RRSIG A 15 1 60 ( 2 1\n 1 a. AAAA )\n";
+        assert_eq!(super::memory_to_import(signed), super::memory_to_import("a 60 IN A 192.0.2.1\n"));
+        assert!(super::memory_to_import("$GENERATE 1-1000 h$ A 192.0.2.1") > 1000 * super::MEMORY_PER_RECORD);
+    }
+
     use crate::master::{check_title_file, check_zone, import_zone_within};
     use crate::name::Name;
 

@@ -153,7 +153,7 @@ fn oddities_are_left_out_or_changed_with_a_warning_each_and_the_zone_is_served()
         ("@ NS ns2\nns2 TXT x".into(), "name server ns2.example. of example. has no address: add an A or AAAA record"),
         ("sub NS ns.sub".into(), "name server ns.sub.example. of sub.example. has no address"),
         ("t TXT \"\"v=spf1 mx -all\"\"".into(), "doubled quotes"),
-        ("t TXT v=spf1 mx -all".into(), "3 strings will be concatenated without spaces"),
+        ("t TXT v=spf1 mx -all".into(), "3 strings will be concatenated without spaces, which breaks the SPF policy"),
     ];
     for (text, says) in odd {
         let Checked { zone, errors, warnings } = checked(&format!("{HEAD}{text}\n"));
