@@ -96,7 +96,9 @@ impl Syntax {
             Self::U16 => parse::<u16>(text, "a number from 0 to 65535"),
             Self::Tag if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric()) => Ok(text.into()),
             Self::Tag => Err("enter issue, issuewild or iodef".into()),
-            Self::Text | Self::Data if line.contains(['\r', '\n']) => Err("remove the line breaks".into()),
+            Self::Text | Self::Data if line.contains(['\r', '\n']) => {
+                Err("remove the line breaks, or use Paste records for text in zone file format".into())
+            }
             Self::Text => Ok(quoted(line)),
             Self::Data if text.is_empty() => Err("enter the record's data".into()),
             Self::Data => Ok(text.into()),

@@ -37,10 +37,11 @@ function relabel({ kind, id }) {
 
 /** Why a name needs a recovery key. `singleKey` has the zone's `delay` for one key, and the time `from` which it applies. */
 export function recoveryAdvice(singleKey) {
-  const why = "A recovery key lets you regain the name if your key is lost or stolen.";
-  if (!singleKey || singleKey.from <= Date.now()) return [why];
+  const why = "A recovery key lets you regain the name if your key is lost.";
+  if (!singleKey) return [why, " It does not stop a thief who has your key: in this zone, only a lock key does."];
+  if (singleKey.from <= Date.now()) return [why, " Together with your key, it can also remove a thief."];
   const later = singleKey.delay ? `waits ${span(singleKey.delay * 1000)}` : "waits much longer";
-  return [why, " Until ", time(singleKey.from), `, adding one takes effect at once. After that, it ${later}.`];
+  return [why, " Until ", time(singleKey.from), `, adding one takes effect at once. After that, it ${later}. From then on, both keys together can also remove a thief.`];
 }
 
 export function addRecovery(target) {
