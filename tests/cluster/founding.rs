@@ -175,7 +175,8 @@ fn different_plans_have_different_fingerprints_and_produce_no_keys() {
     let weak = careful.confirmation();
     assert!(weak != safe && !site.has_dealt(2));
     // The first half, which `network show` prints, does not confirm a plan.
-    join(2, &format!("{}\"", &weak[..weak.len() - 26])).confirmation();
+    let half = join(2, &format!("{}\"", &weak[..weak.len() - 26])).result(2);
+    assert!(half["message"].as_str().unwrap().contains("malformed") && !site.has_dealt(2), "{half}");
 
     // Operators who skip the call are stopped by the ceremony.
     let _careless = [join(2, &weak), join(3, &weak)];
