@@ -6,6 +6,7 @@ use std::path::Path;
 
 /// Modules of the crates that have several layers, each with the sibling modules that it may import.
 const LAYERS: &[(&str, &[&str])] = &[
+    ("engine/core/backoff", &[]),
     ("engine/core/text", &[]),
     ("engine/core/time", &[]),
     ("engine/core/metrics", &[]),

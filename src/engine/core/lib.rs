@@ -10,6 +10,7 @@
 //! | [`throttle`], [`metrics`] | Token bucket, fair queue, rejection counters and OpenMetrics encoding |
 //! | [`mutants`] | Planted bugs that the simulators must detect, in test builds only |
 
+mod backoff;
 pub mod codec;
 pub mod committee;
 #[doc(hidden)]

@@ -54,3 +54,5 @@ pub const WRITE_TIMEOUT_MS: u64 = 30_000;
 pub const RECONNECT_FIRST_MS: u64 = 50;
 /// The longest delay between two attempts, in milliseconds.
 pub const RECONNECT_LAST_MS: u64 = 2_000;
+pub(crate) const RECONNECT: torrens_core::internal::Backoff =
+    torrens_core::internal::Backoff::from_millis((RECONNECT_FIRST_MS, RECONNECT_LAST_MS));

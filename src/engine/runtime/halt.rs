@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use prometheus_client::registry::Registry;
 
 use crate::limits::{FIRST_RELOAD_DELAY, MAX_HALT_CAUSE, MAX_RELOAD_DELAY, RELOAD_DELAY_RESET};
+use torrens_core::internal::Backoff;
 use torrens_core::metrics::Gauges;
 
 /// Why a replica serves its stored data but takes no part in consensus.
@@ -62,17 +63,18 @@ pub fn unloadable(error: &impl Display) -> String {
     format!("the database is intact but does not load: {}", error.trim_start_matches("stored state is damaged: "))
 }
 
-/// Exponential back-off between reloads.
+/// Backs off between reloads, and starts again after a period without faults.
 #[derive(Default)]
-pub struct Backoff {
+pub struct ReloadTimer {
     last: Option<(Instant, Duration)>,
 }
 
-impl Backoff {
+impl ReloadTimer {
     /// The time to wait after a fault at `now`.
     pub fn after_fault(&mut self, now: Instant) -> Duration {
         let recent = self.last.filter(|(at, _)| now.duration_since(*at) < RELOAD_DELAY_RESET);
-        let delay = recent.map_or(FIRST_RELOAD_DELAY, |(_, delay)| MAX_RELOAD_DELAY.min(2 * delay));
+        let previous = recent.map_or(Duration::ZERO, |(_, delay)| delay);
+        let delay = Backoff::new(FIRST_RELOAD_DELAY, MAX_RELOAD_DELAY).after(previous);
         self.last = Some((now, delay));
         delay
     }
@@ -84,7 +86,7 @@ mod tests {
 
     #[test]
     fn the_delay_doubles_up_to_a_minute_and_resets() {
-        let (mut backoff, now) = (Backoff::default(), Instant::now());
+        let (mut backoff, now) = (ReloadTimer::default(), Instant::now());
         assert_eq!([(); 8].map(|()| backoff.after_fault(now).as_secs()), [1, 2, 4, 8, 16, 32, 60, 60]);
         assert_eq!(backoff.after_fault(now + RELOAD_DELAY_RESET).as_secs(), 1);
     }

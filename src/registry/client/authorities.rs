@@ -25,7 +25,7 @@ use crate::configuration::current::Standing;
 use crate::files::file;
 use crate::limits::{AUTHORITIES_REUSE_MS, MAX_CONFIGURATION_PROOF, REQUEST_TIMEOUT_MS, STRAGGLERS_MS};
 use crate::report::proposals::ConfigurationProof;
-use crate::transport::{Backoff, Transport};
+use crate::transport::{RETRY, Transport};
 use crate::{Agreed, Client, Cluster, NotConfirmed};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::rows::Table;
@@ -240,7 +240,7 @@ impl Client {
 
 /// Retries until the replica returns a valid proof that is not stale, or `None` if its release lacks the route.
 async fn ask(transport: Transport, id: ReplicaId, min_height: u64) -> (ReplicaId, Option<Proven>) {
-    let mut backoff = Backoff::new();
+    let mut backoff = RETRY;
     loop {
         match transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, Duration::from_millis(REQUEST_TIMEOUT_MS)).await {
             Some((StatusCode::NOT_FOUND, _)) => return (id, None),
@@ -255,6 +255,6 @@ async fn ask(transport: Transport, id: ReplicaId, min_height: u64) -> (ReplicaId
             }
             _ => {}
         }
-        backoff.pause().await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 pub use self::chain::ChainedHead;
 pub use self::history::{Distrusted, Replacement};
 use super::configuration::current::{Current, Standing};
-use super::transport::{Backoff, Transport};
+use super::transport::{RETRY, Transport};
 use super::{Client, Cluster};
 use crate::limits::{HEAD_PATIENCE_MS, MAX_OUTCOME_ANSWER, REQUEST_TIMEOUT_MS};
 use crate::report::HeadReport;
@@ -112,7 +112,7 @@ impl Client {
             return;
         }
         let until = Instant::now() + Duration::from_millis(HEAD_PATIENCE_MS);
-        let mut backoff = Backoff::new();
+        let mut backoff = RETRY;
         while let Ok(Some(signed)) =
             timeout_at(until, self.across_epochs(|transport| self.newest_head(transport))).await
         {
@@ -120,7 +120,7 @@ impl Client {
             if !needs_proof || signed.head.height >= height {
                 return;
             }
-            backoff.pause().await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

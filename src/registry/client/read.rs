@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::health::is_halt;
 use super::throttling::Throttling;
-use super::transport::{Backoff, Transport};
+use super::transport::{RETRY, Transport};
 use super::{Agreed, Client, NotConfirmed, Refused};
 use crate::limits;
 use crate::report::quota::{TitleQuotaReport, ZoneQuotaReport};
@@ -304,14 +304,14 @@ async fn ask<T: DeserializeOwned>(
     answered: mpsc::Sender<(ReplicaId, Reply<T>)>,
 ) {
     let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
-    let mut backoff = Backoff::new();
+    let mut backoff = RETRY;
     while !answered.is_closed() {
         let answer = transport.get(id, &path, limits::MAX_ANSWER, within).await;
         let reply = answer.and_then(|(status, body)| Reply::parse(status, &body)).unwrap_or(Reply::Failed);
         if answered.send((id, reply)).await.is_err() {
             return;
         }
-        backoff.pause().await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

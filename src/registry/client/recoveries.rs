@@ -22,7 +22,7 @@ use crate::files::file;
 use crate::limits::{MAX_CONFIGURATION_PROOF, REQUEST_TIMEOUT_MS};
 use crate::report::proposals::ConfigurationProof;
 use crate::seen::recoveries::Epochs;
-use crate::transport::{Backoff, Transport};
+use crate::transport::{RETRY, Transport};
 use crate::{Client, Cluster, NotConfirmed};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::digest::Digest;
@@ -243,8 +243,7 @@ impl Client {
 
 /// Retries until the replica proves a decision that started `epoch`. The epoch's first state roots lack the approvals.
 async fn ask(transport: Transport, id: ReplicaId, epoch: u64) -> (ReplicaId, Proven) {
-    let (cluster, within, mut backoff) =
-        (transport.cluster(), Duration::from_millis(REQUEST_TIMEOUT_MS), Backoff::new());
+    let (cluster, within, mut backoff) = (transport.cluster(), Duration::from_millis(REQUEST_TIMEOUT_MS), RETRY);
     loop {
         if let Some((StatusCode::OK, bytes)) = transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, within).await
             && let Some(proven) = Proven::verify(&bytes, cluster.anchor())
@@ -253,6 +252,6 @@ async fn ask(transport: Transport, id: ReplicaId, epoch: u64) -> (ReplicaId, Pro
         {
             return (id, proven);
         }
-        backoff.pause().await;
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::Client;
-use super::transport::{Backoff, Transport};
+use super::transport::{RETRY, Transport};
 use crate::limits::{MAX_OUTCOME_ANSWER, POLL_WAIT_MS, REQUEST_TIMEOUT_MS};
 use crate::report::OutcomeReport;
 use torrens_core::committee::ReplicaSet;
@@ -32,7 +32,7 @@ impl Client {
             tasks.spawn(async move {
                 let path = format!("/v1/operations/{operation}?wait_ms={POLL_WAIT_MS}&until=visible");
                 let within = Duration::from_millis(POLL_WAIT_MS + REQUEST_TIMEOUT_MS);
-                let mut backoff = Backoff::new();
+                let mut backoff = RETRY;
                 loop {
                     let reply = transport.get(id, &path, MAX_OUTCOME_ANSWER, within).await;
                     let is_unreachable = reply.is_none();
@@ -46,7 +46,7 @@ impl Client {
                     if serves {
                         return;
                     }
-                    backoff.pause().await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
             });
         }

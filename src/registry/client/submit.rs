@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use self::tally::Tally;
 use super::read::escaped;
-use super::transport::{Backoff, Response, Transport};
+use super::transport::{RETRY, Response, Transport};
 use super::{Client, NotConfirmed};
 use crate::keys::record::affects_keys;
 use crate::limits;
@@ -368,7 +368,7 @@ impl ReplicaTask {
     /// Submits until the replica acknowledges or refuses.
     async fn deliver(self, bytes: Bytes) {
         let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
-        let mut backoff = Backoff::new();
+        let mut backoff = RETRY;
         loop {
             let answer = self.transport.post(self.replica, self.path, bytes.clone(), within).await;
             let pause = answer.as_ref().and_then(Response::retry_after);
@@ -379,7 +379,7 @@ impl ReplicaTask {
             }
             match pause {
                 Some(pause) => sleep(pause).await,
-                None => backoff.pause().await,
+                None => sleep(backoff.next_delay()).await,
             }
         }
     }
@@ -406,7 +406,7 @@ impl ReplicaTask {
     /// Asks for the outcome until it is final.
     async fn poll(self, deadline: Instant, visible: bool) {
         let until = if visible { "visible" } else { "ordered" };
-        let mut backoff = Backoff::new();
+        let mut backoff = RETRY;
         let title = self.title.as_ref().map_or_else(String::new, |title| format!("&title={}", escaped(title)));
         loop {
             let asked = Instant::now();
@@ -426,9 +426,9 @@ impl ReplicaTask {
                 }
             }
             if asked.elapsed() > Duration::from_millis(limits::RETRY_MS.1) {
-                backoff = Backoff::new();
+                backoff = RETRY;
             }
-            backoff.pause().await;
+            sleep(backoff.next_delay()).await;
         }
     }
 }

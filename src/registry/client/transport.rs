@@ -37,6 +37,7 @@ use crate::limits;
 use crate::proxy::{self, Attempt, Proxy};
 use crate::tls::{Pinned, client_config_of_owner, server_name};
 use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::internal::Backoff;
 use torrens_link::connect::{self, AddressBook};
 use torrens_registry::limits::MAX_REPLICAS;
 use torrens_state::limits::REVISIONS_PER_EPOCH;
@@ -213,7 +214,7 @@ impl Transport {
 
     /// Repeats the request if the replica's address or key changes meanwhile. Replicas execute a request only once.
     async fn send(&self, id: ReplicaId, request: &Request<Bytes>, cap: usize, within: Duration) -> Option<Response> {
-        let (deadline, mut backoff) = (Instant::now() + within, Backoff::new());
+        let (deadline, mut backoff) = (Instant::now() + within, RETRY);
         loop {
             let pool = self.pool(id)?;
             let result = timeout_at(deadline, pool.send(request, cap)).await;
@@ -244,7 +245,7 @@ impl Transport {
                 Ok(response) => return Some(response),
                 Err(_) if used.api != current.api => {}
                 Err(Failure::WrongKey(_)) if self.cluster.is_switching_keys() && Instant::now() < deadline => {
-                    backoff.pause().await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
                 Err(error) => {
                     tracing::debug!(address = used.api, uri = %request.uri(), %error, "request failed");
@@ -486,16 +487,5 @@ impl hyper::rt::Write for Link {
     }
 }
 
-/// Times between requests to one replica: doubling, so that one which answers nonsense at once is not hammered.
-pub struct Backoff(Duration);
-
-impl Backoff {
-    pub fn new() -> Self {
-        Self(Duration::from_millis(limits::RETRY_MS.0))
-    }
-
-    pub async fn pause(&mut self) {
-        tokio::time::sleep(self.0).await;
-        self.0 = (self.0 * 2).min(Duration::from_millis(limits::RETRY_MS.1));
-    }
-}
+/// Delays between requests to one replica, so that a replica that fails at once is not flooded.
+pub const RETRY: Backoff = Backoff::from_millis(limits::RETRY_MS);

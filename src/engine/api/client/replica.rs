@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::internal::Backoff;
 use torrens_link::tls::{self, Pinned};
 use torrens_state::membership::Member;
 
@@ -115,7 +116,7 @@ impl Replica {
 
 /// The pause before the next call to a replica, given the one before the last call.
 pub(super) fn longer(pause: Duration) -> Duration {
-    (2 * pause).clamp(Duration::from_millis(CLIENT_RETRY_MS.0), Duration::from_millis(CLIENT_RETRY_MS.1))
+    Backoff::from_millis(CLIENT_RETRY_MS).after(pause)
 }
 
 /// Unlike `sleep`, this does not wait for the timer's next tick if `duration` is zero.

@@ -23,15 +23,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rand_core::OsRng;
+use rand_core::{OsRng, RngCore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use super::backoff::Backoff;
 use super::shared::Shared;
-use crate::limits::{HANDSHAKE_TIMEOUT_MS, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS, MAX_CONFIGURATION_PROOF};
+use crate::limits::{
+    HANDSHAKE_TIMEOUT_MS, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS, MAX_CONFIGURATION_PROOF, RECONNECT,
+};
 use torrens_core::crypto::digest::Digest;
 
 pub(super) const MAGIC: [u8; 8] = *b"torrens\x01";
@@ -75,18 +76,18 @@ impl LargeReads {
 /// Offers each new configuration to one peer. `reached` has the address at which the dialer last reached it.
 pub(super) async fn keep_informed(shared: &Shared, mut reached: watch::Receiver<Option<SocketAddr>>) {
     let mut announcements = shared.announcement.subscribe();
-    let mut backoff = Backoff::new();
+    let mut backoff = RECONNECT;
     loop {
         let address = *reached.borrow_and_update();
         let announcement = announcements.borrow_and_update().clone();
         if let Some((address, announcement)) = address.zip(announcement) {
             let offered = offer(address, shared.network, &announcement);
             if !matches!(timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), offered).await, Ok(Ok(KNOWN))) {
-                sleep(backoff.next(&mut OsRng)).await;
+                sleep(backoff.next_jittered(OsRng.next_u32())).await;
                 continue;
             }
         }
-        backoff = Backoff::new();
+        backoff = RECONNECT;
         let changed = tokio::select! {
             changed = reached.changed() => changed,
             changed = announcements.changed() => changed,
@@ -102,9 +103,9 @@ pub(super) async fn keep_informed(shared: &Shared, mut reached: watch::Receiver<
 pub(super) async fn inform_departed(shared: &Shared, address: SocketAddr) {
     let Some(announcement) = shared.announcement.borrow().clone() else { return };
     let offers = async {
-        let mut backoff = Backoff::new();
+        let mut backoff = RECONNECT;
         while offer(address, shared.network, &announcement).await.is_ok_and(|reply| reply != KNOWN) {
-            sleep(backoff.next(&mut OsRng)).await;
+            sleep(backoff.next_jittered(OsRng.next_u32())).await;
         }
     };
     // The replica may have shut down permanently.

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rand_core::OsRng;
+use rand_core::{OsRng, RngCore};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -16,7 +16,6 @@ use tokio_rustls::client::TlsStream;
 
 use super::about::About;
 use super::announce;
-use super::backoff::Backoff;
 use super::frame::{Frame, write_message};
 use super::link::{LinkError, exchange_hello, handshake_error, next_frame, write_all};
 use super::routes::{LinkKeys, Route};
@@ -25,7 +24,8 @@ use super::shared::Shared;
 use super::shared::{NoLink, Peer};
 use crate::connect::{distinct, resolve};
 use crate::limits::{
-    HANDSHAKE_TIMEOUT_MS, LOOKUP_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_FIRST_MS, RECONNECT_LAST_MS, WRITE_BATCH,
+    HANDSHAKE_TIMEOUT_MS, LOOKUP_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT, RECONNECT_FIRST_MS, RECONNECT_LAST_MS,
+    WRITE_BATCH,
 };
 use crate::tls;
 use torrens_core::committee::ReplicaId;
@@ -67,7 +67,7 @@ impl Dialer {
 
     /// Connects to the peer, sends its queued messages, and reconnects when the link breaks.
     async fn keep_connected(&self, state: &Peer, reached: &watch::Sender<Option<SocketAddr>>) -> Ended {
-        let mut backoff = Backoff::new();
+        let mut backoff = RECONNECT;
         let mut failures = 0u64;
         // Selects the address. It advances only on failure, so an address that works is tried first again.
         let mut cursor = 0;
@@ -116,7 +116,7 @@ impl Dialer {
                     // Only a link that lasted resets the backoff, so a peer that accepts and closes at once is not
                     // redialled rapidly.
                     if since.elapsed() > Duration::from_millis(RECONNECT_LAST_MS) {
-                        backoff = Backoff::new();
+                        backoff = RECONNECT;
                     }
                 }
                 Err(error) => {
@@ -149,9 +149,9 @@ impl Dialer {
                 state.dialled_in.notified().await;
             };
             tokio::select! {
-                () = sleep(backoff.next(&mut OsRng)) => {}
+                () = sleep(backoff.next_jittered(OsRng.next_u32())) => {}
                 () = is_back => {}
-                _ = changes.changed() => (backoff, cursor) = (Backoff::new(), 0),
+                _ = changes.changed() => (backoff, cursor) = (RECONNECT, 0),
             }
         }
     }

@@ -18,7 +18,6 @@
 mod about;
 mod accept;
 mod announce;
-mod backoff;
 mod counters;
 mod dial;
 pub mod frame;

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 
 use super::paused::Pause;
 use super::{CoreError, CoreResult, CoreThread, Input, LaunchError, Process, Started};
-use crate::halt::{Backoff, Halt, catch_panic, unloadable};
+use crate::halt::{Halt, ReloadTimer, catch_panic, unloadable};
 use crate::limits::{RECOVERED_AFTER_TICKS, RETRY_INTERVAL};
 use torrens_driver::recovery::stored_progress;
 
 #[derive(Default)]
 pub(super) struct Halting {
-    backoff: Backoff,
+    backoff: ReloadTimer,
     /// Consecutive ticks in consensus since the last fault.
     healthy_ticks: u32,
     /// The last back-off delay. A fault that keeps recurring must stay away for as long before it counts as over.

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::authority_of;
 use crate::limits;
-use crate::transport::{Backoff, Transport};
+use crate::transport::{RETRY, Transport};
 use crate::{Client, NotConfirmed};
 use torrens_core::committee::ReplicaSet;
 use torrens_core::time::Timestamp;
@@ -79,7 +79,7 @@ impl Client {
             let (transport, sender) = (transport.clone(), sender.clone());
             let path = format!("/{}", CrlName::Issuer(issuer.number).file());
             tasks.spawn(async move {
-                let mut backoff = Backoff::new();
+                let mut backoff = RETRY;
                 loop {
                     // A long list takes as long as it takes.
                     let list = match transport.get(id, &path, limits::MAX_CRL, within).await {
@@ -93,7 +93,7 @@ impl Client {
                             return;
                         }
                     }
-                    backoff.pause().await;
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
             });
         }

@@ -9,7 +9,7 @@ use crate::authorities::authority_of;
 use crate::limits::CRL_VALIDITY_S;
 use crate::local_time;
 use crate::report::health::HealthReport;
-use crate::transport::Backoff;
+use crate::transport::RETRY;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Authority;
 use torrens_registry::ca::certificate::{from_pem, verify_signature};
@@ -113,9 +113,9 @@ pub(super) async fn served(
         Err(_) => has_certificates(api).await,
     };
     let (mut list, tsa) = tokio::join!(crl_of(api, set.active()), api.get("/tsa.pem"));
-    let (began, mut backoff) = (Instant::now(), Backoff::new());
+    let (began, mut backoff) = (Instant::now(), RETRY);
     while required == Some(true) && matches!(list, Err(Unavailable::NotFound)) && began.elapsed() < FIRST_CRL_WAIT {
-        backoff.pause().await;
+        tokio::time::sleep(backoff.next_delay()).await;
         list = crl_of(api, set.active()).await;
     }
     let remedy = if set.trusted_roots().all(|root| set.is_outside(root.number)) { OUTSIDE_REMEDY } else { CA_REMEDY };

@@ -16,7 +16,7 @@ use crate::limits;
 use crate::read::escaped;
 use crate::report::receipt::{Receipt, RecordsReceipt, Subject};
 use crate::submit::Refused;
-use crate::transport::{Backoff, Transport};
+use crate::transport::{RETRY, Transport};
 use crate::{Agreed, Client, Cluster, NotConfirmed};
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
@@ -212,7 +212,7 @@ impl<W: Wanted> Question<W> {
     /// Asks until the replica has one, or says why it never will.
     async fn ask(self) -> Result<W::Found, Problem> {
         let path = self.wanted.path();
-        let mut backoff = Backoff::new();
+        let mut backoff = RETRY;
         loop {
             match self.transport.get(self.replica, &path, limits::MAX_RECEIPT, self.within).await {
                 Some((StatusCode::OK, text)) => match self.judge(&text) {
@@ -229,7 +229,7 @@ impl<W: Wanted> Question<W> {
                 }
                 None => return Err(Problem::Silent),
             }
-            backoff.pause().await;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

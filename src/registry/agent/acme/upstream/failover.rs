@@ -18,6 +18,7 @@ use crate::limits::{
     GATEWAY_ISSUANCE_MS, GATEWAY_LOOKUP_MS, GATEWAY_PAUSE_MS, GATEWAY_RANKING_S, GATEWAY_REVOCATION_MS,
 };
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::internal::Backoff;
 
 pub enum Answer<T> {
     /// The gateway verified it, so one replica suffices.
@@ -91,7 +92,7 @@ impl Replicas {
     {
         let (deadline, mut next_start) = (Instant::now() + timeouts.total, Instant::now());
         let (mut attempts, mut started) = (FuturesUnordered::new(), BTreeMap::new());
-        let (mut untried, mut pause) = (VecDeque::new(), Duration::from_millis(GATEWAY_PAUSE_MS.0));
+        let (mut untried, mut backoff) = (VecDeque::new(), Backoff::from_millis(GATEWAY_PAUSE_MS));
         let mut claims: BTreeMap<ReplicaId, Result<T, Problem>> = BTreeMap::new();
         let mut last_failure = Problem::unavailable("too few replicas gave the same answer");
         let result = loop {
@@ -141,8 +142,7 @@ impl Replicas {
             }
             next_start = Instant::now();
             if should_pause {
-                next_start += pause;
-                pause = (pause * 2).min(Duration::from_millis(GATEWAY_PAUSE_MS.1));
+                next_start += backoff.next_delay();
             }
         };
         let overtaken = started.into_iter().filter(|(_, start)| start.elapsed() >= timeouts.hedge);

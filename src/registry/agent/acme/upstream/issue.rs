@@ -1,7 +1,5 @@
 //! Takes one order from creation to certificate at a replica (RFC 8555 §7.4).
 
-use std::time::Duration;
-
 use data_encoding::BASE64URL_NOPAD;
 use hyper::{StatusCode, header};
 use ring::digest::{SHA256, digest};
@@ -18,6 +16,7 @@ use crate::acme::problem::Problem;
 use crate::limits::GATEWAY_POLL_MS;
 use torrens_client::authorities::Chains;
 use torrens_client::local_time;
+use torrens_core::internal::Backoff;
 use torrens_registry::ca::certificate::from_pem;
 use torrens_registry::ca::csr::reverse_names;
 use torrens_zone::name::Name;
@@ -151,13 +150,12 @@ fn expect(order: Order, status: &str) -> Result<Order, Fault> {
 
 /// Polls until the order leaves `status`. The caller's deadline ends the wait.
 async fn poll(session: &mut Session<'_>, url: &str, status: &str) -> Result<Order, Fault> {
-    let mut pause = GATEWAY_POLL_MS.0;
+    let mut backoff = Backoff::from_millis(GATEWAY_POLL_MS);
     loop {
-        sleep(Duration::from_millis(pause)).await;
+        sleep(backoff.next_delay()).await;
         let order: Order = parse(&session.submit(url, "").await?)?;
         if order.status != status {
             return Ok(order);
         }
-        pause = (pause * 2).min(GATEWAY_POLL_MS.1);
     }
 }

@@ -34,7 +34,7 @@ use torrens_machine::internal::{SignedZones, read_crls, read_zones};
 use torrens_machine::storage::recovery::stored_progress;
 use torrens_registry::governance::authorities::CrlName;
 use torrens_registry::protocol::progress::PROGRESS_ROW;
-use torrens_runtime::internal::{Backoff, Halt};
+use torrens_runtime::internal::{Halt, ReloadTimer};
 use torrens_store::Read;
 use torrens_store::rocks::{RocksReader, RocksStore};
 use torrens_zone::view::View;
@@ -67,7 +67,7 @@ impl Unloaded<'_> {
         mut store: RocksStore,
         jobs: &Jobs,
     ) -> anyhow::Result<(RocksStore, Started)> {
-        let (mut backoff, mut view, mut crls) = (Backoff::default(), Arc::clone(self.view), None);
+        let (mut backoff, mut view, mut crls) = (ReloadTimer::default(), Arc::clone(self.view), None);
         loop {
             let generation = store.path().to_owned();
             let loaded;

@@ -12,7 +12,7 @@ use data_encoding::BASE64URL_NOPAD;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::renewal::Backoff;
+use super::renewal::RetryTimer;
 use crate::http::Backend;
 use crate::limits::{ORDER_VALIDITY_MS, TLS_CHECK_INTERVAL};
 use crate::node::api::Api;
@@ -72,7 +72,7 @@ pub(super) fn request(key: &SecretKey, account: &Account, url: &str, payload: &V
 pub(super) async fn take_over(api: Arc<Api>, link_key: Arc<SecretKey>) {
     let mut earlier = api.membership.keys.links.all();
     earlier.retain(|key| key.public() != link_key.public());
-    let mut backoff = Backoff::default();
+    let mut backoff = RetryTimer::default();
     while !earlier.is_empty() {
         let snapshot = api.snapshot();
         let is_done = has_account(&link_key.public(), &snapshot);

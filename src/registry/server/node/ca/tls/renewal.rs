@@ -31,6 +31,7 @@ use torrens_client::authorities::Chains;
 use torrens_client::files::file;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::internal::Backoff;
 use torrens_core::time::Timestamp;
 use torrens_link::internal::durable;
 use torrens_machine::machine::Snapshot;
@@ -86,7 +87,7 @@ impl Tls {
             pending: None,
             unsaved: None,
             failure: None,
-            backoff: Backoff::default(),
+            backoff: RetryTimer::default(),
             issuer: None,
         };
         self.slots().iter().enumerate().map(renewal).map(Renewal::run).collect()
@@ -110,7 +111,7 @@ struct Renewal {
     unsaved: Option<Zeroizing<String>>,
     /// Why the last attempt failed.
     failure: Option<String>,
-    backoff: Backoff,
+    backoff: RetryTimer,
     /// The active issuer at the last step. A new or newly certified one may accept what the last one refused.
     issuer: Option<Issuer>,
 }
@@ -160,7 +161,7 @@ impl Renewal {
         }
         let issuer = snapshot.authorities().active();
         if self.issuer.as_ref() != Some(issuer) {
-            (self.issuer, self.backoff) = (Some(issuer.clone()), Backoff::default());
+            (self.issuer, self.backoff) = (Some(issuer.clone()), RetryTimer::default());
         }
         let rules = snapshot.rules.in_force();
         self.slot.authorized =
@@ -168,7 +169,7 @@ impl Renewal {
         drop(snapshot);
 
         if reason.is_none() && self.unsaved.is_none() {
-            (self.failure, self.backoff) = (None, Backoff::default());
+            (self.failure, self.backoff) = (None, RetryTimer::default());
         } else if self.backoff.try_now(Instant::now()) {
             let saved = self.save().await;
             let ordered = match reason {
@@ -231,7 +232,7 @@ impl Renewal {
                 "the new certificate is already due, because it expires at {expires}: renew its title with `torrens \
                  title renew`, or the issuing CA with `torrens proposal new roll-issuer`"
             );
-            (self.failure, self.backoff) = (None, Backoff::default());
+            (self.failure, self.backoff) = (None, RetryTimer::default());
             return Ok(());
         }
         let outcome = pending.submitted.and_then(|digest| snapshot.outcomes.get(&digest));
@@ -337,19 +338,18 @@ impl Pending {
 
 /// Allows one attempt at once, and later ones at doubling intervals.
 #[derive(Default)]
-pub(super) struct Backoff {
+pub(super) struct RetryTimer {
     last: Option<(Instant, Duration)>,
 }
 
-impl Backoff {
+impl RetryTimer {
     /// Whether an attempt is allowed at `now`. If so, counts it.
     pub fn try_now(&mut self, now: Instant) -> bool {
-        let delay = match self.last {
-            None => TLS_FIRST_RETRY,
-            Some((last, delay)) if now >= last + delay => (delay * 2).min(TLS_LAST_RETRY),
-            Some(_) => return false,
-        };
-        self.last = Some((now, delay));
+        let (last, delay) = self.last.unwrap_or((now, Duration::ZERO));
+        if now < last + delay {
+            return false;
+        }
+        self.last = Some((now, Backoff::new(TLS_FIRST_RETRY, TLS_LAST_RETRY).after(delay)));
         true
     }
 }
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn retries_slow_down_to_the_longest_interval() {
-        let (mut backoff, start) = (Backoff::default(), Instant::now());
+        let (mut backoff, start) = (RetryTimer::default(), Instant::now());
         let attempts: Vec<u64> = (0..7200).filter(|&at| backoff.try_now(start + Duration::from_secs(at))).collect();
         let gaps: Vec<u64> = attempts.windows(2).map(|pair| pair[1] - pair[0]).collect();
         assert_eq!((attempts[0], &gaps[..3]), (0, &[2, 4, 8][..]));
