@@ -1,7 +1,8 @@
 """Compare Torrens with BIND, Knot, NSD and Pebble on this machine, and measure its latency under link delay.
 
-Starts each server in turn on 127.0.0.1, measures it and stops it. Tables go to standard output and progress to
-standard error. benches/README.md describes the method. Use a release build and an otherwise idle machine.
+Starts each server in turn on 127.0.0.1 or in private network namespaces, measures it and stops it. Tables go to
+standard output and progress to standard error. benches/README.md describes the method.
+Use a release build and an otherwise idle machine.
 """
 
 import sys
@@ -21,6 +22,7 @@ import agent
 import baseline
 import change_size
 import commands
+import distance
 import fleet_orders
 import issuance
 import key_lookup
@@ -41,8 +43,10 @@ examples:
   /usr/bin/python3 benches/compare target/release/torrens --only latency --replicas 4 --down 0 --delay 100
   /usr/bin/python3 benches/compare target/release/torrens --only latency commands --baseline old/torrens
   /usr/bin/python3 benches/compare target/release/torrens --only scale --ecdsa-names --results results.json
+  /usr/bin/python3 benches/compare target/release/torrens --only wan --members 7 --logs logs
+  /usr/bin/python3 benches/compare target/release/torrens --only round-trips slow-link --baseline old/torrens
 
-Debian packages: bind9 bind9-utils bind9-dnsutils knot nsd dnsperf pebble openssl openssh-client python3-acme
+Debian packages: bind9 bind9-utils bind9-dnsutils knot nsd dnsperf pebble openssl openssh-client iproute2 python3-acme
 """
 
 SUBJECTS = {
@@ -56,9 +60,12 @@ SUBJECTS = {
     "latency": latency,
     "change-size": change_size,
     "scale": scale,
+    **distance.SUBJECTS,
 }
+# These take long or need network namespaces, so only --only selects them.
+OPTIONAL_SUBJECTS = ["scale", *distance.SUBJECTS]
 # These measure both binaries if there is a baseline.
-PAIRED_SUBJECTS = ["commands", "latency"]
+PAIRED_SUBJECTS = ["commands", "latency", *distance.SUBJECTS]
 # With a baseline, these subjects give other sections.
 BASELINE_SECTIONS = {
     "updates": {"baseline": baseline.measure_updates, "baseline-ecdsa": baseline.measure_ecdsa_updates},
@@ -93,7 +100,12 @@ def parse_arguments():
         parser.add_argument(flag, nargs=nargs, default=default, help=description, **settings)
 
     parser.add_argument("torrens", type=Path, help="path of the torrens binary")
-    parser.add_argument("--only", nargs="+", choices=SUBJECTS, help="measure only these (default: all but scale)")
+    parser.add_argument(
+        "--only",
+        nargs="+",
+        choices=SUBJECTS,
+        help=f"measure only these (default: all but {', '.join(OPTIONAL_SUBJECTS)})",
+    )
     parser.add_argument(
         "--baseline",
         type=Path,
@@ -128,6 +140,12 @@ def parse_arguments():
     number("--scale-seconds", 20, "scale: duration of each update measurement")
     number("--resigning-seconds", 120, "scale: how long re-signing may continue after the updates")
     number("--step-timeout", 7200, "scale: seconds to wait for a server")
+    several("--members", [4, 7], "wan: cluster sizes", type=int, choices=range(4, 8))
+    number("--wan-timeout", 300, "emulated network: seconds after which a step counts as unfinished")
+    parser.add_argument(
+        "--congestion-control", choices=["reno", "cubic"], default="reno", help="emulated network (default: reno)"
+    )
+    parser.add_argument("--logs", type=Path, metavar="DIR", help="emulated network: keep the logs in this directory")
     parser.add_argument(
         "--results", type=Path, metavar="FILE", help="add the results to this JSON file, of one machine and binary"
     )
@@ -141,7 +159,8 @@ def parse_arguments():
     for binary in filter(None, [options.torrens, options.baseline]):
         if not binary.is_file() or not os.access(binary, os.X_OK):
             parser.error(f"{binary} is not an executable file")
-    options.only = options.only or (["updates"] if options.baseline else [name for name in SUBJECTS if name != "scale"])
+    usual = [name for name in SUBJECTS if name not in OPTIONAL_SUBJECTS]
+    options.only = options.only or (["updates"] if options.baseline else usual)
     if options.baseline and not set(options.only) <= set(BASELINE_SUBJECTS):
         parser.error(f"--baseline applies only to these subjects: {', '.join(BASELINE_SUBJECTS)}")
     if min(options.replicas) < 4:
@@ -196,6 +215,11 @@ def main():
     for row in results.data.get("latency", []) if "latency" in subjects else []:
         if "error" in row:
             print(f"error: latency: {row['error']}", file=sys.stderr)
+            status = 1
+    for name in subjects.keys() & distance.SUBJECTS:
+        # A baseline that does not complete is a result.
+        if any("error" in row and row["binary"] == "candidate" for row in results.data.get(name, [])):
+            print(f"error: {name}: the scenario did not complete", file=sys.stderr)
             status = 1
     progress("done")
     print(json.dumps(results.data, indent=2) if options.json else report.markdown(results.data))

@@ -29,7 +29,7 @@ def address(index: int) -> str:
     return f"10.{index >> 16 & 255}.{index >> 8 & 255}.{index & 255}"
 
 
-def write_zone(directory, names, nsec3=False):
+def write_zone(directory: Path, names: int, nsec3: bool = False) -> None:
     """Writes `unsigned.zone` with one A record per name, and `signed.zone` signed with Ed25519 and NSEC or NSEC3."""
     with (directory / "unsigned.zone").open("w") as zone:
         zone.write(f"$ORIGIN {ZONE}\n$TTL 300\n@ SOA ns hostmaster 1 3600 600 86400 300\n@ NS ns\nns A {HOST}\n")
@@ -40,7 +40,7 @@ def write_zone(directory, names, nsec3=False):
     run("dnssec-signzone", *options, "-o", ZONE, "-f", "signed.zone", "unsigned.zone", cwd=directory)
 
 
-def bind(directory, port, workers, secret=None):
+def bind(directory: Path, port: int, workers: int, secret: str | None = None, listen: str = HOST) -> list[object]:
     """Returns the command that starts BIND. With a TSIG secret, it accepts updates and signs them before responding."""
     key = f'key {TSIG_NAME} {{ algorithm hmac-sha256; secret "{secret}"; }};' if secret else ""
     allow_update = f"allow-update {{ key {TSIG_NAME}; }};" if secret else ""
@@ -55,7 +55,7 @@ options {{
     directory "{directory}";
     pid-file none;
     session-keyfile none;
-    listen-on port {port} {{ {HOST}; }};
+    listen-on port {port} {{ {listen}; }};
     listen-on-v6 {{ none; }};
     query-source address {HOST};
     query-source-v6 address ::1;

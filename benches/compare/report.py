@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import distance
 import tables
 from tables import duration, number
 from usage import REPLICAS
@@ -164,4 +165,7 @@ def markdown(results):
     if measured := [result for result in results.get("latency", []) if "error" not in result]:
         title = f"## Latency with {measured[0]['delay_ms']} ms one way between replicas"
         parts += [title, timing_table(measured, latency_cells)]
+    for subject in distance.SUBJECTS:
+        if subject in results:
+            parts += [f"## Emulated network: {subject}", tables.distance(results, subject)]
     return "\n\n".join(parts)

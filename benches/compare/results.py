@@ -11,7 +11,7 @@ from typing import Any
 from processes import Failure
 
 # These do not affect a measurement, or contain local paths.
-UNRECORDED_OPTIONS = {"torrens", "baseline", "results", "dir", "json", "only", "port_base"}
+UNRECORDED_OPTIONS = {"torrens", "baseline", "results", "dir", "json", "logs", "only", "port_base"}
 
 
 def digest(path: Path) -> str:

@@ -142,3 +142,19 @@ def baseline(data: Data, with_times: bool = True) -> str:
     if rows and not with_times:
         return grid(["", "Ratio"], ([row[0], row[-1]] for row in rows))
     return grid(["", "Baseline", "This build", "Ratio"], rows) if rows else ""
+
+
+def distance(data: Data, section: str) -> str:
+    """One column for each cluster size and binary."""
+    runs = data[section]
+
+    def heading(run: Data) -> str:
+        binary = "Baseline" if run["binary"] == "baseline" else "This build"
+        size = f", n = {run['members']}" if section == "wan" else ""
+        return binary + size + (" (unfinished)" if "error" in run else "")
+
+    # An unfinished run lacks some figures, so the longest one gives the order.
+    figures = [run["figures"] for run in runs]
+    labels = dict.fromkeys(label for column in sorted(figures, key=len, reverse=True) for label in column)
+    rows = ([label, *(number(column[label]) if label in column else "" for column in figures)] for label in labels)
+    return grid(["Seconds" if section == "wan" else "", *map(heading, runs)], rows)
