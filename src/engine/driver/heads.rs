@@ -168,6 +168,8 @@ pub(crate) struct Heads {
     throttle: Distrust,
     /// Blocks of lower rounds were deleted.
     pruned: u64,
+    /// Whether the shell decides when to delete blocks.
+    pub is_pruned_by_shell: bool,
     diverged: bool,
 }
 
@@ -207,6 +209,7 @@ impl Heads {
             needs_witnesses: false,
             checked: None,
             pruned: first_block,
+            is_pruned_by_shell: false,
             diverged: false,
         };
         if let Some(head) = due {

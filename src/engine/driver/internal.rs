@@ -7,3 +7,19 @@ pub use crate::recovery::may_serve;
 pub fn state_tree<H: crate::Host>(replica: &crate::Replica<H>) -> &torrens_store::tree::StateTree {
     replica.heads.tree()
 }
+
+/// Stops `replica` from deleting blocks by itself. The shell calls [`prune_below`] instead.
+pub fn leave_pruning_to_shell<H: crate::Host>(replica: &mut crate::Replica<H>) {
+    replica.heads.is_pruned_by_shell = true;
+}
+
+/// Gives up the blocks below `cutoff`, except `kept` rounds below the newest signed checkpoint. Returns the round below
+/// which the caller must delete them, or `None` if there are too few.
+pub fn prune_below<H: crate::Host>(replica: &mut crate::Replica<H>, cutoff: u64, kept: u64) -> Option<u64> {
+    replica.heads.prune_below(cutoff, kept)
+}
+
+/// The round below which `replica` has no blocks.
+pub fn first_round<H: crate::Host>(replica: &crate::Replica<H>) -> u64 {
+    replica.heads.pruned()
+}

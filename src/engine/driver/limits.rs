@@ -86,7 +86,7 @@ pub const MAX_DISTRUST_TICKS: u32 = 256;
 pub const PENDING_HEADS: usize = 8;
 /// Head signature shares that are kept per peer, which may be a few heads ahead of this replica.
 pub const HEADS_PER_PEER: usize = 4;
-/// Rounds of blocks kept below the newest signed checkpoint: minutes at the fastest pace, days on a quiet cluster.
+/// Rounds of blocks kept below the newest signed checkpoint, unless the shell prunes by age, as the runtime does.
 /// A replica that is further behind uses state sync.
 pub const BLOCKS_KEPT_ROUNDS: u64 = 10 * ORDER_DEPTH;
 /// Rounds that are pruned at a time. Each step leaves a range tombstone in the store.

@@ -18,6 +18,7 @@ mod halting;
 mod handle;
 mod paused;
 mod process;
+mod pruning;
 mod quarantine;
 mod recovery;
 mod shell;
@@ -42,10 +43,10 @@ use self::recovery::Adoption;
 use crate::block_service::BlockService;
 use crate::impersonation::Alarm;
 use crate::limits::{
-    BLOCK_BYTES_TICKS, CORE_BATCH, DISK_RETRY, FLUSH_INTERVAL, HISTORY_INDEX_TICKS, IDLE_TICKS, MIN_BLOCKS_KEPT_ROUNDS,
-    PRESIGNING_ROUND_DISTANCE, RETRY_INTERVAL, STORE_BLOCKS,
+    CORE_BATCH, DISK_RETRY, FLUSH_INTERVAL, HISTORY_INDEX_TICKS, IDLE_TICKS, PRESIGNING_ROUND_DISTANCE, RETRY_INTERVAL,
 };
 use crate::pace::Pace;
+use crate::retention::Retention;
 use crate::scrub::Scrubber;
 use crate::shares::ShareDirectory;
 use crate::state_service::StateService;
@@ -53,7 +54,8 @@ use crate::takeover::Preparing;
 use crate::workers::Workers;
 use torrens_core::committee::ReplicaId;
 use torrens_core::throttle::Limit;
-use torrens_driver::internal::state_tree;
+use torrens_core::time::Timestamp;
+use torrens_driver::internal::{leave_pruning_to_shell, state_tree};
 use torrens_driver::shell::{Shell, Todo, defaults};
 use torrens_driver::{Effect, Effects, Host, Replica};
 use torrens_link::peer::{MeshHandle, PeerEvent, Slot};
@@ -114,6 +116,9 @@ pub struct CoreThread<P: Process> {
     quarantined: Vec<Quarantined>,
     scrub_pause: Option<Duration>,
     indexer: HistoryIndexer,
+    retention: Retention,
+    /// The consensus time at which the retention was last applied.
+    last_pruning: Timestamp,
     // These are dropped in order: the database's readers, the database, and what may hold the lock on its directory.
     states: StateService,
     blocks: BlockService,
@@ -127,7 +132,8 @@ impl<P: Process> CoreThread<P>
 where
     Started<P::Host>: Send,
 {
-    pub fn new(parts: Parts<P>) -> std::io::Result<Self> {
+    pub fn new(mut parts: Parts<P>) -> std::io::Result<Self> {
+        leave_pruning_to_shell(&mut parts.replica);
         Ok(Self {
             blocks: BlockService::start(Arc::clone(&parts.reader), parts.mesh.clone())?,
             replica: parts.replica,
@@ -154,6 +160,8 @@ where
             quarantined: quarantine::list(&parts.store),
             scrub_pause: parts.scrub_pause,
             indexer: HistoryIndexer::default(),
+            retention: Retention::default(),
+            last_pruning: Timestamp(0),
             states: parts.states,
             reader: parts.reader,
             store: parts.store,
@@ -301,12 +309,10 @@ where
             self.index_history();
         }
         self.save_undo_log()?;
-        self.ticks += 1;
-        // Large blocks are kept for fewer rounds.
-        if self.ticks.is_multiple_of(BLOCK_BYTES_TICKS) && self.store.block_bytes()? > STORE_BLOCKS {
-            let effects = self.replica.prune(MIN_BLOCKS_KEPT_ROUNDS);
-            self.perform(effects)?;
+        if has_tree && self.is_pruning_due() {
+            self.prune_log()?;
         }
+        self.ticks += 1;
         self.watch_recovery();
         self.release_quarantined();
         P::tick(self)

@@ -5,6 +5,7 @@
 //! | `core_thread` | The thread that owns the replica and its database. Start reading here. |
 //! | `takeover`, `scrub` | Its helpers, which load a synced state and look for damage on the disk |
 //! | `clock` | The system clock, guarded against jumps |
+//! | `retention` | Which old blocks a replica keeps |
 //! | `metrics` | The metrics that every replica has |
 //! | `backup` | Consistent copies of a running replica's directory |
 //! | `containment` | Survives a panic in the check of a request |
@@ -36,6 +37,7 @@ pub mod limits;
 pub mod metrics;
 pub mod pace;
 pub mod requests;
+mod retention;
 mod scrub;
 pub mod shares;
 pub mod state_service;

@@ -46,13 +46,21 @@ pub const BLOCK_REQUESTS_PER_PEER: usize = 8;
 pub const STATE_IDLE: Duration = Duration::from_secs(30);
 /// How long syncing peers can keep a checkpoint from being deleted. Its files take disk space.
 pub const STATE_HELD: Duration = Duration::from_secs(1800);
-/// Ticks between two checks of the disk space that blocks take.
+/// Ticks between two checks of the age and size of the stored blocks.
 pub const BLOCK_BYTES_TICKS: u64 = 240;
 /// Ticks between two checks whether the history index is due.
 pub(crate) const HISTORY_INDEX_TICKS: u64 = 40;
 /// How often a replica looks for a link key file that it could not read.
 pub const LINK_KEY_RETRY: Duration = Duration::from_secs(1);
-/// Bytes of stored blocks above which only [`MIN_BLOCKS_KEPT_ROUNDS`] rounds are kept.
+/// How long blocks are kept by default: an auditor's absence of a week, and a day for it to catch up.
+pub const LOG_PERIOD: Duration = Duration::from_secs(8 * 86_400);
+/// Blocks take at most one part in this many of the space that is available to them. Each backup copies them.
+pub(crate) const LOG_DISK_SHARE: u64 = 4;
+/// Milliseconds of consensus time between two rounds that a replica dates.
+pub(crate) const TIMELINE_INTERVAL_MS: u64 = 3_600_000;
+/// How long proven misbehaviour counts as recent.
+pub const RECENT_MISBEHAVIOUR: Duration = Duration::from_secs(86_400);
+/// Bytes of blocks that are kept for a service without auditors, and on the smallest disk.
 pub const STORE_BLOCKS: u64 = 64 * 1024 * 1024;
 /// Rounds that are kept even if the blocks are large. A replica that is [`SYNC_BEHIND_ROUNDS`] behind needs them to catch up
 /// while the others advance.

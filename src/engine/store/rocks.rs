@@ -28,6 +28,7 @@
 //! dropped.
 
 mod ahead;
+pub(crate) mod block_files;
 #[doc(hidden)]
 pub mod first_release;
 mod generations;

@@ -116,7 +116,9 @@ impl Heads {
             batch.local.insert(Local::Checkpoint, signed.to_bytes());
             effects.push(Effect::ReleaseCopies { below: before.map_or(0, |before| before.head.height) });
         }
-        batch.prune_blocks_below = self.prune(BLOCKS_KEPT_ROUNDS);
+        if !self.is_pruned_by_shell {
+            batch.prune_blocks_below = self.prune(BLOCKS_KEPT_ROUNDS);
+        }
         effects.insert(0, Effect::Write(batch));
         effects
     }
@@ -124,10 +126,15 @@ impl Heads {
     /// If pruning is due, the round below which to delete blocks: `kept` rounds below the newest signed checkpoint.
     /// While its epoch is shorter than that, the previous epoch's blocks are kept.
     pub fn prune(&mut self, kept: u64) -> Option<u64> {
+        self.prune_below(u64::MAX, kept)
+    }
+
+    /// Like [`Self::prune`], but also keeps the rounds from `cutoff` on.
+    pub fn prune_below(&mut self, cutoff: u64, kept: u64) -> Option<u64> {
         let Head { epoch, round, .. } = self.checkpoint?.head;
         // A forced recovery skips epoch numbers.
         let previous = if epoch == self.floor.0 { 0 } else { epoch.saturating_sub(1) };
-        let below = if round_in_epoch(round) >= kept { round - kept } else { base_round(previous) };
+        let below = cutoff.min(if round_in_epoch(round) >= kept { round - kept } else { base_round(previous) });
         if below < self.pruned + PRUNE_STEP_ROUNDS {
             return None;
         }

@@ -240,6 +240,18 @@ fn our_checkpoint_is_accepted_after_it_has_left_the_queue() {
 }
 
 #[test]
+fn a_shell_can_keep_blocks_of_any_epoch_but_not_delete_those_that_consensus_needs() {
+    let mut heads = heads_of(0, signers(2, [0, 1, 2, 3], None), None);
+    heads.is_pruned_by_shell = true;
+    let round = base_round(2) + 5 * BLOCKS_KEPT_ROUNDS;
+    let head = due(&execute(&mut heads, 1, round).0);
+    let _ = heads.receive_signed::<Infallible>(ReplicaId(1), &sign(&head).to_bytes(), 1);
+    assert_eq!(heads.pruned(), 0);
+    assert_eq!(heads.prune_below(5000, 100), Some(5000));
+    assert_eq!(heads.prune_below(round, 100), Some(round - 100));
+}
+
+#[test]
 fn blocks_far_below_the_newest_checkpoint_are_pruned_in_steps() {
     let mut heads = heads();
     let mut pruned = Vec::new();

@@ -8,6 +8,7 @@ use arc_swap::ArcSwapOption;
 
 use crate::halt::Halt;
 use crate::limits::CORE_INPUTS;
+use crate::retention::RetainedLog;
 use torrens_link::peer::{PeerEvent, Sink};
 use torrens_store::StoreError;
 
@@ -50,6 +51,7 @@ struct Flags {
     is_share_store_failing: AtomicBool,
     is_impersonated: AtomicBool,
     halt: ArcSwapOption<Halt>,
+    retained_log: ArcSwapOption<RetainedLog>,
 }
 
 impl<R> Clone for CoreHandle<R> {
@@ -103,6 +105,16 @@ impl<R: Send + 'static> CoreHandle<R> {
 
     pub(super) fn set_halt(&self, halt: Option<Halt>) {
         self.flags.halt.store(halt.map(Arc::new));
+    }
+
+    /// Unstable: the log that the replica had at its last check.
+    #[doc(hidden)]
+    pub fn retained_log(&self) -> Option<RetainedLog> {
+        self.flags.retained_log.load().as_deref().copied()
+    }
+
+    pub(super) fn set_retained_log(&self, log: RetainedLog) {
+        self.flags.retained_log.store(Some(Arc::new(log)));
     }
 
     pub(super) fn stop_request(&self) -> Option<Stop> {

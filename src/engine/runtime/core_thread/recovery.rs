@@ -7,6 +7,7 @@ use super::{CoreError, CoreResult, CoreThread, LaunchError, Process, Started};
 use crate::takeover::{Prepared, Preparing};
 use torrens_driver::Effects;
 use torrens_driver::internal::is_intact;
+use torrens_driver::internal::leave_pruning_to_shell;
 use torrens_driver::shell::{Shell, defaults};
 use torrens_state::Machine;
 use torrens_state::decision::{Refusal, Submission};
@@ -150,7 +151,8 @@ where
     }
 
     /// Continues with a replica that was launched from the current store.
-    pub(super) fn replace_replica(&mut self, started: Started<P::Host>) -> CoreResult<P> {
+    pub(super) fn replace_replica(&mut self, mut started: Started<P::Host>) -> CoreResult<P> {
+        leave_pruning_to_shell(&mut started.0);
         self.reader.store(Arc::new(self.store.reader()));
         self.quarantined = quarantine::list(&self.store);
         self.process.replacing_replica();
