@@ -7,6 +7,7 @@ use zeroize::Zeroizing;
 
 use super::{LOCALHOST, random_id};
 use torrens_registry::ca::public_key::curve_public_key_info;
+use torrens_registry::internal::server_csr_info;
 
 const BOOLEAN: u8 = 0x01;
 const INTEGER: u8 = 0x02;
@@ -30,7 +31,6 @@ const BASIC_CONSTRAINTS: &str = "2.5.29.19";
 const AUTHORITY_KEY_IDENTIFIER: &str = "2.5.29.35";
 const EXTENDED_KEY_USAGE: &str = "2.5.29.37";
 const SERVER_AUTH: &str = "1.3.6.1.5.5.7.3.1";
-const EXTENSION_REQUEST: &str = "1.2.840.113549.1.9.14";
 const ECDSA_WITH_SHA256: &str = "1.2.840.10045.4.3.2";
 
 /// A new P-256 key.
@@ -54,9 +54,7 @@ impl Key {
 
     /// A CSR (RFC 2986) for one host name.
     pub fn request(&self, host: &str) -> Vec<u8> {
-        let names = extension(SUBJECT_ALT_NAME, false, &sequence(&[dns_name(host)]));
-        let attribute = sequence(&[oid(EXTENSION_REQUEST), encode(SET, &sequence(&[names]))]);
-        self.sign(sequence(&[encode(INTEGER, &[0]), sequence(&[]), self.public(), encode(CONSTRUCTED, &attribute)]))
+        self.sign(server_csr_info(&self.public(), &[host.into()]).expect("host names are ASCII"))
     }
 
     fn sign(&self, content: Vec<u8>) -> Vec<u8> {

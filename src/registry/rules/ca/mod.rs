@@ -42,6 +42,7 @@ pub mod certificate;
 pub mod constraints;
 pub mod crl;
 pub mod csr;
+pub(crate) mod csr_builder;
 pub(crate) mod csr_version;
 #[doc(hidden)]
 pub mod diagnosis;

@@ -13,16 +13,15 @@ mod names;
 mod signature;
 mod version_16;
 
+use x509_cert::der::Decode;
 use x509_cert::der::asn1::ObjectIdentifier;
 use x509_cert::der::oid::AssociatedOid;
 use x509_cert::der::oid::db::DB;
-use x509_cert::der::{Decode, Tag};
 use x509_cert::ext::pkix::{
     BasicConstraints, CertificatePolicies, CrlDistributionPoints, ExtendedKeyUsage, InhibitAnyPolicy, KeyUsage,
     KeyUsages, NameConstraints, PolicyConstraints, PolicyMappings, SubjectAltName, SubjectKeyIdentifier,
 };
 use x509_cert::name::Name as DistinguishedName;
-use x509_cert::request::ExtensionReq;
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 use self::certificate::CaCertificate;
@@ -30,9 +29,8 @@ use super::algorithm::Algorithm;
 use super::authority::Authority;
 use super::certificate::{join, signed_parts};
 use super::constraints::{Constraints, exclude_only_assigned};
-use super::encoding::{
-    KEY_IDENTIFIER_LENGTH, der, explicit, extension, key_identifier, key_identifiers, octets, sequence, tagged,
-};
+use super::csr_builder::encode_info;
+use super::encoding::{KEY_IDENTIFIER_LENGTH, der, extension, key_identifier, key_identifiers, octets};
 use super::issuing::issuer_name;
 use super::lifetime::Lifetime;
 use super::period::Period;
@@ -100,7 +98,7 @@ pub fn request_info(
     zones: &[Name],
     ranges: &[Prefix],
 ) -> Result<Vec<u8>, AuthorityError> {
-    Ok(encode_request(identity, public_key, &name_constraints(zones, ranges, NOWHERE)?))
+    encode_request(identity, public_key, &name_constraints(zones, ranges, NOWHERE)?)
 }
 
 /// Unstable: [`request_info`] from protocol version 17.
@@ -115,10 +113,14 @@ pub fn portable_request_info(
     if !ranges.is_empty() {
         exclude_only_assigned(&mut constraints);
     }
-    Ok(encode_request(identity, public_key, &constraints))
+    encode_request(identity, public_key, &constraints)
 }
 
-fn encode_request(identity: &Identity, public_key: &[u8], constraints: &NameConstraints) -> Vec<u8> {
+fn encode_request(
+    identity: &Identity,
+    public_key: &[u8],
+    constraints: &NameConstraints,
+) -> Result<Vec<u8>, AuthorityError> {
     let extensions = vec![
         extension(true, &BasicConstraints { ca: true, path_len_constraint: Some(0) }),
         extension(true, &KeyUsage(KeyUsages::KeyCertSign | KeyUsages::CRLSign)),
@@ -126,8 +128,7 @@ fn encode_request(identity: &Identity, public_key: &[u8], constraints: &NameCons
         extension(false, &SubjectKeyIdentifier(octets(&identity.key_identifier))),
         extension(true, constraints),
     ];
-    let attribute = sequence(&[der(&ExtensionReq::OID), tagged(Tag::Set, &der(&extensions))]);
-    sequence(&[der(&0u8), der(&identity.name), public_key.to_vec(), explicit(0, &attribute)])
+    encode_info(identity.name.clone(), public_key, extensions).map_err(|_| AuthorityError::KeyType)
 }
 
 /// The CSR with a raw signature, or `None` if that does not suit the algorithm.

@@ -9,9 +9,7 @@ use x509_cert::der::asn1::{AnyRef, BitString, Ia5String, ObjectIdentifier, Octet
 use x509_cert::der::oid::AssociatedOid;
 use x509_cert::der::{self, Encode, Tag, TagNumber};
 use x509_cert::ext::Extension;
-use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
-use x509_cert::request::ExtensionReq;
 use zeroize::Zeroizing;
 
 use super::Credential;
@@ -19,6 +17,7 @@ use torrens_core::text::pem;
 use torrens_dns::tls::provider;
 use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::ca::public_key::curve_public_key_info;
+use torrens_registry::internal::server_csr_info;
 use torrens_zone::name::Name;
 
 const ECDSA_WITH_SHA256: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.2");
@@ -49,10 +48,8 @@ impl Key {
 
     /// A CSR (RFC 2986) with an empty subject.
     pub fn request(&self, names: &[Name]) -> anyhow::Result<Vec<u8>> {
-        let names = names.iter().map(|name| dns_name(&name.to_host())).collect::<der::Result<_>>()?;
-        let extensions = sequence(&[extension(true, &SubjectAltName(names))?])?;
-        let attribute = sequence(&[ExtensionReq::OID.to_der()?, AnyRef::new(Tag::Set, &extensions)?.to_der()?])?;
-        self.sign(sequence(&[0u8.to_der()?, sequence(&[])?, self.public_key_info()?, tagged(0, &attribute)?])?)
+        let hosts: Vec<_> = names.iter().map(Name::to_host).collect();
+        self.sign(server_csr_info(&self.public_key_info()?, &hosts)?)
     }
 
     /// Pairs the key with its certificate chain. Also returns both as the PEM text that [`Credential::load`] reads.
