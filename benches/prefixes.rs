@@ -2,6 +2,8 @@
 //!
 //! `cargo bench -p torrens-registry --bench prefixes`
 
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
+
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Instant;

@@ -115,6 +115,11 @@ fn deterministic_crates_have_no_io_dependencies() {
     for name in DETERMINISTIC {
         let manifest: toml::Table =
             fs::read_to_string(source_root().join(name).join("Cargo.toml")).unwrap().parse().unwrap();
+        let lints = fs::read_link(source_root().join(name).join("clippy.toml")).unwrap();
+        assert!(
+            lints.ends_with("deterministic.clippy.toml"),
+            "src/{name} lacks the lints against clocks and hash order"
+        );
         for io in [
             "tokio",
             "rocksdb",
@@ -179,4 +184,26 @@ fn only_one_module_syncs_and_renames_files() {
         wrong.extend(calls.filter(|call| code.contains(call)).map(|call| format!("src/{file}: {call}")));
     }
     assert!(wrong.is_empty(), "use torrens_link::internal::durable instead:\n{}", wrong.join("\n"));
+}
+
+/// The compiler ignores a file that no module declares, so its tests would never run.
+#[test]
+fn every_file_with_tests_is_declared() {
+    let mut files = Vec::new();
+    sources(source_root(), &mut files);
+    sources(&source_root().with_file_name("tests"), &mut files);
+    let is_declared = |file: &Path| {
+        let module = if file.ends_with("mod.rs") { file.parent().unwrap().into() } else { file.with_extension("") };
+        let (directory, name) = (module.parent().unwrap(), module.file_name().unwrap().to_str().unwrap());
+        let has = |parent: &Path, text: &str| fs::read_to_string(parent).is_ok_and(|it| it.contains(text));
+        let parents = ["mod.rs", "lib.rs", "main.rs"].map(|it| directory.join(it));
+        parents.iter().chain([&directory.with_extension("rs")]).any(|it| has(it, &format!("mod {name};")))
+            || file.ancestors().any(|it| has(&it.join("Cargo.toml"), &format!("{:?}", file.strip_prefix(it).unwrap())))
+            || directory.ends_with("tests")
+                && directory.with_file_name("Cargo.toml").exists()
+                && !has(&directory.with_file_name("Cargo.toml"), "autotests = false")
+    };
+    let with_tests = files.iter().filter(|(_, text)| text.contains("#[test]") || text.contains("#[tokio::test"));
+    let orphans: Vec<_> = with_tests.map(|(file, _)| file).filter(|file| !is_declared(Path::new(file))).collect();
+    assert!(orphans.is_empty(), "{orphans:#?}");
 }

@@ -1,5 +1,11 @@
 //! Simulations of correct and faulty services.
 
+#![expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the harness must detect a service that uses them"
+)]
+
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::rc::Rc;
