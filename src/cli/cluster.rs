@@ -18,7 +18,7 @@ use torrens_zone::prefix::{Prefix, parse_title};
 /// The environment's word for `--cluster`.
 pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
 
-#[derive(Clone, Debug, clap::Args)]
+#[derive(Clone, PartialEq, Debug, clap::Args)]
 pub struct ClusterArgs {
     /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`, the
     /// packaged replica's, or the one from `torrens trust install`]
@@ -44,20 +44,37 @@ impl ClusterArgs {
         self.cluster.get_or_insert(file);
     }
 
-    /// The option as it has to be repeated for the same cluster, with a blank before it.
+    /// The `--cluster` option of a suggested command, with a leading space. Empty if the environment supplies it.
     pub fn option(&self) -> String {
+        match &self.cluster {
+            Some(file) if super::environment::supplies(CLUSTER_FILE, file) => String::new(),
+            _ => self.explicit_option(),
+        }
+    }
+
+    /// Like [`Self::option`], for a command that runs in another environment, as under sudo.
+    pub fn explicit_option(&self) -> String {
         self.cluster
             .as_ref()
             .map_or_else(String::new, |file| format!(" --cluster {}", shell_word(&file.to_string_lossy())))
     }
 
     pub fn client(&self) -> Result<Client, Failure> {
+        super::shared_client::get_or_open(self, || self.new_client())
+    }
+
+    fn new_client(&self) -> Result<Client, Failure> {
         let cluster = Cluster::load(&self.file()?)?;
         let seen = match &self.state {
             Some(folder) => Seen::in_folder(folder, &cluster),
             None => Seen::of_user(&cluster),
         };
-        Ok(with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout))
+        let client = with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout);
+        #[cfg(feature = "server")]
+        if let Some(dir) = packaged::replica_of(client.anchor().network) {
+            super::setup::address::route_locally(&client, &dir);
+        }
+        Ok(client)
     }
 
     /// These arguments, with the joined machine's state as the default if it belongs to the same cluster.
@@ -154,7 +171,7 @@ fn seconds(text: &str) -> Result<Duration, String> {
 /// A name as people write it: always absolute, with or without its last dot, in any script.
 pub fn absolute_name(text: &str) -> Result<Name, String> {
     if let Some(warning) = torrens_zone::confusable::warning(text) {
-        eprintln!("torrens: warning: {warning}");
+        eprintln!("warning: {warning}");
     }
     Name::parse_international(text).map_err(|error| error.to_string())
 }

@@ -80,7 +80,7 @@ impl Args {
             let changed =
                 saved.and_then(|saved| changed_zone(&cluster.zones, saved.configuration(), self.zone.as_ref()));
             if let Some(warning) = self.check_fallback(changed, is_silent)? {
-                eprintln!("torrens: warning: {warning}");
+                eprintln!("warning: {warning}");
             }
         }
         let source = if current.is_some() { "replicas" } else { "cluster-file" };
@@ -103,7 +103,7 @@ impl Args {
             }
             warnings.extend(waiting.describe(report));
         }
-        warnings.iter().for_each(|warning| eprintln!("torrens: warning: {}", readable(warning)));
+        warnings.iter().for_each(|warning| eprintln!("warning: {}", readable(warning)));
         let text: String = match self.resolver {
             Some(Resolver::Bind) => bind_conf(&zones),
             Some(Resolver::Unbound) => unbound_conf(&zones),

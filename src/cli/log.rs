@@ -15,6 +15,7 @@ use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::{self, Writer};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields, MakeWriter};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
@@ -23,17 +24,17 @@ use crate::limits::{LOG_BURST, LOG_LINE_SECONDS};
 use torrens_core::throttle::{Limit, TokenBucket, nanos};
 use torrens_server::config::replica::LogLevel;
 
-/// Logs from now on; `TORRENS_LOG` overrules the level.
-pub fn start(level: LogLevel) {
+/// Logs from now on; `TORRENS_LOG` overrules the level. The journal adds its own timestamps, so they are optional.
+pub fn start(level: LogLevel, clock: Option<SystemTime>) {
     let filter = EnvFilter::try_from_env("TORRENS_LOG").unwrap_or_else(|_| EnvFilter::new(level.as_str()));
-    subscriber(filter, io::stderr().is_terminal(), io::stderr).init();
+    subscriber(filter, clock, io::stderr().is_terminal(), io::stderr).init();
 }
 
-fn subscriber<W>(filter: EnvFilter, ansi: bool, writer: W) -> impl Subscriber + Send + Sync
+fn subscriber<W>(filter: EnvFilter, clock: Option<SystemTime>, ansi: bool, writer: W) -> impl Subscriber + Send + Sync
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
-    let format = Sparing { format: format::format().without_time().with_target(false), kinds: Mutex::default() };
+    let format = Sparing { format: format::format().without_time().with_target(false), clock, kinds: Mutex::default() };
     // Reporting a failed write would panic if standard error is a file on a full disk, or a closed terminal.
     let builder = tracing_subscriber::fmt().log_internal_errors(false);
     builder.with_env_filter(filter).with_writer(writer).with_ansi(ansi).event_format(format).finish()
@@ -42,6 +43,7 @@ where
 /// Writes messages as `format` does, and drops those that exceed the budget of their call site.
 struct Sparing<F> {
     format: F,
+    clock: Option<SystemTime>,
     /// As many as there are places in the source that write.
     kinds: Mutex<HashMap<(Identifier, u64), LineBudget>>,
 }
@@ -65,6 +67,10 @@ where
             None => return Ok(()),
             Some(0) => {}
             Some(count) => writeln!(writer, "{:>5} suppressed {count} messages like the following:", metadata.level())?,
+        }
+        if let Some(clock) = self.clock {
+            clock.format_time(&mut writer)?;
+            writer.write_char(' ')?;
         }
         self.format.format_event(context, writer, event)
     }
@@ -133,7 +139,7 @@ mod tests {
     fn log(level: LogLevel, talk: impl FnOnce()) -> Vec<String> {
         let written = Written::default();
         let writer = written.clone();
-        let subscriber = subscriber(EnvFilter::new(level.as_str()), false, move || writer.clone());
+        let subscriber = subscriber(EnvFilter::new(level.as_str()), None, false, move || writer.clone());
         tracing::subscriber::with_default(subscriber, talk);
         let text = written.0.lock().unwrap().clone();
         String::from_utf8(text).unwrap().lines().map(str::to_string).collect()

@@ -31,7 +31,11 @@ mod draft;
 mod ds;
 mod durations;
 mod edit;
+mod environment;
+mod help;
 mod key;
+#[cfg(feature = "server")]
+mod locked_key;
 #[cfg(feature = "server")]
 mod log;
 mod man;
@@ -59,6 +63,9 @@ mod review;
 mod root;
 #[cfg(feature = "server")]
 mod secrets;
+#[cfg(feature = "server")]
+mod setup;
+mod shared_client;
 mod signals;
 #[cfg(feature = "server")]
 mod simulate;
@@ -105,6 +112,11 @@ pub struct Cli {
 }
 
 const EXIT_CODES: &str = "\
+Environment:
+  TORRENS_CLUSTER   Default for --cluster
+  TORRENS_KEY_FILE  Stands for --key where that option is required and absent
+  TORRENS_LOG       Log level, such as debug
+
 Exit codes: 0 success, 1 refused, 2 invalid arguments or input file, 3 not confirmed before the timeout
 
 Examples:
@@ -185,32 +197,32 @@ Examples:
     #[cfg(feature = "server")]
     Testbed(testbed::TestbedArgs),
     #[cfg(feature = "server")]
+    #[command(hide = true)]
     Migrate(migrate::Args),
-    /// For one operator: generate its keys and sign its approvals
+    /// Check, recover and protect your own replica and its keys
     #[command(
         subcommand,
         after_help = "\
 Examples:
-  torrens operator new --name \"Example Org\" --address torrens.example.org --dir /var/lib/torrens
-  torrens operator approve draft --dir /var/lib/torrens --keys /etc/torrens"
+  torrens operator check
+  torrens operator recover"
     )]
     #[cfg(feature = "server")]
     Operator(operator::Command),
-    /// For the holder of the registry key: create invitations, or raise a title's quota
+    /// Use the registry key to invite owners, assign names or raise a title's quota
     #[command(subcommand, after_help = "Example:\n  torrens registry invite names.example. --key registry.key")]
     Registry(registry::Command),
-    /// For all operators together: found or join a cluster, and change its protocol version or zone policy
+    /// Found or join a cluster
     #[command(
         subcommand,
         after_help = "\
 Examples:
   torrens network found --zone names.example.zone --members 4
-  torrens network show plan.toml
-  torrens network propose names.example. 'heartbeat = \"1m\"' > draft"
+  torrens network show plan.toml"
     )]
     #[cfg(feature = "server")]
     Network(network::Command),
-    /// For all operators together: propose, review and approve changes to a running cluster
+    /// Propose, review and approve changes to a running cluster
     #[command(
         subcommand,
         after_help = "\
@@ -221,7 +233,7 @@ Examples:
     )]
     #[cfg(feature = "server")]
     Proposal(proposal::Command),
-    /// For the holders of the root CA's shares: sign offline, or generate a new root
+    /// Sign offline with the root CA's shares, or generate a new root
     #[command(
         subcommand,
         after_help = "\
@@ -305,8 +317,8 @@ fn forbid_core_dumps() -> rustix::io::Result<()> {
 
 /// Parses the command line, and warns about its durations.
 fn parse() -> Result<(Cli, Option<title::warnings::Target>), clap::Error> {
-    let mut command = Cli::command();
-    let matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    let mut command = help::grouped(Cli::command());
+    let matches = environment::matches(&mut command)?;
     durations::warnings(&command, &matches).iter().for_each(|warning| eprintln!("warning: {warning}"));
     let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     Ok((cli, title::warnings::Target::of(&matches)))
@@ -315,6 +327,8 @@ fn parse() -> Result<(Cli, Option<title::warnings::Target>), clap::Error> {
 /// Parses the command line, runs the command, prints its result.
 pub fn main() -> ExitCode {
     build::initialize();
+    #[cfg(feature = "server")]
+    torrens_client::internal::set_key_unlocker(locked_key::open);
     let hangup = signals::IgnoredHangup::new();
     let (cli, target) = parse().unwrap_or_else(|error| output::redact_usage_error(error).exit());
     let _hangup = cli.command.is_service().then_some(hangup);

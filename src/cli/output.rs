@@ -1,13 +1,17 @@
 //! What commands give back, and how it is printed.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::error::ContextKind;
 use comfy_table::{Table, presets};
 use serde_json::{Value, json};
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::registry::LookupSpan;
 
 use torrens_client::NotConfirmed;
 use torrens_client::input::InputError;
@@ -171,10 +175,28 @@ pub fn log_to_stderr() {
         .log_internal_errors(false)
         .with_env_filter(filter)
         .with_writer(io::stderr)
-        .without_time()
-        .with_target(false)
         .with_ansi(io::stderr().is_terminal())
+        .event_format(Prefixed)
         .init();
+}
+
+/// Gives the libraries' warnings the same prefix as the commands' own.
+struct Prefixed;
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, DefaultFields> for Prefixed {
+    fn format_event(
+        &self,
+        context: &FmtContext<'_, S, DefaultFields>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        match *event.metadata().level() {
+            Level::WARN => write!(writer, "warning: ")?,
+            level => write!(writer, "{}: ", level.as_str().to_lowercase())?,
+        }
+        context.format_fields(writer.by_ref(), event)?;
+        writeln!(writer)
+    }
 }
 
 /// A table with a header row and no lines, each row ending in a line feed.

@@ -91,7 +91,7 @@ impl KeyAge {
 pub(super) fn warn_of_replacement(report: &mut Report, replaced: Option<Replacement>) {
     let Some(replaced) = replaced else { return };
     report.text += &format!(
-        "Warning: {replaced}. The receipt proves nothing after that, and former members could have backdated it. For a \
+        "warning: {replaced}. The receipt proves nothing after that, and former members could have backdated it. For a \
          current receipt, run `torrens title prove`.\n"
     );
     report.json["key_replaced"] = json!(replaced);

@@ -49,8 +49,8 @@ def expect_present(release: str, name: str, present: Iterable[str]) -> None:
 def read_help(cli: Cli, command: str) -> tuple[set[str], set[str]]:
     """Returns the subcommands and flags that the help of a command shows."""
     text = cli.run(f"{command} --help").stdout
-    section = re.search(r"^Commands:\n((?:  .*\n)+)", text, re.MULTILINE)
-    subcommands = set(re.findall(r"^  ([a-z][\w-]*)", section[1], re.MULTILINE)) - {"help"} if section else set()
+    listed = text.partition("\nUsage:")[2].partition("\nOptions:")[0]
+    subcommands = set(re.findall(r"^  ([a-z][\w-]*)", listed, re.MULTILINE)) - {"help"}
     flags = re.findall(r"^  (?:(-\w), |    )(--[\w-]+)", text, re.MULTILINE)
     return subcommands, {flag for pair in flags for flag in pair if flag}
 

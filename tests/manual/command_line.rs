@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::support::process::Run;
-use crate::support::testbed::torrens;
+use crate::support::testbed::{Testbed, torrens};
 
 fn completions(shell: &str) -> String {
     Run::of(torrens().args(["completions", shell])).ok()
@@ -87,4 +87,28 @@ fn every_command_has_a_manual_page_that_keeps_the_lines_of_its_examples() {
     let examples: Vec<&str> = examples.filter(|line| line.starts_with("torrens ")).take(2).collect();
     assert_eq!(examples, ["torrens man | man -l -", "torrens man --out /usr/local/share/man/man1"]);
     assert_eq!(Run::of(torrens().arg("man")).ok(), fs::read_to_string(folder.path().join("torrens.1")).unwrap());
+}
+
+#[test]
+fn the_environment_supplies_a_required_key_and_hints_omit_it() {
+    let bed = Testbed::start(&[]);
+    let (alice, bob) = (bed.file("alice.key"), bed.file("bob.key"));
+    let run = |words: &str| {
+        let variables =
+            [("TORRENS_KEY_FILE", alice.clone()), ("TORRENS_CLUSTER", bed.path("cluster.toml").display().to_string())];
+        Run::of(torrens().args(words.split(' ')).envs(variables).env("XDG_STATE_HOME", bed.folder.path()))
+    };
+    run(&format!("key generate --out {alice}")).ok();
+    run(&format!("key generate --out {bob}")).ok();
+
+    let hints = run("title register -- alice.names.example").ok();
+    assert!(hints.contains("torrens title ") && !hints.contains("--key") && !hints.contains("--cluster"), "{hints}");
+    assert!(run("title list").ok().contains("alice.names.example"));
+    // An explicit key replaces the variable, and does not sign beside it.
+    assert!(run(&format!("title register bob.names.example --key {bob}")).ok().contains(&format!("--key {bob}")));
+    run(&format!("title release alice.names.example --key {bob}")).refused("not-owner");
+    run("title register").wrong("<NAME>");
+
+    let log = bed.text("replica-0/log");
+    assert!(log.lines().any(|line| line.starts_with("20") && line.contains("Z  INFO ")), "{log}");
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use crate::cli::cluster::ClusterArgs;
+use crate::cli::environment::key_options;
 use torrens_client::internal::{Role, TitleSummary};
 use torrens_client::local_time;
 use torrens_client::report::expiry::Standing;
@@ -174,13 +175,12 @@ impl Viewer {
         let is_by_recovery = action == Response::Cancel && requested_by.as_deref() == Some(of_party(Party::Recovery));
         let can_sign = |role: Role| action.is_open_to(role) || is_by_recovery && role == Role::Recovery;
         let signers = self.keys.iter().filter(|(key, _)| title.roles(key).into_iter().any(can_sign));
-        let mut files: Vec<String> =
-            signers.filter_map(|(_, file)| Some(shell_word(&file.as_ref()?.to_string_lossy()))).collect();
+        let mut files: Vec<PathBuf> = signers.filter_map(|(_, file)| file.clone()).collect();
         if files.is_empty() {
             files.push("OWNER.key".into());
         }
         let name = shell_word(&title.name.to_string());
-        let mut command = format!("torrens title {} {name} --key {}", action.verb(), files.join(" --key "));
+        let mut command = format!("torrens title {} {name}{}", action.verb(), key_options(&files));
         if let Some(by) = requested_by.as_ref().filter(|_| action == Response::Cancel && title.requests().len() > 1) {
             command += &format!(" --requested-by {}", shell_word(by));
         }

@@ -76,7 +76,7 @@ impl AcceptRecovery {
 
 /// The result of a command that waits for `recovery` to be accepted. Without `args`, it used a joined machine's state.
 pub(in crate::cli) fn refusal(recovery: &Recovery, args: Option<&ClusterArgs>) -> Report {
-    let cluster = args.map_or_else(|| format!(" --cluster {}", host::CLUSTER), ClusterArgs::option);
+    let cluster = args.map_or_else(|| format!(" --cluster {}", host::CLUSTER), ClusterArgs::explicit_option);
     let state = args.and_then(|args| args.state.clone().or_else(folder_of_user));
     let command = match state.filter(|state| state != Path::new(host::STATE)) {
         Some(state) => {

@@ -53,13 +53,13 @@ pub(super) fn verify(path: &Path, client: &Client) -> Result<Report, Failure> {
     );
     if let Some(warning) = &warning {
         text += &format!(
-            "Warning: the evidence does not implicate the current key, and its date is not proven: {warning}.\n"
+            "warning: the evidence does not implicate the current key, and its date is not proven: {warning}.\n"
         );
     }
     let mut recoveries = client.known_recoveries();
     recoveries.retain(|it| roots.iter().any(|root| root.signed.head.epoch >= it.epoch));
     for recovery in &recoveries {
-        text += &format!("Warning: {recovery}. Evidence that mixes both histories does not show misuse.\n");
+        text += &format!("warning: {recovery}. Evidence that mixes both histories does not show misuse.\n");
     }
     let json = serde_json::json!({
         "result": "proven",

@@ -185,7 +185,7 @@ fn plan(
         }
     }
     text += &format!("  enable {TIMER}, which runs {} as root\n", next.settings.program);
-    warnings.iter().fold(text, |text, warning| text + &format!("Warning: {warning}\n"))
+    warnings.iter().fold(text, |text, warning| text + &format!("warning: {warning}\n"))
 }
 
 fn confirm() -> Result<bool, Failure> {

@@ -13,7 +13,7 @@ use super::files::{Resolver, Settings};
 use super::limits::{SELF_TEST_PAUSE, SELF_TEST_TIMEOUT};
 use super::offer::Offer;
 use super::route;
-use crate::cli::trust::roots::certificates;
+use torrens_client::internal::root_bundle::certificates;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 

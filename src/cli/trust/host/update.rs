@@ -38,7 +38,7 @@ impl Update {
         let mut warnings = Vec::new();
         // A warning is printed at once, because a later step can fail.
         let mut warn = |warning: String| {
-            eprintln!("torrens: warning: {warning}");
+            eprintln!("warning: {warning}");
             warnings.push(warning);
         };
         resolver.warnings().into_iter().for_each(&mut warn);
