@@ -1,12 +1,14 @@
 # Use:
 #   make demo            run four replicas on this machine (options: ZONES=FILE, DEMO_DIR=DIR, PORT_BASE=PORT)
 #   make release         build the binary for packages, with link-time optimization
+#   make book            build the manual as a searchable site in target/book/html, and check its links
 #   make deb             build a Debian package
 #   make dist            write the package, a static owner-only binary and checksums to target/artifacts (options: BINARY=FILE)
 #
 # Check:
 #   make check           run rustfmt, clippy and the fast unit tests
-#   make test            run the unit tests and those with real resolvers and clients
+#   make test            run the unit tests, and tests with real clients for each subject (options: FILTER=REGEX)
+#   make test-all        also run the other integration tests and the doctests (options: FILTER=REGEX)
 #   make lint            run rustfmt and clippy
 #   make lint-release    run clippy on the release build
 #   make lint-builds     run clippy on the release and owner-only builds, and rustdoc
@@ -17,26 +19,30 @@
 #   make forgery-short   run the forgery table against systemd-resolved on Debian 12, as root
 #   make docs            regenerate the manual's tables of limits, errors, metrics and alerts
 #   make golden          regenerate the golden files after an intended protocol change
-#   make compat-fixture  write the files of the latest release that `make test` checks
+#   make compat-fixture  write the files of the latest release that `make test-all` checks
 #
 # Soak:
 #   make soak            run every check that is too slow for CI, as root (options: SOAK_SEED=N, SOAK_SCALE=N, SOAK_STEPS=REGEX)
-#   make test-long       run the slow simulations and fault tests, which `make test` skips (needs micromamba or conda)
+#   make test-long       run the slow simulations and fault tests, which `make test-all` skips (needs micromamba or conda)
 #   make simulate        run 2,000 deterministic simulations of a cluster, and 16 of epoch changes (options: SEED=N, SEEDS=N, EPOCH_SEEDS=N)
 #   make platforms       test aarch64 under emulation, macOS and the static binary (needs micromamba or conda; options: STEPS=REGEX, BINARY=FILE)
 #   make twins           run a sample of Twins scenarios, in which one replica is duplicated
 #   make mutants         check that the simulators and regression tests detect deliberately injected bugs
 #   make proofs          check the Coq proof of the commit rule, and its test vectors (options: WRITE=1 replaces them)
 #   make fuzz            run the fuzz targets (options: FUZZ_SECONDS=N for each, SEED=N, TARGETS=NAMES)
+#   make fuzz-signed     run the two signed fuzz targets on seeded inputs (options: INPUTS=N for each, SEED=N)
 #   make compat          upgrade clusters from earlier releases under load (needs the git history; options: RELEASES=COMMIT, BINARY=FILE)
 #   make chaos           inject seeded faults into real replicas, as root (options: SEED=N, SEEDS=N, REPLICAS=N, JOBS=N, BINARY=FILE)
+#   make wear            pass the retention limits three times, and check that resources level off, as root (options: SCALE=N, BINARY=FILE)
 #   make drills          run the manual's recovery procedures on real replicas, as root (options: FILTER=REGEX, JOBS=N, BINARY=FILE)
+#   make decade          ten simulated years in which operators only follow `torrens status`, as root (options: SEED=N, DECADES=N, BINARY=FILE)
 #   make hosts           test founding and `trust install` in containers with systemd, as root (options: BINARY=FILE)
 #   make forgery         send forged DNS answers to every resolver configuration, as root (options: FILTER=REGEX, BINARY=FILE)
 #
 # Measure:
 #   make bench           run the microbenchmarks
 #   make timing          test the operations on secrets for timing leaks (options: FILTER=TEXT, TIMING_SECONDS=N for each, PROFILE=dist)
+#   make costs           measure a replica's traffic and disk writes, as root (options: ALGORITHM=NAME, SCALE=N, BINARY=FILE)
 #   make compare         benchmark against BIND, Knot, NSD and Pebble
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
@@ -46,11 +52,13 @@ BUNDLED ?= $(shell command -v apt-get >/dev/null || pkg-config --atleast-version
 
 # PACKAGES are installed. SERVERS contain or depend on a system service, so they are only unpacked; see .ci/setup.
 PACKAGES := build-essential $(if $(BUNDLED),,librocksdb-dev) clang libclang-dev pkg-config bind9-dnsutils bind9-utils openssl curl procps
-TEST_PACKAGES := git knot-dnsutils knot-dnssecutils ldnsutils iproute2 zsh groff-base chromium systemd lego apache2-bin acme-tiny \
+CORE_PACKAGES := git python3 iproute2
+CORE_SERVERS := unbound bind9 nginx nsd
+TEST_PACKAGES := $(CORE_PACKAGES) knot-dnsutils knot-dnssecutils ldnsutils zsh groff-base chromium systemd lego apache2-bin acme-tiny \
   uacme dehydrated gnutls-bin libnss3-tools openssh-client pebble python3-venv softhsm2 tpm2-tools faketime golang-cfssl golang-go \
   default-jdk-headless xz-utils easy-rsa ca-certificates gpg gpg-agent
-TEST_SERVERS := unbound bind9 nsd knot pdns-server pdns-backend-bind prometheus certbot python3-certbot-dns-rfc2136 caddy \
-  nginx swtpm fish openssh-server
+TEST_SERVERS := $(CORE_SERVERS) knot pdns-server pdns-backend-bind prometheus certbot python3-certbot-dns-rfc2136 caddy \
+  swtpm fish openssh-server
 
 # `.cargo/config.toml` links the system RocksDB. BUNDLED=1 compiles the bundled one, which takes about half an hour.
 ifneq ($(BUNDLED),)
@@ -79,25 +87,26 @@ RELEASES := 766affaf b77f640c a0e7fcb1 5139d82
 COMPAT_PORT_BASE ?= 25000
 
 .PHONY: help setup demo build release deb dist platforms check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
-.PHONY: forgery forgery-short
-.PHONY: chaos chaos-short drills drills-short drills-coverage hosts lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
+.PHONY: forgery forgery-short wear costs test-all test-rest fuzz-signed book
+.PHONY: chaos chaos-short drills drills-short drills-coverage decade hosts lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
 
 help:
 	@sed -n '/^SHELL/q; s/^# \{0,1\}//p' Makefile
 
 # $(call for,GOALS,PACKAGES): the packages, if one of the goals is being made.
 for = $(if $(filter $(1),$(MAKECMDGOALS)),$(2))
-WANTED = $(PACKAGES) $(call for,test test-long compat compat-fixture,$(TEST_PACKAGES)) \
-  $(call for,test-long,zonemaster-cli) \
+WANTED = $(PACKAGES) $(call for,test-all test-rest test-long compat compat-fixture,$(TEST_PACKAGES)) \
+  $(call for,test,$(CORE_PACKAGES)) $(call for,test-long,zonemaster-cli) \
   $(call for,proofs,python3 coq) \
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
-  $(call for,drills drills-short,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
+  $(call for,wear costs,python3 iproute2 faketime mount) \
+  $(call for,drills drills-short decade,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
   $(call for,hosts forgery forgery-short,python3-venv iproute2 mount systemd debootstrap dpkg-dev faketime ldnsutils) \
   $(call for,lint-scripts,python3-venv $(shell command -v npm >/dev/null || echo npm)) \
-  $(call for,compare,dnsperf pebble python3-acme)
-SERVERS = $(call for,demo chaos chaos-short,unbound) $(call for,test test-long compat compat-fixture,$(TEST_SERVERS)) \
-  $(call for,drills drills-short,unbound knot prometheus) $(call for,compare,bind9 knot nsd) \
+  $(call for,compare,dnsperf iproute2 pebble python3-acme)
+SERVERS = $(call for,demo chaos chaos-short,unbound) $(call for,test-all test-rest test-long compat compat-fixture,$(TEST_SERVERS)) \
+  $(call for,test,$(CORE_SERVERS)) $(call for,drills drills-short decade,unbound knot prometheus) $(call for,compare,bind9 knot nsd) \
   $(call for,hosts,systemd-container dnsmasq-base) $(call for,forgery forgery-short,systemd-container nsd unbound)
 setup:
 	@if command -v apt-get >/dev/null; then \
@@ -129,20 +138,22 @@ demo: setup
 build: setup
 	cargo test --no-run
 
-test: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
-	tests/run.sh --no-fail-fast $(TESTS)
+# TESTS has options for `cargo test`.
+RUNNER = PYTHONPATH=tests python3 -B -m runner --filter '$(FILTER)'
+test: setup
+	$(RUNNER) core $(TESTS)
 
-# The Terraform test needs programs that Debian lacks; see tests/agent/updates.rs.
+# CI runs `test-rest`, which omits the tests of `make test`.
+test-all test-rest: setup $(PYTHON)/ready $(SECURITY_KEY)/ready
+	$(RUNNER) $(@:test-%=%) $(TESTS); status=$$?; $(if $(FILTER)$(TESTS),,cargo test --doc --no-fail-fast &&) exit $$status
+
 test-long: setup $(PYTHON)/ready $(SECURITY_KEY)/ready $(CLIENTS)/ready
-	tests/run.sh --tests --no-fail-fast $(TESTS) -- --ignored --skip terraform_
+	$(RUNNER) long $(TESTS)
 
 # The other unit tests of torrens-sim simulate whole clusters. `make test` runs them.
 check: lint
 	cargo test --lib --workspace --exclude torrens-sim --exclude torrens-fuzz
 	cargo test --lib a_change_of_the_rules
-
-# One more thread than cores keeps the processor busy while an integration test waits for a server.
-test test-long: export RUST_TEST_THREADS ?= $(shell echo $$(( $$(nproc) + 1 )))
 
 # Selecting a test gives the dependencies the same features as in `make test`, so that they are compiled only once.
 debug-binary: setup
@@ -199,6 +210,10 @@ chaos-short: $(if $(BINARY),setup,debug-binary)
 	PYTHONPATH=tests python3 -B -m chaos.selftest
 	$(CHAOS) --seed 741 --seeds 2 --rounds 2 --jobs 2
 
+wear costs: $(if $(BINARY),setup,debug-binary)
+	PYTHONPATH=tests python3 -B -m wear --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --out $(TARGET_DIR)/tmp/wear \
+	  --scale $(or $(SCALE),1) $(if $(filter costs,$@),--costs $(or $(ALGORITHM),ed25519))
+
 DRILLS = PYTHONPATH=tests python3 -B -m drills
 drills drills-short: drills-coverage $(if $(BINARY),setup,debug-binary)
 	$(DRILLS) --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) $(if $(JOBS),--jobs $(JOBS)) \
@@ -206,6 +221,12 @@ drills drills-short: drills-coverage $(if $(BINARY),setup,debug-binary)
 
 drills-coverage:
 	$(DRILLS) --coverage
+
+DECADES ?= 3
+decade: $(if $(BINARY),setup,debug-binary)
+	for seed in $$(seq $(SEED) $$(( $(SEED) + $(DECADES) - 1 ))); do \
+	  $(DRILLS).decade --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --seed $$seed || exit; \
+	done
 
 CONTAINERS = --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --cache $(TARGET_DIR)/tmp/hosts
 # The release whose installations have no private Unbound.
@@ -230,6 +251,10 @@ proofs: setup
 fuzz: setup
 	tests/fuzz/run.sh $(FUZZ_SECONDS) $(SEED) $(TARGETS)
 
+# Instrumented, these targets manage about one input a second.
+fuzz-signed: setup
+	TORRENS_SEED=$(SEED) TORRENS_FUZZ=$(or $(INPUTS),2000) cargo test --test fuzz_sample
+
 platforms: $(if $(BINARY),setup,debug-binary)
 	CONDA=$(CONDA) tests/platforms/run.sh $(or $(BINARY),$(TARGET_DIR)/debug/torrens) '$(STEPS)'
 
@@ -238,6 +263,15 @@ soak: setup
 
 docs:
 	python3 -B tests/reference/generate.py
+
+MDBOOK_VERSION := 0.5.2
+MDBOOK := $(abspath $(TARGET_DIR))/tmp/mdbook
+book: $(MDBOOK)/bin/mdbook
+	PATH="$(MDBOOK)/bin:$$PATH" python3 -B docs/book/build.py $(TARGET_DIR)/book
+
+$(MDBOOK)/bin/mdbook:
+	$(if $(CONDA),$(CONDA) create --quiet --yes --prefix $(MDBOOK) --override-channels -c conda-forge mdbook=$(MDBOOK_VERSION) ||) \
+	  cargo install mdbook --version $(MDBOOK_VERSION) --locked --debug --root $(MDBOOK)
 
 golden: setup
 	TORRENS_WRITE_GOLDEN=1 cargo test --lib a_change_of_the_rules

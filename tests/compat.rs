@@ -9,7 +9,7 @@ use crate::support::process::Run;
 
 const RELEASES: [&str; 4] = ["5139d82", "a0e7fcb1", "b77f640c", "766affaf"];
 
-/// Runs one check of `fixture.py` in the virtual environment that `make test` creates.
+/// Runs one check of `fixture.py` in the virtual environment that `make test-all` creates.
 fn check(release: &str, name: &str) {
     let ports = Ports::take();
     let mut python = Command::new(concat!(env!("CARGO_TARGET_TMPDIR"), "/python/bin/python"));

@@ -7,8 +7,8 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use tempfile::TempDir;
@@ -49,9 +49,10 @@ const LAST_RELEASE: &str = "--known-rules 13 --link-delay 10";
 const THIS_RELEASE: &str = "--link-delay 10";
 
 /// Without network namespaces, all tests would use the same loopback addresses.
-fn exclusive() -> MutexGuard<'static, ()> {
-    static ADDRESSES: Mutex<()> = Mutex::new(());
-    ADDRESSES.lock().unwrap_or_else(PoisonError::into_inner)
+fn exclusive() -> std::fs::File {
+    let file = std::fs::File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/operators.lock")).unwrap();
+    file.lock().unwrap();
+    file
 }
 
 struct Network {

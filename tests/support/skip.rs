@@ -9,7 +9,7 @@ pub fn test_name() -> String {
     std::thread::current().name().expect("called on the test's own thread").to_owned()
 }
 
-/// Records that this machine cannot run the current test, for `tests/run.sh` to count. Panics in CI.
+/// Records that this machine cannot run the current test, for `tests/runner` to count. Panics in CI.
 pub fn skip(reason: &str) {
     assert!(!env::var("CI").is_ok_and(|value| value == "true"), "no test may be skipped in CI: {reason}");
     let line = format!("skipped {}: {reason}\n", test_name());

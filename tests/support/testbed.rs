@@ -24,7 +24,7 @@ pub const RSA: [&str; 2] = ["--ca-algorithm", "rsa"];
 
 pub fn torrens() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_torrens"));
-    command.env("RUST_BACKTRACE", "1").env_remove("TORRENS_LOG");
+    command.env("RUST_BACKTRACE", "1").env_remove("TORRENS_LOG").env_remove("TORRENS_KEY_FILE");
     command
 }
 

@@ -1,0 +1,78 @@
+"""Builds the test executables, and selects their tests."""
+
+import json
+import re
+import subprocess
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+# The integration tests of `make test`: at least one for each subject. They may use only the Makefile's CORE packages.
+CORE = (
+    "agent::against_bind::",
+    "ca::mutual_tls::",
+    "cluster::end_to_end::",
+    "dns::validators::",
+    "layers::",
+    "manual::documented_commands::",
+    "manual::walkthrough::",
+    "recovery::backup::",
+    "titles::nsupdate::",
+)
+# Executables that only `make test-all` runs.
+EXHAUSTIVE = ("access_model", "fuzz_sample")
+# Debian has no Terraform; tests/agent/updates.rs explains how to run that test.
+MANUAL = "terraform_"
+# Unit tests share their fixtures within a process.
+UNIT_TESTS_PER_PROCESS = 25
+
+
+@dataclass(frozen=True)
+class Executable:
+    name: str
+    path: Path
+    package: Path
+
+    def tests(self, *options: str) -> list[str]:
+        listing = subprocess.check_output([self.path, "--list", "--format=terse", *options], text=True)
+        return re.findall(r"^(.*): test$", listing, re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class Batch:
+    """Tests that one process runs in sequence."""
+
+    executable: Executable
+    tests: Sequence[str]
+
+
+def build(options: Sequence[str]) -> list[Executable]:
+    """Returns the integration tests first, because they take longest."""
+    command = ["cargo", "test", "--no-run", "--message-format=json-render-diagnostics", *options]
+    messages = map(json.loads, subprocess.check_output(command, text=True).splitlines())
+    found = [
+        Executable(it["target"]["name"], Path(it["executable"]), Path(it["manifest_path"]).parent)
+        for it in messages
+        if it.get("executable") and it["profile"]["test"]
+    ]
+    return sorted(found, key=lambda it: (it.name != "main", it.name != "torrens_sim", it.name))
+
+
+def suite_of(executable: Executable, test: str) -> str:
+    is_core = test.startswith(CORE) if executable.name == "main" else executable.name not in EXHAUSTIVE
+    return "core" if is_core else "rest"
+
+
+def select(executable: Executable, suite: str, pattern: str) -> Iterator[Batch]:
+    long = executable.tests("--ignored")
+    tests = [test for test in executable.tests() if test not in long]
+    if executable.name == "main":
+        missing = [prefix for prefix in CORE if not any(test.startswith(prefix) for test in tests)]
+        assert not missing, f"CORE names tests that do not exist: {missing}"
+    if suite == "long":
+        tests = [test for test in long if MANUAL not in test]
+    else:
+        tests = [test for test in tests if suite in ("all", suite_of(executable, test))]
+    tests = [test for test in tests if re.search(pattern, f"{executable.name} {test}")]
+    size = 1 if suite == "long" or executable.name == "main" else UNIT_TESTS_PER_PROCESS
+    return (Batch(executable, tests[start : start + size]) for start in range(0, len(tests), size))
