@@ -35,6 +35,7 @@ mod pacing;
 mod pending_changes;
 mod planning;
 mod publishing;
+mod renewing;
 mod resigning;
 mod rewinding;
 mod signing;

@@ -96,6 +96,8 @@ pub const MAX_STAGED_UPDATE: usize = 1024 * 1024;
 pub const MAX_STAGED_PARTS: usize = 32;
 /// Bytes of all staged parts. Beyond this, the oldest are discarded.
 pub const MAX_STAGED_BYTES: usize = 64 * MAX_STAGED_UPDATE;
+/// Likewise for the parts of one title's owners, or of one of its delegated keys, from protocol version 18.
+pub const MAX_STAGED_BYTES_PER_WRITER: usize = 8 * MAX_STAGED_UPDATE;
 /// Existing names below the delegations that one operation adds or removes. Each is republished in the same commit.
 pub const MAX_NAMES_BELOW_CUT: usize = 1024;
 /// RRsets that a title stores in its own row; a larger title has one row per owner name. This is what owners could have
@@ -158,6 +160,10 @@ pub const MAX_RECENT_VERSIONS: usize = 8;
 /// Removed ACME consents that a title remembers, and the bytes of RDATA that each can have.
 pub const MAX_REMOVED_CONSENTS: usize = 256;
 pub const MAX_REMOVED_CONSENT: usize = 512;
+/// CNAME records followed from the name of a challenge record.
+pub const MAX_CHALLENGE_ALIASES: usize = 8;
+/// Seconds after the cancellation of an offer by the lock or recovery keys in which neither can make another alone.
+pub const OFFER_PAUSE_S: u64 = 3600;
 /// Compromised keys that a title remembers.
 pub const MAX_BLOCKED_KEYS: usize = 256;
 /// Bytes of a stored protection, with one more that each of three parties asked for: 24 keys each, and names of 255
@@ -356,6 +362,13 @@ pub const MAX_VERSION_INTERVAL: u32 = 3600;
 pub const MAX_RENEWALS_PER_VERSION: usize = 512;
 /// Times as many, where versions are rare: 32,768 signatures take about a minute.
 pub const MAX_INTERVALS_OF_RENEWALS: usize = 64;
+/// Seconds by which a signature may be renewed early, to join a batch: two default heartbeat intervals.
+pub const EARLY_RENEWAL_S: u32 = 1200;
+/// A signature also loses at most one part in this many of the shortest time between two renewals.
+pub const EARLY_RENEWAL_SHARE: u32 = 16;
+/// RRsets up to which a batch is filled. That is twice what 3,000 titles renew between two heartbeats, and bounds the wait
+/// of a change that arrives during a batch.
+pub const RENEWAL_BATCH: usize = 256;
 
 // --- DNSSEC key rollovers ---
 
@@ -394,3 +407,10 @@ pub const MAX_TIME_STAMP_REQUEST: usize = 64 + MAX_TIME_STAMP_NONCE + 10 + 16 + 
 /// Bytes that a history entry counts against `history-per-day`, besides its title's name and its event. It exceeds the
 /// size of the other fields.
 pub const HISTORY_ENTRY_OVERHEAD: usize = 128;
+
+/// Host names that the cluster reserves for members over its lifetime. They share one row.
+pub const MAX_MEMBER_HOSTS: usize = 1024;
+/// The TTL of a member's first address record. It bounds how long resolvers miss a move.
+pub const MEMBER_ADDRESS_TTL: u32 = 300;
+/// Zones whose changed NS records a proposal's preview or `torrens status` lists at a time.
+pub const MAX_ZONES_PREVIEWED: usize = 16;

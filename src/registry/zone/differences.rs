@@ -20,7 +20,7 @@ use std::sync::Arc;
 use imbl::Vector;
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{MAX_DIFFERENCE_BYTES, MAX_DIFFERENCES};
+use crate::limits::{DIFFERENCES_KEPT_S, MAX_DIFFERENCE_BYTES, MAX_DIFFERENCES};
 use crate::name::Name;
 use crate::rrset::Rtype;
 use crate::signed::SignedZone;
@@ -65,6 +65,17 @@ struct Version {
     bytes: usize,
 }
 
+impl Version {
+    /// The inception of the SOA record's RRSIG that this version replaced. It dates the previous version.
+    fn previous_inception(&self) -> Option<u32> {
+        // Ten bytes precede the RDATA, and twelve more the inception (RFC 4034 §3.1).
+        const OFFSET: usize = 22;
+        let soa = self.before.iter().find(|before| before.rtype == Rtype::SOA)?;
+        let rrsig = soa.records().find(|record| record.starts_with(&Rtype::RRSIG.0.to_be_bytes()))?;
+        Some(u32::from_be_bytes(*rrsig.get(OFFSET..)?.first_chunk()?))
+    }
+}
+
 /// The latest versions of a zone without a gap, up to the published one. Cheap to clone.
 #[derive(Clone, Default, Debug)]
 pub struct Differences {
@@ -76,6 +87,25 @@ impl Differences {
     /// Adds what the version after the last one touched. Its stored form, unless that is over the limit alone, and how
     /// many versions had to go for it, the earliest first.
     pub fn push(&mut self, touched: impl Iterator<Item = Before>) -> (Option<Vec<u8>>, usize) {
+        self.push_and_expire(touched, |versions| versions.len() > MAX_DIFFERENCES)
+    }
+
+    /// Unstable: like [`Self::push`], but limits the age of the versions instead of their number. `inception` is that of
+    /// the new version's signatures.
+    #[doc(hidden)]
+    pub fn push_at(&mut self, touched: impl Iterator<Item = Before>, inception: u32) -> (Option<Vec<u8>>, usize) {
+        // A version can also be in the future, after operators have set consensus time back.
+        let is_distant = |other: u32| inception.wrapping_sub(other).cast_signed().unsigned_abs() > DIFFERENCES_KEPT_S;
+        self.push_and_expire(touched, |versions| {
+            versions.get(1).is_some_and(|second| second.previous_inception().is_none_or(is_distant))
+        })
+    }
+
+    fn push_and_expire(
+        &mut self,
+        touched: impl Iterator<Item = Before>,
+        has_first_expired: impl Fn(&Vector<Version>) -> bool,
+    ) -> (Option<Vec<u8>>, usize) {
         let earlier = self.versions.len();
         let (mut before, mut bytes) = (Vec::new(), 0);
         for it in touched {
@@ -87,16 +117,16 @@ impl Differences {
             }
         }
         let encoded = codec::encode(&before);
-        self.push_version(Version { before: before.into(), bytes: encoded.len() });
+        self.push_version(Version { before: before.into(), bytes: encoded.len() }, has_first_expired);
         let is_kept = !self.versions.is_empty();
         let gone = earlier + usize::from(is_kept) - self.versions.len();
         (is_kept.then_some(encoded), gone)
     }
 
-    fn push_version(&mut self, version: Version) {
+    fn push_version(&mut self, version: Version, has_first_expired: impl Fn(&Vector<Version>) -> bool) {
         self.bytes += version.bytes;
         self.versions.push_back(version);
-        while self.versions.len() > MAX_DIFFERENCES || self.bytes > MAX_DIFFERENCE_BYTES {
+        while has_first_expired(&self.versions) || self.bytes > MAX_DIFFERENCE_BYTES {
             let first = self.versions.pop_front().expect("what has bytes has versions");
             self.bytes -= first.bytes;
         }
@@ -111,7 +141,7 @@ impl Differences {
             if !before.iter().all(is_whole) {
                 return None;
             }
-            differences.push_version(Version { before: before.into(), bytes: row.len() });
+            differences.push_version(Version { before: before.into(), bytes: row.len() }, |_| false);
         }
         Some(differences)
     }
@@ -226,6 +256,28 @@ mod tests {
             differences.push(std::iter::empty());
         }
         assert_eq!(differences.len(), MAX_DIFFERENCES);
+    }
+
+    #[test]
+    fn a_week_of_versions_is_kept_however_many_they_are() {
+        const WEEK: usize = DIFFERENCES_KEPT_S as usize / 60;
+        let soa = |inception: u32| {
+            let records = [&[0, 46, 0, 1, 0, 0, 0, 0, 0, 16][..], &[0; 12], &inception.to_be_bytes()].concat();
+            std::iter::once(Before { name: name("z."), rtype: Rtype::SOA, records })
+        };
+        let (mut differences, mut rows) = (Differences::default(), std::collections::VecDeque::new());
+        // One version a minute, across the wrap of RRSIG times.
+        let mut now = u32::MAX - DIFFERENCES_KEPT_S;
+        for count in 1..2 * WEEK {
+            let (row, gone) = differences.push_at(soa(now), now.wrapping_add(60));
+            now = now.wrapping_add(60);
+            rows.extend(row);
+            rows.drain(..gone);
+            assert_eq!(differences.len(), count.min(WEEK + 1));
+        }
+        assert_eq!(Differences::load(rows.iter().map(Vec::as_slice)).unwrap().len(), WEEK + 1);
+        differences.push_at(soa(now), now.wrapping_sub(9 * DIFFERENCES_KEPT_S));
+        assert_eq!(differences.len(), 1, "time was set back");
     }
 
     /// Records of these bytes in all, or a few less.

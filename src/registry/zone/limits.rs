@@ -27,8 +27,10 @@ pub const MAX_GENESIS: usize = 256 * 1024 * 1024;
 
 // --- Signing ---
 
-/// Versions of a zone that a secondary may be behind and still get the difference alone: minutes of a busy register,
-/// days of a quiet one. A row of the state each.
+/// Seconds for which a secondary may be behind and still get an incremental transfer. With either algorithm's default
+/// policy, every signature has been replaced by then, so that a full transfer is smaller.
+pub const DIFFERENCES_KEPT_S: u32 = 7 * 86_400;
+/// Versions that a secondary may be behind instead, before protocol version 18.
 pub const MAX_DIFFERENCES: usize = 4096;
 /// Bytes of what these versions changed, for each zone: at half a kilobyte for an operation more than 20,000 of them,
 /// or the renewals of 60,000 RRsets. A version that changes more than this is transferred as the whole zone.

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::ZoneMachine;
 use super::stored::{heartbeat_key, queued_name_key, start_key, title_queue_key, whole_key};
 use super::window::Window;
-use crate::limits::MAX_RENEWALS_PER_VERSION;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -34,9 +33,7 @@ impl ZoneMachine {
         self.renewals.set_time(now);
         if self.version.is_none() && !self.is_held && self.next_start() <= now {
             let has_changed = directory.policies().has_changed(&self.apex);
-            let most = if has_changed { self.policy.renewals_at_once() } else { MAX_RENEWALS_PER_VERSION };
-            let due = self.renewals.due(now, most);
-            let mut renew: BTreeSet<(Name, Rtype)> = due.map(|(name, rtype)| (name.clone(), rtype)).collect();
+            let mut renew = self.due_renewals(has_changed, now);
             let renews = !renew.is_empty();
             let beats = self.next_heartbeat().is_some_and(|due| due <= now);
             let (large, ahead) = self.finish_ahead(directory, now);
@@ -44,6 +41,9 @@ impl ZoneMachine {
             let is_ready = !self.whole.is_empty() || self.pending_changes.is_ready() || large.is_some();
             rows.extend(self.add_resigning(&mut renew, is_ready, now));
             if is_ready || !renew.is_empty() || beats || self.chains.is_switching() {
+                if !is_ready {
+                    self.add_early_renewals(&mut renew, window, progress);
+                }
                 let interval = self.policy.heartbeat.filter(|_| beats);
                 let heartbeat = interval.map(|interval| Heartbeat { height: progress.height, time: now, interval });
                 let zonemd = self.wants_digest();

@@ -12,6 +12,7 @@ use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
+use torrens_registry::directory::rules::WITH_BATCHED_RENEWAL;
 use torrens_registry::signing::rrsig::validity_of;
 use torrens_zone::differences::Before;
 use torrens_zone::name::Name;
@@ -100,7 +101,11 @@ impl ZoneMachine {
         let touched = puts.chain(plan.deletes.iter().cloned());
         let before = touched.map(|(name, rtype)| Before::of(&self.published, name, rtype));
         let first = plan.serial.wrapping_sub(self.differences.len() as u32);
-        let (difference, gone) = self.differences.push(before);
+        let (difference, gone) = if self.rules >= WITH_BATCHED_RENEWAL {
+            self.differences.push_at(before, (plan.started.seconds() as u32).wrapping_sub(self.policy.backdating))
+        } else {
+            self.differences.push(before)
+        };
         rows.extend(difference.map(|it| Row::put(Table::Difference, difference_key(&self.apex, plan.serial), it)));
         let gone = (0..gone as u32).map(|at| difference_key(&self.apex, first.wrapping_add(at)));
         rows.extend(gone.map(|key| Row::delete(Table::Difference, key)));

@@ -3,6 +3,7 @@
 
 mod activity;
 mod denial;
+mod renewing;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

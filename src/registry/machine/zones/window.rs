@@ -51,9 +51,14 @@ impl Window {
         self.row()
     }
 
+    /// Whether any zone has taken such changes in the last few rounds.
+    pub fn is_narrow(&self, round: u64) -> bool {
+        round < self.narrow_until
+    }
+
     /// The bulks that a zone may have open for each of its signing keys after this commit, if it has `open` now.
     pub fn bulks(&self, open: usize, stage: Stage, now: Progress) -> usize {
-        if now.round >= self.narrow_until {
+        if !self.is_narrow(now.round) {
             return WINDOW_BULKS;
         }
         let has_passed = |intervals: u64, last: Progress| {
@@ -71,7 +76,7 @@ impl Window {
 
     /// Records that a zone has opened bulks.
     pub fn on_opened(&mut self, stage: Stage, now: Progress) -> Option<Row> {
-        (now.round < self.narrow_until && stage != Stage::LaterPass).then(|| {
+        (self.is_narrow(now.round) && stage != Stage::LaterPass).then(|| {
             self.last_opened = now;
             if stage == Stage::Start {
                 self.last_batch = now;

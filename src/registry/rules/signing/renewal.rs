@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 
 use super::policy::Policy;
 use super::rrsig::{Validity, validity_of};
+use crate::limits::{EARLY_RENEWAL_S, EARLY_RENEWAL_SHARE, RENEWAL_BATCH};
 use torrens_core::internal::FixedBug;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
@@ -110,6 +111,19 @@ impl Renewals {
         due.chain(self.lowered.iter().map(|(name, rtype)| (name, *rtype))).take(limit)
     }
 
+    /// Unstable: adds the signatures that are due soon after `now` to `batch`, earliest first, while it has capacity.
+    #[doc(hidden)]
+    pub fn fill_batch(&self, batch: &mut BTreeSet<(Name, Rtype)>, now: Timestamp) {
+        let shortest = self.policy.renewal.saturating_sub(self.policy.jitter);
+        let horizon = now.later_by(EARLY_RENEWAL_S.min(shortest / EARLY_RENEWAL_SHARE).into());
+        for (due, name, rtype) in self.schedule(now) {
+            if due > horizon || batch.len() >= RENEWAL_BATCH {
+                break;
+            }
+            batch.insert((name.clone(), rtype));
+        }
+    }
+
     /// Seconds until the first signature outside `renewed` expires. `None` if there is none, or it has expired: then
     /// nothing is gained if secondaries drop the zone.
     pub fn left_beside(&self, renewed: &BTreeSet<(Name, Rtype)>, now: Timestamp) -> Option<u32> {
@@ -142,6 +156,9 @@ impl Renewals {
         self.by_expiration.is_empty()
     }
 }
+
+#[cfg(test)]
+mod schedule_tests;
 
 #[cfg(test)]
 mod tests {

@@ -121,5 +121,8 @@ switches! {
     18 WITH_PLANNED_RETIREMENT           "a root can leave the chains first, and retire when its certificates have expired";
     18 WITH_RECOVERY_DECISIONS           "only a signed decision gives up history, and it starts a new epoch";
     18 WITH_ACCESS_CONTROL               "a request changes only what its signers saw, and access can be removed at once";
+    18 WITH_BATCHED_RENEWAL              "RRSIGs are renewed in batches, and the differences for IXFR expire by age";
+    18 WITH_HOLDER_IDS                   "the cluster records which member has each share of a root, and who signed";
+    18 WITH_MEMBER_NAMES                 "members' host names, NS records and CRL URLs follow the member list";
     18 WITH_BLOCKED_KEYS                 "a key that was revoked as compromised is not certified again for its title";
 }

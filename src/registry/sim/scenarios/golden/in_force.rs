@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use crate::limits;
 use torrens_machine::cost::PRICES;
 use torrens_registry::directory::rules::{
-    WITH_ACCESS_CONTROL, WITH_BACKGROUND_BULKS, WITH_BEACONS, WITH_CERTIFICATE_QUEUE, WITH_CHALLENGES,
-    WITH_CLOCKS_APART, WITH_COST_BUDGET, WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION, WITH_LARGE_UPDATES,
-    WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_NOTES, WITH_OUTSIDE_ROOTS, WITH_PACKED_ROWS, WITH_PLANNED_RETIREMENT,
-    WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0, WITH_SIGNING_WINDOW, WITH_TERMS, WITH_TIME_STAMPS,
-    WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
+    WITH_ACCESS_CONTROL, WITH_BACKGROUND_BULKS, WITH_BATCHED_RENEWAL, WITH_BEACONS, WITH_CERTIFICATE_QUEUE,
+    WITH_CHALLENGES, WITH_CLOCKS_APART, WITH_COST_BUDGET, WITH_FREE_RENEWALS, WITH_KEY_CONFIRMATION,
+    WITH_LARGE_UPDATES, WITH_LONG_LIVES, WITH_LOST_CERTIFICATES, WITH_MEMBER_NAMES, WITH_NOTES, WITH_OUTSIDE_ROOTS,
+    WITH_PACKED_ROWS, WITH_PLANNED_RETIREMENT, WITH_PROPOSALS, WITH_PROTECTION, WITH_REVOCATION, WITH_SIG0,
+    WITH_SIGNING_WINDOW, WITH_TERMS, WITH_TIME_STAMPS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_zone::rdata::check_rdata;
 use torrens_zone::records::why_not_allowed;
@@ -158,9 +158,13 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_safeguards = of_safeguards.iter().filter(|_| rules >= WITH_ZONE_SAFEGUARDS);
     let of_access = values![
         MAX_KEPT_GRANTS MAX_RECENT_CHANGES MAX_RECENT_VERSIONS MAX_BLOCKED_KEYS
-        MAX_REMOVED_CONSENTS MAX_REMOVED_CONSENT CERTIFICATE_SCAN_US
+        MAX_REMOVED_CONSENTS MAX_REMOVED_CONSENT CERTIFICATE_SCAN_US OFFER_PAUSE_S MAX_STAGED_BYTES_PER_WRITER
     ];
     let of_access = of_access.iter().filter(|_| rules >= WITH_ACCESS_CONTROL);
+    let of_batches = values![DIFFERENCES_KEPT_S EARLY_RENEWAL_S EARLY_RENEWAL_SHARE RENEWAL_BATCH];
+    let of_batches = of_batches.iter().filter(|_| rules >= WITH_BATCHED_RENEWAL);
+    let of_hosts = values![MAX_MEMBER_HOSTS MEMBER_ADDRESS_TTL];
+    let of_hosts = of_hosts.iter().filter(|_| rules >= WITH_MEMBER_NAMES);
     values
         .iter()
         .chain(of_revocation)
@@ -188,6 +192,8 @@ pub fn limits_in_force(rules: u16) -> String {
         .chain(of_approvals)
         .chain(of_safeguards)
         .chain(of_access)
+        .chain(of_hosts)
+        .chain(of_batches)
         .map(|(name, value)| format!("limit {name} {value}\n"))
         .collect()
 }
