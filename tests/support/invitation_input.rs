@@ -7,5 +7,6 @@ use torrens_server::internal::{Roster, fuzz_invitation};
 pub fn invitation(bytes: &[u8]) -> usize {
     let (home, inviter) = (tempfile::tempdir().unwrap(), include_str!("../fuzz/corpus/text_file/card"));
     let roster = Roster::open(home.path(), read_card(inviter.lines().next().unwrap()).unwrap(), 4, &[]).unwrap();
-    tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(fuzz_invitation(roster, bytes))
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    runtime.block_on(fuzz_invitation(roster, bytes))
 }
