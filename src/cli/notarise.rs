@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use super::cluster::{ClusterArgs, authority_file};
 use super::output::{Failure, Report, date};
 use super::replacement::Replacement;
-use super::trust::roots::certificates;
+use torrens_client::internal::root_bundle::certificates;
 use torrens_client::shell::shell_word;
 use torrens_client::{Client, input};
 use torrens_core::time::Timestamp;

@@ -27,8 +27,8 @@ use self::agenda::Agenda;
 use super::cluster::{ClusterArgs, title_name};
 use super::local_time;
 use super::output::{Failure, Report, date, table};
-use torrens_client::health::{Check, MemberNames};
-use torrens_client::internal::{Problem, Rank, Triage};
+use torrens_client::health::{Check, MemberNames, exposed_keys};
+use torrens_client::internal::{Problem, Procedures, Rank, Triage};
 use torrens_client::liars::Lie;
 use torrens_client::report::Misbehaviour;
 use torrens_client::report::quota::ZoneQuotaReport;
@@ -89,6 +89,7 @@ impl Args {
                 status.cluster.body.network
             )));
         }
+        let version = status.cluster.body.rules;
         let survey = async {
             let survey = client.survey().await;
             let names = client.names_in(&survey);
@@ -98,19 +99,23 @@ impl Args {
             let status = client.complete_status(status).await;
             (client.health_checks(&status).await, status)
         };
-        let ((mut checks, status), departed, quotas, settings, agenda, ((mut sections, unread), survey, names)) = tokio::join!(
+        let ((mut checks, status), departed, quotas, settings, procedures, ((mut sections, unread), survey, names)) = tokio::join!(
             health,
             client.departed_members(),
             client.zone_quotas(),
             client.settings(),
-            Agenda::read(client),
+            Procedures::read(client, version),
             survey
         );
         checks.extend(survey.findings(None));
-        let unread =
-            unread.or_else(|| departed.as_ref().err().or(settings.as_ref().err()).or(agenda.as_ref().err()).cloned());
-        let (settings, mut agenda) = (settings.ok().flatten(), agenda.unwrap_or_default());
+        let unread = unread
+            .or_else(|| departed.as_ref().err().or(settings.as_ref().err()).or(procedures.as_ref().err()).cloned());
+        let (settings, mut agenda) = (settings.ok().flatten(), Agenda::default());
         checks.extend(departed.unwrap_or_default());
+        if let Ok(procedures) = &procedures {
+            checks.extend(procedures.epoch.iter().flat_map(exposed_keys));
+            checks.iter_mut().for_each(|check| procedures.advise(check));
+        }
         // The status matters most when reads fail, so it is shown without the quotas then.
         let quotas = quotas.unwrap_or_default();
         let unacknowledged = violations::without_acknowledged(client, &status, self.acknowledge_violations)?;
@@ -127,6 +132,12 @@ impl Args {
         let of_sections = sections.iter().flat_map(|section| section.troubles.clone());
         found.extend(of_sections.map(|trouble| Problem::ranked(Rank::Warning, trouble)));
         found.extend(unread.map(|error| Problem::ranked(Rank::Symptom, sections::incomplete(&error))));
+        if let Some(moved) = agenda.moved.take() {
+            problems::explain_by_move(&mut found, moved);
+        }
+        if let Ok(procedures) = &procedures {
+            agenda.add_procedures(procedures, &mut found);
+        }
         let triage = Triage::of(found);
         let text = problems::headline(&triage, &names)
             + &text(&status, &quotas, &client.anchor().fingerprint(), &names)

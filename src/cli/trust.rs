@@ -2,7 +2,6 @@
 
 pub(super) mod accept_recovery;
 pub(super) mod host;
-pub(super) mod roots;
 pub(super) mod source;
 
 use std::collections::BTreeMap;
@@ -21,6 +20,7 @@ use super::status::outage::explained;
 use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::files::file;
 use torrens_client::files::rollback::Rollback;
+use torrens_client::internal::root_bundle;
 use torrens_client::{Client, Cluster, input};
 use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::signing::keyring::TrustAnchor;
@@ -141,7 +141,8 @@ impl Refresh {
         if !is_writable {
             eprintln!("torrens: this does not change the machine's roots or anchors: `sudo torrens trust update` does");
         }
-        let roots_changed = is_writable && roots::refresh(&authority_file(&path), &set)?;
+        let roots_changed = is_writable
+            && root_bundle::refresh(&authority_file(&path), &set).map_err(|error| Failure::Usage(error.to_string()))?;
         let anchors = anchors_file(&path);
         if is_writable && client.configuration().is_some() && anchors.exists() {
             let text = delv_conf(&client);
@@ -184,7 +185,7 @@ impl Add {
             Source::Url(_) => client.best_authorities().await,
             Source::File(_) => client.known_authorities(),
         };
-        let roots = authorities.map_or_else(|_| to_pem(&client.anchor().ca), |it| roots::bundle(&it.body, ""));
+        let roots = authorities.map_or_else(|_| to_pem(&client.anchor().ca), |it| root_bundle::bundle(&it.body, ""));
         write(&file, &text, roots, &client).map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?;
         let mut report = report(&client, &file, "added");
         let [roots, anchors] = [authority_file(&file), anchors_file(&file)].map(|path| path.display().to_string());

@@ -1,5 +1,6 @@
 //! Operators renew the CA of a running testbed with their offline root shares, and stock clients verify the results.
 
+mod next_steps;
 mod outside;
 mod renewing;
 mod resharing;

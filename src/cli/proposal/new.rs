@@ -5,11 +5,12 @@ use serde_json::json;
 
 use super::kinds::{Context, Kind};
 use super::notes::Reason;
-use super::{Connection, refused, show, sign, versions};
+use super::{Connection, backup_warning, refused, show, sign, versions};
 use crate::cli::approver::ApproverArgs;
 use crate::cli::local_time;
 use crate::cli::output::{Exit, Failure, Report, readable};
 use crate::limits::{MAX_PROPOSAL, MAX_PROPOSAL_DAYS};
+use torrens_client::Client;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::directory::rejection::Rejection;
@@ -68,9 +69,12 @@ impl NewArgs {
 }
 
 impl Proposer {
-    /// Proposes a change that depends only on its author.
-    pub async fn propose_change(self, change: impl FnOnce(ReplicaId) -> Change) -> Result<Report, Failure> {
-        self.propose(&[], async |context| Ok(change(context.author))).await
+    /// Proposes a change that depends only on the cluster and its author.
+    pub async fn propose_change(
+        self,
+        change: impl AsyncFnOnce(&Client, ReplicaId) -> Result<Change, Failure>,
+    ) -> Result<Report, Failure> {
+        self.propose(&[], async |context| change(context.client, context.author).await).await
     }
 
     async fn propose(
@@ -94,6 +98,9 @@ impl Proposer {
         // An upgrade can be drafted before the release is installed everywhere. Submitting it makes the check.
         if !(self.draft && matches!(change, Change::Upgrade(_))) {
             versions::check(&client, &change, leave_behind).await?;
+        }
+        if !self.draft {
+            backup_warning::warn(&client, dir, &change).await;
         }
         let revision = client.revision(&change.subject()).await?;
         let expires = revision.agreed_time.max(local_time()).later_by(self.expires_in.into());

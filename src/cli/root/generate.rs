@@ -78,7 +78,7 @@ impl MemberArgs {
             new_passphrase: (self.lock || self.session.passphrase_file.is_some()).then_some(&new_passphrase),
             passphrase: &|| self.passphrase(),
         };
-        Ok(report(&self.directory, &protocol(&exchange, &inputs, local_time())?))
+        Ok(report(&self.directory, &protocol(&exchange, &inputs, local_time())?, root::list))
     }
 
     fn passphrase(&self) -> Result<Zeroizing<String>, String> {

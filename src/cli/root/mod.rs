@@ -2,6 +2,7 @@
 
 mod generate;
 mod holder;
+mod members;
 mod receive;
 mod request;
 mod reshare;
@@ -94,12 +95,26 @@ fn refuse_unchecked(exchange: &Exchange, checked: Option<Fingerprint>) -> Option
     (checked != Some(exchange.request().fingerprint())).then(|| Report::refused("request-mismatch", reason))
 }
 
+/// Such as "holder 0, holder 2".
+fn holder_list(ids: &[ReplicaId]) -> String {
+    ids.iter().map(|id| format!("holder {}", id.0)).collect::<Vec<_>>().join(", ")
+}
+
+/// The files of a signing, and the errors about them, write holder IDs like seats.
+fn signing_failure(error: RootError) -> Failure {
+    let mut text = error.to_string();
+    if text.contains("replica-") {
+        text += "\nHere replica-N is holder N, whose member `torrens root show --check` names";
+    }
+    Failure::Usage(text)
+}
+
 fn numbers(members: &[ReplicaId]) -> Vec<u8> {
     members.iter().map(|member| member.0).collect()
 }
 
-/// Says what a run wrote, and what to do next.
-fn report(directory: &Path, outcome: &Outcome) -> Report {
+/// Says what a run wrote, and what to do next. `senders` names the participants of a round.
+fn report(directory: &Path, outcome: &Outcome, senders: fn(&[ReplicaId]) -> String) -> Report {
     let written: Vec<String> = outcome.written.iter().map(|path| path.display().to_string()).collect();
     let mut text = written.iter().fold(String::new(), |text, path| format!("{text}Wrote {path}.\n"));
     let submit = format!("`torrens root submit {}`", directory.display());
@@ -108,7 +123,7 @@ fn report(directory: &Path, outcome: &Outcome) -> Report {
             format!(
                 "Round {round} needs messages from {}. Pass the directory on, and run this command again when they \
                  are in it.",
-                list(missing)
+                senders(missing)
             ),
             json!({ "result": "waiting", "round": round, "missing": numbers(missing) }),
         ),
@@ -132,13 +147,13 @@ fn report(directory: &Path, outcome: &Outcome) -> Report {
             format!(
                 "The dealings of {} are missing. Pass the directory to those holders for `torrens root reshare`, and then \
                  run this command again.",
-                list(missing)
+                holder_list(missing)
             ),
             json!({ "result": "awaiting-dealers", "missing": numbers(missing) }),
         ),
         Progress::Reshared { missing } if missing.is_empty() => (
-            "Every member has stored its new share. Sign once with the new shares. Then destroy all copies of the earlier \
-             ones, which can still sign together, and record the resharing: see `torrens proposal new root-reshared --help`."
+            "Every member has stored its new share. Record the resharing: see `torrens proposal new root-reshared --help`. \
+             Then sign once with the new shares, and destroy all copies of the earlier ones, which can still sign together."
                 .into(),
             json!({ "result": "reshared" }),
         ),

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::members::Participants;
 use super::show;
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::local_time;
@@ -45,6 +46,9 @@ pub struct Args {
     /// IDs of the holders that will reshare the root: exactly f + 1 of them
     #[arg(long, value_name = "ID,...", value_delimiter = ',', requires = "reshare")]
     dealers: Vec<u8>,
+    /// Accept signers or dealers that the cluster does not know as members, such as a former member who takes part
+    #[arg(long, conflicts_with = "new_root")]
+    any_holders: bool,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -69,10 +73,16 @@ impl Args {
             let signers = choose_signers(holders, algorithm, &self.signers)?;
             (signing_task(&set, root, signers, now)?, "`torrens root sign`")
         };
+        let participants = Participants::of(&client, &set, &task).await;
+        let has_chosen = !self.signers.is_empty() || !self.dealers.is_empty();
+        if let Some(participants) = participants.as_ref().filter(|_| has_chosen && !self.any_holders) {
+            participants.require_members()?;
+        }
         let version = client.status().await?.cluster.body.rules;
         let request = Request::new(client.cluster().network, now, task).for_protocol(version);
         let exchange = Exchange::create(&self.directory, request)?;
         let (mut report, directory) = (show::describe(&exchange), self.directory.display());
+        report.text.extend(participants.as_ref().map(Participants::text));
         report.text += &format!(
             "\nPass {directory} to the holders. Each runs `torrens root show {directory} --check`, then \
              {command} offline.\n"

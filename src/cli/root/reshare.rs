@@ -35,6 +35,6 @@ impl Args {
         if let Some(refusal) = refuse_unchecked(&exchange, Some(self.request)) {
             return Ok(refusal);
         }
-        Ok(report(&self.directory, &root::reshare(&exchange, &self.share.read()?, self.fingerprint)?))
+        Ok(report(&self.directory, &root::reshare(&exchange, &self.share.read()?, self.fingerprint)?, root::list))
     }
 }

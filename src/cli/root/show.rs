@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use super::numbers;
+use super::members::Participants;
 use super::request::{authorities, generation_task, resharing_task, signing_task};
+use super::{holder_list, numbers};
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::local_time;
 use crate::cli::output::{Failure, Report};
@@ -19,7 +20,7 @@ use torrens_registry::ca::profile::Period;
 use torrens_registry::ca::renewal::Document;
 use torrens_registry::ca::{Algorithm, Authority};
 use torrens_registry::governance::authorities::fingerprint;
-use torrens_server::root::{Constraints, Exchange, Request, Review, Task, list};
+use torrens_server::root::{Constraints, Exchange, Request, Review, Task};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
@@ -53,12 +54,14 @@ impl Args {
         if let Some(reason) = mismatch(&client, request).await? {
             return Ok(Report::refused("request-mismatch", &format!("do not use this request: {reason}")));
         }
+        let participants = Participants::of(&client, &client.recent_authorities().await?.body, &request.task).await;
+        report.text.extend(participants.as_ref().map(Participants::text));
         report.text += "\nThe request matches the cluster's state.\n";
         // Earlier releases write such requests, so this is no refusal.
         let is_outdated = request.is_outdated(client.status().await?.cluster.body.rules);
         report.json["outdated_format"] = is_outdated.into();
         if is_outdated {
-            report.text += "Warning: it selects older, weaker protocols than the cluster supports. Unless a holder \
+            report.text += "warning: it selects older, weaker protocols than the cluster supports. Unless a holder \
                             needs them, make a new request with this release.\n";
         }
         Ok(report)
@@ -105,7 +108,7 @@ pub(super) fn describe(exchange: &Exchange) -> Report {
         Review::Sign { root, signers, documents } => {
             page.root(root);
             let quantity = if root.algorithm() == Algorithm::Rsa { "any f + 1 of" } else { "all of" };
-            page.line("signers", format_args!("{quantity} {}", list(signers)));
+            page.line("signers", format_args!("{quantity} {}", holder_list(signers)));
             page.json["signers"] = numbers(signers).into();
             let documents: Vec<Page> = documents.iter().map(describe_document).collect();
             page.text.extend(documents.iter().map(|document| &*document.text));
@@ -121,7 +124,7 @@ pub(super) fn describe(exchange: &Exchange) -> Report {
         Review::Reshare { root, dealers, committee } => {
             page.root(root);
             page.text += "\nNew shares for the cluster's members\n";
-            page.line("dealers", list(dealers));
+            page.line("dealers", holder_list(dealers));
             page.json["dealers"] = numbers(dealers).into();
             page.holders(committee);
         }

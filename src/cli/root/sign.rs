@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{SessionArgs, abandoned, report, show};
+use super::{SessionArgs, abandoned, holder_list, report, show, signing_failure};
 use crate::cli::local_time;
 use crate::cli::output::{Failure, Report, readable};
 use torrens_server::config::root_share::AnyRootShare;
@@ -40,6 +40,7 @@ impl Args {
             return Ok(abandoned(root::abandon(&exchange, share()?.member(), &state)?));
         };
         eprintln!("{}", readable(&show::describe(&exchange).text));
-        Ok(report(&self.directory, &root::sign(&exchange, &fingerprint, &share()?, &state, local_time())?))
+        let outcome = root::sign(&exchange, &fingerprint, &share()?, &state, local_time()).map_err(signing_failure)?;
+        Ok(report(&self.directory, &outcome, holder_list))
     }
 }

@@ -2,15 +2,20 @@
 
 use std::path::PathBuf;
 
+use super::signing_failure;
 use crate::cli::output::{Failure, Report, readable};
 use crate::cli::proposal::new::Proposer;
+use torrens_client::Client;
+use torrens_registry::directory::rules::WITH_HOLDER_IDS;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::RootSigned;
-use torrens_server::root::{self, Combined, Exchange};
+use torrens_registry::internal::RootSigners;
+use torrens_server::root::{self, Combined, Exchange, Signers, Task};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Verifies the signatures and makes a `root-signed` proposal, which needs no other member's approval. This needs no share.
+From protocol version 18, it counts as a check of each signer's share.
 
 Example:
   torrens root submit signing")]
@@ -24,10 +29,23 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        let Combined { documents, ignored } = root::combine(&Exchange::open(&self.directory)?)?;
+        let exchange = Exchange::open(&self.directory)?;
+        let (Combined { documents, ignored }, Signers { holders, sharing }) =
+            root::combine_with_signers(&exchange).map_err(signing_failure)?;
         for error in ignored {
-            eprintln!("torrens: warning: {}", readable(&error.to_string()));
+            eprintln!("warning: {}", readable(&error.to_string()));
         }
-        self.proposer.propose_change(|member| Change::RootSigned(RootSigned { member, documents })).await
+        let change = async |client: &Client, member| {
+            let signed = RootSigned { member, documents };
+            let (status, set) = tokio::try_join!(client.status(), client.authorities())?;
+            if status.cluster.body.rules >= WITH_HOLDER_IDS
+                && let Task::Sign { root, .. } = &exchange.request().task
+                && let Some(root) = set.body.root_of(root).map(|root| root.number)
+            {
+                return Ok(Change::RootSigners(RootSigners { signed, root, sharing: sharing.to_bytes(), holders }));
+            }
+            Ok(Change::RootSigned(signed))
+        };
+        self.proposer.propose_change(change).await
     }
 }

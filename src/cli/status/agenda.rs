@@ -6,19 +6,24 @@ use serde::Serialize;
 
 use super::problems::sentence;
 use crate::cli::local_time;
+use torrens_client::diagnosis::Trouble;
 use torrens_client::health::{Check, Survey};
-use torrens_client::internal::{Problem, Rank};
+use torrens_client::internal::{Due, Problem, Procedures, Rank};
 use torrens_client::limits::DEADLINES_SHOWN;
 use torrens_client::report::proposals::ProposalReport;
-use torrens_client::{Client, NotConfirmed};
+use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_registry::governance::Status;
 
 #[derive(Default)]
 pub(super) struct Agenda {
-    /// Whether the tasks are those of this machine's operator, rather than of any.
-    pub is_personal: bool,
+    /// The proposals that this machine's operator can approve. `None` if the agenda is that of all operators.
+    own_reviews: Option<Vec<Digest>>,
     pub tasks: Vec<Task>,
+    /// What is under way, but needs nothing from the reader.
+    pub others: Vec<Task>,
+    /// This machine's member has an address that the others do not know yet.
+    pub moved: Option<Trouble>,
     pub deadlines: BTreeSet<Deadline>,
 }
 
@@ -34,30 +39,52 @@ pub(super) struct Deadline {
     what: String,
 }
 
-impl Task {
-    pub fn review(proposal: &ProposalReport) -> Self {
-        Self { what: format!("{} awaits approval", name(proposal)), action: "run `torrens proposal review`".into() }
-    }
-}
-
 fn name(proposal: &ProposalReport) -> String {
     format!("proposal {:.12} ({})", proposal.id.to_string(), proposal.summary.replace('\n', " "))
 }
 
 impl Agenda {
-    pub async fn read(client: &Client) -> Result<Self, NotConfirmed> {
-        let (proposals, epoch) = tokio::try_join!(client.proposals(""), client.epoch_report())?;
-        let mut agenda = Self::default();
-        for proposal in proposals {
-            let is_open = proposal.status == Status::Open;
-            agenda.tasks.extend(is_open.then(|| Task::review(&proposal)));
-            agenda.add(proposal.due, format!("{} {}", name(&proposal), if is_open { "expires" } else { "applies" }));
+    /// Makes this the agenda of the operator who can approve `awaiting`.
+    #[cfg(feature = "server")]
+    pub fn personalize(&mut self, awaiting: &[ProposalReport]) {
+        self.own_reviews = Some(awaiting.iter().map(|proposal| proposal.id).collect());
+    }
+
+    /// Adds the next step of each procedure, unless it is a problem's remedy, and removes advice that is already followed.
+    pub fn add_procedures(&mut self, procedures: &Procedures, problems: &mut [Problem]) {
+        for Due { what, action } in procedures.due() {
+            let is_listed = problems.iter().any(|problem| problem.trouble.remedy == action)
+                || self.tasks.iter().any(|task| task.action == action);
+            self.tasks.extend((!is_listed).then_some(Task { what, action }));
         }
-        if let Some(epoch) = epoch {
-            agenda.add(epoch.transition.map(|it| it.expires), "the epoch change is abandoned unless it is complete");
-            agenda.add(epoch.next_refresh, "shares are refreshed, which makes all backups obsolete");
+        problems.iter_mut().for_each(|problem| procedures.defer(&mut problem.trouble.remedy));
+        self.tasks.iter_mut().for_each(|task| procedures.defer(&mut task.action));
+        procedures.proposals.iter().for_each(|proposal| self.add_proposal(proposal, procedures));
+        let Some(epoch) = &procedures.epoch else { return };
+        self.add(epoch.next_refresh, "shares are refreshed, which makes all backups obsolete");
+        if let Some(transition) = &epoch.transition {
+            self.add(Some(transition.expires), "the epoch change is abandoned unless it is complete");
+            let awaited: Vec<String> = transition.waiting_for.iter().map(ToString::to_string).collect();
+            let action = match awaited.is_empty() {
+                true => "wait for the replicas to complete it".into(),
+                false => format!("wait for {}, whose operators must have their replicas running", awaited.join(", ")),
+            };
+            self.others.push(Task { what: "an epoch change is in progress".into(), action });
         }
-        Ok(agenda)
+    }
+
+    fn add_proposal(&mut self, proposal: &ProposalReport, procedures: &Procedures) {
+        let (name, is_open) = (name(proposal), proposal.status == Status::Open);
+        self.add(proposal.due, format!("{name} {}", if is_open { "expires" } else { "applies" }));
+        if !is_open {
+            return;
+        }
+        let (what, action) = (format!("{name} awaits approval"), procedures.review(proposal));
+        match self.own_reviews.as_ref().map(|own| own.contains(&proposal.id)) {
+            None => self.tasks.insert(0, Task { what, action }),
+            Some(true) => self.tasks.insert(0, Task { what, action: "run `torrens proposal review`".into() }),
+            Some(false) => self.others.push(Task { what: format!("{name} needs more approvals"), action }),
+        }
     }
 
     /// Ignores a time that has passed.
@@ -79,8 +106,9 @@ impl Agenda {
         let task = |Task { what, action }: &Task| format!("  {} {}\n", sentence(what), sentence(action));
         let deadline = |Deadline { at, what }: &Deadline| format!("  {at}  {what}\n");
         let list = |heading: &str, lines: String| if lines.is_empty() { lines } else { format!("{heading}:\n{lines}") };
-        let heading = if self.is_personal { "Waiting for you" } else { "Waiting for the operators" };
+        let heading = if self.own_reviews.is_some() { "Waiting for you" } else { "Waiting for the operators" };
         list(heading, self.tasks.iter().map(task).collect())
+            + &list("Waiting for others", self.others.iter().map(task).collect())
             + &list("Next deadlines", self.deadlines.iter().take(DEADLINES_SHOWN).map(deadline).collect())
     }
 }

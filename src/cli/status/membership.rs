@@ -7,8 +7,7 @@ use serde_json::json;
 use super::sections::{Read, Section};
 use crate::cli::output::{date, table};
 use torrens_client::Client;
-use torrens_client::diagnosis::Trouble;
-use torrens_client::health::{Check, MemberNames, exposed_keys};
+use torrens_client::health::MemberNames;
 use torrens_registry::directory::terms::Period;
 use torrens_registry::governance::epochs::{EpochReport, FailureReport, KeyExposure, MemberReport, TransitionReport};
 
@@ -19,10 +18,9 @@ pub(super) async fn section(client: &Client, names: &MemberNames) -> Read {
         member.name = member.name.take().or_else(|| names.of_peer(member.peer_id).map(str::to_owned));
     }
     let former_may_stop = !report.former.is_empty() && client.has_signed_in(report.epoch).await;
-    let troubles: Vec<Trouble> = exposed_keys(&report).iter().filter_map(Check::trouble).collect();
     let mut json = json!(report);
     json["former_may_stop"] = former_may_stop.into();
-    Ok(Some(Section { key: "membership", json, text: text(&report, former_may_stop), troubles }))
+    Ok(Some(Section { key: "membership", json, text: text(&report, former_may_stop), troubles: Vec::new() }))
 }
 
 fn text(report: &EpochReport, former_may_stop: bool) -> String {
@@ -82,6 +80,8 @@ fn list(members: &[MemberReport]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use torrens_client::diagnosis::Trouble;
+    use torrens_client::health::{Check, exposed_keys};
     use torrens_core::committee::ReplicaId;
     use torrens_core::time::Timestamp;
 
@@ -131,9 +131,7 @@ mod tests {
             assert!(text.contains(expected), "{expected} in {text}");
         }
         let troubles: Vec<Trouble> = exposed_keys(&report).iter().filter_map(Check::trouble).collect();
-        assert!(
-            matches!(&troubles[..], [only] if only.what.contains("key 7 of example.") && only.what.contains("roll it"))
-        );
+        assert!(matches!(&troubles[..], [only] if only.what.contains("key 7 of example.") && only.remedy == "roll it"));
     }
 
     #[test]

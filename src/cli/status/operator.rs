@@ -8,13 +8,15 @@ use super::agenda::{Agenda, Task};
 use super::sections::Section;
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::output::{Failure, date, table};
+use crate::cli::setup::address::route_locally;
+use crate::cli::setup::relocation::Move;
 use crate::cli::{local_time, packaged};
+use crate::limits::SHARE_REFRESH_AGE;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_client::shell::shell_word;
 use torrens_client::{Client, Cluster};
 use torrens_core::committee::ReplicaId;
-use torrens_registry::governance::authorities::IssuerStatus;
 use torrens_server::internal::checks::{Item, Operator, Standing};
 use torrens_server::node::ceremony::cluster_file;
 
@@ -33,7 +35,7 @@ impl Args {
         self.dir.as_deref().map_or_else(|| cluster.client(), |dir| client_of(dir, cluster))
     }
 
-    /// Replaces the tasks of `agenda` with this operator's. Returns `None` if this machine has no member.
+    /// Adds this operator's tasks to `agenda`. Returns `None` if this machine has no member.
     pub async fn section(
         &self,
         client: &Client,
@@ -64,6 +66,7 @@ pub(in crate::cli) fn client_of(dir: &Path, cluster: &ClusterArgs) -> Result<Cli
         let file = cluster.file()?;
         return Err(Failure::Usage(format!("{} and {} belong to different clusters", dir.display(), file.display())));
     }
+    route_locally(&client, dir);
     Ok(client)
 }
 
@@ -75,29 +78,40 @@ async fn read(
 ) -> anyhow::Result<Option<Section>> {
     let keys = packaged::keys(None, dir).unwrap_or(dir);
     let Some(operator) = Operator::read(dir, keys, client, settings).await? else { return Ok(None) };
-    agenda.tasks = client.proposals_awaiting(&operator.member).await?.iter().map(Task::review).collect();
-    agenda.is_personal = true;
-    let set = client.known_authorities()?.body;
-    for issuer in set.issuers.iter().filter(|it| it.status != IssuerStatus::Retired && !it.requests.is_empty()) {
-        let what = format!("issuer {} awaits the root's signature", issuer.number);
-        agenda.tasks.push(Task { what, action: "start with `torrens root request`".into() });
-    }
+    agenda.personalize(&client.proposals_awaiting(&operator.member).await?);
 
     let (standings, mut troubles) = (operator.standings(), Vec::new());
     let replica = Some(ReplicaId(operator.member.id));
     for standing @ Standing { item, failure, .. } in &standings {
-        let action = format!("run {}", item.command());
+        let action = format!("run {}", operator.remedy(*item));
         let risk = (*item == Item::Backup).then(|| operator.backup_risk()).flatten();
         if let Some(failure) = failure {
             let remedy = format!("correct that, and {action}");
             troubles.push(Trouble { replica, what: format!("needs attention: {failure}"), remedy });
         } else if let Some(risk) = risk {
             let what = format!("has no backup that would survive the loss of its disk: {risk}");
-            let remedy = format!("keep or mirror the backups elsewhere, and {action}");
+            let remedy = match packaged::is_replica_dir(dir) {
+                true => {
+                    format!("run `torrens operator recover --backups DIR` with another disk. For a mirror, {action}")
+                }
+                false => format!("keep or mirror the backups elsewhere, and {action}"),
+            };
             troubles.push(Trouble { replica, what, remedy });
         } else if standing.is_due(local_time()) {
-            agenda.tasks.push(Task { what: format!("your {item} is due for a check"), action });
+            let is_stale = *item == Item::KeyCopy && standing.proved.is_some() && standing.until.is_none();
+            let state = if is_stale { "has superseded shares" } else { "is due for a check" };
+            agenda.tasks.push(Task { what: format!("your {item} {state}"), action });
         }
+    }
+    let published = client.cluster().replicas.get(usize::from(operator.member.id));
+    if let Some(proposal) = published.and_then(|it| Some(Move::pending(dir, it)?.proposal(it.id))) {
+        let what = "has moved, but the others still use its old address".into();
+        agenda.moved = Some(Trouble { replica, what, remedy: format!("run `{proposal}`") });
+    }
+    if let Some(made) = operator.shares_made().filter(|made| made.later_by(SHARE_REFRESH_AGE.as_secs()) < local_time())
+    {
+        let what = format!("the key shares date from {}, so all break-ins since then add up", date(made));
+        agenda.tasks.push(Task { what, action: "any operator runs `torrens proposal new refresh`".into() });
     }
     let next = standings.iter().filter_map(|it| it.until).filter(|until| *until > local_time()).min();
     agenda.add(next, "`torrens operator check` is due");

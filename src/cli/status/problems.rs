@@ -5,13 +5,25 @@ use serde_json::{Value, json};
 use super::agenda::Agenda;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::{Check, MemberNames, Survey};
-use torrens_client::internal::Triage;
+use torrens_client::internal::{Problem, Rank, Triage};
 
 /// Whether each replica with this result also gives it as its reason for not being ready, which is listed already.
 pub(super) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
     let reason = format!("is not ready: the {} {}", check.subject.name, check.detail);
     !check.replicas.is_empty()
         && check.replicas.iter().all(|id| survey.trouble_of(id).is_some_and(|it| it.what.starts_with(&reason)))
+}
+
+/// Makes a member's move the cause of its other problems, and of the failed links to it.
+pub(super) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {
+    let Some(seat) = moved.replica else { return };
+    let (link, cause) = (format!("has no link to {seat}"), Problem::ranked(Rank::Replica, moved));
+    for problem in problems.iter_mut().filter(|problem| problem.rank > Rank::Time) {
+        if problem.replicas == cause.replicas || problem.trouble.what.split(':').next() == Some(link.as_str()) {
+            (problem.rank, problem.replicas) = (Rank::Symptom, cause.replicas);
+        }
+    }
+    problems.insert(0, cause);
 }
 
 /// The first cause, for the top of the report. Empty if there is none.
@@ -24,7 +36,7 @@ pub(super) fn headline(triage: &Triage, names: &MemberNames) -> String {
 
 /// The last paragraph of the report.
 pub(super) fn conclusion(triage: &Triage, agenda: &Agenda, names: &MemberNames) -> String {
-    let mut text = match (triage.causes.is_empty(), agenda.tasks.is_empty()) {
+    let mut text = match (triage.causes.is_empty(), agenda.tasks.is_empty() && agenda.others.is_empty()) {
         (true, true) => "\nAll is well.\n".into(),
         (true, false) => "\nNo problems found.\n".into(),
         (false, _) => list(&triage.causes, names),
@@ -44,6 +56,7 @@ pub(super) fn add_json(report: &mut Value, triage: &Triage, agenda: &Agenda, nam
     }
     report["troubles"] = troubles;
     report["waiting"] = json!(agenda.tasks);
+    report["waiting_for_others"] = json!(agenda.others);
     report["deadlines"] = json!(agenda.deadlines);
 }
 

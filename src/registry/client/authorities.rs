@@ -6,6 +6,7 @@
 //! nor a proven row is never trusted.
 
 mod crl;
+pub(crate) mod root_bundle;
 pub(crate) mod root_usage;
 #[cfg(test)]
 mod tests;

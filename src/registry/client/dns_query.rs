@@ -66,12 +66,18 @@ impl Client {
     pub(crate) async fn look_up_once(&self, zone: &Zone, name: &Name, rtype: Rtype) -> Option<Rrset> {
         let mut questions = JoinSet::new();
         for replica in &self.cluster.replicas {
-            let (server, zone, name) = (replica.dns, zone.clone(), name.clone());
+            let (id, server, zone, name) = (replica.id, replica.dns, zone.clone(), name.clone());
             let keys = self.dnskeys(&zone);
-            questions.spawn(async move { ask(server, &zone.name, &keys, &name, rtype).await });
+            questions.spawn(async move { (id, ask(server, &zone.name, &keys, &name, rtype).await) });
         }
-        while let Some(reply) = questions.join_next().await {
-            if let Ok(Reply::Proven(proven)) = reply
+        // A replica that is down must not delay every negative answer.
+        let mut denying = torrens_core::committee::ReplicaSet::EMPTY;
+        while !self.cluster.committee.is_quorum(denying)
+            && let Some(reply) = questions.join_next().await
+        {
+            if let Ok((id, Reply::Nothing(_))) = reply {
+                denying.insert(id);
+            } else if let Ok((_, Reply::Proven(proven))) = reply
                 && u64::from(proven.validity.expiration) >= local_time().seconds()
             {
                 return Some(proven.rrset);

@@ -8,7 +8,10 @@ pub use crate::authorities::root_usage::{DependentCertificate, RootUsage};
 pub use crate::description::{Description, describe, new_owner};
 pub use crate::health::condition::{Condition, Outage};
 pub use crate::health::problem::{Problem, Rank, Triage};
+pub use crate::health::procedures::{Due, Procedures};
 pub use crate::key_titles::{KeyPage, Role, TitleSummary};
+pub use crate::keyfile::locked::{LOCKED_KEY_LABEL, set_key_unlocker};
+pub use crate::local_replica::LocalReplica;
 pub use crate::proxy::Proxy;
 pub use crate::recoveries::decisions_key;
 pub use crate::safeguards::SafeguardsReport;
@@ -24,6 +27,11 @@ pub mod edit {
     pub use crate::edit::batches::fits_one_operation;
     pub use crate::edit::editor::{Editor, Ended, Options, Plan, Reading};
     pub use crate::edit::records::{Place, change, contains, with, without};
+}
+
+/// The PEM bundle of roots that other programs trust.
+pub mod root_bundle {
+    pub use crate::authorities::root_bundle::{bundle, certificates, refresh};
 }
 
 /// The entries of a title's access list, and the delays of its key changes.

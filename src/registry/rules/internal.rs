@@ -1,5 +1,6 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::ca::csr_builder::server_csr_info;
 pub use crate::ca::csr_version::{csr_info, nonstandard_csr_version};
 pub use crate::ca::lost::{LostCertificate, crl_entries};
 pub use crate::ca::outside::bundle::{arrange_chain, unpack_certificates};
@@ -22,13 +23,25 @@ pub use crate::governance::objection::Objection;
 pub use crate::governance::quota::QuotaChange;
 pub use crate::governance::restore_revocations::{RestoreRevocations, RestoredEntry};
 pub use crate::governance::root_sharing::RootSharing;
+pub use crate::governance::root_signers::RootSigners;
 pub use crate::governance::safeguards::SafeguardsChange;
 pub use crate::governance::state::key_use::KeyUse;
 
 /// Who has access to a title, and the requests that remove it.
 pub mod access {
     pub use crate::directory::access::blocked::{BlockedKey, KeyDigest};
+    pub use crate::directory::access::challenges::{AcmeScope, ChallengeAliases};
     pub use crate::directory::access::grant::{Access, Difference, Grant, GrantId, Record, RecordKind};
     pub use crate::directory::access::request::{AccessRequest, Condition, Removal};
     pub use crate::directory::access::store::{ACCESS_ROWS, EndedAccess, RemovedGrants};
+}
+
+/// The host names, NS records and CRL URLs that follow the member list.
+pub mod member_names {
+    pub use crate::directory::member_hosts::{Endpoint, Host, MEMBER_HOSTS_ROW, MemberHosts, RecordEdits, Role};
+    pub use crate::governance::member_names::change::{MemberNamesChange, check_hosts_unclaimed};
+    pub use crate::governance::member_names::founding::{Founders, are_name_servers};
+    pub use crate::governance::member_names::host_of;
+    pub use crate::governance::member_names::report::{Control, HostReport, NamesReport};
+    pub use crate::governance::member_names::update::{Inputs, Update, is_due};
 }

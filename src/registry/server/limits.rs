@@ -12,6 +12,10 @@ pub use torrens_runtime::limits::*;
 /// The shortest interval at which a replica examines the proposals. An objection must precede the last approval.
 pub(crate) const PROPOSAL_POLL: Duration = Duration::from_millis(100);
 
+/// The shortest interval at which a replica compares `trust/ca.pem` with the roots, and the pause after a failed write.
+pub(crate) const TRUST_BUNDLE_POLL: Duration = Duration::from_secs(1);
+pub(crate) const TRUST_BUNDLE_RETRY: Duration = Duration::from_secs(600);
+
 // --- Divergence ---
 
 /// How often a replica asks its peers to compare histories.
@@ -95,8 +99,11 @@ pub(crate) const MAX_INVITATION_CONNECTIONS: usize = 256;
 pub(crate) const MAX_INVITATION_CONNECTIONS_PER_CLIENT: usize = 64;
 /// Time to connect to the inviter, for the TLS handshake, and to send the request, each.
 pub(crate) const INVITATION_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for the inviter's response: the largest plan at 4 Mbit/s.
-pub(crate) const PLAN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time for each chunk of the inviter's response. The whole has no deadline, because a large plan can take an hour on a
+/// lossy path.
+pub(crate) const INVITATION_CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
+/// Bytes of such a chunk. A peer that is slower than about 4 kbit/s is disconnected.
+pub(crate) const INVITATION_CHUNK: usize = 64 * 1024;
 /// Bytes of an auditor's evidence, or of a state that it downloads for that. Both are read into memory.
 pub const MAX_STATE_FILE: u64 = 8 * 1024 * 1024 * 1024;
 /// Seconds for which an old DNSSEC key's signature over its successor can be valid.
@@ -361,6 +368,8 @@ pub const MAX_ENVELOPES_REMEMBERED: usize = 1024;
 pub const MAX_LOG_PAGE: usize = 3 * MAX_BLOCK_MESSAGE + 2 * SYNC_CHUNK;
 /// Bytes of a request for named blocks.
 pub const MAX_LOG_REQUEST: usize = 64 * MAX_FETCH;
+/// MiB of blocks that a replica keeps for auditors by default. Eight days with 3,000 daily certificates fit.
+pub const DEFAULT_LOG_MIB: u32 = 4096;
 /// Names, and certificates, that an auditor samples in one pass.
 pub const MAX_AUDIT_SAMPLE: u16 = 10_000;
 /// The pause between an auditor's requests to one replica, once it has reached the end of the log.
@@ -409,6 +418,10 @@ pub const BACKUP_INTERVAL: Duration = Duration::from_secs(23 * 3600);
 pub const BACKUP_STALE_AFTER: Duration = Duration::from_secs(48 * 3600);
 /// How often at most a replica compares its shares with those of its newest backup.
 pub const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a replica checks whether to request a backup.
+pub(crate) const BACKUP_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
+/// The age of the key shares at which `torrens status` suggests a refresh.
+pub const SHARE_REFRESH_AGE: Duration = Duration::from_secs(365 * 86_400);
 /// How long a result of `torrens operator check` counts.
 pub const OPERATOR_CHECK_VALIDITY: Duration = Duration::from_secs(180 * 86_400);
 /// Bytes of the encoded results of an offline check.

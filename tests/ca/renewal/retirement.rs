@@ -109,4 +109,8 @@ fn a_planned_retirement_switches_every_chain_and_breaks_no_server() {
     assert_eq!(bed.pass(&command, &[])["status"], "applied");
     eventually("the root's removal", || if machine_accepts(&site, "old.pem") { Err("trusted".into()) } else { Ok(()) });
     assert!(machine_accepts(&site, "renewed.pem"));
+    eventually("only the new root in the replica's own bundle", || {
+        let bundle = bed.text("replica-1/trust/ca.pem");
+        if bundle == site.text(NEW_ROOT) { Ok(()) } else { Err(bundle) }
+    });
 }

@@ -64,10 +64,10 @@ def pass_root(site: Site) -> None:
         take_turn(dealer, "reshare", f"--fingerprint {keys}")
     for member in members * 2:
         take_turn(member, "receive", f"--fingerprint {keys}")
-    sign_as_root(site, (0, 2, 3), "root-share-2027.key")
     holder = members[0].run("torrens root holder --share /media/usb/root-share-2027.key", as_root=False)
     sharing = {EXAMPLE_REQUEST: fingerprints(holder)[0]}
     site.approve(members[0].follow(PASS_ROOT.only("root-reshared"), sharing), members[1:3])
+    sign_as_root(site, (0, 2, 3), "root-share-2027.key")
 
 
 def verify_certificates(site: Site) -> None:
@@ -113,15 +113,17 @@ def issuer_revoked(site: Site) -> None:
 @drill(entry("TlsCertificateMissing"), entry("TlsRenewalFailing"), entry("TlsRenewalFailing").inline("cert list"))
 def replica_not_authorized(site: Site) -> None:
     member = site.members[1]
-    member.configure("[dns]", f'tls_names = ["{member.host_name}"]')
+    name = f"alice.{ZONE}"
+    member.configure("[dns]", f'tls_names = ["{name}"]')
     site.boot()
-    site.client("network allow-https --remove --replica 1 --key plan.registry.key")
     member.run(f"systemctl stop {REPLICA} && rm -r {DIRECTORY}/tls && systemctl start {REPLICA}")
     site.await_alerts("TlsCertificateMissing", "TlsRenewalFailing")
     site.await_fault("TLS certificate cannot be obtained", "torrens network allow-https")
     contains(member.follow(entry("TlsCertificateMissing")).text, "allow-https")
-    member.follow(entry("TlsRenewalFailing").inline("cert list"), {"NAME": member.host_name})
+    member.follow(entry("TlsRenewalFailing").inline("cert list"), {"NAME": name})
     remedy = re.findall(r"`torrens (network allow-https[^`]*)`", member.run("torrens status").text)[0]
-    site.client(re.sub(r"--key \S+", "--key plan.registry.key", remedy))
+    site.client(re.sub(r"--key \S+", "--key alice.key", remedy))
+    site.await_metric(member, "torrens_tls_certificate_loaded", 1)
+    member.run(f"sed -i /^tls_names/d {DIRECTORY}/replica.toml && systemctl restart {REPLICA}")
     site.verify()
     verify_certificates(site)

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from drills.checks import concurrently, contains, eventually
 from drills.drill import drill
 from drills.founding import CREATE_CARD, EXAMPLE_FINGERPRINT, EXAMPLE_HOST, START_REPLICA
-from drills.host import DIRECTORY, REPLICA, Host
+from drills.host import DIRECTORY, Host
 from drills.manual import Steps, entry
 from drills.procedures.certificates import pass_root
 from drills.procedures.restore import MAKE_BACKUP, RESTORE, lose
@@ -19,8 +19,7 @@ JOIN = Steps("older-releases.md", "Join with a cluster file")
 def erase_shares(site: Site, members: Iterable[Host], steps: Steps = ERASE_SHARES) -> None:
     for member in members:
         site.await_metric(member, "torrens_shares_unerased", 1)
-        member.follow(steps)
-        member.run(f"systemctl restart {REPLICA}")
+        contains(member.follow(steps).text, "Restarting the replica")
         site.await_ready([member])
 
 
@@ -77,8 +76,7 @@ def secrets_lost(site: Site) -> None:
     member.follow(START_REPLICA)
     site.await_epoch(1)
     erase_shares(site, others)
-    site.client("network allow-https --replica 2 --key plan.registry.key")
     site.await_alerts("RootHoldersLow")
-    site.await_fault("has no spare holder", "torrens proposal new root-reshared 0 --sharing")
+    site.await_fault("has no spare holder", "--reshare --dealers")
     pass_root(site)
     site.verify(repaired=[member])

@@ -119,6 +119,12 @@ def switch(site: Site, survivors: Sequence[Host], trust: dict[str, str]) -> None
 def change_ds(site: Site) -> None:
     site.delegate({zone: site.await_ds(zone) for zone in ZONES})
     assert_no_outage(site)
+    author = site.members[0]
+    for zone in ZONES:
+        values = {"names.example": zone, "@ns.example": f"@{site.parent.address}"}
+        author.follow(CONFIRM_DS.only("dig"), values)
+        proposed = author.follow(CONFIRM_DS.only("confirm-ds"), {"names.example": zone})
+        site.approve(proposed, site.members[1:3])
 
 
 @drill(FOUND, INTRODUCE, REBUILD, PUBLISH, SWITCH, OWNERS, OWNERS.inline("torrens verify"))
@@ -187,11 +193,6 @@ def earlier_root(site: Site) -> None:
     site.await_alerts("DelegationAtRisk")
     site.await_fault("lapses", "torrens proposal new confirm-ds")
     change_ds(site)
-    for zone in ZONES:
-        values = {"names.example": zone, "@ns.example": f"@{site.parent.address}"}
-        author.follow(CONFIRM_DS.only("dig"), values)
-        proposed = author.follow(CONFIRM_DS.only("confirm-ds"), {"names.example": zone})
-        site.approve(proposed, site.members[1:3])
     site.owner.follow(OWNERS.without("trust add"))
     site.verify()
     site.await_validation(f"forged.alice.{ZONE}", "TXT", [])

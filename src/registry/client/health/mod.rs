@@ -9,10 +9,13 @@ pub(crate) mod condition;
 mod departed;
 pub(super) mod dnssec;
 mod exposure;
+mod holders;
+mod hosts;
 mod names;
 mod pending;
 mod pki;
 pub(crate) mod problem;
+pub(crate) mod procedures;
 mod reported;
 pub(crate) mod survey;
 #[cfg(test)]
@@ -29,6 +32,7 @@ pub use self::dnssec::no_dns_answer;
 pub use self::exposure::exposed_keys;
 pub use self::names::MemberNames;
 use self::problem::{Problem, Rank};
+use self::procedures::Goal;
 pub use self::survey::Survey;
 use super::diagnosis::Trouble;
 use super::transport::Transport;
@@ -70,6 +74,8 @@ pub struct Subject {
     remedy: Cow<'static, str>,
     /// `None` if the check's level decides.
     rank: Option<Rank>,
+    /// If the remedy is a procedure, [`procedures`] replaces it with the next step towards this goal.
+    goal: Option<Goal>,
 }
 
 /// The result of one check. The subject's name followed by `detail` forms a sentence.
@@ -86,7 +92,7 @@ pub struct Check {
 
 impl Subject {
     fn new(name: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> Self {
-        Self { name: name.into(), remedy: remedy.into(), rank: None }
+        Self { name: name.into(), remedy: remedy.into(), rank: None, goal: None }
     }
 
     fn ranked(self, rank: Rank) -> Self {

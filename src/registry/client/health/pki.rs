@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use axum::body::Bytes;
 
+use super::procedures::{CaGoal, Goal};
 use super::{Check, Endpoint, Level, Rank, Subject, Unavailable};
 use crate::authorities::authority_of;
 use crate::limits::CRL_VALIDITY_S;
@@ -27,15 +28,22 @@ const ROOT_CRL_LEAD: u64 = 60 * 86_400;
 /// depend on distance, because a request that has started may finish.
 const FIRST_CRL_WAIT: Duration = Duration::from_secs(5);
 
-const CA_REMEDY: &str = "check the local clock, then renew the issuing CA and the TSA certificate with `torrens proposal \
-                         new roll-issuer`, or a root with `torrens root request DIR --new-root`; see docs/ca-renewal.md";
-const OUTSIDE_REMEDY: &str = "check the local clock, then have the outside CA sign again, starting with `torrens proposal \
-                              new issuer-csr`; see docs/outside-root.md";
-const ROOT_CRL_REMEDY: &str =
-    "check the local clock, then have the root's holders sign the next CRL, starting with `torrens root request`";
-const CRL_REMEDY: &str = "restore a quorum, correct the clocks, or renew an expired issuing CA with `torrens proposal new \
-                          roll-issuer`; the cluster then signs a CRL. Before protocol version 16 it can take 12 hours to \
-                          notice a renewed CA, unless a certificate is revoked";
+const CLOCK_REMEDY: &str = "check the local clock, and repeat the command: a replica may be behind";
+const CRL_REMEDY: &str = "restore a quorum, correct the clocks, and resolve any problem of the issuing CA; the cluster then \
+                          signs a CRL. Before protocol version 16 it can take 12 hours to notice a renewed CA, unless a \
+                          certificate is revoked";
+
+/// Something that the operators renew with a procedure.
+fn renewable(name: impl Into<String>, goal: CaGoal) -> Subject {
+    let remedy = "check the local clock, and take the next step from `torrens status`; see docs/ca-renewal.md";
+    Subject { goal: Some(Goal::Ca(goal)), ..Subject::new(name, remedy) }
+}
+
+/// Renewal does not help a document that is unverified or not valid yet.
+fn unless_invalid(subject: Subject, lifetime: Option<Lifetime>, now: Timestamp) -> Subject {
+    let has_begun = lifetime.is_some_and(|lifetime| lifetime.not_before <= now);
+    if has_begun || subject.goal.is_none() { subject } else { Subject::new(subject.name, CLOCK_REMEDY) }
+}
 
 /// Checks each trusted root, its CRL, and its certificate for the active issuer.
 pub(super) fn chain(set: Result<&AuthoritySet, &AuthorityError>, now: Timestamp) -> Vec<Check> {
@@ -55,20 +63,20 @@ fn under_root(set: &AuthoritySet, root: &Root, now: Timestamp) -> Result<Vec<Che
     }
     let authority = root.authority()?;
     let suffix = if set.roots.len() > 1 { format!(" (root {})", root.number) } else { String::new() };
-    let subject = |name: &str, remedy: &'static str| Subject::new(format!("{name}{suffix}"), remedy);
+    let subject = |name: &str, goal: fn(u32) -> CaGoal| renewable(format!("{name}{suffix}"), goal(root.number));
     let mut checks =
-        vec![certificate(subject("root CA certificate", CA_REMEDY), &root.certificate.der, &authority, now)];
+        vec![certificate(subject("root CA certificate", CaGoal::ReplaceRoot), &root.certificate.der, &authority, now)];
     if root.path_length == 0 {
         return Ok(checks);
     }
     let certified = set.active().certificates.iter().filter(|it| it.root == root.number);
     if let Some(it) = certified.max_by_key(|it| it.certificate.lifetime.not_after) {
-        checks.push(certificate(subject("issuing CA certificate", CA_REMEDY), &it.certificate.der, &authority, now));
+        let subject = subject("issuing CA certificate", CaGoal::RenewUnder);
+        checks.push(certificate(subject, &it.certificate.der, &authority, now));
     }
-    let subject = subject("root CRL", ROOT_CRL_REMEDY);
+    let subject = subject("root CRL", CaGoal::Sign);
     checks.push(match &root.crl {
-        None => Subject::new(format!("root CRL{suffix}"), "sign it, starting with `torrens root request`")
-            .result(Level::Warning, "has not been signed yet"),
+        None => subject.result(Level::Warning, "has not been signed yet"),
         Some(_) if set.is_crl_outdated(root) => {
             subject.result(Level::Warning, "does not list a revoked issuing CA yet")
         }
@@ -80,11 +88,8 @@ fn under_root(set: &AuthoritySet, root: &Root, now: Timestamp) -> Result<Vec<Che
 /// The outside CA maintains the root and its CRL. The chain was verified when it was installed.
 fn outside_chain(set: &AuthoritySet, root: &Root, now: Timestamp) -> Option<Check> {
     let lifetime = set.trusted_certificates(set.active()).find(|it| it.root == root.number)?.certificate.lifetime;
-    Some(Subject::new(format!("outside chain (root {})", root.number), OUTSIDE_REMEDY).lifetime(
-        lifetime,
-        lead(lifetime),
-        now,
-    ))
+    let subject = renewable(format!("outside chain (root {})", root.number), CaGoal::OutsideChain);
+    Some(unless_invalid(subject, Some(lifetime), now).lifetime(lifetime, lead(lifetime), now))
 }
 
 /// Seconds of warning for a certificate. Outside CAs often sign for a year or less, and the TSA's ends with the chain.
@@ -94,10 +99,7 @@ pub(super) fn lead(lifetime: Lifetime) -> u64 {
 
 fn revoked(active: &Issuer) -> Option<Check> {
     let detail = format!("was revoked at {}, and has no successor yet", active.revoked?.at);
-    Some(
-        Subject::new("issuing CA", "replace it with `torrens proposal new roll-issuer`, then `torrens root request`")
-            .result(Level::Failed, detail),
-    )
+    Some(renewable("issuing CA", CaGoal::RenewIssuer).result(Level::Failed, detail))
 }
 
 /// Checks the CRLs and the TSA certificate that one replica serves.
@@ -118,8 +120,7 @@ pub(super) async fn served(
         tokio::time::sleep(backoff.next_delay()).await;
         list = crl_of(api, set.active()).await;
     }
-    let remedy = if set.trusted_roots().all(|root| set.is_outside(root.number)) { OUTSIDE_REMEDY } else { CA_REMEDY };
-    let (subject, now) = (Subject::new("TSA certificate", remedy), local_time());
+    let (subject, now) = (renewable("TSA certificate", CaGoal::RenewIssuer), local_time());
     let tsa = match tsa {
         Ok(pem) => {
             let der = from_pem(&String::from_utf8_lossy(&pem), &["CERTIFICATE"]).unwrap_or_default();
@@ -179,14 +180,18 @@ fn not_fetched(subject: Subject) -> Check {
 }
 
 fn certificate(subject: Subject, der: &[u8], issuer: &Authority, now: Timestamp) -> Check {
-    match Lifetime::of_certificate(der).filter(|_| verify_signature(der, issuer)) {
+    let lifetime = Lifetime::of_certificate(der).filter(|_| verify_signature(der, issuer));
+    let subject = unless_invalid(subject, lifetime, now);
+    match lifetime {
         Some(lifetime) => subject.lifetime(lifetime, lead(lifetime), now),
         None => subject.result(Level::Failed, "is not a certificate signed by the CA"),
     }
 }
 
 fn crl(subject: Subject, der: &[u8], issuer: &Authority, lead: u64, now: Timestamp) -> Check {
-    match Lifetime::of_crl(der).filter(|_| verify_signature(der, issuer)) {
+    let lifetime = Lifetime::of_crl(der).filter(|_| verify_signature(der, issuer));
+    let subject = unless_invalid(subject, lifetime, now);
+    match lifetime {
         Some(lifetime) => subject.lifetime(lifetime, lead, now),
         None => subject.result(Level::Failed, "is not signed by the CA"),
     }

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::condition::{Condition, Outage};
 use super::problem::{Problem, Rank};
+use super::procedures::{CaGoal, Goal};
 use super::{Check, Level, Subject, sanitized};
 use crate::cluster::Replica;
 use crate::diagnosis::Trouble;
@@ -86,7 +87,10 @@ async fn ask(transport: Transport, id: ReplicaId) -> (ReplicaId, Reply) {
             Reply::Refused(status, trouble(format!("{what}: {why}"), remedy))
         }
         None => {
-            let (why, remedy) = why_unreachable(replica).await;
+            let (why, remedy) = match connect(transport.cluster().local(id).map(|it| it.api).as_slice()).await {
+                Ok(local) => why_no_answer(local, &replica.api).await,
+                Err(_) => why_unreachable(replica).await,
+            };
             Reply::Unreachable(trouble(format!("does not answer at {}: {why}", replica.api), remedy))
         }
     };
@@ -220,7 +224,7 @@ impl Survey {
         times.get(times.len().checked_sub(1)? / 2).copied()
     }
 
-    pub(super) fn diagnoses(&self) -> impl Iterator<Item = (ReplicaId, &Diagnosis)> {
+    pub(crate) fn diagnoses(&self) -> impl Iterator<Item = (ReplicaId, &Diagnosis)> {
         self.replies.iter().filter_map(|(&id, reply)| match reply {
             Reply::Diagnosis(diagnosis) => Some((id, &**diagnosis)),
             _ => None,
@@ -287,6 +291,11 @@ impl Survey {
             let subject = match finding.kind.as_str() {
                 "impersonation" | "signer-suspended" => subject.ranked(Rank::Fault),
                 "key-shares" | "divergence" => subject.ranked(Rank::Symptom),
+                "root-holders" => {
+                    let root = finding.subject.rsplit(' ').next().and_then(|number| number.parse().ok());
+                    Subject { goal: root.map(CaGoal::ShareRoot).map(Goal::Ca), ..subject }
+                }
+                "parent-wait" => Subject { goal: finding.zone.clone().map(Goal::ZoneKey), ..subject },
                 _ => subject,
             };
             let replicas = if finding.local { replicas } else { ReplicaSet::EMPTY };

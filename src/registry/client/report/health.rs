@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::as_text;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::lifetime::Lifetime;
+use torrens_registry::governance::root_holders::RootHolders;
 use torrens_zone::name::Name;
 
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
@@ -62,6 +63,15 @@ pub struct Diagnosis {
     /// The port on which a replica in standby serves DNS, while another has the published one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standby_port: Option<u16>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub root_holders: Vec<RootHolders>,
+    /// The revision of the roots and issuers that the replica has executed. Its proof follows a little later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authorities_revision: Option<u64>,
+    /// Protocol violations in lower rounds are more than a day old.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recent_round: Option<u64>,
 }
 
 /// A problem that a replica has found in its state. Correct replicas of one release word it identically.

@@ -8,6 +8,7 @@ mod denial;
 mod epochs;
 mod introduction;
 mod member;
+mod member_names;
 mod outside_roots;
 mod policy;
 mod prefixes;
@@ -24,6 +25,7 @@ mod upgrade;
 mod zone_keys;
 mod zones;
 
+pub(super) use self::crl_urls::note_crl_urls;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
@@ -64,6 +66,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::CrlUrls(change) => change,
         Change::Denial(change) => change,
         Change::Member(change) => change,
+        Change::MemberNames(change) => change,
         Change::Policy(change) => change,
         Change::Quota(change) => change,
         Change::RegistryKey(change) => change,
@@ -90,6 +93,7 @@ pub(crate) fn kind(change: &Change) -> Result<&dyn Kind, String> {
         Change::RootSigned(change) => change,
         Change::RootReshared(change) => change,
         Change::RootSharing(change) => &change.reshared,
+        Change::RootSigners(change) => &change.signed,
         Change::IntroduceKey(change) => change,
         Change::Epoch(change) => change,
         Change::CancelEpoch(change) => change,

@@ -5,9 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::rules::{
-    WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_LOST_CERTIFICATES, WITH_OUTSIDE_ROOTS, WITH_PLANNED_RETIREMENT,
-    WITH_PREFIX_TITLES, WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN, WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS,
-    WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
+    WITH_CDS_POLICY, WITH_CRL_PREPUBLICATION, WITH_HOLDER_IDS, WITH_LOST_CERTIFICATES, WITH_MEMBER_NAMES,
+    WITH_OUTSIDE_ROOTS, WITH_PLANNED_RETIREMENT, WITH_PREFIX_TITLES, WITH_PROPOSALS, WITH_QUOTA_PROPOSALS, WITH_REJOIN,
+    WITH_ROOT_HOLDERS, WITH_ROOT_SHARINGS, WITH_TOLERANT_CHAINS, WITH_ZONE_SAFEGUARDS,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_zone::name::Name;
@@ -108,6 +108,8 @@ changes! {
     Quota(super::quota::QuotaChange) "policy";
     ChainInstallation(super::authorities::installation::ChainInstallation) "issuer-chain";
     PlannedRetirement(super::authorities::retirement::PlannedRetirement) "retire-root";
+    MemberNames(super::member_names::change::MemberNamesChange) "member-names";
+    RootSigners(super::root_signers::RootSigners) "root-signed";
 }
 
 impl Change {
@@ -121,9 +123,11 @@ impl Change {
             Self::Quota(_) => WITH_QUOTA_PROPOSALS,
             Self::ChainInstallation(_) => WITH_TOLERANT_CHAINS,
             Self::PlannedRetirement(_) => WITH_PLANNED_RETIREMENT,
+            Self::MemberNames(_) => WITH_MEMBER_NAMES,
             Self::Rejoin(_) => WITH_REJOIN,
             Self::RootReshared(_) => WITH_ROOT_HOLDERS,
             Self::RootSharing(_) => WITH_ROOT_SHARINGS,
+            Self::RootSigners(_) => WITH_HOLDER_IDS,
             Self::ActivateIssuer(_) => WITH_CRL_PREPUBLICATION,
             Self::CdsPolicy(_) => WITH_CDS_POLICY,
             Self::Titles(_) | Self::CertifiedAddresses(_) => WITH_PREFIX_TITLES,

@@ -180,11 +180,15 @@ impl AnyRootShare {
 
     /// Identifies the sharing. Only shares with the same digest combine.
     pub fn sharing(&self) -> Digest {
-        let public = match self {
-            Self::Rsa(share) => codec::encode(&share.key),
-            Self::P256(share) => codec::encode(&share.key),
-        };
-        hash("torrens v1 root sharing", &[&public])
+        match self {
+            Self::Rsa(share) => Self::sharing_of(&share.key),
+            Self::P256(share) => Self::sharing_of(&share.key),
+        }
+    }
+
+    /// [`Self::sharing`] of the shares with this public part.
+    pub(crate) fn sharing_of(key: &impl serde::Serialize) -> Digest {
+        hash("torrens v1 root sharing", &[&codec::encode(key)])
     }
 
     /// The root certificate in DER.

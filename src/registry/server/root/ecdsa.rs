@@ -6,7 +6,7 @@ use std::path::Path;
 use super::exchange::{Speaker, Stop, Transcript};
 use super::journal::Journal;
 use super::message::Format;
-use super::{Combined, Job, Outcome, Progress, RootError, check_signers, list};
+use super::{Combined, Job, Outcome, Progress, RootError, Signers, check_signers, list};
 use crate::config::ConfigError;
 use crate::config::root_share::P256RootShare;
 use crate::limits::MAX_ROOT_FILE;
@@ -105,7 +105,7 @@ pub(super) fn sign(job: &Job, share: &P256RootShare, state: &Path) -> Result<Out
 
 /// Without a share, the holders' keys come from their messages. False keys cannot produce a valid signature, but they
 /// can make an error name the wrong member. [`sign`] repeats these checks with the keys in the share file.
-pub(super) fn combine(job: &Job) -> Result<Combined, RootError> {
+pub(super) fn combine(job: &Job) -> Result<(Combined, Signers), RootError> {
     let transcript = Transcript::read(job.exchange, job.signers.to_vec(), LAST)?;
     let incomplete = |stop| match stop {
         Stop::Pending(Progress::Waiting { round, missing }) => {
@@ -126,7 +126,7 @@ pub(super) fn combine(job: &Job) -> Result<Combined, RootError> {
     let (key, holders): (EcdsaPublic, Vec<Holder>) = codec::decode(&first.public, MAX_ROOT_FILE)
         .map_err(|_| ConfigError::new(&job.exchange.path(FIRST, first.sender), None, "contains an invalid key"))?;
     let signatures = open(job, &transcript, &key, &holders)?.signatures(&transcript).map_err(incomplete)?;
-    Ok(Combined { documents: job.assemble(&signatures)?, ignored: Vec::new() })
+    Ok((Combined { documents: job.assemble(&signatures)?, ignored: Vec::new() }, Signers::new(job.signers, &key)))
 }
 
 /// Authenticates the transcript and prepares the session. `holders` has all members' keys.

@@ -28,7 +28,7 @@ pub use resharing::{receive, reshare};
 use self::journal::Journal;
 use crate::config::ConfigError;
 use crate::config::root_share::AnyRootShare;
-use torrens_core::committee::ReplicaId;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ecdsa::session::SessionError;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::certificate::{assemble_signed, verify_signature};
@@ -137,6 +137,22 @@ pub struct Combined {
     pub ignored: Vec<ConfigError>,
 }
 
+/// Unstable: the shares that made a signature.
+#[doc(hidden)]
+pub struct Signers {
+    pub holders: ReplicaSet,
+    pub sharing: Fingerprint,
+}
+
+impl Signers {
+    fn new<'a>(holders: impl IntoIterator<Item = &'a ReplicaId>, key: &impl serde::Serialize) -> Self {
+        Self {
+            holders: holders.into_iter().copied().collect(),
+            sharing: Fingerprint::of(&AnyRootShare::sharing_of(key)),
+        }
+    }
+}
+
 /// Adds a holder's next messages. `state` is a private directory for the session's state.
 pub fn sign(
     exchange: &Exchange,
@@ -161,6 +177,12 @@ pub fn sign(
 
 /// Combines the holders' messages and verifies the signatures. This needs no share.
 pub fn combine(exchange: &Exchange) -> Result<Combined, RootError> {
+    Ok(combine_with_signers(exchange)?.0)
+}
+
+/// Unstable: like [`combine`], and reports who signed.
+#[doc(hidden)]
+pub fn combine_with_signers(exchange: &Exchange) -> Result<(Combined, Signers), RootError> {
     let job = Job::of(exchange)?;
     match job.root.algorithm() {
         Algorithm::Rsa => rsa::combine(&job),

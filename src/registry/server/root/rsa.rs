@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand_core::OsRng;
 
 use super::message::Message;
-use super::{Combined, Job, Outcome, Progress, RootError, check_signers};
+use super::{Combined, Job, Outcome, Progress, RootError, Signers, check_signers};
 use crate::config::{ConfigError, RootShare};
 use crate::limits::MAX_ROOT_FILE;
 use torrens_core::codec;
@@ -48,7 +48,7 @@ pub(super) fn sign(job: &Job, share: &RootShare) -> Result<Outcome, RootError> {
 
 /// Only the share files have the verification keys, so each message carries them. A faulty holder can send false ones,
 /// but these cannot produce a valid signature, and the next holder's are tried.
-pub(super) fn combine(job: &Job) -> Result<Combined, RootError> {
+pub(super) fn combine(job: &Job) -> Result<(Combined, Signers), RootError> {
     let messages: Vec<_> = job.signers.iter().map(|&sender| job.exchange.read(ROUND, sender)).collect();
     let mut keys: Vec<RsaPublic> = Vec::new();
     for message in messages.iter().flatten().flatten() {
@@ -59,7 +59,7 @@ pub(super) fn combine(job: &Job) -> Result<Combined, RootError> {
     for key in keys.iter().filter(|key| key.check().is_ok()) {
         let shares = Shares::read(job, key);
         if let Some(documents) = shares.combine(job, key) {
-            return Ok(Combined { documents, ignored: shares.invalid });
+            return Ok((Combined { documents, ignored: shares.invalid }, Signers::new(shares.valid.keys(), key)));
         }
         if closest.as_ref().is_none_or(|(_, other)| other.valid.len() < shares.valid.len()) {
             closest = Some((key.threshold(), shares));

@@ -9,19 +9,26 @@ use crate::governance::changes::{Kind, invalid};
 use crate::governance::epochs::Founding;
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::codec;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Algorithm;
+use torrens_registry::directory::rules::WITH_HOLDER_IDS;
 use torrens_registry::governance::authorities::{AuthoritySet, Root};
-use torrens_registry::governance::root_holders::RootReshared;
+use torrens_registry::governance::root_holders::{RootHolders, RootReshared};
 use torrens_registry::governance::{Member, Preview};
 
 const ROW: &[u8] = b"root-holders";
+const IDS_ROW: &[u8] = b"root-holder-ids";
 
-/// The latest resharing of each root that has had one.
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Resharings(BTreeMap<u32, Sharing>);
+/// The latest sharing of each root that was reshared or, from [`WITH_HOLDER_IDS`], added.
+#[derive(Clone, Default)]
+pub(crate) struct Resharings {
+    latest: BTreeMap<u32, Sharing>,
+    /// Peer ids by holder ID, from [`WITH_HOLDER_IDS`].
+    peer_ids: BTreeMap<u32, Vec<ReplicaId>>,
+}
 
 /// The members of `epoch` hold shares, of which `threshold` determine the key.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -33,7 +40,23 @@ struct Sharing {
 impl Resharings {
     /// Returns `None` if the row is damaged.
     pub fn load(meta: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Self> {
-        meta.get(ROW).map_or_else(|| Some(Self::default()), |row| codec::decode(row, usize::MAX).ok())
+        let latest = meta.get(ROW).map(|row| codec::decode(row, usize::MAX)).transpose().ok()?;
+        let peer_ids = meta.get(IDS_ROW).map(|row| codec::decode(row, usize::MAX)).transpose().ok()?;
+        Some(Self { latest: latest.unwrap_or_default(), peer_ids: peer_ids.unwrap_or_default() })
+    }
+}
+
+impl Machine {
+    /// Records that the current members hold the shares of `root`.
+    pub(crate) fn record_holders(&mut self, root: u32, executed: &mut Executed) {
+        let sharing = Sharing { epoch: self.epoch(), threshold: self.core.committee.signing_threshold() as u32 };
+        self.resharings.latest.insert(root, sharing);
+        executed.rows.push(Row::put(Table::Meta, ROW, codec::encode(&self.resharings.latest)));
+        if self.rules.in_force() >= WITH_HOLDER_IDS {
+            let peer_ids = self.configuration().members.iter().map(|member| member.peer_id).collect();
+            self.resharings.peer_ids.insert(root, peer_ids);
+            executed.rows.push(Row::put(Table::Meta, IDS_ROW, codec::encode(&self.resharings.peer_ids)));
+        }
     }
 }
 
@@ -76,7 +99,7 @@ impl Snapshot {
         let shortage = |root: &Root| {
             let (remaining, threshold) = self.holders(root, members);
             let is_p256 = is_p256(root);
-            let needed = if is_p256 { 2 * threshold - 1 } else { threshold };
+            let needed = signers_needed(is_p256, threshold);
             let can_reshare = is_p256 && remaining >= threshold;
             (remaining <= needed).then_some(HolderShortage { root: root.number, remaining, needed, can_reshare })
         };
@@ -84,9 +107,37 @@ impl Snapshot {
         self.authorities().trusted_roots().filter(|root| root.path_length > 0).filter_map(shortage).collect()
     }
 
+    /// Unstable: the members that hold shares of each trusted offline root.
+    #[doc(hidden)]
+    pub fn root_holders(&self) -> Vec<RootHolders> {
+        let members = &self.configuration().members;
+        let report = |root: &Root| {
+            let ((_, threshold), is_p256) = (self.holders(root, members), is_p256(root));
+            let seated = self.rules.committee().ids().zip(members);
+            let holders = seated.filter(|(_, member)| self.holders(root, std::slice::from_ref(member)).0 > 0);
+            RootHolders {
+                root: root.number,
+                signers: signers_needed(is_p256, threshold),
+                dealers: is_p256.then_some(threshold),
+                members: holders.map(|(seat, member)| (seat, self.holder_id(root, seat, member))).collect(),
+            }
+        };
+        self.authorities().trusted_roots().filter(|root| root.path_length > 0).map(report).collect()
+    }
+
+    /// The seat that a holder had when its share was made.
+    fn holder_id(&self, root: &Root, seat: ReplicaId, member: &Member) -> Option<ReplicaId> {
+        let (resharings, epoch) = (self.attachment::<Resharings>(), self.configuration().epoch);
+        match (resharings.peer_ids.get(&root.number), resharings.latest.get(&root.number)) {
+            (Some(peer_ids), _) => peer_ids.iter().position(|id| *id == member.peer_id).map(|id| ReplicaId(id as u8)),
+            (None, Some(sharing)) => (sharing.epoch == epoch).then_some(seat),
+            (None, None) => (root.number == 0 || epoch == 0).then_some(member.peer_id),
+        }
+    }
+
     /// If only the founders have ever held `root`: how many of them have left, and whether those can use its key.
     pub(crate) fn departed_founders(&self, root: &Root) -> Option<(usize, bool)> {
-        (root.number == 0 && !self.attachment::<Resharings>().0.contains_key(&0)).then(|| {
+        (root.number == 0 && !self.attachment::<Resharings>().latest.contains_key(&0)).then(|| {
             let (remaining, threshold) = self.holders(root, &self.configuration().members);
             let departed = self.attachment::<Arc<Founding>>().identities.len().saturating_sub(remaining);
             (departed, departed >= threshold)
@@ -96,7 +147,7 @@ impl Snapshot {
     /// How many of `members` hold a share of `root`, and how many shares determine its key.
     fn holders(&self, root: &Root, members: &[Member]) -> (usize, usize) {
         let members_since = |epoch| members.iter().filter(|member| member.joined <= epoch).count();
-        if let Some(sharing) = self.attachment::<Resharings>().0.get(&root.number) {
+        if let Some(sharing) = self.attachment::<Resharings>().latest.get(&root.number) {
             return (members_since(sharing.epoch), sharing.threshold as usize);
         }
         if root.number == 0 {
@@ -111,6 +162,10 @@ impl Snapshot {
             None => (members_since(self.configuration().epoch), self.rules.committee().signing_threshold()),
         }
     }
+}
+
+fn signers_needed(is_p256: bool, threshold: usize) -> usize {
+    if is_p256 { 2 * threshold - 1 } else { threshold }
 }
 
 fn is_p256(root: &Root) -> bool {
@@ -137,9 +192,7 @@ impl Kind for RootReshared {
     }
 
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
-        let sharing = Sharing { epoch: machine.epoch(), threshold: machine.core.committee.signing_threshold() as u32 };
-        machine.resharings.0.insert(self.root, sharing);
-        executed.rows.push(Row::put(Table::Meta, ROW, codec::encode(&machine.resharings)));
+        machine.record_holders(self.root, executed);
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {

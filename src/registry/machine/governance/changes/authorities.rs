@@ -10,7 +10,9 @@ use torrens_core::internal::FixedBug;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Authority;
 use torrens_registry::ca::lifetime::Lifetime;
-use torrens_registry::directory::rules::{WITH_CRL_AFTER_RENEWAL, WITH_CRL_PREPUBLICATION, WITH_PREFIX_TITLES};
+use torrens_registry::directory::rules::{
+    WITH_CRL_AFTER_RENEWAL, WITH_CRL_PREPUBLICATION, WITH_HOLDER_IDS, WITH_PREFIX_TITLES,
+};
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::authorities::{
     ActivateIssuer, AddRoot, AuthoritySet, IssuerKey, RevokeIssuer, RollIssuer, RootCrlLifetime, RootSigned,
@@ -86,6 +88,9 @@ impl Kind for RollIssuer {
         let (mut preview, active) = (Preview::default(), set.active().number);
         if let Some(pending) = set.pending() {
             preview.remove(format!("issuer {}, which has not taken over", pending.number));
+            if !pending.certificates.is_empty() {
+                preview.note("A root has already certified that issuer. This discards its signature.");
+            }
         }
         if self.keep_key {
             preview.add(format!("a new certificate for issuer {active}"));
@@ -201,6 +206,10 @@ impl Kind for AddRoot {
     fn apply(&self, machine: &mut Machine, executed: &mut Executed) {
         let (urls, now) = (machine.configuration().crl_urls.clone(), machine.core.progress.agreed_time);
         machine.apply_to_authorities(executed, |set, _| AddRoot::apply(self, set, &urls, now));
+        let added = machine.authorities().root_of(&self.certificate).map(|root| root.number);
+        if let Some(root) = added.filter(|_| machine.rules.in_force() >= WITH_HOLDER_IDS) {
+            machine.record_holders(root, executed);
+        }
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {

@@ -14,7 +14,7 @@ use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
 /// What an issuer's name constraints should permit, and what they may.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Coverage {
     /// The zones that contain hosts. Reverse zones do not.
     pub(super) required_zones: Vec<Name>,

@@ -4,3 +4,4 @@ pub(crate) mod acme;
 pub(crate) mod authorities;
 pub(crate) mod time_stamps;
 pub mod tls;
+pub(crate) mod trust_bundle;

@@ -7,9 +7,10 @@ mod evidence;
 mod location;
 mod operator;
 mod records;
+mod root_history;
 
-pub use self::evidence::{Evidence, Proof};
+pub use self::evidence::{Evidence, FoundingShares, Proof};
 pub use self::location::Location;
 pub use self::operator::{Operator, Standing, has_passphrase};
 pub(super) use self::records::FILE;
-pub use self::records::Item;
+pub use self::records::{Item, forget_backup, is_proved, record_new};

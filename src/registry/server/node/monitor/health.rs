@@ -81,7 +81,10 @@ impl Api {
         diagnosis.link_errors = self.link_errors();
         diagnosis.findings = self.findings();
         diagnosis.signed_until = self.snapshot().signed_until.values().min().copied();
+        diagnosis.recent_round = self.core.retained_log().map(|log| log.recent_round);
         diagnosis.standby_port = STANDBY_PORT.get().copied();
+        diagnosis.root_holders = self.snapshot().root_holders();
+        diagnosis.authorities_revision = Some(self.snapshot().authorities().revision);
         diagnosis
     }
 }

@@ -36,12 +36,15 @@ use crate::node::api::submitted::Submitted;
 use crate::node::api::waiters::Waiters;
 use crate::node::api::{Api, routes};
 use crate::node::ca::tls::Tls;
+use crate::node::ca::trust_bundle;
 use crate::node::divergence::{self, Inbox};
 use crate::node::dns::prepublication::Prepublication;
 use crate::node::dns::transports::Transports;
 use crate::node::dns::updates::Updates;
 use crate::node::dns::{cookie_secrets, parents, primaries, secondaries, zone_checks};
 use crate::node::founding::ceremony::cluster_file;
+use crate::node::maintenance::backup::request_backups;
+use crate::node::members::founders;
 use crate::node::members::membership::{self, Membership};
 use crate::node::members::superseded::FoundingShares;
 use crate::node::members::{member_status, objections};
@@ -352,6 +355,7 @@ async fn serve(
         scrub_pause: Some(SCRUB_PAUSE),
         interceptor,
     })?;
+    core.set_retention(config.http.log_retention());
     let (ended, core_ended) = tokio::sync::oneshot::channel();
     let core = thread::Builder::new().name("core".into()).spawn(move || {
         let result = core.run(effects, inputs);
@@ -392,6 +396,9 @@ async fn serve(
     };
     let api = Arc::new(api);
     let mut observers = parents::observe(&file.parents, &api);
+    if let Some(addresses) = cluster.as_ref().and_then(founders::from_file) {
+        observers.spawn(founders::report(addresses, Arc::clone(&api)));
+    }
     let (watching, stop_watching) = mpsc::sync_channel::<()>(0);
     let watcher = {
         let api = Arc::clone(&api);
@@ -406,8 +413,10 @@ async fn serve(
     followers.spawn(Arc::clone(&api.waiters).dispatch());
     followers.spawn(membership::follow(Arc::clone(&api)));
     followers.spawn(member_status::follow(Arc::clone(&api)));
+    followers.spawn(request_backups(Arc::clone(&api)));
     followers.spawn(objections::watch(Arc::clone(&api)));
     followers.spawn(proposals::log(Arc::clone(&api)));
+    followers.spawn(trust_bundle::follow(Arc::clone(&api)));
     followers.spawn(disk::watch(config.data.clone(), Arc::clone(&api.jobs)));
     followers.spawn(tls.renew(Arc::clone(&api), at_start));
     drop(notifier);

@@ -2,8 +2,10 @@
 
 use super::Writer;
 use super::proposals::{pass, propose};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_registry::governance::Change;
-use torrens_registry::internal::PlannedRetirement;
+use torrens_registry::governance::authorities::RootSigned;
+use torrens_registry::internal::{PlannedRetirement, RootSigners};
 
 const ROOT: u32 = 2;
 
@@ -13,6 +15,12 @@ fn planned(root: u32) -> Change {
 
 pub(super) fn plan(log: &mut Writer) {
     propose(log, 0, planned(9));
+    let signed = RootSigned { member: ReplicaId(0), documents: vec![vec![0]] };
+    propose(
+        log,
+        0,
+        Change::RootSigners(RootSigners { signed, root: 0, sharing: [7; 20], holders: ReplicaSet::first(3) }),
+    );
     pass(log, planned(ROOT));
     assert!(!log.reader.machine.authorities().is_retiring(ROOT), "the newest root is too recent");
 }

@@ -134,6 +134,10 @@ impl Renewal {
 
     async fn step(&mut self) {
         let snapshot = self.api.snapshot();
+        // The links can switch to the keys of a new epoch before the published state has them.
+        if !snapshot.configuration().members.iter().any(|member| member.link_key == self.link.public()) {
+            return;
+        }
         let now = snapshot.progress.agreed_time.max(clock::now());
         if let Some(account) = account::account_of(&self.link, &snapshot.account_keys) {
             self.account = account;
@@ -200,6 +204,11 @@ impl Renewal {
                     names.push(name.clone());
                     continue;
                 }
+                Some(_) if snapshot.directory.member_hosts().held(name).is_some() => {
+                    format!(
+                        "the cluster holds {host}, but not for this replica's current link key: run `torrens status`"
+                    )
+                }
                 Some(Refusal::AccountNotAllowed { .. }) => format!(
                     "the owner of {host} has not run `torrens network allow-https {host} --replica {} --key FILE`",
                     snapshot.configuration().seat_of(self.api.me).unwrap_or(self.api.me).0
@@ -230,7 +239,7 @@ impl Renewal {
             anyhow::ensure!(
                 !is_due,
                 "the new certificate is already due, because it expires at {expires}: renew its title with `torrens \
-                 title renew`, or the issuing CA with `torrens proposal new roll-issuer`"
+                 title renew`, or the issuing CA as `torrens status` advises"
             );
             (self.failure, self.backoff) = (None, RetryTimer::default());
             return Ok(());

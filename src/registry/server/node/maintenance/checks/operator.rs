@@ -8,16 +8,20 @@ use anyhow::{Context, bail, ensure};
 
 use super::evidence::digest;
 use super::records::{self, Records};
-use super::{Evidence, Item, Location};
+use super::root_history::{Resharing, RootHistory};
+use super::{Evidence, FoundingShares, Item, Location};
 use crate::config::{ReplicaConfig, SecretBundle};
 use crate::limits::{BACKUP_STALE_AFTER, OPERATOR_CHECK_VALIDITY};
-use crate::node::maintenance::backup::manifest::{latest_path, read_shares};
+use crate::node::maintenance::backup::manifest::{LATEST_FILE, latest_path, latest_verified, read_shares};
+use crate::node::members::share_age::ShareAge;
+use crate::node::process::clock;
+use torrens_client::Client;
 use torrens_client::report::proposals::{ConfigurationReport, MemberReport};
-use torrens_client::{Client, NotConfirmed};
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
-use torrens_registry::governance::Change;
-use torrens_registry::governance::authorities::fingerprint;
+use torrens_registry::governance::authorities::{IssuerKey, IssuerStatus, fingerprint};
+use torrens_registry::governance::root_holders::RootHolders;
 
 /// What one member should hold, and what it has proved.
 pub struct Operator {
@@ -26,16 +30,17 @@ pub struct Operator {
     cluster: String,
     epoch: u64,
     has_passphrase: bool,
+    registry: PublicKey,
+    /// How often the online keys have been reshared.
+    refreshes: u64,
+    /// The shares that no copy of this member's `secrets.key` may still have.
+    superseded: FoundingShares,
     /// The trusted roots that have offline shares, with the fingerprints of their certificates.
     roots: BTreeMap<u32, String>,
-    resharings: BTreeMap<u32, Resharing>,
+    history: RootHistory,
+    /// Empty if the replicas' release does not report them.
+    holders: Vec<RootHolders>,
     records: Records,
-}
-
-#[derive(Clone, Copy)]
-struct Resharing {
-    recorded: Timestamp,
-    sharing: Option<[u8; 20]>,
 }
 
 pub struct Standing {
@@ -66,14 +71,21 @@ impl Operator {
         let Some(member) = settings.members.iter().find(|member| member.peer_id == id.0) else { return Ok(None) };
         let set = client.best_authorities().await?.body;
         let roots = set.trusted_roots().filter(|root| root.path_length > 0);
+        let refreshes = client.configuration().map_or(0, |proven| proven.configuration().resharings());
+        let reshared = member.joined == 0 && refreshes > 0;
+        let needs_rsa = set.issuers.iter().any(|it| it.key == IssuerKey::Rsa && it.status != IssuerStatus::Retired);
         Ok(Some(Self {
+            registry: settings.registry,
+            refreshes,
+            superseded: FoundingShares { reshared, rsa: reshared && !needs_rsa },
             member: member.clone(),
             home: home.into(),
             cluster: client.cluster().network.to_string(),
             epoch: settings.epoch,
             has_passphrase: has_passphrase(keys),
             roots: roots.map(|root| (root.number, fingerprint(&root.certificate.der))).collect(),
-            resharings: resharings(client).await?,
+            history: RootHistory::read(client).await?,
+            holders: client.root_holders().await,
             records: records::read(home),
         }))
     }
@@ -82,35 +94,104 @@ impl Operator {
         let shares = self.roots.keys().copied().map(Item::RootShare);
         let passphrase = self.has_passphrase.then_some(Item::Passphrase);
         let items = [Item::ApprovalKey].into_iter().chain(shares).chain(passphrase);
-        items.chain([Item::KeyCopy, Item::Backup]).map(|item| self.standing(item)).collect()
+        // The first founder has usually made the registry key.
+        let registry = Some(self.standing(Item::RegistryKey)).filter(|it| it.is_held || self.member.peer_id == 0);
+        items.chain([Item::KeyCopy, Item::Backup]).map(|item| self.standing(item)).chain(registry).collect()
     }
 
-    fn standing(&self, item: Item) -> Standing {
+    pub fn standing(&self, item: Item) -> Standing {
         let record = self.records.get(&item.id()).cloned().unwrap_or_default();
-        // Any approval proves the key too.
-        let signed = self.member.approval_key_signed.filter(|_| item == Item::ApprovalKey);
-        let current = record.proved.filter(|_| record.version == self.version(item)).max(signed);
+        let implied =
+            if item == Item::Backup { self.automatic_backup() } else { self.last_signed(item, record.sharing) };
+        let is_outdated = record.version != self.version(item) || item == Item::KeyCopy && self.is_stale(record.shares);
+        let current = record.proved.filter(|_| !is_outdated).max(implied);
         Standing {
             item,
-            proved: record.proved.max(signed),
+            proved: record.proved.max(implied),
             until: current.map(|time| time.later_by(OPERATOR_CHECK_VALIDITY.as_secs())),
-            is_held: !matches!(item, Item::RootShare(_)) || self.member.joined == 0 || record.proved.is_some(),
+            is_held: if item == Item::RegistryKey {
+                !is_outdated
+            } else {
+                self.should_hold(item) || record.proved.is_some()
+            },
             failure: record.failure,
         }
+    }
+
+    /// A signature proves a key as well as a check does. `checked` is the sharing of the item's last check.
+    fn last_signed(&self, item: Item, checked: Option<[u8; 20]>) -> Option<Timestamp> {
+        match item {
+            Item::ApprovalKey => self.member.approval_key_signed,
+            Item::RootShare(root) => self.history.last_signed(root, self.holder_id(root)?, checked),
+            _ => None,
+        }
+    }
+
+    fn holder_id(&self, root: u32) -> Option<ReplicaId> {
+        let holders = self.holders.iter().find(|holders| holders.root == root)?;
+        holders.members.iter().find(|(seat, _)| seat.0 == self.member.id)?.1
+    }
+
+    fn should_hold(&self, item: Item) -> bool {
+        let Item::RootShare(root) = item else { return true };
+        let holders = self.holders.iter().find(|holders| holders.root == root);
+        holders.map_or(self.member.joined == 0, |holders| holders.seats().contains(ReplicaId(self.member.id)))
+    }
+
+    /// Whether a copy of `secrets.key` may have superseded shares.
+    fn is_stale(&self, shares: Option<FoundingShares>) -> bool {
+        shares.unwrap_or(FoundingShares::ALL).overlaps(self.superseded)
+    }
+
+    /// When the newest automatic backup was verified, if it would pass a check now.
+    fn automatic_backup(&self) -> Option<Timestamp> {
+        let (path, manifest) = latest_verified(&self.home)?;
+        let (made, evidence) = (manifest.time, Evidence::of_verified_backup(&path, manifest).ok()?);
+        self.compare(Item::Backup, &evidence, clock::system()).ok().map(|()| made)
+    }
+
+    /// The command that makes the item pass.
+    pub fn remedy(&self, item: Item) -> &'static str {
+        let record = self.records.get(&item.id());
+        let is_automatic = || {
+            let location = latest_verified(&self.home).and_then(|(path, _)| Location::of(&path).ok());
+            location.is_some_and(|it| it.ensure_apart_from(&self.home).is_ok())
+        };
+        match item {
+            Item::KeyCopy if self.is_stale(record.and_then(|it| it.shares)) => {
+                "`torrens operator erase-shares --key-copy DIR`, which replaces the copy in that directory"
+            }
+            Item::KeyCopy if record.is_none_or(|it| it.failure.is_some()) => {
+                "`torrens operator copy-keys --key-copy DIR`"
+            }
+            Item::Backup if record.is_none_or(|it| it.failure.is_none()) && is_automatic() => {
+                "`systemctl start torrens-backup`"
+            }
+            _ => item.command(),
+        }
+    }
+
+    /// When the current key shares were made, unless the replica is behind.
+    pub fn shares_made(&self) -> Option<Timestamp> {
+        ShareAge::read(&self.home).filter(|age| age.resharings == self.refreshes).map(|age| age.made)
     }
 
     fn version(&self, item: Item) -> String {
         match item {
             Item::ApprovalKey => self.member.approval_key.to_string(),
-            Item::RootShare(root) => self.resharings.get(&root).map(|it| it.recorded.0.to_string()).unwrap_or_default(),
+            Item::RootShare(root) => {
+                self.history.resharings.get(&root).map(|it| it.recorded.0.to_string()).unwrap_or_default()
+            }
             Item::Backup => self.epoch.to_string(),
+            Item::RegistryKey => self.registry.to_string(),
             Item::Passphrase | Item::KeyCopy => String::new(),
         }
     }
 
     /// Why nothing is known to survive the loss of the replica's disk, if so.
     pub fn backup_risk(&self) -> Option<String> {
-        if self.standing(Item::Backup).proved.is_some() {
+        // A restored directory has the proof of its former host, but no record of a backup.
+        if self.standing(Item::Backup).proved.is_some() && self.home.join(LATEST_FILE).exists() {
             return None;
         }
         let Some((path, Ok(location))) = latest_path(&self.home).map(|path| (path.clone(), Location::of(&path))) else {
@@ -132,7 +213,7 @@ impl Operator {
                 let root = self.roots.iter().find(|(_, known)| *known == certificate);
                 let (root, _) = root.context("the root share belongs to another cluster, or to a retired root")?;
                 // Only the founders' shares are numbered by peer id.
-                let is_founding = *root == 0 && !self.resharings.contains_key(root);
+                let is_founding = *root == 0 && !self.history.resharings.contains_key(root);
                 ensure!(
                     !is_founding || *holder == self.member.peer_id,
                     "the root share belongs to holder {holder}, or to a resharing that `torrens proposal new \
@@ -141,7 +222,11 @@ impl Operator {
                 Item::RootShare(*root)
             }
             Evidence::Passphrase => Item::Passphrase,
-            Evidence::KeyCopy { identity: copied, .. } => {
+            Evidence::RegistryKey(key) => {
+                ensure!(*key == self.registry, "the key is {key}, but the registry key is {}", self.registry);
+                Item::RegistryKey
+            }
+            Evidence::KeyCopy { identity: copied, .. } | Evidence::SecretsCopy { identity: copied, .. } => {
                 ensure!(*copied == identity, "the copy of secrets.key has the keys of another member or cluster");
                 Item::KeyCopy
             }
@@ -154,12 +239,11 @@ impl Operator {
 
     /// Judges evidence about `item` that was gathered at `time`, and records the result.
     pub fn judge(&mut self, item: Item, evidence: &Evidence, time: Timestamp) -> anyhow::Result<()> {
-        let sharing = if let Evidence::RootShare { sharing, .. } = evidence { Some(*sharing) } else { None };
         let verdict = self.compare(item, evidence, time).with_context(|| format!("the {item} failed its check"));
         let version = self.version(item);
         let record = self.records.entry(item.id()).or_default();
         match &verdict {
-            Ok(()) => *record = records::Record { proved: Some(time), version, sharing, failure: None },
+            Ok(()) => *record = records::Record::passed(evidence, version, time),
             Err(error) => record.failure = Some(format!("{error:#}")),
         }
         verdict
@@ -172,12 +256,19 @@ impl Operator {
     fn compare(&self, item: Item, evidence: &Evidence, time: Timestamp) -> anyhow::Result<()> {
         match (evidence, item) {
             (Evidence::RootShare { sharing, .. }, Item::RootShare(root)) => self.compare_share(root, *sharing)?,
-            (Evidence::KeyCopy { location, .. }, _) => self.ensure_elsewhere(location)?,
+            (Evidence::KeyCopy { location, .. }, _) => {
+                ensure!(!self.is_stale(None), "it may have the founding shares: make the proof with this release");
+                location.ensure_apart_from(&self.home)?;
+            }
+            (Evidence::SecretsCopy { location, shares, .. }, _) => {
+                ensure!(!self.is_stale(Some(*shares)), "it has the founding shares, which must be destroyed");
+                location.ensure_apart_from(&self.home)?;
+            }
             (Evidence::Backup { epoch, made, shares, location, .. }, _) => {
                 ensure!(*epoch == self.epoch, "it is from epoch {epoch}, but the cluster is in epoch {}", self.epoch);
                 ensure!(*shares == digest(&read_shares(&self.home)?), "its key shares differ from the replica's");
                 ensure!(time <= made.later_by(BACKUP_STALE_AFTER.as_secs()), "it is old: it was made at {made}");
-                self.ensure_elsewhere(location)?;
+                location.ensure_apart_from(&self.home)?;
             }
             (Evidence::DamagedBackup { .. }, _) => bail!("it does not pass `torrens backup --verify`"),
             _ => {}
@@ -190,7 +281,7 @@ impl Operator {
             "Compare `torrens root holder` with the other members, and record the current sharing with `torrens proposal \
              new root-reshared {root} --sharing FINGERPRINT`, which needs protocol version 17"
         );
-        match self.resharings.get(&root) {
+        match self.history.resharings.get(&root) {
             Some(Resharing { recorded, sharing: Some(current) }) => ensure!(
                 sharing == *current,
                 "it is superseded, or is otherwise not from the resharing that was recorded at {recorded}. Use the file \
@@ -209,13 +300,6 @@ impl Operator {
         }
         Ok(())
     }
-
-    fn ensure_elsewhere(&self, location: &Location) -> anyhow::Result<()> {
-        match location.objection(&Location::of(&self.home)?) {
-            Some(objection) => bail!("it {objection}"),
-            None => Ok(()),
-        }
-    }
 }
 
 /// Whether `secrets.key` in the directory `keys` is locked.
@@ -226,24 +310,4 @@ pub fn has_passphrase(keys: &Path) -> bool {
         Err("no passphrase".into())
     }));
     was_asked.get()
-}
-
-/// The latest recorded resharing of each root that has had one.
-async fn resharings(client: &Client) -> Result<BTreeMap<u32, Resharing>, NotConfirmed> {
-    let (mut latest, mut before) = (BTreeMap::new(), None);
-    loop {
-        let page = client.proposal_history(before).await?;
-        for detail in &page.proposals {
-            let (root, sharing) = match detail.proposal(&client.cluster().network).map(|it| it.change) {
-                Some(Change::RootReshared(change)) => (change.root, None),
-                Some(Change::RootSharing(change)) => (change.reshared.root, Some(change.sharing)),
-                _ => continue,
-            };
-            latest.entry(root).or_insert(Resharing { recorded: detail.report.since, sharing });
-        }
-        before = page.next;
-        if before.is_none() {
-            return Ok(latest);
-        }
-    }
 }

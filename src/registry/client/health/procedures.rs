@@ -1,0 +1,124 @@
+//! Finds the next step of each procedure that is under way or due.
+//!
+//! A check reports a symptom and names a [`Goal`]. The remedy depends on how far the operators have come, so it is
+//! derived here from the cluster's state. A step never repeats or discards finished work.
+
+mod ca;
+mod instructions;
+mod proposals;
+#[cfg(test)]
+mod tests;
+
+pub(super) use self::ca::CaGoal;
+use self::ca::{Ca, Step};
+use super::{Check, Level, listed};
+use crate::report::proposals::ProposalReport;
+use crate::{Client, NotConfirmed, local_time};
+use torrens_core::committee::Committee;
+use torrens_core::crypto::ecdsa::EcdsaPublic;
+use torrens_registry::governance::epochs::EpochReport;
+use torrens_registry::signing::keyring::report::KeysReport;
+use torrens_zone::name::Name;
+
+/// What the operators must achieve for a check to pass.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Goal {
+    Ca(CaGoal),
+    /// The zone's key rollover has ended.
+    ZoneKey(Name),
+}
+
+impl Goal {
+    /// The goal for an exposed key. Replicas of every release identify keys with these words.
+    pub fn of_exposed(key: &str) -> Option<Self> {
+        let number = |prefix| key.strip_prefix(prefix)?.parse().ok();
+        let issuer = number("the key of issuer ").map(CaGoal::DistrustIssuer);
+        let zone = || Name::parse(key.strip_prefix("key ")?.split_once(" of ")?.1, None).ok().map(Self::ZoneKey);
+        issuer.or_else(|| number("the key of root ").map(CaGoal::ReplaceRoot)).map(Self::Ca).or_else(zone)
+    }
+}
+
+/// Something that waits for a person, although no check has failed.
+#[derive(Clone, Debug)]
+pub struct Due {
+    pub what: String,
+    /// The next step, which starts with who takes it.
+    pub action: String,
+}
+
+/// The state from which the next steps follow.
+pub struct Procedures {
+    pub proposals: Vec<ProposalReport>,
+    pub epoch: Option<EpochReport>,
+    committee: Committee,
+    zones: Vec<KeysReport>,
+    /// `None` if the CA's certificates are invalid, which a check reports.
+    ca: Option<Ca>,
+}
+
+impl Procedures {
+    /// `version` is the protocol version in force.
+    pub async fn read(client: &Client, version: u16) -> Result<Self, NotConfirmed> {
+        // Causes are read before their effects, so that a change that applies meanwhile appears as one or the other.
+        let proposals = client.proposals("").await?;
+        let (epoch, zones) = tokio::try_join!(client.epoch_report(), client.zone_keys(None))?;
+        let committee = client.cluster().committee.clone();
+        let exposed = epoch.iter().flat_map(|it| &it.keys).filter(|key| key.exposed);
+        let (survey, set) = tokio::join!(client.survey(), client.best_authorities());
+        let holders = survey.root_holders().unwrap_or_default();
+        let ca = set.ok().map(|set| Ca {
+            is_outdated: survey.contradicts(set.body.revision, &holders),
+            set: set.body,
+            holders,
+            members: committee.len(),
+            exposed: exposed.filter_map(|key| Goal::of_exposed(&key.key)).collect(),
+            supports_p256: EcdsaPublic::supports(&committee),
+            is_changing_epoch: epoch.as_ref().is_some_and(|it| it.transition.is_some()),
+            version,
+            now: local_time(),
+        });
+        Ok(Self { proposals, epoch, committee, zones: zones.unwrap_or_default(), ca })
+    }
+
+    /// Replaces the remedy of a check with the next step towards its goal.
+    pub fn advise(&self, check: &mut Check) {
+        let step = match check.subject.goal.as_ref().filter(|_| check.level >= Level::Warning) {
+            // Replicas that do not report the holders give the better remedy themselves.
+            Some(Goal::Ca(CaGoal::ShareRoot(_))) if self.ca.as_ref().is_none_or(|ca| ca.holders.is_empty()) => None,
+            Some(Goal::Ca(goal)) => self.ca.as_ref().map(|ca| ca.instruction(ca.next(*goal))),
+            Some(Goal::ZoneKey(zone)) => self.zones.iter().find(|it| it.zone == *zone).map(instructions::for_zone),
+            None => None,
+        };
+        if let Some(step) = step {
+            check.subject.remedy = step.into();
+        }
+    }
+
+    /// The procedures that cannot finish without a person.
+    pub fn due(&self) -> Vec<Due> {
+        let mut due = Vec::new();
+        if let Some(ca) = &self.ca {
+            if ca.is_outdated {
+                due.push(Due { what: "the CAs have just changed".into(), action: ca.instruction(Step::Recheck) });
+            }
+            let mut add = |what, goal| due.push(Due { what, action: ca.instruction(ca.next(goal)) });
+            for holders in ca.holders.iter().filter(|it| ca.can_reshare(it.root) && !ca.is_outgoing(it.root)) {
+                let (root, lacking) = (holders.root, self.committee.everybody().difference(holders.seats()));
+                if !lacking.is_empty() {
+                    add(format!("root {root} has no share for {}", listed(lacking)), CaGoal::ShareRoot(root));
+                }
+            }
+            for (issuer, root) in ca.requests() {
+                add(format!("issuer {issuer} awaits the signature of root {root}"), CaGoal::Sign(root));
+            }
+            if let Some(issuer) = ca.awaiting_outside_chain() {
+                add(format!("issuer {issuer} awaits an outside chain"), CaGoal::OutsideChain);
+            }
+        }
+        for keys in self.zones.iter().filter(|keys| instructions::needs_parent(keys)) {
+            let what = format!("the parent's DS records for {} must change", keys.zone);
+            due.push(Due { what, action: instructions::for_zone(keys) });
+        }
+        due
+    }
+}

@@ -1,0 +1,188 @@
+//! Follows the advice from every combination of faults. Proposals go through the real rules; ceremonies are modelled.
+
+use super::*;
+use torrens_core::committee::ReplicaId;
+use torrens_core::time::Timestamp;
+use torrens_registry::ca::lifetime::Lifetime;
+use torrens_registry::ca::testing::{NOW, authority};
+use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::governance::authorities::{
+    AuthoritySet, Certificate, CertificateRequest, Coverage, IssuerCertificate, IssuerKey, IssuerRevocationReason,
+    IssuerStatus, RevokeIssuer, RollIssuer,
+};
+use torrens_registry::governance::root_holders::RootHolders;
+use torrens_registry::internal::PlannedRetirement;
+use torrens_registry::signing::keys::KeyNumber;
+
+fn ending_in(days: u64) -> Lifetime {
+    Lifetime { not_before: Timestamp(0), not_after: NOW.later_by(days * 86_400) }
+}
+
+fn holders(root: u32, count: u8) -> RootHolders {
+    let members = (0..count).map(|seat| (ReplicaId(seat), Some(ReplicaId(seat)))).collect();
+    RootHolders { root, signers: 3, dealers: Some(2), members }
+}
+
+fn founded(root_days: u64, issuer_days: u64, holder_count: u8) -> Ca {
+    let mut set = AuthoritySet::founding(None, authority().certificate(), None).unwrap();
+    (set.roots[0].path_length, set.roots[0].certificate.lifetime) = (1, ending_in(root_days));
+    set.issuers[0].certificates[0].certificate.lifetime = ending_in(issuer_days.min(root_days));
+    let (holders, exposed) = (vec![holders(0, holder_count)], Vec::new());
+    Ca {
+        set,
+        holders,
+        is_outdated: false,
+        members: 4,
+        exposed,
+        supports_p256: true,
+        is_changing_epoch: false,
+        version: NEWEST,
+        now: NOW,
+    }
+}
+
+/// The goals of the checks that would fail.
+fn goals(ca: &Ca) -> Vec<CaGoal> {
+    let (set, soon) = (&ca.set, ending_in(365).not_after);
+    let mut goals: Vec<CaGoal> = ca.requests().map(|(_, root)| CaGoal::Sign(root)).collect();
+    let mut add = |goal, is_due: bool| goals.extend((is_due || ca.exposed.contains(&Goal::Ca(goal))).then_some(goal));
+    add(CaGoal::RenewIssuer, set.active().revoked.is_some());
+    for root in set.trusted_roots() {
+        let certificates = set.active().certificates.iter().filter(|it| it.root == root.number);
+        let end = certificates.map(|it| it.certificate.lifetime.not_after).max();
+        add(CaGoal::RenewUnder(root.number), end.is_some_and(|end| end < soon));
+        add(CaGoal::ReplaceRoot(root.number), root.certificate.lifetime.not_after < soon);
+        add(CaGoal::ShareRoot(root.number), ca.holders[root.number as usize].members.len() < 4);
+    }
+    for issuer in set.issuers.iter().filter(|issuer| set.is_usable(issuer, NOW)) {
+        add(CaGoal::DistrustIssuer(issuer.number), false);
+    }
+    goals
+}
+
+/// Panics if the step would be refused, discard an issuer, or wait for something that cannot happen.
+fn take(ca: &mut Ca, step: Step) {
+    let set = &mut ca.set;
+    match step {
+        Step::RollIssuer => {
+            assert!(set.pending().is_none(), "it discards an issuer");
+            let key = IssuerKey::Generated(KeyNumber(set.issuers.len() as u64));
+            RollIssuer { keep_key: false }.apply(set, &[], NOW, || key).unwrap();
+        }
+        Step::RevokeIssuer(issuer) => {
+            RevokeIssuer { issuer, reason: IssuerRevocationReason::Compromised }.apply(set, NOW).unwrap();
+        }
+        Step::Sign(root) => {
+            assert!(ca.holders[root as usize].can_sign() && set.roots[root as usize].can_certify(NOW));
+            let lifetime = set.roots[root as usize].certificate.lifetime;
+            for issuer in &mut set.issuers {
+                assert_ne!(issuer.status, IssuerStatus::Generating);
+                if issuer.requests.extract_if(.., |request| request.root == root).count() > 0 {
+                    let certificate = Certificate { der: authority().certificate().to_vec(), lifetime };
+                    issuer.certificates.push(IssuerCertificate { root, certificate });
+                }
+            }
+        }
+        Step::Reshare(root) => {
+            assert!(ca.holders[root as usize].members.len() >= 2);
+            ca.holders[root as usize] = holders(root, 4);
+        }
+        Step::NewRoot => {
+            assert_eq!(set.roots.len(), 1, "one new root is enough");
+            let mut root = set.roots[0].clone();
+            (root.number, root.certificate.lifetime) = (1, ending_in(7300));
+            set.roots.push(root);
+            ca.holders.push(holders(1, 4));
+            for issuer in set.issuers.iter_mut().filter(|it| it.revoked.is_none()) {
+                if issuer.status == IssuerStatus::Active || issuer.status.is_pending() {
+                    issuer.requests.push(CertificateRequest { root: 1, approved: NOW, crl_urls: Vec::new() });
+                }
+            }
+        }
+        Step::RetireRoot { old, .. } => {
+            PlannedRetirement { root: old, switch_now: false }.apply(set, &Coverage::default(), NOW).unwrap();
+        }
+        Step::AwaitKeys(issuer) => set.issuers[issuer as usize].status = IssuerStatus::Pending,
+        Step::AwaitTakeover(issuer) => {
+            assert!(set.is_certified_in(NEWEST, &set.issuers[issuer as usize], NOW));
+            let active = set.active().number;
+            set.issuers[active as usize].status = IssuerStatus::Superseded;
+            set.issuers[issuer as usize].status = IssuerStatus::Active;
+        }
+        Step::AwaitExpiry(issuer) => set.issuers[issuer as usize].retire(),
+        Step::AwaitRetirement(root) => set.roots[root as usize].retired = Some(NOW),
+        _ => panic!("{step:?} does not help"),
+    }
+}
+
+#[test]
+fn the_advice_repairs_every_combination_of_faults_in_any_order() {
+    for case in 0..3 * 3 * 4 * 16 * 6 {
+        let mut rest = case;
+        let mut pick = |count: usize| (rest % count, rest /= count).0;
+        let mut ca = founded([0, 100, 5000][pick(3)], [0, 100, 3000][pick(3)], [1, 2, 3, 4][pick(4)]);
+        ca.exposed.extend(Goal::of_exposed("the key of root 0").filter(|_| pick(2) == 1));
+        ca.exposed.extend(Goal::of_exposed("the key of issuer 0").filter(|_| pick(2) == 1));
+        for step in [Step::RevokeIssuer(0), Step::RollIssuer] {
+            if pick(2) == 1 && ca.set.roots[0].can_certify(NOW) {
+                take(&mut ca, step);
+            }
+        }
+        let (order, mut taken) = (pick(6), Vec::new());
+        while let open @ [_, ..] = &goals(&ca)[..] {
+            let step = ca.next(open[order * (taken.len() + 1) % open.len()]);
+            taken.push(step);
+            assert!(taken.len() < 20, "case {case} does not end: {taken:?}");
+            let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| take(&mut ca, step)));
+            assert!(outcome.is_ok(), "case {case}: {taken:?}");
+        }
+        assert!(ca.set.is_usable(ca.set.active(), NOW), "case {case}: {taken:?}");
+    }
+}
+
+#[test]
+fn a_new_root_does_not_certify_an_exposed_issuer_while_the_old_root_can_sign() {
+    let mut ca = founded(5000, 3000, 2);
+    ca.exposed = [CaGoal::ReplaceRoot(0), CaGoal::DistrustIssuer(0)].map(Goal::Ca).into();
+    use Step::{AwaitKeys, AwaitTakeover, NewRoot, Reshare, Sign};
+    for expected in [Step::RollIssuer, AwaitKeys(1), Reshare(0), Sign(0), AwaitTakeover(1), NewRoot, Sign(1)] {
+        assert_eq!(ca.next(CaGoal::ReplaceRoot(0)), expected);
+        take(&mut ca, expected);
+    }
+}
+
+#[test]
+fn a_signing_names_holder_ids_in_the_command_and_seats_in_the_text() {
+    let mut ca = founded(5000, 3000, 3);
+    ca.holders[0].members[1].1 = Some(ReplicaId(4));
+    let text = ca.instruction(ca.next(CaGoal::Sign(0)));
+    assert!(text.contains("--signers 0,2,4`") && text.contains("replica-0, replica-1, replica-2"), "{text}");
+    ca.is_changing_epoch = true;
+    assert_eq!(ca.next(CaGoal::Sign(0)), Step::AwaitEpoch);
+    ca.is_outdated = true;
+    assert_eq!(ca.next(CaGoal::Sign(0)), Step::Recheck);
+}
+
+#[test]
+fn only_a_pending_proposal_for_the_same_thing_replaces_a_remedy() {
+    let cases = [
+        ("proposal new roll-issuer", "roll-issuer", "open", "the operators of replica-1, replica-3 run"),
+        ("proposal new roll-issuer", "roll-issuer", "expired", "run"),
+        ("proposal new roll-issuer", "refresh", "open", "run"),
+        ("proposal new refresh", "add-member", "open", "the operators"),
+        ("proposal new member 2 --dns 192.0.2.1:53", "member", "waiting", "wait"),
+        ("proposal new member 1 --dns 192.0.2.1:53", "member", "open", "run"),
+        ("operator check --offline --root-share FILE", "root-reshared", "open", "the operators"),
+        ("root request DIR --new-root", "add-root", "open", "the operators"),
+    ];
+    for (command, kind, status, expected) in cases {
+        let proposal = serde_json::json!({
+            "id": "ab".repeat(32), "kind": kind, "summary": "change replica-2: address", "author": 0, "status": status,
+            "made": 0, "since": 0, "due": 1, "notice": 0, "approvals": [0, 2], "withdrawals": [],
+        });
+        let (proposals, committee) = (vec![serde_json::from_value(proposal).unwrap()], Committee::new(4).unwrap());
+        let mut remedy = format!("run `torrens {command}`");
+        Procedures { proposals, epoch: None, committee, zones: Vec::new(), ca: None }.defer(&mut remedy);
+        assert!(remedy.starts_with(expected), "{command} with {kind}: {remedy}");
+    }
+}
