@@ -33,7 +33,7 @@
 #   make fuzz-signed     run the two signed fuzz targets on seeded inputs (options: INPUTS=N for each, SEED=N)
 #   make compat          upgrade clusters from earlier releases under load (needs the git history; options: RELEASES=COMMIT, BINARY=FILE)
 #   make chaos           inject seeded faults into real replicas, as root (options: SEED=N, SEEDS=N, REPLICAS=N, JOBS=N, BINARY=FILE)
-#   make wear            pass the retention limits three times, and check that resources level off, as root (options: SCALE=N, BINARY=FILE)
+#   make wear            pass the retention limits three times, and check that resources level off, as root (options: EPOCHS=1, SCALE=N, BINARY=FILE)
 #   make drills          run the manual's recovery procedures on real replicas, as root (options: FILTER=REGEX, JOBS=N, BINARY=FILE)
 #   make decade          ten simulated years in which operators only follow `torrens status`, as root (options: SEED=N, DECADES=N, BINARY=FILE)
 #   make hosts           test founding and `trust install` in containers with systemd, as root (options: BINARY=FILE)
@@ -212,7 +212,7 @@ chaos-short: $(if $(BINARY),setup,debug-binary)
 
 wear costs: $(if $(BINARY),setup,debug-binary)
 	PYTHONPATH=tests python3 -B -m wear --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --out $(TARGET_DIR)/tmp/wear \
-	  --scale $(or $(SCALE),1) $(if $(filter costs,$@),--costs $(or $(ALGORITHM),ed25519))
+	  --scale $(or $(SCALE),1) $(if $(EPOCHS),--epochs) $(if $(filter costs,$@),--costs $(or $(ALGORITHM),ed25519))
 
 DRILLS = PYTHONPATH=tests python3 -B -m drills
 drills drills-short: drills-coverage $(if $(BINARY),setup,debug-binary)

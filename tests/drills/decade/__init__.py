@@ -1,0 +1,1 @@
+"""Ten years of one cluster, whose operators do only what `torrens status` prints."""

@@ -1,0 +1,68 @@
+"""What must hold whenever a status says "All is well". Nothing here asks `torrens status`."""
+
+import re
+
+from drills.checks import equal, eventually
+from drills.decade.world import BACKUPS, KEY_COPY, UNLOCK, Operator, World
+from drills.host import DIRECTORY, ZONE
+
+# The resolver's cache and the replica's trust/ca.pem may lag by a few seconds.
+_LAG = 10
+
+
+def services(world: World) -> None:
+    _dns(world)
+    for member in world.members:
+        _https(member)
+    _crl_urls(world)
+
+
+def _dns(world: World) -> None:
+    """The parent and every member lead to exactly the members, and the resolver validates their addresses."""
+    addresses = {member.host_name: member.host.address for member in world.members}
+    equal(world.delegation, addresses, "the parent's delegation")
+    questions = [ZONE, "NS", *(word for name in addresses for word in (name, "A"))]
+    expected = sorted([*(f"{name}." for name in addresses), *addresses.values()])
+    for name, address in addresses.items():
+        served = world.lab.dig(address, "+short", "+norecurse", *questions)
+        equal(sorted(served.split()), expected, f"the NS and address records at {name}")
+
+    def resolve() -> None:
+        for name, address in addresses.items():
+            answer = world.resolver.query(name, "A")
+            equal((answer.validated, answer.records), (True, [address]), f"the resolver's answer for {name}")
+
+    eventually(resolve, _LAG)
+
+
+def _https(member: Operator) -> None:
+    """The member serves the roots over HTTPS, and its own bundle has exactly those."""
+    bundle, url = f"{DIRECTORY}/trust/ca.pem", f"https://{member.host_name}:{member.host.http_port}/ca.pem"
+    served = member.run(f"curl -fsS --cacert {bundle} {url}")
+    eventually(lambda: equal(member.host.path(bundle).read_text(), served, f"the roots of {member.name}"), _LAG)
+
+
+def _crl_urls(world: World) -> None:
+    """Every CRL URL in a new chain answers, and OpenSSL accepts the chain with those CRLs."""
+    owner, label = world.owner, world.new_path("", "server")[1:]
+    owner.run(f"torrens title register {label}.{ZONE} --key owner.key </dev/null")
+    owner.run(f"torrens cert issue {label}.{ZONE} --key owner.key --new-key {label}.key --out chain.pem --days 30")
+    chain = owner.run("openssl storeutl -noout -text chain.pem").stdout
+    owner.write("crls.pem", "")
+    for url in re.findall(r"URI:(\S+\.crl)", chain):
+        owner.run(f"curl -fsS {url} | openssl crl -inform DER >> crls.pem")
+    world.members[0].host.send(f"{DIRECTORY}/trust/ca.pem", owner, "ca.pem")
+    owner.run("openssl verify -crl_check_all -CRLfile crls.pem -CAfile ca.pem -untrusted chain.pem chain.pem")
+
+
+def backup(member: Operator) -> None:
+    """The off-site storage has a state that loads, the replica's shares, and the key that decrypts them."""
+    assert "torrens-backup.timer" in member.host.systemd.active_timers, f"{member.name} makes no backups"
+    newest = max(member.host.path(BACKUPS).glob("backup-*"), key=lambda it: int(it.name.removeprefix("backup-")))
+    epoch = member.json(f"torrens backup --verify {BACKUPS}/{newest.name}")["epoch"]
+    equal(epoch, member.host.metrics()["torrens_epoch"], f"the epoch of {member.name}'s backup")
+    for share in member.host.path(f"{DIRECTORY}/shares").glob("*"):
+        copy = newest / "shares" / share.name
+        assert copy.exists() and copy.read_bytes() == share.read_bytes(), f"{member.name}'s backup lacks {share.name}"
+    member.run(f"cp -a {KEY_COPY} opened && torrens operator unlock --dir opened {UNLOCK}")
+    member.run("cmp opened/secrets.key /etc/torrens/secrets.key && rm -r opened")
