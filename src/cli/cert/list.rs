@@ -12,6 +12,7 @@ use crate::cli::output::{Failure, Report, date, table};
 use torrens_client::Client;
 use torrens_client::report::CertificateLine;
 use torrens_client::report::pages::{ListedCertificate, host_names};
+use torrens_registry::internal::member_names::Control;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
 
@@ -94,7 +95,15 @@ fn is_for(host: &str, name: &Name) -> bool {
 
 /// Under which a name's certificates are listed, or that there can be none.
 async fn title_of(client: &Client, name: &Name) -> Result<Result<Name, Report>, Failure> {
-    Ok(client.title_of(name).await?.map_err(|refusal| Report::refused(refusal.code(), &refusal.to_string())))
+    let title = client.title_of(name).await?;
+    // A member's host is in no title, and its certificates are listed under its own name.
+    if title.as_ref().is_ok_and(|title| title != name)
+        && let Some(names) = client.settings().await?.and_then(|settings| settings.member_names)
+        && names.hosts.iter().any(|host| host.name == *name && host.control == Control::Cluster)
+    {
+        return Ok(Ok(name.clone()));
+    }
+    Ok(title.map_err(|refusal| Report::refused(refusal.code(), &refusal.to_string())))
 }
 
 impl Args {

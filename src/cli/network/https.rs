@@ -13,12 +13,15 @@ use crate::cli::operation::{Owner, OwnerArgs, no_such_title};
 use crate::cli::output::{Exit, Failure, Report};
 use torrens_ceremony::Plan;
 use torrens_ceremony::hosts::{self, Authorized, MemberHost};
+use torrens_ceremony::internal::{founders, held_hosts};
 use torrens_client::Client;
 use torrens_client::cluster::Replica;
 use torrens_client::internal::edit::without;
 use torrens_client::report::TitleReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::ca::acme::consent;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::internal::member_names::Control;
 use torrens_server::config::{file, plan};
 use torrens_zone::master::ZoneFile;
 use torrens_zone::master::check_records;
@@ -27,6 +30,8 @@ use torrens_zone::rrset::{Rrset, Rtype};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
+A replica needs this only for a name in a title. The cluster authorizes it for a host that it holds.
+
 Without NAME, each replica is authorized for the host name in its current API address, provided that the name has an
 address record with the replica's DNS address. The replicas then obtain their certificates within seconds.
 
@@ -75,6 +80,8 @@ impl Args {
         }
         let mut results: BTreeMap<u8, Result<Name, String>> = BTreeMap::new();
         let mut titles: BTreeMap<Name, Vec<(&Replica, Name)>> = BTreeMap::new();
+        let names = owner.client.settings().await?.and_then(|settings| settings.member_names).unwrap_or_default();
+        let held = |host: &Name| names.hosts.iter().find(|it| it.name == *host && it.control == Control::Cluster);
         for replica in cluster.replicas.iter().filter(|it| replicas.is_empty() || replicas.contains(&it.id.0)) {
             let own = || hosts::unique_host(&replica.api, cluster.replicas.iter().map(|it| &*it.api));
             let located = name.clone().map_or_else(own, Ok).and_then(|host| {
@@ -82,6 +89,11 @@ impl Args {
                 Ok((title, host))
             });
             match located {
+                Ok((_, host)) if held(&host).is_some() => {
+                    let is_own = !remove && held(&host).is_some_and(|it| it.seat == Some(replica.id.0));
+                    let why = format!("the certificates for {} follow the member list", host.to_host());
+                    results.insert(replica.id.0, if is_own { Ok(host) } else { Err(why) });
+                }
                 Ok((title, host)) => titles.entry(title).or_default().push((replica, host)),
                 Err(why) => _ = results.insert(replica.id.0, Err(why.to_string())),
             }
@@ -228,7 +240,8 @@ fn report(results: &BTreeMap<u8, Result<Name, String>>, remove: bool) -> Report 
     Report { exit, text, json: json!({ "result": result, "replicas": replicas }) }
 }
 
-/// Adds the records that authorize the members for their host names to a new plan and its text.
+/// Adds the records that authorize the members for their host names to a new plan and its text. They keep the plan valid
+/// for earlier protocol versions: from version 18, the genesis drops those of the hosts that the cluster holds.
 pub(super) fn authorize_members((plan, text): (Plan, String)) -> Result<(Plan, String), plan::Invalid> {
     let hosts = (0..plan.members.len()).filter_map(|index| hosts::member_host(&plan, index).ok());
     let missing: Vec<(usize, ZoneFile)> = hosts.filter_map(|host| Some((host.zone, host.missing?))).collect();
@@ -245,7 +258,17 @@ pub(super) fn authorize_members((plan, text): (Plan, String)) -> Result<(Plan, S
 /// Tells those who review a plan which member will get a certificate for which name.
 pub(super) fn summary(plan: &Plan) -> String {
     let mut text = String::from("\nHTTPS certificates that the replicas obtain from the cluster's CA:\n");
+    let held = held_hosts(plan);
     for (index, card) in plan.members.iter().enumerate() {
+        if let Some(host) = hosts::host_of(&card.facts.http).ok().filter(|host| held.contains(host)) {
+            let _ = writeln!(text, "  {}: {}", card.facts.name, host.to_host());
+            let _ = writeln!(
+                text,
+                "    held by the cluster instead of the registry key, with the address {}",
+                card.facts.dns.ip()
+            );
+            continue;
+        }
         let result = match hosts::member_host(plan, index) {
             Ok(MemberHost { name, missing: Some(_), .. }) => {
                 format!("none until the registry runs `torrens network allow-https` for {}", name.to_host())
@@ -257,6 +280,15 @@ pub(super) fn summary(plan: &Plan) -> String {
             Err(why) => format!("none, because {why}"),
         };
         let _ = writeln!(text, "  {}: {result}", card.facts.name);
+    }
+    if let Some(founders) = founders(plan) {
+        for (file, _) in plan.zones.iter().filter(|(_, policy)| policy.source == ZoneSource::Titles) {
+            let verdict = match founders.are_name_servers(file) {
+                true => "will follow the member list",
+                false => "differ from the members' hosts, so they will not follow the member list",
+            };
+            let _ = writeln!(text, "The NS records of {} {verdict}.", file.apex);
+        }
     }
     text
 }

@@ -193,7 +193,7 @@ fn describe_handover(handover: &Handover, report: &mut Report) {
         *text += &format!("  HTTPS for {}, carried over to member {}\n", name.to_host(), seat.0);
         https.entry(seat.0.to_string()).or_default().push(name.to_host());
     }
-    *text += "For HTTPS under any other name, its owner must run `torrens network allow-https`.\n";
+    *text += "A member gets its host name if no title contains it. For HTTPS under any other name, its owner must run `torrens network allow-https`.\n";
     let json = &mut report.json["predecessor"];
     json["refresh_interval"] = json!(handover.refresh_interval);
     json["root_crl_days"] = json!(handover.root_crl_days);

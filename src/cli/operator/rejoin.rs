@@ -119,8 +119,8 @@ impl Args {
                  If you have a backup from that epoch, restore it instead: that needs no approval.\nOtherwise \
                  start the replica if it is not running. Send this request to another member, who proposes it with \
                  `torrens proposal new rejoin`, and tell the approvers the fingerprint over a second channel.\n\
-                 When /readyz returns 200, make a backup. If the replica lacks HTTPS then, the owner of its name must run \
-                 `torrens network allow-https`.\n",
+                 When /readyz returns 200, make a backup. If the replica lacks HTTPS then, `torrens status` shows \
+                 the next step.\n",
                 request.fingerprint(),
                 seat.0
             ),

@@ -16,8 +16,10 @@ const DEFAULT_TTL: u32 = 3600;
 Records use zone file syntax. Names without a trailing dot are relative to ZONE, and @ is the apex. The default TTL is
 3600. The given records replace the RRset of the same name and type; --add and --remove keep its other records.
 
-You can change the apex, service labels such as _dmarc, and the addresses of NS and MX hosts outside all titles. The
-SOA serial is ignored. Changes to CAA, _acme-challenge and _validation-persist wait for the zone's notice period.
+You can change the apex, service labels such as _dmarc, members' hosts that the cluster holds, and the addresses of NS
+and MX hosts outside all titles. NS records that you change stop following the member list.
+
+The SOA serial is ignored. Changes to CAA, _acme-challenge and _validation-persist wait for the zone's notice period.
 
 Examples:
   torrens proposal new apex names.example '@ MX 10 mail' '_mta-sts TXT \"v=STSv1; id=1\"'

@@ -6,6 +6,7 @@ use torrens_registry::governance::crl_urls::CrlUrlsChange;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Certificates that are valid for more than 7 days list these URLs. Name at least f + 1 replicas, or caches of them.
+The URLs then stop following the member list.
 
 The issuing CA's certificate lists them too, so the root must sign a new one: see `torrens root --help`. Before protocol
 version 16, request that with `torrens proposal new roll-issuer --keep-key`.

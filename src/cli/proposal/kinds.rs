@@ -37,6 +37,10 @@ pub(super) enum Kind {
     Denial(super::denial::Args),
     /// Change a member's name, addresses or link key
     Member(super::member::Args),
+    /// Make NS records or CRL URLs follow the member list, or revoke a member's certificates
+    MemberNames(super::member_names::Args),
+    /// Confirm that a zone's parent has the current NS records and glue
+    ConfirmDelegation(super::member_names::ConfirmArgs),
     /// Add members
     AddMember(super::epochs::AddArgs),
     /// Remove members
@@ -117,6 +121,8 @@ impl Kind {
             Self::CrlUrls(args) => Ok(args.change()),
             Self::Denial(args) => args.change(),
             Self::Member(args) => args.change(context),
+            Self::MemberNames(args) => Ok(args.change()),
+            Self::ConfirmDelegation(args) => Ok(args.change(context)),
             Self::AddMember(args) => args.change(context),
             Self::RemoveMember(args) => args.change(context),
             Self::ReplaceMember(args) => args.change(context),

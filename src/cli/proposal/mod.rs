@@ -7,6 +7,7 @@ mod addresses;
 mod apex;
 mod approval_key;
 mod authorities;
+mod backup_warning;
 mod confirm;
 mod crl_urls;
 mod denial;
@@ -15,6 +16,7 @@ mod introduction;
 mod kinds;
 mod list;
 mod member;
+mod member_names;
 pub(super) mod new;
 pub(super) mod notes;
 mod outside_roots;
@@ -112,13 +114,16 @@ impl Connection {
         }
         if self.dir.is_none() {
             self.dir = packaged::replica_of(client.cluster().network);
-            if self.dir.is_none() && self.cluster.option().is_empty() && packaged::replica().is_some() {
+            if self.dir.is_none() && self.cluster.explicit_option().is_empty() && packaged::replica().is_some() {
                 eprintln!(
                     "warning: `torrens trust add` saved another cluster than that of this machine's replica. To use the \
                      replica's, pass --dir {}",
                     packaged::DIR
                 );
             }
+        }
+        if let Some(dir) = &self.dir {
+            super::setup::address::route_locally(&client, dir);
         }
         let settings = client.settings().await?.ok_or_else(|| {
             Failure::Usage(format!(

@@ -43,6 +43,11 @@ impl Args {
             let state = pending.or(approval_key_signed.map(|at| format!("last signed at {}", date(at))));
             text.extend(state.map(|state| format!("The key of replica {id} {state}.\n")));
         }
+        if let Some(names) = &settings.member_names {
+            let zones = names.following_zones.iter().map(|zone| format!("The NS records of {zone}"));
+            let all = names.crl_urls_follow.then(|| "The CRL URLs".to_owned()).into_iter().chain(zones);
+            text.extend(all.map(|what| format!("{what} follow the member list.\n")));
+        }
         for zone in &settings.zones {
             let _ = writeln!(text, "\n{}", zone.zone);
             zone.records.iter().for_each(|record| text += &format!("  {record}\n"));

@@ -7,6 +7,7 @@ pub(super) mod alerts;
 mod allow_acme;
 mod check;
 mod export;
+mod hand_over;
 mod history;
 mod keep;
 pub(super) mod list;
@@ -65,6 +66,8 @@ pub enum Command {
     Renew(renew::Args),
     /// Delete a registration and make the name available again
     Release(release::ReleaseArgs),
+    /// Give a member's host name to the cluster, so that it follows the member list
+    HandOver(hand_over::Args),
     /// Record a file's digest in a name's history
     Notarise(release::NotariseArgs),
     /// Co-sign an operation that needs several signatures
@@ -102,6 +105,7 @@ impl Command {
             Self::Complete(args) => args.run().await,
             Self::Renew(args) => args.run().await,
             Self::Release(args) => args.run().await,
+            Self::HandOver(args) => args.run().await,
             Self::Notarise(args) => args.run().await,
             Self::Sign(args) => args.run().await,
             Self::List(args) => args.run().await,

@@ -49,7 +49,10 @@ impl ReleaseArgs {
             Done::Accepted(accepted) => {
                 let name = &owner.name;
                 let title = owner.client.title_at(name, &[]).await.ok().and_then(|answer| answer.body);
+                let names = owner.client.settings().await.ok().flatten().and_then(|settings| settings.member_names);
+                let has_host = names.is_some_and(|names| names.hosts.iter().any(|host| host.label == *name));
                 change.add_to(accepted.report(&match title.and_then(|title| title.protection) {
+                    None if has_host => format!("{name} is released, and stays reserved for a member's host\n"),
                     None => format!("{name} is released and available for registration\n"),
                     Some(_) => format!(
                         "The release of {name} is pending and can be cancelled. To see when the delay ends, and then apply it:\n  torrens title show {name}{}\n  \

@@ -142,6 +142,9 @@ fixed_bugs! {
         => new_tasks_do_not_starve_a_bulk_whose_signers_are_slow,
 
     // --- certificates ---
+    /// Anyone can register a member's host name, and get its certificate.
+    MemberHostIsFree
+        => a_quorum_gains_no_title_and_no_outsider_gets_a_members_name,
     /// A serial number depends only on the coin and the position, so it repeats after a forced recovery.
     SerialRepeats
         => the_same_coin_and_position_give_another_certificate_another_serial_number,

@@ -270,6 +270,9 @@ pub(crate) fn draft(plan: &Plan, me: ReplicaId, secret: &TransportSecret, bundle
         crl_urls: plan.crl_urls(),
         root,
     };
+    if let Some(founders) = crate::internal::founders(plan) {
+        genesis.set_founders(&founders);
+    }
     genesis.set_founding_keys(founding);
     if uncertified.is_none() {
         // All that a replica asks of it when it starts.

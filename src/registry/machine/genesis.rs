@@ -1,5 +1,6 @@
 //! The state from which all replicas start: members, public keys and zones. Its digest identifies the cluster.
 
+mod founders;
 mod founding_keys;
 
 use serde::{Deserialize, Serialize};
@@ -89,7 +90,7 @@ impl GenesisZone {
     /// The zone as it was read from its file.
     pub fn to_file(&self) -> ZoneFile {
         let records = self.records.iter().filter(|(_, rrset)| rrset.rtype != Quota::RTYPE);
-        let records = records.filter(|(_, rrset)| rrset.rtype != FoundingKeys::RTYPE);
+        let records = records.filter(|(_, rrset)| rrset.rtype != FoundingKeys::RTYPE && rrset.rtype != founders::RTYPE);
         let records = records.filter(|(_, rrset)| rrset.rtype != Predecessor::RTYPE);
         let records = records.filter(|(_, rrset)| rrset.rtype != Denial::RTYPE && rrset.rtype != Algorithm::RTYPE);
         let records = records.filter(|(_, rrset)| rrset.rtype != PrimaryPolicy::RTYPE && rrset.rtype != Titles::RTYPE);

@@ -8,6 +8,7 @@ pub(crate) mod changes;
 pub(crate) mod configuration;
 pub(crate) mod epochs;
 pub mod keygen;
+mod member_names;
 mod proposals;
 pub(crate) mod statements;
 pub(crate) mod time_recovery;

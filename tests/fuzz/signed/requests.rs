@@ -19,9 +19,11 @@ use torrens_registry::directory::terms::change::{ApprovedTerms, TermsApproval, T
 use torrens_registry::directory::update::SignedUpdate;
 use torrens_registry::directory::update::testing::{ANY, NONE, message_for, record};
 use torrens_registry::governance::approval_key::ApprovalKeyChange;
+use torrens_registry::governance::member::MemberChange;
 use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
 use torrens_registry::governance::{self, Change, Origin, Proposal, Statement};
 use torrens_registry::internal::access::{AccessRequest, GrantId, Record, Removal};
+use torrens_registry::internal::member_names::{Founders, MemberNamesChange};
 use torrens_registry::internal::{Note, Objection};
 use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
@@ -62,7 +64,7 @@ pub const KINDS: &[Kind] = &[
 ];
 
 /// These follow the others in a run, so that adding one does not change what the inputs of the corpus reach.
-pub const LATER_KINDS: &[Kind] = &[("access request", 1, access_request)];
+pub const LATER_KINDS: &[Kind] = &[("access request", 2, access_request), ("member names", 1, member_names)];
 
 /// Chooses a kind, and returns its name and requests. There are none if the choices cannot be encoded.
 pub fn build(kinds: &[Kind], input: &mut Input, fixture: &Fixture, machine: &Machine) -> (&'static str, Requests) {
@@ -170,6 +172,31 @@ fn access_request(it: &mut Builder<'_>) -> Option<Requests> {
     let mut requests = vec![set.clone().sign(&key(it.input.pick(&[0, 3]))).to_bytes()];
     let operation = Operation { sequence: it.input.around(set.sequence), action: request.to_action(), ..set };
     requests.push(operation.sign_by_all(&it.signers().iter().collect::<Vec<_>>())?.to_bytes());
+    Some(requests)
+}
+
+/// The founders' addresses, a proposal about their names, the title's release or registration, and a move into it.
+fn member_names(it: &mut Builder<'_>) -> Option<Requests> {
+    let (title, zone) = (it.title.to_host(), zone_of(it.machine, &it.title));
+    let apis = [
+        format!("{title}:1"),
+        format!("sub.{title}:2"),
+        format!("{}:3", it.generate::<Name>()?),
+        "ns.example:4".into(),
+    ];
+    let founders = Founders::new((1..).zip(&apis).map(|(last, api)| (([192, 0, 2, last], 53).into(), &**api)))?;
+    let (statement, made) =
+        (Statement::Founders(if it.input.one_in(4) { it.mutate(founders) } else { founders }), it.time(0));
+    let reports = it.by_quorum(|network, member, key| statement.clone().sign(network, Origin { member, made }, key));
+    let names = if it.input.one_in(2) { it.generate()? } else { MemberNamesChange::FollowNameServers(zone) };
+    let (http, dns) =
+        (Some(format!("{}.{title}:5", it.input.pick(&["a", "sub"]))), Some(([192, 0, 2, it.input.byte()], 53).into()));
+    let moved = MemberChange { http, dns, ..MemberChange::of(ReplicaId(it.input.pick(&[0, 1, 2]))) };
+    let action = if it.machine.directory().title(&it.title).is_some() { Action::Release } else { Action::Register };
+    let mut requests: Requests = reports.map(|signed| signed.to_bytes()).into();
+    requests.extend(approved(it.fixture, next_proposal(it.machine, Change::MemberNames(names))));
+    requests.push(next_operation(it.machine, &it.title, action).sign(&key(0)).to_bytes());
+    requests.extend(approved(it.fixture, next_proposal(it.machine, Change::Member(moved))));
     Some(requests)
 }
 

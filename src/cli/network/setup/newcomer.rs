@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use serde_json::json;
 
 use super::home::Home;
+use super::machine::{Machine, choose_service};
 use super::questions::ask;
-use super::service::{self, Service};
 use super::{SetupArgs, failure, progress};
 use crate::cli::carry_over::CarryOver;
 use crate::cli::network::{MachineArgs, now, wrong};
 use crate::cli::output::{Failure, Report};
+use crate::cli::setup::key_copy;
 use crate::cli::trust::source::{Source, api_address};
 use torrens_client::seen::Seen;
 use torrens_client::{Client, Cluster};
@@ -39,7 +40,8 @@ pub(in crate::cli::network) async fn run(
     // The genesis is the first file that an admitted member writes.
     let is_admitted = dir.join(GENESIS_FILE).exists();
     let location = (!is_admitted).then(|| home.check_has_no_replica().and_then(|()| home.locate(args))).transpose()?;
-    let service = Service::prepare(dir, args)?;
+    let (service, copy) = (choose_service(dir, args)?, key_copy::choose(dir, args.key_copy.as_deref(), None)?);
+    let setup = Machine::new(machine, service, copy, None)?;
     if let Some(location) = &location {
         let card = home.identity(location, || Ok(None))?.card;
         progress(&format!(
@@ -62,23 +64,19 @@ pub(in crate::cli::network) async fn run(
     settings.apply(dir)?;
     drop(home);
 
-    let (result, state) = match &service {
-        Some(service) => {
-            service.start().await.map_err(failure)?;
-            ("joined", "This machine is a member.")
-        }
+    let summary = setup.set_up().await?;
+    let (result, state) = match &setup.service {
+        Some(_) => ("joined", "This machine is a member."),
         None => {
             ("prepared", "The members have approved. The epoch change waits for this replica, and has a time limit.")
         }
     };
     let text = format!(
-        "{state}\n{}\nThe operators still have to add this member to the NS records and CRL URLs, authorize its \
-         certificate, and pass it a share of the root CA key (docs/membership.md).\n",
-        service::summary(service.as_ref(), dir)
+        "{state}\n{summary}\n`torrens status` shows the remaining steps, such as the update of the parent zone.\n",
     );
     let json = json!({
         "result": result, "directory": dir.display().to_string(), "peer_id": peer_id.0,
-        "fingerprint": cluster.fingerprint(), "service": service.is_some(),
+        "fingerprint": cluster.fingerprint(), "service": setup.service.is_some(),
     });
     Ok(Report::accepted(text, json))
 }

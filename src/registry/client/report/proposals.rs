@@ -22,6 +22,7 @@ use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::governance::{
     CONFIGURATION_ROW, Configuration, Member, Membership, Preview, Proposal, Record, Status, ZoneConfiguration,
 };
+use torrens_registry::internal::member_names::NamesReport;
 use torrens_registry::protocol::head::Head;
 use torrens_zone::name::Name;
 
@@ -127,6 +128,10 @@ pub struct ConfigurationReport {
     pub crl_urls: Vec<String>,
     #[serde(with = "as_text")]
     pub registry: PublicKey,
+    /// Unstable: from protocol version 18. [`Self::new`] omits it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member_names: Option<NamesReport>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -217,6 +222,7 @@ impl ConfigurationReport {
             zones: configuration.zones.iter().map(zone).collect(),
             crl_urls: configuration.crl_urls.clone(),
             registry: configuration.registry,
+            member_names: None,
         }
     }
 }

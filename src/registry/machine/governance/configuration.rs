@@ -41,6 +41,7 @@ impl Machine {
         executed.rows.extend(self.governance.forget_former_keys());
         executed.changed = true;
         self.follow_configuration();
+        self.follow_members(executed);
     }
 
     /// Passes the configuration to the parts that keep a copy.
@@ -84,6 +85,7 @@ impl Machine {
             executed.rows.extend(self.directory.forget_operator_names(apex));
             self.governance.invalidate_zone(apex, self.core.progress.agreed_time, &mut executed.rows);
         }
+        self.follow_new_zones(added, executed);
         self.configure(executed, |configuration| configuration.zones = current);
     }
 

@@ -5,7 +5,9 @@ use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rejection::Rejection;
+use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
 use torrens_registry::governance::{Change, Governance, Preview, Record, Status, VerifiedAction};
+use torrens_registry::internal::member_names::check_hosts_unclaimed;
 use torrens_registry::protocol::outcome::Accepted;
 use torrens_zone::name::Name;
 
@@ -31,6 +33,11 @@ impl Machine {
         let notice = |change: &Change| -> Result<u32, String> {
             let kind = kind(change)?;
             kind.check_approver(self, action.member())?;
+            if let Some(record) =
+                self.governance.get(&action.id()).filter(|_| self.rules.in_force() >= WITH_MEMBER_NAMES)
+            {
+                check_hosts_unclaimed(change, &self.directory, record.made)?;
+            }
             kind.check(self, now).map(|()| kind.notice(self, now))
         };
         notice(&proposal.change).map_err(|reason| Rejection::BadProposal.because(reason))
@@ -73,6 +80,7 @@ impl Machine {
                 // A proposal can change anything that the zones' steps read.
                 self.zones.wake_all();
                 self.update_configuration(executed);
+                self.follow_members(executed);
             }
             executed.changed = true;
         }

@@ -32,6 +32,7 @@ fn handler(statement: &Statement) -> Result<&dyn Handler, Refusal> {
         Statement::ZoneCheck(statement) => Ok(statement),
         Statement::ZonePart(statement) => Ok(statement),
         Statement::Epoch(statement) => Ok(statement),
+        Statement::Founders(statement) => Ok(statement),
         Statement::Objection(statement) => Ok(statement),
         Statement::Rotation(statement) => Ok(statement),
         _ => Err(Rejection::BadStatement.because("this release cannot execute such a statement")),

@@ -152,6 +152,7 @@ impl torrens_state::Machine for Machine {
         self.take_from_primaries(executed);
         self.publish_versions(executed);
         self.step_zone_set(executed);
+        self.step_member_names(executed);
         self.step_key_rings(executed);
         self.start_versions(executed);
         self.step_issuers(executed);
@@ -284,6 +285,7 @@ impl Machine {
         self.rules.go_over_to(version);
         self.activate(version);
         self.admitted.forget_all();
+        self.adopt_member_names(executed);
         executed.rows.push(Row::put(Table::Meta, RULES_ROW, codec::encode(&version)));
         executed.unknown_rules = Some(version).filter(|version| *version > self.known_rules);
         self.step_issuers(executed);

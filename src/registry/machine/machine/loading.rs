@@ -42,6 +42,7 @@ use torrens_registry::directory::rules::{self, RULES_ROW, Rules, WITH_PROPOSALS,
 use torrens_registry::directory::state::ZONES_ROW;
 use torrens_registry::directory::terms::{AllTerms, TERMS_ROW};
 use torrens_registry::internal::Resident;
+use torrens_registry::internal::member_names::RecordEdits;
 use torrens_registry::protocol::outcome::Outcomes;
 use torrens_registry::protocol::progress::{DamagedState, PROGRESS_ROW};
 use torrens_state::{Core, Machine as _};
@@ -61,7 +62,14 @@ impl Machine {
         if genesis.predecessor().is_some() {
             return Err(damaged(&"it needs the state that it inherits"));
         }
-        let files = genesis.zones.iter().map(|zone| zone.to_marked_file()).collect();
+        let mut files: Vec<_> = genesis.zones.iter().map(|zone| zone.to_marked_file()).collect();
+        let apexes: Vec<Name> = files.iter().map(|file| file.apex.clone()).collect();
+        let (founders, mut hosts) = (genesis.founders(), RecordEdits::new());
+        for (file, zone) in files.iter_mut().zip(&genesis.zones) {
+            if zone.policy.source == ZoneSource::Titles {
+                founders.take_records(file, &apexes, &mut hosts);
+            }
+        }
         let (mut directory, mut rows) =
             Directory::genesis_under(files, genesis.registry, genesis.created, genesis.rules)
                 .map_err(|error| damaged(&error))?;
@@ -70,6 +78,7 @@ impl Machine {
             let policy = zone.primary_policy().filter(|_| genesis.rules >= WITH_PROPOSALS);
             rows.extend(policy.map(|policy| directory.set_primary_policy(&zone.apex, policy)));
         }
+        rows.extend(directory.edit_operator_records(hosts));
         directory.set_terms(genesis.terms());
         directory.set_delays(genesis.delays());
         directory.set_policies(genesis.policies());
@@ -100,6 +109,7 @@ impl Machine {
         }
         let mut executed = Executed::default();
         executed.rows = rows;
+        self.found_member_names(genesis.founders(), &mut executed);
         self.start_versions(&mut executed);
         self.step_issuers(&mut executed);
         self.update_configuration(&mut executed);
@@ -271,6 +281,7 @@ pub(crate) fn load_directory(
     directory.load_beacons(&table(Table::Beacon)).map_err(|_| missing("beacons"))?;
     directory.load_quotas(meta).ok_or_else(|| missing("quotas"))?;
     directory.load_operator_names(meta).ok_or_else(|| missing("operators' names"))?;
+    directory.load_member_hosts(meta).ok_or_else(|| missing("members' hosts"))?;
     directory.load_prefix_zones(meta).ok_or_else(|| missing("zones of prefixes"))?;
     directory.load_access(meta).ok_or_else(|| missing("access state"))?;
     directory.load_safeguards(meta).ok_or_else(|| missing("zone safeguards"))?;

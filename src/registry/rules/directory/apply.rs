@@ -146,11 +146,13 @@ impl Directory {
         rows.extend(title.protection_row(before));
         rows.extend(title.hardware_row(before));
         rows.extend(title.expiry_row(before));
+        let kept = before.filter(|_| !title.is_held()).map(|before| self.kept_addresses(before));
         rows.extend(used.map(|used| self.use_up(&title.zone, used, entry.time)));
         rows.extend(allowances.map(|allowances| self.put_allowances(&title.name, allowances)));
         let (zone, name) = (title.zone.clone(), title.name.clone());
         self.access.apply(&name, access, &mut rows);
         let dirty = self.replace(title, &edited, &mut rows);
+        rows.extend(self.edit_operator_records(kept.unwrap_or_default()));
         Applied { zone, title: name, dirty, rows, entry, certificate }
     }
 

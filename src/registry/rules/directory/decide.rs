@@ -28,8 +28,10 @@ use x509_cert::der::Decode;
 use x509_cert::spki::SubjectPublicKeyInfoOwned;
 
 use self::conflicts::Theft;
-use self::removal::delete_grants;
+use self::removal::{delete_grants, sweep_cost};
 use self::succession::is_decision;
+use super::access::challenges::ChallengeAliases;
+use super::access::consents::{Cause, RemovedConsents};
 use super::access::request::AccessRequest;
 use super::access::store::AccessChange;
 use super::apply::{CertificateRequest, Change, Revocation};
@@ -175,7 +177,7 @@ impl Step<'_> {
         // An offer that the signers cannot withdraw is set aside meanwhile.
         let binding_offer = next.offered_to.take_if(|_| is_decision(action) && self.is_offer_binding());
         let quota = directory.quota(name, context.now, context.rules);
-        let (mut certificate, mut revocation, mut edited) = (None, None, Vec::new());
+        let (mut certificate, mut revocation, mut edited, mut examined) = (None, None, Vec::new(), 0);
         let event = match action {
             Action::Register | Action::RegisterWith { .. } => unreachable!("registered above"),
             Action::Set { changes } => {
@@ -196,7 +198,7 @@ impl Step<'_> {
                 let signed = (verified.signers(), self.have_new_keys_signed(protection));
                 let event = signers::protect((&mut next, titles), protection, signed, effect, context.rules)?;
                 let theft = theft.filter(|_| matches!(event, Event::Protected { .. }));
-                revocation = rekeyed((title, &mut next), &mut edited, (action, theft), context.rules);
+                revocation = rekeyed((title, &mut next), (&mut edited, &mut examined), (action, theft), context.rules);
                 event
             }
             Action::Cancel => signers::cancel(&mut next, verified.signers(), context, one_key.is_some(), None)?,
@@ -222,7 +224,7 @@ impl Step<'_> {
                     // Only the new owners may keep certificates, because a thief may have the old key.
                     signers::check_owners(&next, verified.signers())?;
                 }
-                revocation = rekeyed((title, &mut next), &mut edited, (action, theft), context.rules);
+                revocation = rekeyed((title, &mut next), (&mut edited, &mut examined), (action, theft), context.rules);
                 event
             }
             Action::Accept | Action::AcceptWithCertificates => {
@@ -284,13 +286,17 @@ impl Step<'_> {
             access = self.note(&next, &places, is_decision(like) && *action != Action::Renew);
             access.thefts = changes.is_empty().then(|| self.check_pending(&next, &event, theft)).transpose()?;
             access.blocked = matches!(action, Action::Accept | Action::AcceptWithCertificates).then(Vec::new);
-            let swept: Vec<_> = edited.iter().filter(|_| theft.is_some()).map(|at| (at.clone(), Rtype::TXT)).collect();
-            let places = if swept.is_empty() { places } else { swept };
-            access.removed_consents = access
-                .blocked
-                .as_ref()
-                .map(|_| Vec::new())
-                .or_else(|| directory.consents_removed_by((title, &next), &places));
+            let swept = || edited.iter().map(|at| (at.clone(), Rtype::TXT)).collect();
+            let (places, cause) = match (revocation, theft) {
+                (None, _) => (places, Cause::Edit),
+                (Some(_), None) => (swept(), Cause::Rekey),
+                (Some(_), Some(_)) => (swept(), Cause::Theft),
+            };
+            access.removed_consents = match access.blocked {
+                Some(_) => Some(RemovedConsents::default()),
+                None => directory.consents_removed_by((title, &next), &places, cause),
+            };
+            access.ended.examined = examined;
             access.ended.all_certificates_except = theft.filter(|_| revocation.is_some()).cloned();
             if let Some(recent) =
                 access.recent.as_mut().filter(|_| revocation.is_some() && theft.is_some() && next.protected.is_some())
@@ -346,7 +352,7 @@ pub(super) fn decide_records(
     let mut access = AccessChange::default();
     if context.rules >= WITH_ACCESS_CONTROL {
         let places: Vec<_> = changes.iter().map(RecordChange::place).collect();
-        access.removed_consents = directory.consents_removed_by((title, &next), &places);
+        access.removed_consents = directory.consents_removed_by((title, &next), &places, Cause::Edit);
         access.recent = title.protected.is_some().then(|| {
             let mut recent = directory.recent(title).into_owned();
             recent.note((title, &next), &[signer], &places);
@@ -415,12 +421,14 @@ fn entry_of(title: &Title, (signer, digest): (PublicKey, Digest), context: Conte
 /// gone. Returns what is revoked.
 fn rekeyed(
     (title, next): (&Title, &mut Title),
-    edited: &mut Vec<Name>,
+    (edited, examined): (&mut Vec<Name>, &mut usize),
     (action, theft): (&Action, Theft<'_>),
     rules: u16,
 ) -> Option<Revocation> {
     if let Some(kept) = theft {
-        *edited = edited_names(&delete_grants(next, |_, _| true, kept, rules));
+        let aliases = ChallengeAliases::of_title(&title.records);
+        *examined = sweep_cost(&title.records, &aliases);
+        *edited = edited_names(&delete_grants(next, &aliases, |_, _| true, kept, rules));
         return Some(Revocation::OfAccounts);
     }
     let has_same = next.protected().protection.owners.keeps(&title.protected().protection.owners);
@@ -435,7 +443,7 @@ fn rekeyed(
 /// challenge records, which authorize an account for as long as they exist.
 fn delete_consents(next: &mut Title, rules: u16) -> Vec<Name> {
     let is_selected = |name: &Name, _| is_consent(name) || rules >= WITH_CHALLENGES && is_challenge(name);
-    edited_names(&delete_grants(next, is_selected, &BTreeSet::new(), rules))
+    edited_names(&delete_grants(next, &ChallengeAliases::default(), is_selected, &BTreeSet::new(), rules))
 }
 
 /// An operation for another cluster means nothing here.
@@ -527,6 +535,11 @@ fn check_free_in_version(directory: &Directory, name: &Name, rules: u16) -> Resu
     }
     if let Some(inner) = directory.zone_beneath(name) {
         return Err(Refusal::HoldsZone { name: name.clone(), zone: inner.clone() });
+    }
+    if directory.member_hosts().within(name).next().is_some() {
+        return Err(
+            Rejection::NameReserved.because(format!("{name} is reserved for a member's host: choose another name"))
+        );
     }
     if name.parent().is_some_and(|zone| directory.operator_names(&zone).has_records_within(name)) {
         return Err(Rejection::NameReserved.into());

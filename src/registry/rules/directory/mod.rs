@@ -44,6 +44,7 @@ pub mod invitation;
 mod key_index;
 #[doc(hidden)]
 pub mod layout;
+pub(crate) mod member_hosts;
 pub mod operation;
 #[doc(hidden)]
 pub mod operator_names;

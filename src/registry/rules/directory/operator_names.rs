@@ -1,5 +1,5 @@
 //! Names in a zone that belong to its operators and to no title: reserved labels, and records below the apex such as
-//! `_dmarc` and glue. Only proposals change them.
+//! `_dmarc` and glue. Proposals change them, and the members' addresses follow the member list.
 //!
 //! A label has either a title or operators' records, never both. Each zone has one row.
 
@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::member_hosts::RecordEdits;
 use super::primary::ZoneSource;
 use super::state::{Directory, ZoneRegistry, history_key, title_key};
 use torrens_core::codec;
@@ -60,7 +61,7 @@ impl OperatorNames {
         from.take_while(move |(name, _)| name.is_within(root))
     }
 
-    pub(super) fn rrsets_at(&self, name: &Name) -> Vec<Rrset> {
+    pub(crate) fn rrsets_at(&self, name: &Name) -> Vec<Rrset> {
         self.within(name).take_while(|(owner, _)| *owner == name).map(|(_, rrset)| rrset.clone()).collect()
     }
 
@@ -154,6 +155,31 @@ impl Directory {
             rows.push(Row::delete(Table::Title, title_key(title)));
             rows.push(Row::delete(Table::History, history_key(title, 0)));
         }
+        rows
+    }
+
+    /// Unstable: sets or deletes RRsets at apexes and outside all titles, which the caller has validated.
+    #[doc(hidden)]
+    pub fn edit_operator_records(&mut self, edits: RecordEdits) -> Vec<Row> {
+        let (mut rows, mut has_apex_edits) = (Vec::new(), false);
+        for (zone, edits) in edits {
+            let Some(mut registry) = self.zones().get(&zone).cloned() else { continue };
+            let mut names = self.operator_names(&zone).clone();
+            for ((name, rtype), rrset) in edits {
+                has_apex_edits |= name == zone;
+                match (name == zone, rrset) {
+                    (true, Some(rrset)) => registry.records.insert(rtype, rrset),
+                    (true, None) => registry.records.remove(&rtype),
+                    (false, Some(rrset)) => names.records.insert((name, rtype), rrset),
+                    (false, None) => names.records.remove(&(name, rtype)),
+                };
+            }
+            self.put_zone(registry);
+            if names != *self.operator_names(&zone) {
+                rows.push(self.put_operator_names(&zone, names));
+            }
+        }
+        rows.extend(has_apex_edits.then(|| self.zones_row()));
         rows
     }
 

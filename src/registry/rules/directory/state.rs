@@ -15,6 +15,7 @@ use super::expiry::Expiries;
 use super::invitation::Invitation;
 use super::key_index::KeyIndex;
 use super::layout::{self, split_key};
+use super::member_hosts::MemberHosts;
 use super::operator_names::OperatorNames;
 use super::policies::Policies;
 use super::policy::Policy;
@@ -53,6 +54,7 @@ pub struct Directory {
     pub(super) quotas: Quotas,
     /// By apex.
     pub(super) operator_names: OrdMap<Name, Arc<OperatorNames>>,
+    pub(super) member_hosts: Arc<MemberHosts>,
     /// By apex.
     pub(super) prefix_zones: OrdMap<Name, PrefixZone>,
     /// By apex.
@@ -187,6 +189,7 @@ impl Directory {
             delays: AllDelays::default(),
             quotas: Quotas::default(),
             operator_names: OrdMap::new(),
+            member_hosts: Arc::default(),
             prefix_zones: OrdMap::new(),
             safeguards: OrdMap::new(),
             allowances: OrdMap::new(),

@@ -5,6 +5,7 @@
 //! | The apex | All but CNAME (RFC 1034 §3.6.2) and DNAME, which would hide every title (RFC 6672 §2.4) |
 //! | A service label such as `_dmarc` (RFC 8552), and its subdomains | All but NS and DNAME |
 //! | A host that an apex NS or MX record names, outside all titles | A and AAAA |
+//! | A member's host that the cluster holds | All but NS, CNAME and DNAME |
 //!
 //! DNSSEC types are never allowed, and the cluster keeps its own SOA serial. A wildcard below the apex is refused.
 //!
@@ -22,6 +23,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::member_names::REDIRECTING_TYPES;
 use super::{Describe, Subject};
 use crate::directory::Directory;
 use crate::directory::operator_names::Records;
@@ -267,7 +269,8 @@ impl Plan {
         let hosts = &servers | &targets(&self.after, zone, Rtype::MX);
         for key @ (name, rtype) in self.changed() {
             let Some(label) = name.suffix(zone.label_count() + 1).filter(|label| !is_service(label)) else { continue };
-            if self.after.contains_key(key) && !(ADDRESSES.contains(rtype) && hosts.contains(name)) {
+            let is_members = directory.member_hosts().held(name).is_some() && !REDIRECTING_TYPES.contains(rtype);
+            if self.after.contains_key(key) && !is_members && !(ADDRESSES.contains(rtype) && hosts.contains(name)) {
                 return Err(format!(
                     "{name} {rtype} is neither under a service label nor the address of an NS or MX host of the apex: \
                      register {label} as a title instead"
@@ -312,6 +315,13 @@ impl Plan {
         root.is_ok_and(|root| self.changed().iter().any(|(name, _)| name.is_within(&root)))
     }
 
+    /// Whether it replaces NS records that follow the member list with the operators' own choice.
+    fn chooses_servers(&self, directory: &Directory) -> bool {
+        let key = (self.zone.clone(), Rtype::NS);
+        let [before, after] = [&self.before, &self.after].map(|it| super::member_names::targets(it.get(&key)));
+        before != after && directory.member_hosts().following_zones.contains(&self.zone)
+    }
+
     /// Whether it converts a title to operators' records.
     pub fn converts_titles(&self) -> bool {
         !self.imported.is_empty()
@@ -326,7 +336,12 @@ impl Plan {
     pub fn apply(self, directory: &mut Directory) -> (BTreeSet<Name>, Vec<Row>) {
         // A converted label loses its owner's KEY record.
         let names = self.changed().into_iter().map(|(name, _)| name).chain(&self.imported).cloned().collect();
-        (names, directory.set_operator_records(&self.zone, self.after, &self.imported))
+        let is_choice = self.chooses_servers(directory);
+        let mut rows = directory.set_operator_records(&self.zone, self.after, &self.imported);
+        if is_choice {
+            rows.extend(directory.change_member_hosts(|state| _ = state.following_zones.remove(&self.zone)));
+        }
+        (names, rows)
     }
 }
 
@@ -348,7 +363,7 @@ fn timers(soa: &Rrset) -> Option<[u32; 4]> {
 }
 
 /// The records in zone file syntax.
-fn lines(name: &Name, rrset: &Rrset) -> Vec<String> {
+pub(super) fn lines(name: &Name, rrset: &Rrset) -> Vec<String> {
     let Rrset { ttl, rtype, .. } = rrset;
     rrset.rdatas().iter().map(|rdata| format!("{name} {ttl} IN {rtype} {}", rdata_to_text(*rtype, rdata))).collect()
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
-use crate::directory::rules::{Rules, WITH_KEY_CONFIRMATION, WITH_OBJECTIONS, WITH_PROPOSALS};
+use crate::directory::rules::{Rules, WITH_KEY_CONFIRMATION, WITH_MEMBER_NAMES, WITH_OBJECTIONS, WITH_PROPOSALS};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
@@ -26,6 +26,7 @@ pub enum Statement {
     Epoch(super::epochs::EpochStatement),
     Rotation(super::epochs::RotationStatement),
     Objection(super::objection::Objection),
+    Founders(super::member_names::founding::Founders),
 }
 
 /// A statement with a valid signature. Only [`VerifiedStatement::read`] creates one.
@@ -43,6 +44,7 @@ impl Statement {
         match self {
             Self::Rotation(_) => WITH_KEY_CONFIRMATION,
             Self::Objection(_) => WITH_OBJECTIONS,
+            Self::Founders(_) => WITH_MEMBER_NAMES,
             _ => WITH_PROPOSALS,
         }
     }

@@ -52,26 +52,31 @@ pub fn dealerless_fixture() -> &'static Fixture {
     static FIXTURE: OnceLock<Fixture> = OnceLock::new();
     FIXTURE.get_or_init(|| {
         with_genesis(Policy { heartbeat: None, ..Policy::default() }, |genesis| {
-            let [root, issuer, tsa] = founding_ca_keys();
-            let founding = Founding::new(&FoundingFacts {
-                root_key: &root.0.spki_der(),
-                issuer_key: &issuer.0.spki_der(),
-                tsa_key: Some(&tsa.0.spki_der()),
-                zones: &[genesis.zones[0].apex.clone()],
-                created: genesis.created,
-                root_crl_urls: &[],
-            })
-            .unwrap();
-            let by_root: Vec<_> =
-                founding.root_messages().iter().map(|tbs| ecdsa::testing::sign(&root.0, &root.1, tbs)).collect();
-            let by_issuer = ecdsa::testing::sign(&issuer.0, &issuer.1, founding.tsa_message().unwrap());
-            let Founded { certified, tsa: tsa_certificate } = founding.finish(&by_root, Some(&by_issuer)).unwrap();
-            genesis.authority = AuthorityPublic { key: RsaPublic::absent(), certificate: certified.issuing };
-            genesis.root = Some(RootPublic { certificate: certified.root, list: certified.list });
-            let keys = [(founding_issuer(), issuer.0), (founding_tsa(), tsa.0)].into();
-            genesis.set_founding_keys(FoundingKeys { keys, tsa_certificate });
+            use_p256_ca(genesis, &[]);
         })
     })
+}
+
+/// Replaces the CA with one that has the [`founding_ca_keys`].
+pub(super) fn use_p256_ca(genesis: &mut Genesis, root_crl_urls: &[String]) {
+    let [root, issuer, tsa] = founding_ca_keys();
+    let founding = Founding::new(&FoundingFacts {
+        root_key: &root.0.spki_der(),
+        issuer_key: &issuer.0.spki_der(),
+        tsa_key: Some(&tsa.0.spki_der()),
+        zones: &[genesis.zones[0].apex.clone()],
+        created: genesis.created,
+        root_crl_urls,
+    })
+    .unwrap();
+    let by_root: Vec<_> =
+        founding.root_messages().iter().map(|tbs| ecdsa::testing::sign(&root.0, &root.1, tbs)).collect();
+    let by_issuer = ecdsa::testing::sign(&issuer.0, &issuer.1, founding.tsa_message().unwrap());
+    let Founded { certified, tsa: tsa_certificate } = founding.finish(&by_root, Some(&by_issuer)).unwrap();
+    genesis.authority = AuthorityPublic { key: RsaPublic::absent(), certificate: certified.issuing };
+    genesis.root = Some(RootPublic { certificate: certified.root, list: certified.list });
+    let keys = [(founding_issuer(), issuer.0), (founding_tsa(), tsa.0)].into();
+    genesis.set_founding_keys(FoundingKeys { keys, tsa_certificate });
 }
 
 /// [`Fixture::signer`], with the P-256 shares if the cluster is [`dealerless_fixture`].

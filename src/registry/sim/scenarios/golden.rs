@@ -18,6 +18,7 @@ mod certificates;
 mod delays;
 mod in_force;
 mod lost_certificates;
+mod member_names;
 mod passkeys;
 mod prefixes;
 mod proposals;
@@ -356,6 +357,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     terms::terms(&mut log);
     registration::registration(&mut log);
     from_a_primary(&mut log);
+    member_names::member_names(&mut log);
     rejoining::rejoining(&mut log);
     prefixes::prefixes(&mut log);
     approvals::approvals(&mut log);

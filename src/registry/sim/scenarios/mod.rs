@@ -24,6 +24,8 @@ mod key_rings;
 #[cfg(test)]
 mod large_changes;
 #[cfg(test)]
+mod member_names;
+#[cfg(test)]
 mod members;
 #[cfg(feature = "mutants")]
 pub mod mutants;

@@ -121,6 +121,7 @@ impl Machine {
                 check_certificate(&self.directory, title, public_key, names)?;
                 title.published_until()
             }
+            Holder::Transferred(name) if self.directory.member_hosts().held(name).is_some() => None,
             Holder::Transferred(name) => {
                 let zone = self.validator().transferred_zone(name);
                 let zone = zone.ok_or_else(|| Refusal::NoSuchTitle { name: name.clone() })?;

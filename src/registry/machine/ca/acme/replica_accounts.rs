@@ -108,7 +108,7 @@ impl<'a> Context<'a> {
         self.accounts.0.values().filter_map(of_member).max()
     }
 
-    fn account_of(self, link_key: &PublicKey) -> Option<Account> {
+    pub fn account_of(self, link_key: &PublicKey) -> Option<Account> {
         let own = Account::of_ed25519(link_key);
         match self.keys.holder(&own) {
             Holder::Itself => Some(own),

@@ -15,15 +15,18 @@ use torrens_registry::ca::acme::authorization::ChallengeRecord;
 use torrens_registry::ca::acme::{Account, Authorization};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::directory::title::Title;
+use torrens_registry::governance::Member;
+use torrens_registry::internal::member_names::Role;
 use torrens_zone::name::Name;
 
 /// What a name's certificates and authorizations count against.
 #[derive(Clone, Debug)]
 pub enum Holder {
     Title(Arc<Title>),
-    /// A registrable name in a zone that comes from a primary.
+    /// A name without an owner: a registrable name in a zone that comes from a primary, or a member's host.
     Transferred(Name),
 }
 
@@ -52,6 +55,7 @@ pub struct Validator<'a> {
     account_keys: &'a AccountKeys,
     replica_accounts: &'a ReplicaAccounts,
     zone_set: &'a ZoneSet,
+    members: &'a [Member],
     rules: u16,
 }
 
@@ -68,6 +72,9 @@ impl<'a> Validator<'a> {
     pub fn holder(self, name: &Name) -> Result<Holder, Refusal> {
         if let Some(zone) = self.transferred_zone(name) {
             return zone.holder(name).map(Holder::Transferred);
+        }
+        if self.directory.member_hosts().held(name).is_some() {
+            return Ok(Holder::Transferred(name.clone()));
         }
         let title = title_of(self.directory, name).ok_or_else(|| Refusal::NoSuchTitle { name: name.clone() })?;
         Ok(Holder::Title(Arc::clone(title)))
@@ -92,6 +99,16 @@ impl<'a> Validator<'a> {
         if let Some(zone) = names.first().and_then(|name| self.transferred_zone(name)) {
             let (holder, refusal) = zone.check_account(account, names, times)?;
             return Ok((Holder::Transferred(holder), refusal));
+        }
+        if let Some((name, host)) = names.iter().find_map(|it| Some((it, self.directory.member_hosts().held(it)?))) {
+            let member = self.members.iter().find(|member| host.role == Role::Current(member.peer_id));
+            let own = member.and_then(|member| self.carrying(times.0).account_of(&member.link_key));
+            if names.len() > 1 || own.as_ref() != Some(account) {
+                let reason =
+                    format!("{name} is a member's host: only that member gets its certificate, for this name alone");
+                return Err(Rejection::NameReserved.because(reason));
+            }
+            return Ok((Holder::Transferred(name.clone()), None));
         }
         let carried = |name: &Name| self.carrying(times.0).verdict(account, name);
         let (title, mut refusals) = judge_with((self.directory, self.authorizations), account, names, times, carried)?;
@@ -121,6 +138,7 @@ impl Machine {
             account_keys: &self.account_keys,
             replica_accounts: &self.replica_accounts,
             zone_set: self.zone_set(),
+            members: &self.configuration().members,
             rules: self.rules.in_force(),
         }
     }
@@ -135,6 +153,7 @@ impl Snapshot {
             account_keys: &self.account_keys,
             replica_accounts: self.attachment::<Arc<ReplicaAccounts>>(),
             zone_set: self.zone_set(),
+            members: &self.configuration().members,
             rules: self.rules.in_force(),
         }
     }

@@ -10,6 +10,7 @@ use crate::limits::{MAX_CERTIFICATE_DAYS, MIN_REFRESH_INTERVAL_S};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
 use torrens_registry::directory::terms::Period;
 use torrens_registry::governance::epochs::{
     CancelEpoch, EpochChange, Epochal, Exposure, MemberReport, RefreshSchedule, Roster, roster,
@@ -89,7 +90,9 @@ impl Kind for EpochChange {
             preview.note("The current epoch continues until every newcomer has joined and stored its shares.");
         }
         let has_other_members = !self.add.is_empty() || !self.remove.is_empty();
-        if has_other_members {
+        if snapshot.rules.in_force() >= WITH_MEMBER_NAMES {
+            snapshot.preview_names(&snapshot.directory, &roster.committee, &roster.members, &mut preview);
+        } else if has_other_members {
             preview.note("No NS or address record changes. Update them in the zones and their parents.");
         }
         if has_other_members || roster.committee != *committee {

@@ -1,6 +1,7 @@
 use super::{Kind, invalid};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::time::Timestamp;
+use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
 use torrens_registry::governance::member::MemberChange;
 use torrens_registry::governance::{Member, Preview};
 
@@ -40,7 +41,11 @@ impl Kind for MemberChange {
         if (after.service, &after.http, &after.peers) != (before.service, &before.http, &before.peers) {
             preview.note(format!("The operator of {id} must make it listen on the new addresses."));
         }
-        if after.service != before.service {
+        if snapshot.rules.in_force() >= WITH_MEMBER_NAMES {
+            let mut members = snapshot.configuration().members.clone();
+            members[id.index()] = after.clone();
+            snapshot.preview_names(&snapshot.directory, snapshot.rules.committee(), &members, &mut preview);
+        } else if after.service != before.service {
             preview.note("No NS or address record changes. Update them in the zones and their parents.");
         }
         if has_new_key {

@@ -80,6 +80,7 @@ pub fn judge(machine: &Machine, store: &dyn Read, record: &SignedRecord) -> Resu
         return Ok(Verdict::Undecided("the cluster derives this RRset, and keeps no history of it"));
     }
     let is_operators = directory.operator_names(zone).has_records_within(&title)
+        || directory.member_hosts().has_ever_held(owner)
         || directory.zone_beneath(&title).is_some()
         || store.scan(Table::History, HISTORY_PREFIX)?.iter().any(|(_, proposal)| contains(proposal, title.as_wire()));
     if is_operators {

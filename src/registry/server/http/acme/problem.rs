@@ -120,7 +120,7 @@ impl Problem {
     pub fn of_code(code: &str, detail: String) -> Self {
         let (status, kind) = match code {
             "account-not-allowed" => (StatusCode::FORBIDDEN, "unauthorized"),
-            "no-such-title" | "outside-zones" | "is-zone" | "certificate-name" | "not-issued" => {
+            "no-such-title" | "name-reserved" | "outside-zones" | "is-zone" | "certificate-name" | "not-issued" => {
                 (StatusCode::FORBIDDEN, "rejectedIdentifier")
             }
             "bad-certificate-key" | "wrong-number-of-names" => (StatusCode::BAD_REQUEST, "badCSR"),

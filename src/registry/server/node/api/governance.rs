@@ -183,6 +183,7 @@ async fn epoch(State(api): State<Arc<Api>>) -> Json<Answer<EpochReport>> {
 async fn configuration(State(api): State<Arc<Api>>) -> Json<Answer<ConfigurationReport>> {
     Json(api.answer(|snapshot| {
         let mut report = ConfigurationReport::new(snapshot.configuration(), &snapshot.directory);
+        report.member_names = snapshot.member_names();
         for member in &mut report.members {
             member.previous_approval_key = snapshot.governance().previous_key(ReplicaId(member.id));
             member.approval_key_signed = snapshot.governance().last_signed(ReplicaId(member.id));

@@ -233,7 +233,8 @@ async fn certificates(
     Ok(respond(api.answer(|snapshot| {
         let title =
             zone_of(&snapshot.directory, &name).and_then(|zone| snapshot.directory.title_name(&zone.apex, &name));
-        let title = title.unwrap_or_else(|| name.clone());
+        let is_member_host = snapshot.directory.member_hosts().held(&name).is_some();
+        let title = title.filter(|_| !is_member_host).unwrap_or_else(|| name.clone());
         let host = (name != title).then(|| Host::new(&name));
         scan(
             snapshot.certificates.of_title_from(&title, from.expires, from.position),

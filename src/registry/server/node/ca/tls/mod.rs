@@ -1,8 +1,9 @@
 //! The certificates that a replica presents for HTTPS, DoT, DoH and DoQ.
 //!
 //! If `replica.toml` names a certificate and a key, the replica uses only those. Otherwise it orders certificates from
-//! the cluster's CA ([`renewal`]), one for each title that contains some of its names. It needs the owner's consent
-//! like any other ACME client ([`hosts`]). A testbed's replicas also have a certificate for [`localhost`].
+//! the cluster's CA ([`renewal`]), one for each title that contains some of its names. Except for a host that the
+//! cluster holds for it, it needs the owner's consent like any other ACME client ([`hosts`]).
+//! A testbed's replicas also have a certificate for [`localhost`].
 
 mod account;
 pub mod localhost;

@@ -1,0 +1,75 @@
+//! Finds the next step for each member's host name, and for each delegation that a change of members has outdated.
+
+use super::{Check, Level, Subject};
+use crate::report::TitleReport;
+use crate::report::protection::in_words;
+use crate::{Client, NotConfirmed, local_time};
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::protection::Protection;
+use torrens_registry::internal::member_names::{Control, HostReport, NamesReport, host_of};
+
+impl Client {
+    pub(super) async fn host_checks(&self, names: &NamesReport) -> Result<Vec<Check>, NotConfirmed> {
+        let mut checks = Vec::new();
+        for replica in self.cluster.replicas.iter().filter(|replica| names.unknown.contains(&replica.id.0)) {
+            let Some(host) = host_of(&replica.api).filter(|host| self.cluster.zone_for(host).is_some()) else {
+                continue;
+            };
+            let (seat, dns, api) = (replica.id.0, replica.dns, &replica.api);
+            let remedy = format!("any operator runs `torrens proposal new member {seat} --dns {dns} --http {api}`");
+            let subject = Subject::new(format!("host {} of {}", host.to_host(), replica.id), remedy);
+            checks.push(subject.result(Level::Warning, "is not reserved, because the cluster has no record of it"));
+        }
+        for host in &names.hosts {
+            let title =
+                if host.control == Control::AwaitsHandOver { self.title(&host.label).await?.body } else { None };
+            checks.extend(check_host(host, title.as_ref().and_then(pending_release), local_time()));
+        }
+        for (zone, records) in &names.delegations {
+            let remedy = format!(
+                "the parent's operator publishes {}; after that, or if the zone has no parent, any operator runs \
+                 `torrens proposal new confirm-delegation {zone}`",
+                records.join(", ")
+            );
+            let subject = Subject::new(format!("delegation of {zone}"), remedy);
+            checks.push(subject.result(Level::Warning, "must be updated, because its NS records or glue have changed"));
+        }
+        Ok(checks)
+    }
+}
+
+/// When the owner can complete the release that it has requested.
+fn pending_release(title: &TitleReport) -> Option<Timestamp> {
+    let release = Some(in_words(&Protection::of_nobody()));
+    title.protection.as_ref()?.waiting.iter().find(|request| request.protection == release).map(|request| request.from)
+}
+
+/// A newcomer has no findings, because the member that it replaces may still have its host.
+fn check_host(host: &HostReport, release: Option<Timestamp>, now: Timestamp) -> Option<Check> {
+    let (seat, name, title) = (host.seat?, &host.name, host.label.to_host());
+    let (detail, remedy) = match host.control {
+        Control::AwaitsHandOver => {
+            let remedy = match release {
+                None => format!("the owner of {title} runs `torrens title hand-over {title} --key FILE`"),
+                Some(from) if from > now => format!("wait until {from}, when the owner can complete the hand-over"),
+                Some(_) => format!("the owner of {title} runs `torrens title complete {title} --key FILE`"),
+            };
+            let missing = host.missing_address.map(|it| format!(", and lacks the address {it}")).unwrap_or_default();
+            (format!("is in a title, so it does not follow the member list{missing}"), remedy)
+        }
+        Control::Cluster => {
+            let (address, zone) = (host.missing_address?, host.label.parent()?);
+            let rtype = if address.is_ipv4() { "A" } else { "AAAA" };
+            let remedy = format!("any operator runs `torrens proposal new apex {zone} '{name} {rtype} {address}'`");
+            (format!("lacks the member's address {address}"), remedy)
+        }
+        Control::Unavailable => (
+            format!("is reserved or used by another member, and lacks the address {}", host.missing_address?),
+            format!(
+                "any operator runs `torrens proposal new member {seat} --http HOST:PORT`, with an unused host name"
+            ),
+        ),
+        _ => return None,
+    };
+    Some(Subject::new(format!("host {} of replica-{seat}", name.to_host()), remedy).result(Level::Warning, detail))
+}

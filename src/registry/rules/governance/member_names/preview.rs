@@ -1,0 +1,82 @@
+//! Shows the approvers of a proposal what it does to the members' names.
+
+use super::servers::is_outside;
+use super::update::{Inputs, Location, Update};
+use super::{Peer, targets};
+use crate::directory::Directory;
+use crate::directory::member_hosts::Role;
+use crate::governance::apex::lines;
+use crate::governance::{Member, Preview};
+use crate::limits::MAX_ZONES_PREVIEWED;
+use torrens_zone::rrset::{Rrset, Rtype};
+
+impl Update {
+    /// `inputs` have the members after the change, and `before` are the current ones.
+    pub fn preview(&self, inputs: Inputs<'_>, before: &[Member], preview: &mut Preview) {
+        let (directory, state) = (inputs.directory, inputs.directory.member_hosts());
+        self.show_records(directory, preview);
+        for member in inputs.members {
+            let peer = Peer::new(member, state);
+            let earlier = before.iter().find(|it| it.peer_id == peer.id).map(|it| Peer::new(it, state));
+            if earlier.is_none_or(|earlier| (&earlier.host, earlier.address) != (&peer.host, peer.address)) {
+                self.note_host(directory, &peer, preview);
+                let is_server = |zone| {
+                    peer.host.as_ref().is_some_and(|it| targets(self.at_apex(directory, zone, Rtype::NS)).contains(it))
+                };
+                if let Some(zone) = directory.zones().keys().find(|zone| !is_server(zone)) {
+                    preview.note(format!("The NS records of {zone} will not name the host of peer {}.", peer.id.0));
+                } else if let Some(dns) = member.service.filter(|dns| dns.port() != 53) {
+                    preview.note(format!("Resolvers query name servers on port 53, but the DNS address is {dns}."));
+                }
+            }
+        }
+        for host in &self.revoked {
+            preview.note(format!(
+                "The certificates of {} are revoked. Nobody can register the name while any certificate refers to it.",
+                host.to_host()
+            ));
+        }
+    }
+
+    fn show_records(&self, directory: &Directory, preview: &mut Preview) {
+        // The zones with the hosts' addresses come first. The others all get the same NS records.
+        let mut zones: Vec<_> = self.edits.iter().collect();
+        zones.sort_by_key(|(zone, edits)| edits.keys().all(|(name, _)| name == *zone));
+        for (zone, edits) in zones.iter().take(MAX_ZONES_PREVIEWED) {
+            for ((name, rtype), after) in *edits {
+                let before = directory.rrsets_at(zone, name).into_iter().find(|rrset| rrset.rtype == *rtype);
+                let text = |rrset: &Option<Rrset>| rrset.as_ref().map(|it| lines(name, it)).unwrap_or_default();
+                let (before, after) = (text(&before), text(after));
+                before.iter().filter(|line| !after.contains(line)).for_each(|line| preview.remove(line));
+                after.iter().filter(|line| !before.contains(line)).for_each(|line| preview.add(line));
+            }
+        }
+        if let Some(others @ 1..) = zones.len().checked_sub(MAX_ZONES_PREVIEWED) {
+            preview.note(format!("The records of {others} more zones change in the same way."));
+        }
+    }
+
+    fn note_host(&self, directory: &Directory, peer: &Peer<'_>, preview: &mut Preview) {
+        let id = peer.id.0;
+        let Some(name) = peer.host.as_ref().filter(|name| !is_outside(directory, name)) else {
+            return preview.note(format!("The cluster keeps no address record for peer {id}. Update any that exist."));
+        };
+        let host = name.to_host();
+        if self.state.hosts.get(name).is_some_and(|it| it.role == Role::Current(peer.id)) {
+            return preview.note(format!("Peer {id} gets the certificates for {host}, which nobody can register."));
+        }
+        let reason = match Location::of(directory, name) {
+            Some(Location { label, .. }) if directory.title(&label).is_some() => format!(
+                "the owner of the title {label} controls its address and its certificates, unless that owner runs \
+                 `torrens title hand-over`"
+            ),
+            Some(location) if location.is_reserved(directory) => "the name is reserved".into(),
+            Some(_) if self.state.hosts.contains_key(name) => {
+                "another member uses it, or a name above or below it".into()
+            }
+            Some(_) => "the cluster has reached its limit of host names".into(),
+            None => "it contains a zone, or is in a zone of prefixes or from a hidden primary".into(),
+        };
+        preview.note(format!("Peer {id} does not get {host}: {reason}."));
+    }
+}
