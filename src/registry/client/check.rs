@@ -145,7 +145,8 @@ impl Client {
                 .find(|replica| replica.api.eq_ignore_ascii_case(api))
                 .map(|replica| replica.id)
         };
-        let targets: Vec<Target> = servers.iter().map(|server| (server.dns, replica(server))).collect();
+        let targets: Vec<Target> =
+            servers.iter().map(|server| (self.cluster.dns_route(server.dns), replica(server))).collect();
         let mut observations = Self::observe_all(&transport, zone, &targets).await;
         let newest = Newest::of(&observations);
         let behind = |seen: &Observation| newest.is_ahead_of(shown(seen)) || newest.has_head_above(seen);
@@ -161,7 +162,8 @@ impl Client {
         // Resolvers also need the DNSKEY RRset, which is re-signed less often than the SOA record.
         let mut queries = tokio::task::JoinSet::new();
         for (index, finding) in findings.iter().enumerate().filter(|(_, it)| it.verdict == Verdict::Healthy) {
-            let (server, apex, keys) = (finding.server.dns, zone.name.clone(), self.dnskeys(zone));
+            let (server, apex, keys) =
+                (self.cluster.dns_route(finding.server.dns), zone.name.clone(), self.dnskeys(zone));
             queries.spawn(async move { (index, ask(server, &apex, &keys, &apex, Rtype::DNSKEY).await) });
         }
         for (index, reply) in queries.join_all().await {
@@ -175,7 +177,9 @@ impl Client {
     pub async fn forging(&self, among: impl IntoIterator<Item = ReplicaId>) -> BTreeMap<ReplicaId, String> {
         let mut asked = tokio::task::JoinSet::new();
         let replicas = &self.cluster.replicas;
-        for (id, server) in among.into_iter().filter_map(|id| Some((id, replicas.get(id.index())?.dns))) {
+        for (id, server) in
+            among.into_iter().filter_map(|id| Some((id, self.cluster.dns_route(replicas.get(id.index())?.dns))))
+        {
             for zone in self.cluster.zones.iter().take(MAX_ZONES_LOOKED_AT).cloned() {
                 let keys = self.dnskeys(&zone);
                 asked.spawn(async move {

@@ -4,6 +4,7 @@
 //! Read: version 1, and version 2 with a public key that fits. Written: version 1, mode 0600, never over a file.
 
 pub mod bind;
+pub(crate) mod locked;
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::ErrorKind;
@@ -30,7 +31,8 @@ pub fn load(path: &Path) -> Result<SecretKey, InputError> {
 
 /// Parses text already read from `path`, which may be a pipe.
 pub(super) fn from_text(path: &Path, text: &str) -> Result<SecretKey, InputError> {
-    let key = parse(text).map_err(|(line, what)| InputError::new(path, line, what))?;
+    let key = if text.contains(locked::LOCKED_KEY_LABEL) { locked::open(path, text) } else { parse(text) };
+    let key = key.map_err(|(line, what)| InputError::new(path, line, what))?;
     if let Ok(metadata) = std::fs::metadata(path)
         && is_exposed(&metadata)
     {
@@ -103,7 +105,9 @@ fn advice(label: &str) -> Option<&'static str> {
     })
 }
 
-fn decode(der: &[u8]) -> Result<SecretKey, String> {
+/// Unstable: parses a key in PKCS#8.
+#[doc(hidden)]
+pub fn decode(der: &[u8]) -> Result<SecretKey, String> {
     const DAMAGED: &str = "the key is damaged: it is not valid PKCS#8";
     let info = PrivateKeyInfoRef::from_der(der).map_err(|_| DAMAGED)?;
     if info.algorithm.oid != ED25519 || info.algorithm.parameters.is_some() {

@@ -79,6 +79,7 @@ pub mod liars;
 #[doc(hidden)]
 pub mod limits;
 mod listing;
+mod local_replica;
 mod next_operation;
 pub mod passkey;
 #[doc(hidden)]
@@ -145,7 +146,7 @@ pub struct Client {
     recoveries: recoveries::Cache,
     /// Holds the connections. Requests use the one that [`Self::across_epochs`] provides.
     transport: Transport,
-    seen: Seen,
+    seen: Arc<Seen>,
     liars: Liars,
     timeout: Duration,
     /// See [`Self::protocol_version`].
@@ -173,12 +174,14 @@ impl Client {
     /// `cluster` is the trust anchor. The client applies the configuration that is saved beside `seen`.
     pub fn new(cluster: Cluster, seen: Seen) -> Self {
         let cluster = Current::new(cluster, &seen);
+        let book = seen.beside("addresses").map(AddressBook::open).unwrap_or_default();
+        Self::with_transport(Transport::new(cluster, book), Arc::new(seen))
+    }
+
+    fn with_transport(transport: Transport, seen: Arc<Seen>) -> Self {
         Self {
-            transport: Transport::new(
-                cluster.clone(),
-                seen.beside("addresses").map(AddressBook::open).unwrap_or_default(),
-            ),
-            cluster,
+            cluster: transport.cluster().clone(),
+            transport,
             authorities: authorities::Cache::default(),
             recoveries: recoveries::Cache::default(),
             liars: Liars::load(seen.beside("liars")),
@@ -205,6 +208,20 @@ impl Client {
         self.is_long_running = true;
         self.poll_configuration();
         self
+    }
+
+    /// Unstable: for a short series of requests that ends with [`Self::finish_command`]. The client opens its connections
+    /// early, limits their number, and fetches no signed state root between requests.
+    #[doc(hidden)]
+    pub fn for_command(mut self) -> Self {
+        self.transport.is_for_command = true;
+        self
+    }
+
+    /// Unstable: another client with the same connections, configuration and observed height.
+    #[doc(hidden)]
+    pub fn share(&self) -> Self {
+        Self::with_transport(self.transport.clone(), Arc::clone(&self.seen)).with_timeout(self.timeout)
     }
 
     /// The cluster with the newest members, addresses, keys and zones that the client knows. Any request can update them.

@@ -2,31 +2,25 @@
 //!
 //! Requests use TLS, and the replica must prove that it holds its current link key ([`crate::tls`]). An attacker on the
 //! path can therefore suppress responses but not forge them. The transport also keeps the client's configuration current,
-//! as [`crate::configuration`] specifies. A replica whose host name fails is reached by IP address ([`connect`]),
+//! as [`crate::configuration`] specifies. A replica whose host name fails is reached by IP address ([`torrens_link::connect`]),
 //! and one without a direct route through the [proxy](crate::proxy).
 
-use std::error::Error;
+mod pool;
+mod target;
+#[cfg(test)]
+mod tests;
+
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::Bytes;
-use axum::http::{HeaderMap, Request, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::rt::ReadBufCursor;
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connected, Connection};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout, timeout_at};
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tower_service::Service;
+use axum::http::{HeaderMap, Request, StatusCode, header};
+use tokio::time::{Instant, timeout_at};
 
+use self::pool::{Deadline, Pool};
+use self::target::fallbacks;
 use crate::Cluster;
 use crate::cluster::Replica;
 use crate::configuration::current::Current;
@@ -34,11 +28,10 @@ use crate::configuration::{PROOF_PATH, REVISION_HEADER};
 use crate::fetch::{get_by_any_route, get_plain};
 use crate::internal::RESTORED_HEADER;
 use crate::limits;
-use crate::proxy::{self, Attempt, Proxy};
-use crate::tls::{Pinned, client_config_of_owner, server_name};
+use crate::proxy::Proxy;
 use torrens_core::committee::{Committee, ReplicaId};
 use torrens_core::internal::Backoff;
-use torrens_link::connect::{self, AddressBook};
+use torrens_link::connect::AddressBook;
 use torrens_registry::limits::MAX_REPLICAS;
 use torrens_state::limits::REVISIONS_PER_EPOCH;
 
@@ -52,6 +45,10 @@ pub struct Transport {
     is_for_quorum: bool,
     /// Successful responses that claim a lower revision are discarded.
     min_revision: u64,
+    /// Whether a response may outlast its request's time limit while data keeps arriving.
+    accepts_slow_bodies: bool,
+    /// See [`crate::Client::for_command`].
+    pub(crate) is_for_command: bool,
     /// Indexed by seat.
     endpoints: Arc<[Endpoint]>,
     book: Arc<AddressBook>,
@@ -63,13 +60,6 @@ struct Endpoint {
     pool: Mutex<Option<Arc<Pool>>>,
     /// When the last unsuccessful request for a configuration proof began. Locked during such a request.
     proof_requested: tokio::sync::Mutex<Option<Instant>>,
-}
-
-/// Connections to one address that are authenticated by one key.
-struct Pool {
-    replica: Replica,
-    http: Client<Connector, Full<Bytes>>,
-    target: Arc<Target>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -119,13 +109,22 @@ impl Response {
 impl Transport {
     pub(crate) fn new(cluster: Current, book: AddressBook) -> Self {
         let endpoints = (0..MAX_REPLICAS).map(|_| Endpoint::default()).collect();
-        Self { endpoints, epoch: cluster.epoch(), is_for_quorum: false, min_revision: 0, cluster, book: Arc::new(book) }
+        Self {
+            endpoints,
+            epoch: cluster.epoch(),
+            is_for_quorum: false,
+            min_revision: 0,
+            accepts_slow_bodies: false,
+            is_for_command: false,
+            cluster,
+            book: Arc::new(book),
+        }
     }
 
     /// Why the last attempt to connect to a replica failed, if it did.
     pub fn connection_error(&self, id: ReplicaId) -> Option<String> {
         let pool = self.endpoints.get(id.index())?.pool.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
-        pool.target.error.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        pool.target.last_error()
     }
 
     /// The addresses to try if the replica's host name fails.
@@ -146,6 +145,11 @@ impl Transport {
     /// For votes. A correct replica that has missed a forced recovery may still serve the lost history.
     pub(crate) fn without_lost_history(&self) -> Self {
         Self { min_revision: self.cluster.recovery_epoch() * REVISIONS_PER_EPOCH, ..self.clone() }
+    }
+
+    /// Only for callers that ask all replicas at once and have their own deadline: a Byzantine replica can trickle data.
+    pub(crate) fn accepting_slow_bodies(self) -> Self {
+        Self { accepts_slow_bodies: true, ..self }
     }
 
     pub fn epoch(&self) -> u64 {
@@ -214,19 +218,20 @@ impl Transport {
 
     /// Repeats the request if the replica's address or key changes meanwhile. Replicas execute a request only once.
     async fn send(&self, id: ReplicaId, request: &Request<Bytes>, cap: usize, within: Duration) -> Option<Response> {
-        let (deadline, mut backoff) = (Instant::now() + within, RETRY);
+        let mut deadline =
+            Deadline { at: Instant::now() + within, renewal: self.accepts_slow_bodies.then_some(within) };
+        let mut backoff = RETRY;
         loop {
             let pool = self.pool(id)?;
-            let result = timeout_at(deadline, pool.send(request, cap)).await;
-            let result = result.unwrap_or_else(|_| Err(Failure::Other("timed out".into())));
+            let result = pool.send(request, cap, &mut deadline).await;
             let is_outdated = match &result {
                 Ok(response) => response.revision() > self.cluster.revision(),
                 Err(failure) => matches!(failure, Failure::WrongKey(_)),
             };
             if is_outdated {
-                let _ = timeout_at(deadline, self.follow(&pool, &result)).await;
+                let _ = timeout_at(deadline.at, self.follow(&pool, &result, deadline)).await;
             }
-            let (used, current) = (&pool.replica, self.members().replicas.get(id.index())?);
+            let (used, current) = (&pool.target.replica, self.members().replicas.get(id.index())?);
             match result {
                 _ if !self.is_current() => return None,
                 _ if used.link != current.link => {}
@@ -244,7 +249,7 @@ impl Transport {
                 }
                 Ok(response) => return Some(response),
                 Err(_) if used.api != current.api => {}
-                Err(Failure::WrongKey(_)) if self.cluster.is_switching_keys() && Instant::now() < deadline => {
+                Err(Failure::WrongKey(_)) if self.cluster.is_switching_keys() && Instant::now() < deadline.at => {
                     tokio::time::sleep(backoff.next_delay()).await;
                 }
                 Err(error) => {
@@ -256,8 +261,8 @@ impl Transport {
     }
 
     /// Fetches the configuration from a replica that claimed a newer revision in `result`, or else presented an unknown key.
-    async fn follow(&self, pool: &Pool, result: &Result<Response, Failure>) {
-        let Replica { id, api, link, .. } = &pool.replica;
+    async fn follow(&self, pool: &Arc<Pool>, result: &Result<Response, Failure>, mut deadline: Deadline) {
+        let Replica { id, api, link, .. } = &pool.target.replica;
         let mut requested = self.endpoints[id.index()].proof_requested.lock().await;
         let is_resolved = match result {
             Ok(response) => response.revision() <= self.cluster.revision(),
@@ -288,7 +293,7 @@ impl Transport {
             }
         } else {
             let request = Request::get(PROOF_PATH).body(Bytes::new()).expect("a valid path");
-            accept(pool.send(&request, cap).await.ok().map(|response| (response.status, response.body)));
+            accept(pool.send(&request, cap, &mut deadline).await.ok().map(|response| (response.status, response.body)));
         }
         if self.cluster.revision() > known {
             *requested = None;
@@ -298,192 +303,15 @@ impl Transport {
     fn pool(&self, id: ReplicaId) -> Option<Arc<Pool>> {
         let mut pool = self.endpoints.get(id.index())?.pool.lock().unwrap_or_else(PoisonError::into_inner);
         let replica = self.members().replicas.get(id.index()).filter(|_| self.is_current())?;
-        pool.take_if(|pool| pool.replica != *replica);
-        Some(Arc::clone(pool.get_or_insert_with(|| Arc::new(Pool::new(replica.clone(), &self.book)))))
-    }
-}
-
-impl Pool {
-    fn new(replica: Replica, book: &Arc<AddressBook>) -> Self {
-        let tls = TlsConnector::from(Arc::new(client_config_of_owner(Pinned::new([(replica.id, replica.link)]))));
-        let (book, error, prefers_proxy) = (Arc::clone(book), Mutex::default(), AtomicBool::new(false));
-        let target = Arc::new(Target { replica: replica.clone(), tls, book, error, prefers_proxy });
-        let http = Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            // Well below the server's timeout, so that no request uses a connection that is closing.
-            .pool_idle_timeout(Duration::from_secs(limits::HTTP_HEAD_TIMEOUT_S / 2))
-            .http1_max_buf_size(limits::MAX_HTTP_HEAD)
-            .build(Connector(Arc::clone(&target)));
-        Self { replica, http, target }
-    }
-
-    /// Uses only the path and query of the request's URI.
-    async fn send(&self, request: &Request<Bytes>, cap: usize) -> Result<Response, Failure> {
-        let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
-        let uri = format!("https://{}{path}", self.replica.api).parse::<Uri>();
-        let mut request = request.clone().map(Full::new);
-        *request.uri_mut() = uri.map_err(|error| Failure::Other(error.to_string()))?;
-        let response = self.http.request(request).await.map_err(|error| {
-            match error.source().and_then(|cause| cause.downcast_ref()) {
-                Some(Failure::WrongKey(servers)) => Failure::WrongKey(servers.clone()),
-                _ => Failure::Other(in_full(&error)),
-            }
-        })?;
-        let (parts, body) = response.into_parts();
-        let body = Limited::new(body, cap).collect().await.map_err(|error| Failure::Other(error.to_string()))?;
-        Ok(Response { status: parts.status, body: body.to_bytes(), headers: parts.headers })
-    }
-}
-
-/// An error with its causes.
-fn in_full(error: &dyn Error) -> String {
-    let causes = std::iter::successors(Some(error), |&error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-}
-
-fn fallbacks(replica: &Replica, book: &AddressBook) -> Vec<SocketAddr> {
-    book.get(&replica.api).into_iter().chain(connect::fallback(&replica.api, replica.dns.ip())).collect()
-}
-
-/// The holder of one key, at whichever of its addresses works.
-struct Target {
-    replica: Replica,
-    tls: TlsConnector,
-    book: Arc<AddressBook>,
-    /// Why the last connection could not be opened.
-    error: Mutex<Option<String>>,
-    /// Whether the last connection went through the proxy. That route then gets the head start.
-    prefers_proxy: AtomicBool,
-}
-
-/// Why a route failed.
-struct RouteError {
-    message: String,
-    /// The addresses of the servers that presented another key.
-    wrong_keys: Vec<String>,
-}
-
-impl Target {
-    async fn connect(self: Arc<Self>) -> Result<Link, Failure> {
-        let (api, fallbacks) = (&self.replica.api, fallbacks(&self.replica, &self.book));
-        let mut routes: Vec<Attempt<'_, Link, RouteError>> = Vec::new();
-        if let Some(proxy) = Proxy::for_target(api) {
-            let deadline = Instant::now() + proxy::TIMEOUT;
-            let mut addresses: Vec<String> = fallbacks.iter().map(ToString::to_string).collect();
-            addresses.dedup();
-            addresses.retain(|address| proxy.applies_to(address));
-            for address in std::iter::once(api.clone()).chain(addresses) {
-                routes.push(Box::pin(self.connect_through(proxy, address, deadline)));
-            }
-        }
-        let place = usize::from(self.prefers_proxy.load(Ordering::Relaxed)).min(routes.len());
-        routes.insert(place, Box::pin(self.connect_directly(&fallbacks)));
-
-        let result = proxy::race(routes, Duration::from_millis(limits::ATTEMPT_DELAY_MS)).await;
-        let result = result.map_err(|errors| {
-            let mut messages: Vec<&str> = errors.iter().map(|error| error.message.as_str()).collect();
-            messages.dedup();
-            let message = messages.join("; ");
-            RouteError { message, wrong_keys: errors.into_iter().flat_map(|error| error.wrong_keys).collect() }
-        });
-        *self.error.lock().unwrap_or_else(PoisonError::into_inner) = result.as_ref().err().map(|it| it.message.clone());
-        result.map_err(|RouteError { message, mut wrong_keys }| {
-            wrong_keys.dedup();
-            if wrong_keys.is_empty() { Failure::Other(message) } else { Failure::WrongKey(wrong_keys) }
-        })
-    }
-
-    async fn connect_directly(&self, fallbacks: &[SocketAddr]) -> Result<Link, RouteError> {
-        let result = connect::race(&self.replica.api, fallbacks, |address| open(address, self.tls.clone())).await;
-        let (address, link) = result.map_err(|failed| {
-            let message = failed.to_string();
-            let wrong_keys = failed.attempts.into_iter().flat_map(|(_, failure)| failure.into_wrong_keys());
-            RouteError { message, wrong_keys: wrong_keys.collect() }
-        })?;
-        self.book.record(&self.replica.api, address);
-        self.prefers_proxy.store(false, Ordering::Relaxed);
-        Ok(link)
-    }
-
-    async fn connect_through(&self, proxy: &Proxy, address: String, deadline: Instant) -> Result<Link, RouteError> {
-        let failed = |message| RouteError { message, wrong_keys: Vec::new() };
-        let opening = async {
-            let tunnel = proxy.tunnel(&address).await.map_err(failed)?;
-            authenticate(tunnel, &address, &self.tls)
-                .await
-                .map_err(|failure| RouteError { message: proxy.error(&failure), wrong_keys: failure.into_wrong_keys() })
-        };
-        let link = timeout_at(deadline, opening).await.map_err(|_| failed(proxy.error("timed out")))??;
-        self.prefers_proxy.store(true, Ordering::Relaxed);
-        Ok(link)
-    }
-}
-
-async fn open(address: SocketAddr, tls: TlsConnector) -> Result<Link, Failure> {
-    let opening = async {
-        let tcp = timeout(Duration::from_millis(limits::CONNECT_TIMEOUT_MS), TcpStream::connect(address)).await;
-        let tcp = tcp.map_err(io::Error::from)??;
-        tcp.set_nodelay(true)?;
-        authenticate(tcp, &address.to_string(), &tls).await
-    };
-    // As long as the longest request may wait for a replica that is busy.
-    timeout(Duration::from_millis(limits::CLIENT_TIMEOUT_MS), opening).await.map_err(io::Error::from)?
-}
-
-/// Runs the TLS handshake with the server at `address`, which must prove the pinned key.
-async fn authenticate(stream: TcpStream, address: &str, tls: &TlsConnector) -> Result<Link, Failure> {
-    match tls.connect(server_name(), stream).await {
-        Ok(stream) => Ok(Link(TokioIo::new(stream))),
-        Err(error) => match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-            Some(rustls::Error::InvalidCertificate(_)) => Err(Failure::WrongKey(vec![address.to_owned()])),
-            _ => Err(error.into()),
-        },
-    }
-}
-
-#[derive(Clone)]
-struct Connector(Arc<Target>);
-
-impl Service<Uri> for Connector {
-    type Response = Link;
-    type Error = Failure;
-    type Future = Pin<Box<dyn Future<Output = Result<Link, Failure>> + Send>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Failure>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, _: Uri) -> Self::Future {
-        Box::pin(Arc::clone(&self.0).connect())
-    }
-}
-
-/// A connection to a replica that has proven its key.
-struct Link(TokioIo<TlsStream<TcpStream>>);
-
-impl Connection for Link {
-    fn connected(&self) -> Connected {
-        Connected::new()
-    }
-}
-
-impl hyper::rt::Read for Link {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: ReadBufCursor<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buffer)
-    }
-}
-
-impl hyper::rt::Write for Link {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, bytes)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        pool.take_if(|pool| pool.target.replica != *replica);
+        Some(Arc::clone(pool.get_or_insert_with(|| {
+            Arc::new(Pool::new(
+                replica.clone(),
+                self.cluster.local(id).map(|it| it.api),
+                &self.book,
+                self.is_for_command,
+            ))
+        })))
     }
 }
 

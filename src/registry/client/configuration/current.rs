@@ -1,5 +1,6 @@
 //! The newest configuration that a client has accepted, shared by all its tasks.
 
+use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
@@ -13,6 +14,7 @@ use crate::Cluster;
 use crate::cluster::Zone;
 use crate::head::{ChainedHead, chain};
 use crate::limits::LINK_KEY_SWITCH_MS;
+use crate::local_replica::LocalReplica;
 use crate::seen::Seen;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::epochs::HeadKeyChain;
@@ -28,6 +30,7 @@ struct State {
     /// Its write lock also serializes appending to `anchor`.
     proven: RwLock<Option<Arc<ProvenConfiguration>>>,
     file: Option<PathBuf>,
+    local: RwLock<Option<LocalReplica>>,
     /// The epoch of a forced recovery, and a height in its history. Proofs under an earlier state root are stale.
     floor: (u64, u64),
     /// The epoch of the last view, and when a replica announced it.
@@ -64,12 +67,29 @@ impl Current {
         let anchor = View { cluster: anchor, epoch: 0, peer_ids, next: OnceLock::new() };
         let floor = (seen.recoveries().unwrap_or_default().followed, seen.proven());
         let epoch = watch::Sender::new((0, None));
-        let current = Self(Arc::new(State { anchor, proven: RwLock::default(), file, floor, epoch }));
+        let current =
+            Self(Arc::new(State { anchor, proven: RwLock::default(), local: RwLock::default(), file, floor, epoch }));
         if let Some(saved) = saved {
             // Nothing precedes it, so it cannot conflict.
             let _ = current.advance(Arc::new(saved), None);
         }
         current
+    }
+
+    pub fn set_local(&self, replica: LocalReplica) {
+        *self.0.local.write().unwrap_or_else(PoisonError::into_inner) = Some(replica);
+    }
+
+    /// The replica at `seat`, if it is on this machine.
+    pub fn local(&self, seat: ReplicaId) -> Option<LocalReplica> {
+        let local = *self.0.local.read().unwrap_or_else(PoisonError::into_inner);
+        local.filter(|local| self.last().peer_ids.get(seat.index()) == Some(&local.peer_id))
+    }
+
+    /// The address at which this machine queries the DNS server with a published address.
+    pub fn dns_route(&self, published: SocketAddr) -> SocketAddr {
+        let replica = self.replicas.iter().find(|replica| replica.dns == published);
+        replica.and_then(|replica| self.local(replica.id)).map_or(published, |local| local.dns)
     }
 
     pub fn anchor(&self) -> &Cluster {

@@ -14,7 +14,9 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
 pub(super) async fn zones(cluster: &Current, id: ReplicaId) -> Vec<Check> {
-    let Some(server) = cluster.replicas.get(id.index()).map(|replica| replica.dns) else { return Vec::new() };
+    let Some(server) = cluster.replicas.get(id.index()).map(|replica| cluster.dns_route(replica.dns)) else {
+        return Vec::new();
+    };
     let mut checks = Vec::new();
     for zone in &cluster.zones {
         let (apex, keys) = (&zone.name, cluster.dnskeys(zone));

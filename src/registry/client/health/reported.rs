@@ -74,7 +74,7 @@ pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Clu
         system_clock(health),
     ];
     if health.unerased_shares {
-        let remedy = "run `torrens operator erase-shares`, restart the replica, and delete all copies of the old file";
+        let remedy = "run `torrens operator erase-shares --key-copy DIR`, with the directory of your copy";
         checks.push(Subject::new("file secrets.key", remedy).result(Level::Warning, "has shares of an earlier epoch"));
     }
     let primaries = cluster.zones.iter().filter_map(|zone| health.primaries.iter().find(|it| it.zone == zone.name));
