@@ -7,10 +7,10 @@ pub use crate::config::policy::safeguards::changed_safeguards;
 pub use crate::config::state_file::StateFile;
 #[cfg(any(test, debug_assertions))]
 pub use crate::node::founding::invitation::fuzz_invitation;
-pub use crate::node::founding::invitation::{Invitation, Invitee, Inviter, Roster, Seat};
+pub use crate::node::founding::invitation::{Invitation, Invitee, Inviter, Roster, Seat, Unreachable};
 pub use crate::node::founding::ports::check_ports;
 pub use crate::node::founding::progress::{Progress, ceremony_progress};
-pub use crate::node::maintenance::{checks, recovery};
+pub use crate::node::maintenance::{checks, recovery, setup};
 pub use crate::node::monitor::health::report_standby;
 pub use crate::node::process::release::set_commit;
 pub use crate::node::process::run::serve_only;

@@ -104,6 +104,12 @@ impl SecretBundle {
         file::write_new(path, pem::encode(LABELS.open, &self.encode()).as_bytes(), 0o600)
     }
 
+    /// Unstable: the text of a file that only `passphrase` opens.
+    #[doc(hidden)]
+    pub fn to_locked_text(&self, passphrase: &str) -> Zeroizing<String> {
+        pem::encode(LABELS.locked, &super::lock::lock(&self.encode(), passphrase, &mut rand_core::OsRng))
+    }
+
     fn encode(&self) -> SecretBytes {
         let shares = self.shares().iter().map(|share| 4 + share.len()).sum::<usize>();
         let zones: usize = self.zone_shares.iter().map(|(name, share)| 8 + name.as_wire().len() + share.len()).sum();

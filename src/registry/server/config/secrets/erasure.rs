@@ -8,11 +8,10 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::Path;
 
-use rand_core::OsRng;
 use serde::{Deserialize, Serialize};
 
 use super::{FILE, LABELS, SecretBundle};
-use crate::config::lock::{self, Passphrase};
+use crate::config::lock::Passphrase;
 use crate::config::{ConfigError, file};
 use torrens_core::text::pem;
 use torrens_link::internal::durable;
@@ -57,7 +56,7 @@ impl SecretBundle {
             return Ok(false);
         }
         let text = match entered.get() {
-            Some(Ok(passphrase)) => pem::encode(LABELS.locked, &lock::lock(&bundle.encode(), passphrase, &mut OsRng)),
+            Some(Ok(passphrase)) => bundle.to_locked_text(passphrase),
             _ => pem::encode(LABELS.open, &bundle.encode()),
         };
         let replaced = fs::canonicalize(&path).and_then(|path| replace_keeping_owner(&path, &text));

@@ -4,6 +4,7 @@
 //!
 //! Specification: `docs/cryptography.md#invitations`.
 
+mod connection;
 #[cfg(any(test, debug_assertions))]
 mod fuzz;
 mod invitee;
@@ -14,7 +15,7 @@ mod token;
 
 #[cfg(any(test, debug_assertions))]
 pub use self::fuzz::fuzz_invitation;
-pub use self::invitee::Invitee;
+pub use self::invitee::{Invitee, Unreachable};
 pub use self::inviter::Inviter;
 pub use self::roster::{Roster, Seat};
 pub use self::token::Invitation;

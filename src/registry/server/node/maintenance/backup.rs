@@ -2,6 +2,7 @@
 
 mod freshness;
 pub(super) mod manifest;
+mod request;
 mod rotation;
 mod verify;
 
@@ -12,6 +13,7 @@ use indicatif::{HumanBytes, ProgressBar};
 
 pub(crate) use self::freshness::Freshness;
 use self::manifest::Manifest;
+pub(crate) use self::request::request_backups;
 #[doc(hidden)]
 pub use self::rotation::{Rotation, rotate};
 #[doc(hidden)]
@@ -29,7 +31,7 @@ use torrens_store::rocks::RocksStore;
 pub(super) const SECRETS_FILE: &str = "secrets.key";
 
 /// Files that the configuration does not name. The root key share belongs offline and is left out.
-const FILES: [&str; 12] = [
+const FILES: [&str; 14] = [
     SECRETS_FILE,
     GENESIS_FILE,
     torrens_machine::inheritance::FILE,
@@ -42,6 +44,8 @@ const FILES: [&str; 12] = [
     CONFIGURATION_FILE,
     ADDRESSES_FILE,
     super::checks::FILE,
+    super::setup::ANSWERS_FILE,
+    crate::node::members::share_age::FILE,
 ];
 
 /// Summary of a new backup.

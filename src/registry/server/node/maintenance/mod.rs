@@ -4,3 +4,4 @@ pub mod backup;
 pub mod carry_over;
 pub mod checks;
 pub mod recovery;
+pub mod setup;

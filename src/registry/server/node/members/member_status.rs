@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use super::membership::Active;
+use super::share_age::ShareAge;
 use crate::config::secrets::Superseded;
 use crate::node::api::Api;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
@@ -138,10 +139,11 @@ impl Changes {
     }
 }
 
-/// Logs each change of standing and erases superseded founding shares, until the task is dropped.
+/// Logs each change of standing, erases superseded founding shares and dates the current ones, until the task is dropped.
 pub(crate) async fn follow(api: Arc<Api>) {
     let (mut changes, mut erased, mut failed_at) = (Changes::of(&api), None, None);
     let (mut logged, mut locked_out) = (Standing::Member { epoch: 0, seat: api.me }, None);
+    let mut recorded = None;
     loop {
         let standing = api.standing();
         if let Some(superseded) = api.superseded(standing).filter(|now| Some(*now) > erased) {
@@ -166,7 +168,14 @@ pub(crate) async fn follow(api: Arc<Api>) {
         {
             tracing::warn!(at = %failure.at, "the latest epoch change was abandoned: {}", failure.reason);
         }
+        let resharings = snapshot.configuration().resharings();
+        let made = if resharings == 0 { api.membership.founded() } else { snapshot.epochs().scheduled_from };
         drop(snapshot);
+        let age = ShareAge { resharings, made };
+        if recorded != Some(age) {
+            let home = api.membership.home.clone();
+            recorded = matches!(spawn_blocking(move || age.record(&home)).await, Ok(Ok(()))).then_some(age);
+        }
         changes.next().await;
     }
 }

@@ -46,6 +46,7 @@ use torrens_client::tls::PresentedKey;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
+use torrens_core::time::Timestamp;
 use torrens_link::connect::{AddressBook, with_fallbacks};
 use torrens_machine::genesis::Genesis;
 use torrens_registry::governance::member::EndorsedKey;
@@ -218,6 +219,10 @@ impl Membership {
             (peer.peer_id, Endpoint { addresses, link_key: peer.link_key })
         });
         endpoints.collect()
+    }
+
+    pub fn founded(&self) -> Timestamp {
+        self.genesis.created
     }
 
     pub fn is_successor(&self) -> bool {

@@ -38,7 +38,7 @@ impl FoundingShares {
     }
 
     pub fn need_operator(&self) -> bool {
-        self.home.join(NOTE_FILE).exists()
+        is_pending(&self.home)
     }
 
     /// Erases these shares from memory and, if possible, from the disk. Blocks.
@@ -99,4 +99,10 @@ pub fn erase(home: &Path, keys: &Path, passphrase: &Passphrase) -> anyhow::Resul
     let note: Note = serde_json::from_str(&file::read(&path)?)
         .with_context(|| format!("{} is damaged: restart the replica to write it again", path.display()))?;
     note.apply(home, keys, passphrase)
+}
+
+/// Unstable: whether the replica in `home` waits for its operator to run [`erase`].
+#[doc(hidden)]
+pub fn is_pending(home: &Path) -> bool {
+    home.join(NOTE_FILE).exists()
 }

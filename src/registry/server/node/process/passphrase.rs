@@ -52,22 +52,26 @@ pub fn of_keys(named: Option<&Path>, directory: &Path) -> Result<Zeroizing<Strin
 #[doc(hidden)]
 pub fn choose(named: Option<&Path>, keys: Option<&Path>) -> Result<Zeroizing<String>, String> {
     let is_typed = named.is_none() && keys.and_then(sealed).is_none();
-    if is_typed {
-        if !std::io::stdin().is_terminal() {
-            return Err("there is no terminal to prompt for a new passphrase: use --passphrase-file".into());
+    if is_typed && !std::io::stdin().is_terminal() {
+        return Err("there is no terminal to prompt for a new passphrase: use --passphrase-file".into());
+    }
+    loop {
+        if is_typed {
+            eprintln!("Enter a new passphrase twice.");
         }
-        eprintln!("Enter a new passphrase twice.");
+        let passphrase = keys.map_or_else(|| find(named, None), |keys| of_keys(named, keys))?;
+        let mistake = if passphrase.chars().count() < MIN_PASSPHRASE {
+            format!("the passphrase must have at least {MIN_PASSPHRASE} characters: use several unrelated words")
+        } else if is_typed && find(None, None)? != passphrase {
+            "the passphrases do not match".into()
+        } else {
+            return Ok(passphrase);
+        };
+        if !is_typed {
+            return Err(mistake);
+        }
+        eprintln!("{mistake}");
     }
-    let passphrase = keys.map_or_else(|| find(named, None), |keys| of_keys(named, keys))?;
-    if passphrase.chars().count() < MIN_PASSPHRASE {
-        return Err(format!(
-            "the passphrase must have at least {MIN_PASSPHRASE} characters: use several unrelated words"
-        ));
-    }
-    if is_typed && find(None, None)? != passphrase {
-        return Err("the passphrases do not match; nothing was changed".into());
-    }
-    Ok(passphrase)
 }
 
 fn sealed(directory: &Path) -> Option<PathBuf> {

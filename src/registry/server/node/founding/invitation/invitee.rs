@@ -2,28 +2,31 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
+use super::connection::{Listener, connect};
 use super::message::{self, Answer, Request, Response};
 use super::token::Invitation;
+use crate::config::listen::Addresses;
 use crate::config::{file, plan};
 use crate::limits::{
     CEREMONY_CLOCK_SKEW, INVITATION_TIMEOUT, JOIN_POLL, MAX_INVITATION_REQUEST, MAX_INVITATION_RESPONSE,
-    PLAN_TRANSFER_TIMEOUT,
 };
 use crate::node::process::clock;
 use torrens_ceremony::{Card, Plan};
 use torrens_core::codec;
-use torrens_core::committee::ReplicaId;
-use torrens_link::connect::{fallback, race};
-use torrens_link::tls::{self, Pinned};
+use torrens_core::crypto::ed25519::SecretKey;
 use torrens_registry::directory::rules::WITH_PORTABLE_RECORDS;
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the inviter cannot reach this machine: {0:?}. Correct --address or --dns-address, or open and forward that port. \
+     The invitation is still valid"
+)]
+pub struct Unreachable(String);
 
 pub struct Invitee<'a> {
     invitation: &'a Invitation,
@@ -46,8 +49,22 @@ impl<'a> Invitee<'a> {
     }
 
     /// Claims the seat, waits for the plan and stores it at `path`. A plan that is already there is used if the inviter
-    /// has no other, or cannot be reached.
-    pub async fn fetch_plan(&mut self, card: &Card, path: &Path) -> anyhow::Result<Plan> {
+    /// has no other, or cannot be reached. Meanwhile, it answers the inviter's test of the card's address at `listen`.
+    pub async fn fetch_plan(
+        &mut self,
+        card: &Card,
+        link: &SecretKey,
+        listen: &Addresses,
+        path: &Path,
+    ) -> anyhow::Result<Plan> {
+        let listener = Listener::bind(listen, link)?;
+        tokio::select! {
+            plan = self.await_plan(card, path) => plan,
+            () = listener.serve(|_, _| async {}) => bail!("stopped listening on {listen}"),
+        }
+    }
+
+    async fn await_plan(&mut self, card: &Card, path: &Path) -> anyhow::Result<Plan> {
         let mut stored = self.read_plan(card, path).ok();
         loop {
             match (self.ask(&self.request(Some(card), stored.as_ref())).await?, stored.take()) {
@@ -92,7 +109,7 @@ impl<'a> Invitee<'a> {
                 let address = &self.invitation.address;
                 self.progress(format!(
                     "cannot reach the inviter at {address} ({error}): it must be running `torrens network found`, \
-                     with that port open"
+                     with the right address and that port open"
                 ));
                 return Ok(None);
             }
@@ -102,18 +119,9 @@ impl<'a> Invitee<'a> {
 
     async fn exchange(&self, request: &Request) -> io::Result<Response> {
         let Invitation { address, ip, inviter, .. } = self.invitation;
-        let config = Arc::new(tls::client_config_of_owner(Pinned::new([(ReplicaId(0), *inviter)])));
-        let attempt = |address: std::net::SocketAddr| {
-            let connector = TlsConnector::from(Arc::clone(&config));
-            async move {
-                let stream = timeout(INVITATION_TIMEOUT, TcpStream::connect(address)).await??;
-                timeout(INVITATION_TIMEOUT, connector.connect(tls::server_name(), stream)).await?
-            }
-        };
-        let connected = race(address, fallback(address, *ip).as_slice(), attempt).await;
-        let (_, mut stream) = connected.map_err(|error| io::Error::other(error.to_string()))?;
+        let mut stream = connect(address, *ip, *inviter).await?;
         timeout(INVITATION_TIMEOUT, message::write(&mut stream, &Zeroizing::new(codec::encode(request)))).await??;
-        timeout(PLAN_TRANSFER_TIMEOUT, message::read(&mut stream, MAX_INVITATION_RESPONSE)).await?
+        message::read(&mut stream, MAX_INVITATION_RESPONSE).await
     }
 
     fn progress(&mut self, message: String) {
@@ -141,6 +149,7 @@ pub(super) fn check_response(response: Response, sent: u64, received: u64) -> an
             let reason: String = reason.chars().take(MAX_INVITATION_REQUEST).collect();
             bail!("the inviter refused this member: {reason:?}")
         }
+        Answer::Unreachable(cause) => Err(Unreachable(cause.chars().take(MAX_INVITATION_REQUEST).collect()).into()),
         answer => check_clock(sent, response.clock, received).map(|()| answer),
     }
 }

@@ -1,31 +1,23 @@
 //! The server that collects the invitees' cards and hands out the plan.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use anyhow::Context;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 
+use super::connection::{Listener, connect};
 use super::message::{self, Answer, Request, Response};
 use super::roster::Roster;
 use crate::config::listen::Addresses;
-use crate::limits::{
-    INVITATION_TIMEOUT, MAX_INVITATION_CONNECTIONS, MAX_INVITATION_CONNECTIONS_PER_CLIENT, MAX_INVITATION_REQUEST,
-    PLAN_TRANSFER_TIMEOUT,
-};
+use crate::limits::{INVITATION_TIMEOUT, MAX_INVITATION_REQUEST};
 use crate::node::process::clock;
 use torrens_ceremony::{Card, Plan};
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::SecretKey;
-use torrens_core::throttle::Limit;
-use torrens_dns::connections::{Places, serve_counted};
-use torrens_link::net::{self, TcpListeners};
-use torrens_link::tls;
 
 /// Serves until it is stopped or dropped.
 pub struct Inviter {
@@ -42,12 +34,11 @@ pub(super) struct State {
 impl Inviter {
     /// Must be called within a Tokio runtime. `report` receives a line for each claim of a seat.
     pub fn start(roster: Roster, link: &SecretKey, listen: &Addresses, report: fn(&str)) -> anyhow::Result<Self> {
-        let bind = |binding: net::Binding| net::listen(binding.bind_tcp()?, MAX_INVITATION_CONNECTIONS as u32);
-        let listeners: std::io::Result<TcpListeners> = listen.bindings().map(bind).collect();
-        let listeners = listeners.with_context(|| format!("cannot listen on {listen}"))?;
+        let listener = Listener::bind(listen, link)?;
         let state = watch::Sender::new(State::new(roster, report));
         let mut server = JoinSet::new();
-        server.spawn(accept(listeners, Arc::new(tls::server_config_for_owners(link)).into(), state.clone()));
+        let shared = state.clone();
+        server.spawn(listener.serve(move |stream, source| serve(stream, source, shared.clone())));
         Ok(Self { state, server })
     }
 
@@ -69,36 +60,34 @@ impl Inviter {
     }
 }
 
-async fn accept(listeners: TcpListeners, acceptor: TlsAcceptor, state: watch::Sender<State>) {
-    let places = Places {
-        all: MAX_INVITATION_CONNECTIONS,
-        of_one_client: MAX_INVITATION_CONNECTIONS_PER_CLIENT,
-        newest_first: true,
-    };
-    serve_counted(Limit::HttpConnections, places, listeners, |stream, source, _| {
-        let served = serve(stream, source, acceptor.clone(), state.clone());
-        async move { drop(served.await) }
-    })
-    .await;
-}
-
-async fn serve(
-    stream: TcpStream,
-    source: IpAddr,
-    acceptor: TlsAcceptor,
-    state: watch::Sender<State>,
-) -> std::io::Result<()> {
-    let mut stream = timeout(INVITATION_TIMEOUT, acceptor.accept(stream)).await??;
+async fn serve(mut stream: TlsStream<TcpStream>, source: IpAddr, state: watch::Sender<State>) -> std::io::Result<()> {
     let request: Request = timeout(INVITATION_TIMEOUT, message::read(&mut stream, MAX_INVITATION_REQUEST)).await??;
     let mut answer = Answer::Unknown;
-    state.send_modify(|state| answer = state.answer(&request, source).unwrap_or_else(Answer::Rejected));
+    let new_card = state.borrow().new_card(&request);
+    // Connecting back keeps a mistyped address out of the plan.
+    if let Some(Card { facts, link, .. }) = new_card
+        && let Err(error) = connect(&facts.http, facts.dns.ip(), link).await
+    {
+        answer = Answer::Unreachable(format!("{error}; your request came from {source}"));
+    } else {
+        state.send_modify(|state| answer = state.answer(&request, source).unwrap_or_else(Answer::Rejected));
+    }
     let response = codec::encode(&Response { clock: clock::system().seconds(), answer });
-    timeout(PLAN_TRANSFER_TIMEOUT, message::write(&mut stream, &response)).await?
+    message::write(&mut stream, &response).await
 }
 
 impl State {
     pub fn new(roster: Roster, report: fn(&str)) -> Self {
         Self { roster, plan: None, report }
+    }
+
+    /// The card with which the request would claim or change a seat.
+    fn new_card(&self, request: &Request) -> Option<Card> {
+        let index = self.roster.seats.iter().position(|seat| seat.secret == request.secret)?;
+        let (card, mut roster) = (Card::parse(request.card.as_deref()?).ok()?, self.roster.clone());
+        let is_new = roster.seats[index].card().is_none_or(|holder| holder.identity == card.identity && holder != card);
+        roster.seats[index].card = Some(card.to_string());
+        (is_new && self.roster.vacancies() > 0 && roster.check().is_ok()).then_some(card)
     }
 
     pub fn answer(&mut self, request: &Request, source: IpAddr) -> Result<Answer, String> {

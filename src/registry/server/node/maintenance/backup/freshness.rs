@@ -22,8 +22,8 @@ pub struct BackupStatus {
 impl BackupStatus {
     /// The warning for `torrens status`, if the backup is stale.
     pub fn finding(self) -> Option<Finding> {
-        let remedy = "run `systemctl start torrens-backup` and enable its timer or, without the package, run `torrens \
-                      backup --dir DIR --into BACKUPS`; see TorrensBackupStale in the runbook";
+        let remedy = "run `systemctl start torrens-backup`. Without the package, or if this recurs, see \
+                      TorrensBackupStale in the runbook";
         let mut finding = Finding::new("backup-stale", "newest backup", self.problem?, remedy);
         finding.local = true;
         Some(finding)

@@ -45,6 +45,9 @@ pub(crate) struct Manifest {
     /// Where the backup was written. Only the copy in the replica's directory has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<PathBuf>,
+    /// Whether the backup was verified where it was written. Only the copy in the replica's directory says so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_verified: bool,
 }
 
 /// A digest of each encrypted entry of a share store and each stored link key, by its relative path.
@@ -64,6 +67,7 @@ impl Manifest {
             shares: read_shares(directory)?,
             secrets: secrets.map(|path| file::read(&path)).transpose()?.map(|text| digest(text.as_bytes())),
             path: None,
+            is_verified: false,
         })
     }
 
@@ -133,4 +137,11 @@ pub(crate) fn find(path: &Path) -> Vec<(PathBuf, Manifest)> {
 /// Where the replica in `home` was last backed up.
 pub(crate) fn latest_path(home: &Path) -> Option<PathBuf> {
     Manifest::read(&home.join(LATEST_FILE))?.path
+}
+
+/// The newest backup of the replica in `home`, if it was verified when it was made and is still in its place.
+pub(crate) fn latest_verified(home: &Path) -> Option<(PathBuf, Manifest)> {
+    let recorded = Manifest::read(&home.join(LATEST_FILE)).filter(|it| it.is_verified)?;
+    let path = recorded.path?;
+    Manifest::read(&path.join(FILE)).filter(|it| it.time == recorded.time).map(|manifest| (path, manifest))
 }

@@ -18,6 +18,7 @@ use super::manifest::{self, Manifest, entry_path};
 use super::{Keys, create_unrecorded, inspect};
 use crate::config::{ReplicaConfig, SecretBundle, link_keys};
 use crate::limits::BACKUP_INTERVAL;
+use crate::node::maintenance::setup::ANSWERS_FILE;
 use crate::node::members::membership::{CONFIGURATION_FILE, OwnKeys, read_genesis, saved_configuration};
 use torrens_link::internal::durable;
 use torrens_store::rocks::open_rows;
@@ -59,14 +60,17 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
         erased: Vec::new(),
         spared: Vec::new(),
     };
+    let answers = |directory: &Path| fs::read(directory.join(ANSWERS_FILE)).ok();
     let reason = match backups.first() {
         None => "there was none",
         Some((path, newest)) => match why_due(newest, &current) {
             Some(reason) => reason,
+            // Otherwise a restore would bring back the addresses from before a move.
+            None if answers(home) != answers(path) => "the set-up has changed",
             None => {
-                // A restored replica has no record of its backups.
-                if !home.join(manifest::LATEST_FILE).exists() {
-                    newest.record(home, path);
+                // The replica was restored, or was last backed up elsewhere.
+                if manifest::latest_verified(home).is_none_or(|(latest, _)| path.canonicalize().ok() != Some(latest)) {
+                    Manifest { is_verified: true, ..newest.clone() }.record(home, path);
                 }
                 return Ok(result(path, newest, None));
             }
@@ -83,7 +87,7 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
         Ok(made) => made,
         Err(error) => return erase(&scratch).and(Err(error.context("no backup was made, and none was erased"))),
     };
-    manifest.record(home, &path);
+    Manifest { is_verified: true, ..manifest.clone() }.record(home, &path);
 
     bar.set_message("erasing old backups");
     let mut rotation = result(&path, &manifest, Some(reason));

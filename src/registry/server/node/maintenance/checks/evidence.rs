@@ -12,7 +12,7 @@ use super::Location;
 use crate::config::SecretBundle;
 use crate::config::root_share::AnyRootShare;
 use crate::limits::MAX_OPERATOR_PROOF;
-use crate::node::maintenance::backup::manifest::{self, Shares, read_shares};
+use crate::node::maintenance::backup::manifest::{self, Manifest, Shares, read_shares};
 use crate::node::maintenance::backup::{SECRETS_FILE, inspect};
 use crate::root::Fingerprint;
 use torrens_core::codec;
@@ -39,6 +39,7 @@ pub enum Evidence {
     },
     /// It opened the replica's `secrets.key`.
     Passphrase,
+    /// From release 766affaf, which did not say which shares the copy has.
     KeyCopy {
         identity: PublicKey,
         location: Location,
@@ -55,6 +56,28 @@ pub enum Evidence {
         cluster: String,
         peer_id: u8,
     },
+    SecretsCopy {
+        identity: PublicKey,
+        location: Location,
+        shares: FoundingShares,
+    },
+    RegistryKey(PublicKey),
+}
+
+/// A subset of the shares in a founder's original `secrets.key`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FoundingShares {
+    /// The shares that the first epoch change replaces.
+    pub reshared: bool,
+    pub rsa: bool,
+}
+
+impl FoundingShares {
+    pub(super) const ALL: Self = Self { reshared: true, rsa: true };
+
+    pub(super) fn overlaps(self, other: Self) -> bool {
+        self.reshared && other.reshared || self.rsa && other.rsa
+    }
 }
 
 impl Evidence {
@@ -65,7 +88,8 @@ impl Evidence {
     }
 
     pub fn of_key_copy(directory: &Path, secrets: &SecretBundle) -> anyhow::Result<Self> {
-        Ok(Self::KeyCopy {
+        Ok(Self::SecretsCopy {
+            shares: FoundingShares { reshared: secrets.has_founding_shares(), rsa: !secrets.rsa_share.is_empty() },
             identity: secrets.identity.public(),
             location: Location::of(&directory.join(SECRETS_FILE))?,
         })
@@ -82,13 +106,17 @@ impl Evidence {
                 return Ok(Self::DamagedBackup { cluster: manifest.cluster, peer_id: manifest.replica });
             }
         };
+        Self::of_verified_backup(&path, Manifest { epoch, shares: read_shares(&path)?, ..manifest })
+    }
+
+    pub(super) fn of_verified_backup(path: &Path, manifest: Manifest) -> anyhow::Result<Self> {
         Ok(Self::Backup {
             cluster: manifest.cluster,
             peer_id: manifest.replica,
-            epoch,
+            epoch: manifest.epoch,
             made: manifest.time,
-            shares: digest(&read_shares(&path)?),
-            location: Location::of(&path)?,
+            shares: digest(&manifest.shares),
+            location: Location::of(path)?,
         })
     }
 }

@@ -34,6 +34,10 @@ impl Location {
         Ok(Self { machine: hash("torrens v1 machine of a backup", &[&id, &name]), disks })
     }
 
+    pub(super) fn ensure_apart_from(&self, home: &Path) -> anyhow::Result<()> {
+        self.objection(&Self::of(home)?).map_or(Ok(()), |objection| Err(anyhow::anyhow!("it {objection}")))
+    }
+
     /// Why a copy here does not protect against the loss of the replica's disk, if it does not.
     pub fn objection(&self, replica: &Self) -> Option<&'static str> {
         if self.disks.is_empty() {

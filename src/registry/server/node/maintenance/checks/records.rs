@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::Permissions;
-use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
 
+use super::{Evidence, FoundingShares};
 use crate::config::file;
+use crate::node::process::clock;
+use crate::node::process::privileges::as_owner;
 use torrens_core::time::Timestamp;
 use torrens_link::internal::durable;
 
@@ -25,6 +25,7 @@ pub enum Item {
     Passphrase,
     KeyCopy,
     Backup,
+    RegistryKey,
 }
 
 impl Item {
@@ -36,6 +37,7 @@ impl Item {
             Self::Passphrase => "passphrase".into(),
             Self::KeyCopy => "key-copy".into(),
             Self::Backup => "backup".into(),
+            Self::RegistryKey => "registry-key".into(),
         }
     }
 
@@ -45,7 +47,8 @@ impl Item {
             Self::ApprovalKey => "`torrens operator check`, for an offline key with `--offline --approval-key FILE`",
             Self::RootShare(_) => "`torrens operator check --offline --root-share FILE`",
             Self::Passphrase => "`torrens operator check`",
-            Self::KeyCopy => "`torrens operator check --offline --key-copy DIR`",
+            Self::KeyCopy => "`torrens operator check --key-copy DIR`, on another machine with `--offline`",
+            Self::RegistryKey => "`torrens operator check --offline --registry-key FILE`",
             Self::Backup => "`torrens operator check --backup DIR`, on another machine with `--offline`",
         }
     }
@@ -59,6 +62,7 @@ impl fmt::Display for Item {
             Self::Passphrase => f.write_str("passphrase"),
             Self::KeyCopy => f.write_str("copy of secrets.key"),
             Self::Backup => f.write_str("off-site backup"),
+            Self::RegistryKey => f.write_str("registry key"),
         }
     }
 }
@@ -71,8 +75,46 @@ pub(super) struct Record {
     pub version: String,
     /// The sharing to which a root share belongs.
     pub sharing: Option<[u8; 20]>,
+    /// What a copy of `secrets.key` contains, if that is known.
+    pub shares: Option<FoundingShares>,
     /// Why a later check has failed.
     pub failure: Option<String>,
+}
+
+impl Record {
+    pub fn passed(evidence: &Evidence, version: String, time: Timestamp) -> Self {
+        let sharing = if let Evidence::RootShare { sharing, .. } = evidence { Some(*sharing) } else { None };
+        let shares = if let Evidence::SecretsCopy { shares, .. } = evidence { Some(*shares) } else { None };
+        Self { proved: Some(time), version, sharing, shares, failure: None }
+    }
+}
+
+/// Records a file that this machine has just written for its member and read back. That needs no running cluster.
+pub fn record_new(home: &Path, evidence: &Evidence) -> anyhow::Result<()> {
+    let (item, version) = match evidence {
+        Evidence::ApprovalKey { key, .. } => (Item::ApprovalKey, key.to_string()),
+        Evidence::RegistryKey(key) => (Item::RegistryKey, key.to_string()),
+        Evidence::RootShare { .. } => (Item::RootShare(0), String::new()),
+        Evidence::SecretsCopy { location, .. } => {
+            location.ensure_apart_from(home)?;
+            (Item::KeyCopy, String::new())
+        }
+        _ => anyhow::bail!("only `torrens operator check` can judge this"),
+    };
+    let mut records = read(home);
+    records.insert(item.id(), Record::passed(evidence, version, clock::system()));
+    write(home, &records)
+}
+
+/// Whether the item has ever passed a check.
+pub fn is_proved(home: &Path, item: Item) -> bool {
+    read(home).get(&item.id()).is_some_and(|record| record.proved.is_some())
+}
+
+/// The proof of a mirror says nothing about the backups of another host or directory.
+pub fn forget_backup(home: &Path) -> anyhow::Result<()> {
+    let mut records = read(home);
+    records.remove(&Item::Backup.id()).map_or(Ok(()), |_| write(home, &records))
 }
 
 /// By [`Item::id`].
@@ -85,10 +127,6 @@ pub(super) fn read(home: &Path) -> Records {
 
 pub(super) fn write(home: &Path, records: &Records) -> anyhow::Result<()> {
     let (path, bytes) = (home.join(FILE), serde_json::to_vec_pretty(records)?);
-    // Whatever root's umask is, the backup service must be able to read the file.
-    let written = durable::replace_with(&path, 0o644, |file| {
-        file.set_permissions(Permissions::from_mode(0o644))?;
-        file.write_all(&bytes)
-    });
+    let written = as_owner(home, || durable::replace(&path, &bytes, 0o644));
     written.with_context(|| format!("cannot write {}", path.display()))
 }
