@@ -58,6 +58,7 @@ pub enum Command {
     /// Write a plan file, for a successor or to found a cluster by exchanging files
     Plan(Box<PlanArgs>),
     /// Summarize a plan for review before joining
+    #[command(after_help = "Example:\n  torrens network show plan.toml")]
     Show {
         /// Plan file
         #[arg(value_name = "FILE")]
@@ -66,10 +67,13 @@ pub enum Command {
     /// Become a member of a new or running cluster
     Join(Box<JoinArgs>),
     /// Activate a protocol version that the operators approved
+    #[command(hide = true)]
     Upgrade(UpgradeArgs),
     /// Draft a change to a zone's policy for the operators to approve
+    #[command(hide = true)]
     Propose(terms::ProposeArgs),
     /// Submit a policy change that the operators approved
+    #[command(hide = true)]
     Change(terms::ChangeArgs),
     /// Authorize replicas to obtain TLS certificates for their host names
     AllowHttps(https::Args),
@@ -287,7 +291,7 @@ impl PlanArgs {
         }
         for (zone, policy) in &plan.zones {
             notes += &of_price(&zone.apex, policy);
-            notes += &of_delay(&zone.apex, policy);
+            notes += &safeguard_warnings(&plan, zone, policy);
         }
         let mut report = report(&plan, &notes);
         report.json["warnings"] = notes.lines().filter_map(|note| note.strip_prefix("warning: ")).collect();
@@ -505,30 +509,52 @@ fn joined(dir: &Path, plan: &Plan, is_successor: bool) -> Result<Report, Failure
 fn warnings(plan: &Plan) -> String {
     let mut text = address_warnings(plan);
     for (zone, policy) in &plan.zones {
-        let is_free = policy.terms.open_to == OpenTo::Anyone && policy.terms.price == 0;
-        let (safeguards, off) = (Safeguards::of_file(zone).unwrap_or_default(), Safeguards::default());
-        let is_supported = plan.rules >= rules::WITH_ZONE_SAFEGUARDS;
-        let has_any_types = is_supported && safeguards.record_types == off.record_types;
-        let has_unlimited_history = is_supported && safeguards.history_per_day == off.history_per_day;
-        let risks = [
-            (is_free, "`price` is off, so one client can register names in bulk"),
-            (policy.delays.decision == Some(0), "`decision-delay` is 0, so a stolen key can transfer a name at once"),
-            (has_any_types, "`record-types` is any, so one record can stop a secondary"),
-            (has_unlimited_history, "`history-per-day` is off, so one owner can fill disks"),
-        ];
-        let risks = risks.into_iter().filter(|(applies, _)| *applies && policy.source == ZoneSource::Titles);
-        for warning in risks.map(|(_, risk)| risk.to_owned()).chain(input::durations::check_policy(policy)) {
+        text += &safeguard_warnings(plan, zone, policy);
+        for warning in input::durations::check_policy(policy) {
             let _ = writeln!(text, "warning: in the policy of {}, {warning}", zone.apex);
         }
     }
     text
 }
 
+/// One line for each safeguard that is off in a zone, with the setting that enables it.
+fn safeguard_warnings(plan: &Plan, zone: &ZoneFile, policy: &Policy) -> String {
+    let is_free = policy.terms.open_to == OpenTo::Anyone && policy.terms.price == 0;
+    let (safeguards, off) = (Safeguards::of_file(zone).unwrap_or_default(), Safeguards::default());
+    let is_supported = plan.rules >= rules::WITH_ZONE_SAFEGUARDS;
+    let has_any_types = is_supported && safeguards.record_types == off.record_types;
+    let has_unlimited_history = is_supported && safeguards.history_per_day == off.history_per_day;
+    let risks = [
+        (is_free, "price", "off, so one client can register names in bulk"),
+        (policy.delays.decision == Some(0), "decision-delay", "0, so a stolen key can transfer a name at once"),
+        (has_any_types, "record-types", "any, so one record can stop a secondary"),
+        (has_unlimited_history, "history-per-day", "off, so one owner can fill disks"),
+    ];
+    let mut text = String::new();
+    for (_, option, risk) in risks.into_iter().filter(|(applies, ..)| *applies && policy.source == ZoneSource::Titles) {
+        let setting = SAFE_POLICY.lines().find(|line| line.starts_with(option)).and_then(|line| line.split('#').next());
+        let (apex, setting) = (&zone.apex, setting.unwrap_or(option).trim());
+        let _ = writeln!(text, "warning: in the policy of {apex}, `{option}` is {risk}: set `{setting}`");
+    }
+    text
+}
+
+/// Reports a member whose host name has other addresses in a zone file than on its card.
+fn address_mismatch(plan: &Plan, Card { facts, .. }: &Card) -> Option<String> {
+    let (host, ip) = (Name::parse(facts.http.rsplit_once(':')?.0, None).ok()?, facts.dns.ip());
+    let (rtype, rdata) = torrens_ceremony::hosts::address_record(ip);
+    let rrset = plan.zones.iter().find_map(|(zone, _)| zone.records.get(&(host.clone(), rtype)))?;
+    (!rrset.rdatas().contains(&rdata)).then(|| {
+        format!("{} has the address {ip}, but the zone file gives {host} another: one may be mistyped", facts.name)
+    })
+}
+
 /// Warnings about the members' addresses, one per line. A plan from an earlier release may have addresses that
 /// `network plan` rejects.
 fn address_warnings(plan: &Plan) -> String {
     let warnings = [addresses::check_cluster(&plan.members).err(), addresses::family_warning(&plan.members)];
-    warnings.into_iter().flatten().map(|warning| format!("warning: {warning}\n")).collect()
+    let mismatches = plan.members.iter().map(|card| address_mismatch(plan, card));
+    warnings.into_iter().chain(mismatches).flatten().map(|warning| format!("warning: {warning}\n")).collect()
 }
 
 /// What names in a zone cost strangers, and how that is changed.
@@ -536,26 +562,12 @@ fn of_price(zone: &Name, policy: &Policy) -> String {
     let is_open = policy.source == ZoneSource::Titles && policy.terms.open_to == OpenTo::Anyone;
     match policy.terms.price {
         _ if !is_open => String::new(),
-        0 => format!(
-            "warning: {zone} requires no proof of work, so one client can register {} names per hour: set `price = \"on\"` in the --policy file\n",
-            policy.titles_per_hour
-        ),
+        0 => String::new(),
         price => format!(
             "Registering a name in {zone} requires about {price} s of proof of work. To disable it, set `price = \"off\"` under \
              `[default]` in the --policy file\n"
         ),
     }
-}
-
-/// What a thief of a name's key does in a zone where nobody waits.
-fn of_delay(zone: &Name, policy: &Policy) -> String {
-    if policy.source != ZoneSource::Titles || policy.delays.decision != Some(0) {
-        return String::new();
-    }
-    format!(
-        "warning: in {zone}, an attacker who steals a name's only key can transfer the name immediately: set \
-         `decision-delay = \"5d\"` in the --policy file\n"
-    )
 }
 
 /// What a zone's policy says otherwise than the default, a line each.

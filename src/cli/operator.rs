@@ -1,6 +1,7 @@
 //! `torrens operator`: what the operator of a replica does, for the network and for its keys.
 
 mod check;
+mod copy_keys;
 mod erase_shares;
 pub(super) mod facts;
 mod join;
@@ -19,8 +20,8 @@ use zeroize::Zeroizing;
 use super::approver::{Approver, ApproverArgs};
 use super::cluster::{CLUSTER_FILE, file_or_default};
 use super::output::{Failure, Report};
-use super::packaged;
 use super::pasted::find;
+use super::{locked_key, packaged};
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys};
 use torrens_client::Cluster;
@@ -54,12 +55,16 @@ pub enum Command {
     /// Remove the passphrase from a replica's keys
     Unlock(Keys),
     /// Approve a protocol upgrade or a change to a zone's policy
+    #[command(hide = true)]
     Approve(Approve),
     /// Make a new link key for a replica, and print the proposal that activates it
     LinkKey(link_key::Args),
-    /// Erase the founding key shares from secrets.key after an epoch change, if the replica cannot
+    /// Erase the founding key shares from secrets.key and its copy after the first epoch change
     EraseShares(erase_shares::Args),
+    /// Write and prove an encrypted copy of secrets.key
+    CopyKeys(copy_keys::Args),
     /// Print a member card with its fingerprint and addresses
+    #[command(after_help = "Example:\n  torrens operator card /var/lib/torrens")]
     Card {
         /// The directory created by `torrens operator new`, or a file that contains a card
         #[arg(value_name = "DIR", default_value = packaged::DIR)]
@@ -118,6 +123,9 @@ pub struct Keys {
     /// The replica's directory, or another one with secrets.key or a root share
     #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
     dir: PathBuf,
+    /// Change this registry key instead. Commands ask for its passphrase, or read the file in TORRENS_PASSPHRASE_FILE
+    #[arg(long, value_name = "FILE", conflicts_with = "dir")]
+    registry_key: Option<PathBuf>,
     /// Read the passphrase from the first line of this file instead of prompting
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
@@ -235,7 +243,11 @@ impl Keys {
         is_kept
     }
 
-    fn lock(&self) -> Result<Report, String> {
+    fn lock(&self) -> Result<(), String> {
+        if let Some(path) = &self.registry_key {
+            let passphrase = passphrase::choose(self.passphrase_file.as_deref(), None)?;
+            return locked_key::LABELS.lock(path, &passphrase, &mut OsRng).map_err(|error| error.to_string());
+        }
         let passphrase = passphrase::choose(self.passphrase_file.as_deref(), Some(self.keys()))?;
         if !self.keeps_root_share() {
             RootShare::lock(&self.dir, &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
@@ -243,20 +255,21 @@ impl Keys {
         if !self.has_only_root_share() {
             SecretBundle::lock(self.keys(), &passphrase, &mut OsRng).map_err(|error| error.to_string())?;
         }
-        Ok(Report::accepted(
-            "Locked. The keys cannot be recovered without the passphrase.\n",
-            json!({ "result": "locked" }),
-        ))
+        Ok(())
     }
 
-    fn unlock(&self) -> Result<Report, String> {
+    fn unlock(&self) -> Result<(), String> {
+        if let Some(path) = &self.registry_key {
+            let passphrase = || passphrase::find(self.passphrase_file.as_deref(), None);
+            return locked_key::LABELS.unlock(path, &passphrase).map_err(|error| error.to_string());
+        }
         if !self.keeps_root_share() {
             RootShare::unlock(&self.dir, &|| self.passphrase()).map_err(|error| error.to_string())?;
         }
         if !self.has_only_root_share() {
             SecretBundle::unlock(self.keys(), &|| self.passphrase()).map_err(|error| error.to_string())?;
         }
-        Ok(Report::accepted("Unlocked.\n", json!({ "result": "unlocked" })))
+        Ok(())
     }
 
     /// Whether the directory is the offline storage of a root share.
@@ -293,9 +306,17 @@ impl Command {
             Self::Join(_) | Self::Rejoin(_) => unreachable!("`main` runs these before any thread starts"),
             Self::Check(args) => args.run().await,
             Self::Recover(args) => args.run().await,
+            Self::CopyKeys(args) => args.run(),
             Self::EraseShares(args) => args.run(),
-            Self::Lock(keys) => keys.lock().map_err(Failure::Usage),
-            Self::Unlock(keys) => keys.unlock().map_err(Failure::Usage),
+            Self::Lock(keys) => {
+                keys.lock().map_err(Failure::Usage)?;
+                let text = "Locked. The keys cannot be recovered without the passphrase.\n";
+                Ok(Report::accepted(text, json!({ "result": "locked" })))
+            }
+            Self::Unlock(keys) => {
+                keys.unlock().map_err(Failure::Usage)?;
+                Ok(Report::accepted("Unlocked.\n", json!({ "result": "unlocked" })))
+            }
             Self::Approve(approve) => approve.run(),
             Self::LinkKey(args) => args.run(),
             Self::Card { card } => member::read_card(&card).map(|card| report(&card)).map_err(|error| wrong(&error)),

@@ -8,15 +8,14 @@ pub(super) mod found;
 mod founder;
 mod home;
 pub(super) mod invited;
+mod machine;
 pub(super) mod newcomer;
-mod questions;
 mod review;
-mod service;
 
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use crate::cli::output::{Failure, readable};
+use crate::cli::setup::{failure, progress, questions};
 
 /// The options that do not apply to a plan file.
 #[derive(Debug, Default, PartialEq, clap::Args)]
@@ -47,15 +46,10 @@ pub(super) struct SetupArgs {
     /// [default: ask; without a terminal, /var/backups/torrens]
     #[arg(long, value_name = "DIR", conflicts_with = "no_service")]
     backups: Option<PathBuf>,
+    /// Directory on removable storage for an encrypted copy of secrets.key [default: ask; without a terminal, none]
+    #[arg(long, value_name = "DIR")]
+    key_copy: Option<PathBuf>,
     /// Only write the replica's directory; do not install the keys or start any service
     #[arg(long)]
     no_service: bool,
-}
-
-fn progress(message: &str) {
-    eprintln!("{}", readable(message));
-}
-
-fn failure(error: anyhow::Error) -> Failure {
-    Failure::Usage(format!("{error:#}"))
 }

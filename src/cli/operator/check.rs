@@ -1,6 +1,5 @@
 //! `torrens operator check`
 
-use std::cell::Cell;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -11,15 +10,15 @@ use crate::cli::cluster::ClusterArgs;
 use crate::cli::output::{Exit, Failure, Report};
 use crate::cli::proposal::notes;
 use crate::cli::secrets::SecretsArgs;
+use crate::cli::setup::key_copy;
 use crate::cli::spinner::spinner;
 use crate::cli::status::operator::{client_of, text, to_json};
 use crate::cli::status::problems::sentence;
-use crate::cli::{local_time, packaged, pasted};
+use crate::cli::{local_time, locked_key, packaged, pasted};
 use crate::limits::OPERATOR_CHECK_VALIDITY;
 use torrens_client::{Client, keyfile};
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::internal::{Note, SignedNote};
-use torrens_server::config::SecretBundle;
 use torrens_server::config::root_share::AnyRootShare;
 use torrens_server::internal::checks::{Evidence, Operator, Proof};
 use torrens_server::node::passphrase;
@@ -50,6 +49,9 @@ pub struct Args {
     /// Your share of a root's key; may be repeated
     #[arg(long, value_name = "FILE", requires = "offline")]
     root_share: Vec<PathBuf>,
+    /// The registry key, if you hold it
+    #[arg(long, value_name = "FILE")]
+    registry_key: Option<PathBuf>,
     /// Directory with your copy of secrets.key
     #[arg(long, value_name = "DIR")]
     key_copy: Option<PathBuf>,
@@ -78,23 +80,19 @@ impl Args {
         passphrase::find(self.secrets.passphrase_file.as_deref(), None)
     }
 
-    /// Opens `secrets.key` in `directory`, and returns whether it has a passphrase.
-    fn open(&self, directory: &Path) -> anyhow::Result<(SecretBundle, bool)> {
-        let is_locked = Cell::new(false);
-        let secrets = SecretBundle::of_replica(directory, Some(directory), &|| {
-            is_locked.set(true);
-            self.passphrase(&directory.join("secrets.key"))
-        })?;
-        Ok((secrets, is_locked.get()))
-    }
-
     fn gather(&self) -> anyhow::Result<Vec<Evidence>> {
         let mut evidence = Vec::new();
         for path in &self.root_share {
             evidence.push(Evidence::of_root_share(&AnyRootShare::read(path, &|| self.passphrase(path))?));
         }
+        if let Some(path) = &self.registry_key {
+            evidence.push(Evidence::RegistryKey(locked_key::prove(path, &|| self.passphrase(path))?));
+        }
         if let Some(directory) = &self.key_copy {
-            evidence.push(Evidence::of_key_copy(directory, &self.open(directory)?.0)?);
+            evidence.push(Evidence::of_key_copy(
+                directory,
+                &key_copy::open(directory, self.secrets.passphrase_file.as_deref())?.0,
+            )?);
         }
         if let Some(path) = &self.backup {
             evidence.push(Evidence::of_backup(path, &spinner())?);
@@ -109,7 +107,9 @@ impl Args {
             proof.evidence.push(Evidence::ApprovalKey { key: key.public(), note: Some(note) });
         }
         if proof.evidence.is_empty() {
-            return Err(usage("name what to check with --approval-key, --root-share, --key-copy or --backup"));
+            return Err(usage(
+                "name what to check with --approval-key, --root-share, --registry-key, --key-copy or --backup",
+            ));
         }
         let is_damaged = proof.evidence.iter().any(|it| matches!(it, Evidence::DamagedBackup { .. }));
         let (exit, result, verdict) = match is_damaged {
@@ -130,8 +130,9 @@ impl Args {
                 old.made
             )));
         }
-        let (identity, is_locked) =
-            self.open(keys).map(|(it, locked)| (it.identity.public(), locked)).map_err(usage)?;
+        let (identity, is_locked) = key_copy::open(keys, self.secrets.passphrase_file.as_deref())
+            .map(|(it, passphrase)| (it.identity.public(), passphrase.is_some()))
+            .map_err(usage)?;
         let client = client_of(&self.dir, &self.cluster)?;
         let settings = client.settings().await?;
         let settings =
@@ -164,7 +165,7 @@ impl Args {
         let mut text = text(&standings);
         text.extend(failures.iter().map(|failure| sentence(failure) + "\n"));
         let due = standings.iter().filter(|it| it.failure.is_none() && it.is_due(now));
-        text.extend(due.map(|it| format!("To prove the {}, run {}.\n", it.item, it.item.command())));
+        text.extend(due.map(|it| format!("To prove the {}, run {}.\n", it.item, operator.remedy(it.item))));
         let (exit, result) = if failures.is_empty() { (Exit::Accepted, "passed") } else { (Exit::Faulty, "failed") };
         Ok(Report {
             exit,

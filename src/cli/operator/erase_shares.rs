@@ -1,41 +1,45 @@
 //! `torrens operator erase-shares`
 
-use std::path::PathBuf;
-
 use serde_json::json;
 
+use super::copy_keys::CopyArgs;
 use crate::cli::output::{Failure, Report};
-use crate::cli::packaged;
-use crate::cli::secrets::SecretsArgs;
+use crate::cli::setup::service::Service;
+use crate::cli::setup::{failure, progress};
 use torrens_server::node::superseded;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-After the first epoch change, a replica erases its founding key shares from secrets.key. It cannot do so if the file has a
-passphrase, is read-only or is a systemd credential, and `torrens status` then asks for this command. It erases only the
-shares that the replica has found to be superseded. The replica may be running.
+The first epoch change supersedes the founding key shares in secrets.key, and `torrens status` then asks for this command. It
+erases the shares that the replica has found to be superseded, replaces and proves your copy of the file, and restarts the
+packaged replica. It is safe to repeat, for example for a second copy. The exit code is 1 if the new copy fails its check.
 
 Example:
-  torrens operator erase-shares")]
+  torrens operator erase-shares --key-copy /media/usb/keys")]
 pub struct Args {
-    /// The replica's directory
-    #[arg(long, value_name = "DIR", default_value = packaged::DIR)]
-    dir: PathBuf,
     #[command(flatten)]
-    secrets: SecretsArgs,
+    copy: CopyArgs,
 }
 
 impl Args {
     pub fn run(self) -> Result<Report, Failure> {
-        let erased =
-            superseded::erase(&self.dir, self.secrets.directory(&self.dir), &|| self.secrets.passphrase(&self.dir));
-        let erased = erased.map_err(|error| Failure::Usage(format!("{error:#}")))?;
-        let text = match erased {
-            true => {
-                "Erased the superseded key shares. Replace every copy of secrets.key, including those in backups.\n"
-            }
-            false => "The replica has reported no superseded key shares in secrets.key; nothing was changed.\n",
+        let (args, dir) = (&self.copy, &self.copy.dir);
+        let copy = args.prepare()?;
+        let erased = superseded::erase(dir, args.secrets.directory(dir), &|| args.passphrase()).map_err(failure)?;
+        // systemd keeps its own copy of the old file until the service stops.
+        if let Some(service) = Service::of(dir).filter(|_| erased) {
+            progress("Restarting the replica.");
+            service.restart().map_err(failure)?;
+        }
+        let text = match (erased, &copy) {
+            (true, Some(_)) => "Erased the superseded key shares. Destroy any other copy of the old secrets.key.\n",
+            (true, None) => "Erased the superseded key shares. Replace your copy: repeat this with --key-copy DIR.\n",
+            (false, _) => "The replica has reported no superseded key shares in its own secrets.key.\n",
         };
-        Ok(Report::accepted(text, json!({ "result": if erased { "erased" } else { "unchanged" } })))
+        let report = Report::accepted(text, json!({ "result": if erased { "erased" } else { "unchanged" } }));
+        match copy {
+            Some(copy) => args.write(&copy, report),
+            None => Ok(report),
+        }
     }
 }

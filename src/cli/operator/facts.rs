@@ -23,6 +23,11 @@ pub fn build(
     Ok(facts)
 }
 
+/// The port in `HOST:PORT`.
+pub fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
+}
+
 /// The IP address that `host` is, or `None` for a host name.
 pub fn literal(host: &str) -> Result<Option<IpAddr>, String> {
     let unbracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);

@@ -2,9 +2,8 @@
 
 mod decision;
 mod explanation;
-mod service;
+mod host;
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -14,11 +13,16 @@ use serde_json::Value;
 
 use self::decision::ForcedRecovery;
 use self::explanation::Explanation;
-use self::service::Service;
+use self::host::{Host, KeySource};
 use super::join::{api_address, read_cluster};
 use crate::cli::cluster::file_or_default;
 use crate::cli::output::{Exit, Failure, Report, readable};
 use crate::cli::secrets::SecretsArgs;
+use crate::cli::setup::address::route_locally;
+use crate::cli::setup::backups;
+pub(super) use crate::cli::setup::failure as usage;
+use crate::cli::setup::relocation::AddressArgs;
+use crate::cli::setup::service::Service;
 use crate::cli::spinner::spinner;
 use crate::cli::status::problems::{sentence, statement};
 use crate::cli::{packaged, prompt};
@@ -40,6 +44,9 @@ lost, and asks before it changes anything. It runs a restart, a restore, the rep
 deletes no database. It can be interrupted and repeated. It stops and starts the packaged service; stop and start any other
 replica yourself.
 
+On a new host, it also installs secrets.key from your copy and enables the backups. If the address has changed, it adapts
+replica.toml and prints the proposal that completes the move.
+
 If more than f databases are lost, it finds the latest state that the running replicas can prove, and signs a decision to give
 up anything later. A new epoch starts when a quorum of the operators has done so. For a successor or another step that needs
 people, it only gives guidance, and exits with 1.
@@ -47,6 +54,7 @@ people, it only gives guidance, and exits with 1.
 Examples:
   torrens operator recover
   torrens operator recover --backup /mnt/nas/torrens --dry-run
+  torrens operator recover --backup /mnt/nas/torrens --key-copy /media/usb/keys --dns-address 192.0.2.7
   torrens operator recover --approval-key approval.key --without 3
   torrens operator recover --cluster cluster.toml --fingerprint \"8c0d f0ac 2375 21c9 5ce3\"")]
 pub struct Args {
@@ -67,9 +75,14 @@ pub struct Args {
     /// API address of a current member, if the known ones have moved or left; may be repeated
     #[arg(long, value_name = "HOST:PORT", value_parser = api_address)]
     from: Vec<String>,
-    /// If replica.toml is lost and in no backup: local IP address to listen on instead of the published one; may be repeated
-    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
-    listen: Vec<IpAddr>,
+    /// Directory with your copy of secrets.key, if the replica has lost its own [default: ask]
+    #[arg(long, value_name = "DIR")]
+    key_copy: Option<PathBuf>,
+    /// Directory for future automatic backups, on another disk [default: as before, or else ask]
+    #[arg(long, value_name = "DIR")]
+    backups: Option<PathBuf>,
+    #[command(flatten)]
+    addresses: AddressArgs,
     /// Sign a forced recovery with this registered approval key instead of the replica's online key
     #[arg(long, value_name = "FILE")]
     approval_key: Option<PathBuf>,
@@ -89,15 +102,15 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        let backups = Backups::find(&self.dir, &self.backup, service::backup_folders(&self.dir)).map_err(usage)?;
-        let (secrets, has_secrets) = self.load_secrets(&backups)?;
+        let backups = self.find_backups().map_err(usage)?;
+        let (secrets, keys) = self.load_secrets(&backups)?;
+        let has_secrets = !matches!(keys, KeySource::Backup);
         let file = self.cluster_file(&backups).map_err(usage)?;
         // Saved state would make the client reject a cluster that was restored.
         let client = Client::new(read_cluster(&file, self.fingerprint.as_deref())?.0, Seen::in_memory());
+        route_locally(&client, &self.dir);
         let found =
             Examination::new(&self.dir, (&secrets, has_secrets), backups, &client, &self.from, &spinner()).await;
-        let identity = SecretKey::from_seed(&secrets.identity.seed());
-        drop(secrets);
         let mut found = found.map_err(usage)?;
         for &seat in &self.without {
             let other = found.facts.conditions.get_mut(usize::from(seat)).filter(|_| seat != found.facts.seat.0);
@@ -107,64 +120,81 @@ impl Args {
         let forced = ForcedRecovery { args: &self, client: &client, found: &found };
         let reports = forced.reports().await;
         if forced.is_needed(&reports) {
+            let identity = SecretKey::from_seed(&secrets.identity.seed());
+            drop(secrets);
             return forced.run(identity).await;
         }
-        drop(identity);
-        let explanation = Explanation::of(&found, &reports, &client.names_in(&found.survey));
+        let mut explanation = Explanation::of(&found, &reports, &client.names_in(&found.survey));
         let procedure = found.facts.procedure();
         match procedure {
-            Procedure::Nothing => return Ok(explanation.report(Exit::Accepted, "unchanged")),
-            Procedure::Restart | Procedure::Restore | Procedure::LostDisk | Procedure::Rejoin => {}
+            Procedure::Nothing | Procedure::Restart | Procedure::Restore | Procedure::LostDisk | Procedure::Rejoin => {}
             _ => return Ok(explanation.report(Exit::Faulty, "guidance")),
         }
-        let mut report = explanation.report(Exit::Accepted, "planned");
-        if self.dry_run {
-            return Ok(report);
-        }
-        eprint!("{}", readable(&std::mem::take(&mut report.text)));
-        // A running replica picks up the keys of a rejoin, and may be answering queries meanwhile.
-        let stays_up = procedure == Procedure::Rejoin
-            && found.facts.is_running
-            && matches!(found.facts.database, Database::Intact { .. });
-        let service = Service::of(&self.dir);
-        if service.is_none() && found.facts.is_running && !stays_up {
-            return Err(usage("stop the replica, and run this command again; nothing was changed"));
-        }
-        if !self.yes && !prompt::confirm("Run this procedure?")? {
-            return Ok(Report::refused("declined", "cancelled at the prompt: nothing was changed"));
-        }
-
-        let service = service.filter(|_| !stays_up);
-        service.iter().try_for_each(Service::stop).map_err(usage)?;
-        self.repair(&found, &file, &mut report).map_err(usage)?;
-        report.json["result"] = if report.json["request"].is_string() { "requested" } else { "prepared" }.into();
-        if let Some(service) = service {
-            service.start().map_err(usage)?;
-            if procedure != Procedure::Rejoin {
-                await_readiness(&client, found.facts.seat, &mut report).await;
+        let host = Host::plan(&self, &client, &found, keys)?;
+        host.explain(&mut explanation);
+        let has_work = procedure != Procedure::Nothing || host.has_work();
+        let mut report = explanation.report(Exit::Accepted, if has_work { "planned" } else { "unchanged" });
+        if has_work && !self.dry_run {
+            eprint!("{}", readable(&std::mem::take(&mut report.text)));
+            if host.service.is_none() && found.facts.is_running && !stays_up(&found, &host) {
+                return Err(usage("stop the replica, and run this command again; nothing was changed"));
             }
-        } else if !stays_up {
-            let dir = shell_word(&self.dir.to_string_lossy());
-            report.text += &format!("Start the replica: torrens replica --dir {dir}\n");
+            if !self.yes && !prompt::confirm("Run this procedure?")? {
+                return Ok(Report::refused("declined", "cancelled at the prompt: nothing was changed"));
+            }
+            self.execute(&found, &host, secrets, &file, &mut report).map_err(usage)?;
+            if host.service.is_some() && procedure != Procedure::Rejoin && host.relocation.wanted.is_none() {
+                self.await_service(&client, found.facts.seat, &mut report).await;
+            }
+        }
+        if let Some(wanted) = &host.relocation.wanted {
+            let proposal = wanted.proposal(found.facts.seat) + &self.secrets.options(&self.dir);
+            report.text += &format!(
+                "\nThe other members still use the old address. Propose the new one now, and have them approve it:\n\n\
+                 {proposal}\n\nIf your host name is outside the cluster's zones, also change its address record.\n"
+            );
+            report.json["proposal"] = proposal.into();
         }
         Ok(report)
     }
 
-    /// Also returns whether the file is in place. Otherwise it comes from a backup.
-    fn load_secrets(&self, backups: &Backups) -> Result<(SecretBundle, bool), Failure> {
-        if self.secrets.directory(&self.dir).join("secrets.key").try_exists().unwrap_or(true) {
-            return Ok((self.secrets.load(&self.dir)?, true));
+    fn execute(
+        &self,
+        found: &Examination,
+        host: &Host,
+        secrets: SecretBundle,
+        cluster: &Path,
+        report: &mut Report,
+    ) -> Result<()> {
+        let key_copy = host.install_keys(secrets)?;
+        if !stays_up(found, host) {
+            host.service.iter().try_for_each(Service::stop)?;
         }
-        // The service reads the file from a directory that only root can write, and no backup belongs there.
-        let place = Service::of(&self.dir).map(|_| Path::new(packaged::KEYS)).or(self.secrets.keys.as_deref());
-        match backups.with_file("secrets.key").map_err(usage)? {
-            Some(backup) if place.is_none() => Ok((self.secrets.load(backup)?, false)),
-            _ => Err(usage(format!(
-                "secrets.key is missing. Put any copy of it, however old, in {}, and run this command again. If every \
-                 copy is lost, have the member replaced (docs/membership.md), or found a successor if no quorum is left \
-                 (docs/successor.md)",
-                place.unwrap_or(&self.dir).display()
-            ))),
+        if found.facts.procedure() != Procedure::Nothing {
+            self.repair(found, host, cluster, report)?;
+        }
+        report.json["result"] = if report.json["request"].is_string() { "requested" } else { "prepared" }.into();
+        if host.service.is_none() && !stays_up(found, host) {
+            let dir = shell_word(&self.dir.to_string_lossy());
+            report.text += &format!("Start the replica: torrens replica --dir {dir}\n");
+        }
+        host.start(&self.dir, key_copy)
+    }
+
+    /// Waits for the replica, and then for its first backup.
+    async fn await_service(&self, earlier: &Client, seat: ReplicaId, report: &mut Report) {
+        // The earlier client does not know where the replica listens now.
+        let client = Client::new(earlier.anchor().clone(), Seen::in_memory());
+        if let Some(proven) = earlier.configuration() {
+            client.follow(&proven);
+        }
+        route_locally(&client, &self.dir);
+        await_readiness(&client, seat, report).await;
+        if report.json["result"] == "ready" && backups::are_enabled() {
+            report.text += match backups::make() {
+                Ok(()) => "It has a current backup, and further ones are automatic.\n",
+                Err(_) => "Its backup has failed: see `journalctl -u torrens-backup`.\n",
+            };
         }
     }
 
@@ -178,11 +208,11 @@ impl Args {
         )
     }
 
-    fn repair(&self, found: &Examination, cluster: &Path, report: &mut Report) -> Result<()> {
+    fn repair(&self, found: &Examination, host: &Host, cluster: &Path, report: &mut Report) -> Result<()> {
         let mut kept = found.repair(&spinner())?;
         let was_incomplete = found.is_incomplete();
         if was_incomplete || found.facts.procedure() == Procedure::Rejoin {
-            let rejoined = self.rejoin(cluster)?;
+            let rejoined = self.rejoin(host, cluster)?;
             if let Some((request, fingerprint)) = rejoined["request"].as_str().zip(rejoined["fingerprint"].as_str()) {
                 report.text += &format!(
                     "{request}\nfingerprint {fingerprint}\n\nSend this request to another member, who proposes it with \
@@ -203,7 +233,7 @@ impl Args {
     }
 
     /// `operator rejoin` gives up root for good, so it needs a process of its own.
-    fn rejoin(&self, cluster: &Path) -> Result<Value> {
+    fn rejoin(&self, host: &Host, cluster: &Path) -> Result<Value> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args(["operator", "rejoin", "--json", "--dir"]).arg(&self.dir);
         for (option, path) in [("--keys", &self.secrets.keys), ("--passphrase-file", &self.secrets.passphrase_file)] {
@@ -211,7 +241,7 @@ impl Args {
                 command.arg(option).arg(path);
             }
         }
-        command.args(self.listen.iter().map(|address| format!("--listen={address}")));
+        command.args(host.relocation.listen.iter().map(|address| format!("--listen={address}")));
         command.args(self.from.iter().map(|address| format!("--from={address}"))).arg("--").arg(cluster);
         let output = command.stdin(Stdio::inherit()).stderr(Stdio::inherit()).output()?;
         let Ok(reply) = serde_json::from_slice::<Value>(&output.stdout) else {
@@ -224,6 +254,15 @@ impl Args {
         );
         Ok(reply)
     }
+}
+
+/// A running replica picks up the keys of a rejoin, and may be answering queries meanwhile.
+fn stays_up(Examination { facts, .. }: &Examination, host: &Host) -> bool {
+    let keeps_database = match facts.procedure() {
+        Procedure::Rejoin => matches!(facts.database, Database::Intact { .. }),
+        procedure => procedure == Procedure::Nothing,
+    };
+    facts.is_running && keeps_database && host.relocation.listen.is_empty()
 }
 
 /// Waits while the replica can become ready by itself, and reports how far it got.
@@ -248,8 +287,4 @@ async fn await_readiness(client: &Client, seat: ReplicaId, report: &mut Report) 
         bar.set_message(statement(&own.trouble));
         tokio::time::sleep(JOIN_POLL).await;
     }
-}
-
-pub(super) fn usage(error: impl std::fmt::Display) -> Failure {
-    Failure::Usage(format!("{error:#}"))
 }

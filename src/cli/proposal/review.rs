@@ -1,10 +1,12 @@
 //! `torrens proposal review`
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use super::show::Found;
 use super::versions::{self, VersionCheck};
-use super::{Connection, confirm, sign};
+use super::{Connection, backup_warning, confirm, sign};
 use crate::cli::approver::{Approver, ApproverArgs, approves_with};
 use crate::cli::output::{Exit, Failure, Report, readable};
 use crate::cli::prompt::is_interactive;
@@ -53,11 +55,16 @@ impl Args {
         match approver {
             Some(approver) if !approves_with(member, &approver.key) => {
                 let sign = format!("torrens proposal approve proposal --offline --approval-key FILE --as {}", seat.0);
-                list(&client, &awaiting, &format!("{OFFLINE}  {sign} > approval\n  torrens proposal submit approval\n"))
-                    .await
+                list(
+                    &client,
+                    dir,
+                    &awaiting,
+                    &format!("{OFFLINE}  {sign} > approval\n  torrens proposal submit approval\n"),
+                )
+                .await
             }
             Some(approver) if is_interactive() => self.step_through(&client, &awaiting, &approver).await,
-            _ => list(&client, &awaiting, ONLINE).await,
+            _ => list(&client, dir, &awaiting, ONLINE).await,
         }
     }
 
@@ -73,6 +80,7 @@ impl Args {
             let Some(found) = open(client, report).await? else { continue };
             let description = confirm::conceal(&found.text(&client.cluster().committee), &found.draft.proposal.change);
             eprintln!("Proposal {number} of {}\n\n{}", awaiting.len(), readable(&description));
+            backup_warning::warn(client, self.connection.dir.as_deref(), &found.draft.proposal.change).await;
             let Some(is_yes) = confirm::ask_approval(approver.member, "y/N/q") else { break };
             if !is_yes {
                 proposals.push(found.json());
@@ -110,10 +118,16 @@ async fn open(client: &Client, report: &ProposalReport) -> Result<Option<Found>,
     Ok(Found::by_id(client, report.id).await?.filter(|found| found.detail.report.status == Status::Open))
 }
 
-async fn list(client: &Client, awaiting: &[ProposalReport], advice: &str) -> Result<Report, Failure> {
+async fn list(
+    client: &Client,
+    dir: Option<&Path>,
+    awaiting: &[ProposalReport],
+    advice: &str,
+) -> Result<Report, Failure> {
     let (mut text, mut proposals) = (String::new(), Vec::<Value>::new());
     for report in awaiting {
         let Some(found) = open(client, report).await? else { continue };
+        backup_warning::warn(client, dir, &found.draft.proposal.change).await;
         text += &format!("{}\n", found.text(&client.cluster().committee));
         proposals.push(found.json());
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::notes::{self, Reason};
 use super::show::{self, Found, id_prefix, unknown};
 use super::versions::{self, VersionCheck};
-use super::{Connection, confirm, refused};
+use super::{Connection, backup_warning, confirm, refused};
 use crate::cli::approver::{Approver, ApproverArgs};
 use crate::cli::operation::position_if_accepted;
 use crate::cli::output::{Exit, Failure, Report, readable};
@@ -115,6 +115,7 @@ impl ApproveArgs {
         let reason = self.signed_reason(&draft, &approver)?;
         check_supported(&draft.proposal.change)?;
         versions::check(&client, &draft.proposal.change, &self.versions.leave_behind).await?;
+        backup_warning::warn(&client, self.signing.connection.dir.as_deref(), &draft.proposal.change).await;
         self.confirm(&description, &draft.proposal.change, approver.member)?;
         approve(&client, &draft, &approver, reason).await
     }
@@ -123,6 +124,7 @@ impl ApproveArgs {
         let (draft, approver) = self.signing.open_offline()?;
         let reason = self.signed_reason(&draft, &approver)?;
         check_supported(&draft.proposal.change)?;
+        backup_warning::remind(&draft.proposal.change);
         self.confirm(&show::content(&draft), &draft.proposal.change, approver.member)?;
         let mut report = signed_offline(&draft, approval(&draft, approver.member), &approver);
         if let Some(reason) = reason {

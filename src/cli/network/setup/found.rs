@@ -6,11 +6,12 @@ use rand_core::OsRng;
 
 use super::founder::{Founder, Installation, plan_file};
 use super::home::{placeholder_card, stored_card};
-use super::questions::{ask, can_ask};
+use super::questions::{ask_once, ask_or, can_ask};
 use super::{SetupArgs, failure, progress, review};
 use crate::cli::cluster::public_key;
+use crate::cli::locked_key;
 use crate::cli::network::algorithm::{self, CaAlgorithm, RSA_FALLBACK};
-use crate::cli::network::{MachineArgs, https, now, read_embedded, read_structure, read_zone, wrong};
+use crate::cli::network::{MachineArgs, UNLOCKED, https, now, read_embedded, read_structure, read_zone, wrong};
 use crate::cli::output::{Failure, Report};
 use torrens_ceremony::plan::NO_DEALER;
 use torrens_ceremony::{Card, Plan};
@@ -20,6 +21,8 @@ use torrens_core::crypto::ed25519::{PublicKey, SecretKey};
 use torrens_registry::directory::rules;
 use torrens_server::config::zone::Source;
 use torrens_server::config::{file, plan, policy};
+use torrens_server::internal::checks::{self, Evidence};
+use torrens_server::internal::setup::Answers;
 use torrens_server::internal::{Inviter, Roster, with_safe_defaults};
 use torrens_server::node::join::has_joined;
 use torrens_zone::master::ZoneFile;
@@ -61,6 +64,9 @@ pub struct Args {
     /// if it is missing]
     #[arg(long, value_name = "KEY", value_parser = public_key)]
     registry: Option<PublicKey>,
+    /// Encrypt plan.registry.key with the passphrase of your root share [default: ask; without a terminal, do not]
+    #[arg(long, conflicts_with = "registry")]
+    lock_registry_key: bool,
     /// Algorithm of the CA's keys [default: p256, or rsa if the failure structure has weights or classes]
     #[arg(long, value_name = "ALGORITHM")]
     ca_algorithm: Option<CaAlgorithm>,
@@ -103,7 +109,7 @@ impl Args {
             progress("This member has already accepted the cluster's keys, so the plan can no longer change.");
             return founder.generate_keys(plan).await?.finish().await;
         }
-        let registry = self.registry.map_or_else(|| registry_key(&founder.root_share), Ok)?;
+        let registry = self.registry.map_or_else(|| self.registry_key(&founder), Ok)?;
         let inviter = self.invite(&founder, draft.members)?;
         let roster = inviter.wait_for(|roster| roster.vacancies() == 0).await;
         let (plan, text) = draft.store(&plan_file(dir), &roster.cards(), registry)?;
@@ -146,13 +152,19 @@ impl Args {
 
     /// Reads the input and tries a plan of it, so that nobody is invited to one that cannot work.
     fn draft(&self) -> Result<Draft, Failure> {
+        let answers = Answers::of(&self.machine.dir);
+        let existing = |text: &str| {
+            let source = text.parse::<Source>()?;
+            source.check().map(|_| source).map_err(|error| error.to_string())
+        };
         let sources = match self.zones.as_slice() {
-            [] => vec![ask("Zone file", "--zone", str::parse::<Source>)?],
+            [] => vec![ask_once(&answers, "Zone file", "zone", existing)?],
             named => named.to_vec(),
         };
         let mut warnings = Vec::new();
         let zones = sources.iter().map(|source| read_zone(source, &mut warnings)).collect::<Result<_, _>>()?;
-        let members = self.members.map_or_else(|| ask("Number of members", "--members", member_count), Ok)?;
+        let members =
+            self.members.map_or_else(|| ask_once(&answers, "Number of members", "members", member_count), Ok)?;
         let (structure, committee) = read_structure(self.structure.as_deref(), members.into())?;
         let dealer = algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
         if dealer != NO_DEALER && self.ca_algorithm.is_none() && self.authority_dealer.is_none() {
@@ -179,19 +191,36 @@ impl Args {
             }
         })
     }
+
+    /// Loads or creates the registry key on the storage of the root share, and records that as its first check.
+    fn registry_key(&self, founder: &Founder<'_>) -> Result<PublicKey, Failure> {
+        let path = founder.root_share.with_file_name(REGISTRY_KEY);
+        let passphrase = || founder.identity.passphrase.clone().ok_or_else(|| UNLOCKED.to_owned());
+        if !path.exists() {
+            let key = SecretKey::generate(&mut OsRng);
+            if self.lock_registry_key || can_ask() && passphrase().is_ok() && ask_to_lock()? {
+                locked_key::create(&path, &key, &passphrase().map_err(failure)?).map_err(failure)?;
+            } else {
+                keyfile::create(&path, &key)?;
+            }
+        } else if self.lock_registry_key && !locked_key::is_locked(&path) {
+            locked_key::LABELS.lock(&path, &passphrase().map_err(failure)?, &mut OsRng).map_err(failure)?;
+        }
+        let key = locked_key::prove(&path, &passphrase).map_err(failure)?;
+        checks::record_new(&self.machine.dir, &Evidence::RegistryKey(key)).map_err(failure)?;
+        let which = if locked_key::is_locked(&path) { "your" } else { "no" };
+        let path = path.display();
+        progress(&format!("{path} will own the names in the zone files. It has {which} passphrase: keep it offline."));
+        Ok(key)
+    }
 }
 
-/// Loads or creates the registry key on the storage of the root share.
-fn registry_key(root_share: &Path) -> Result<PublicKey, Failure> {
-    let path = root_share.with_file_name(REGISTRY_KEY);
-    if !path.exists() {
-        keyfile::create(&path, &SecretKey::generate(&mut OsRng))?;
-    }
-    progress(&format!(
-        "{} will own the names in the zone files. It has no passphrase: keep it offline.",
-        path.display()
-    ));
-    Ok(keyfile::load(&path)?.public())
+fn ask_to_lock() -> Result<bool, Failure> {
+    ask_or("Encrypt the registry key with the same passphrase", "yes", |answer| match &*answer.to_lowercase() {
+        "y" | "yes" => Ok(true),
+        "n" | "no" => Ok(false),
+        _ => Err("expected yes or no".into()),
+    })
 }
 
 /// A plan without its members' cards.

@@ -1,7 +1,7 @@
 //! The directory of a member that has no replica yet: its addresses, keys and card.
 
 use std::fs::File;
-use std::net::{IpAddr, UdpSocket};
+use std::net::IpAddr;
 use std::path::Path;
 
 use rand_core::OsRng;
@@ -9,11 +9,12 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use zeroize::Zeroizing;
 
-use super::questions::{ask, can_ask};
+use super::questions::{ask_once, ask_or, can_ask};
 use super::{SetupArgs, failure};
 use crate::cli::network::{MachineArgs, wrong};
 use crate::cli::operator::facts::{self, DNS_PORT, HTTP_PORT, PEERS_PORT};
 use crate::cli::output::Failure;
+use crate::cli::setup::address::{ask_nat, ask_public, is_local};
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys};
 use torrens_client::internal::durable;
@@ -21,7 +22,10 @@ use torrens_registry::governance::member::check_address;
 use torrens_server::config::listen::Addresses;
 use torrens_server::config::{file, member};
 use torrens_server::internal::check_ports;
+use torrens_server::internal::setup::Answers;
 use torrens_server::node::passphrase;
+
+const HOST_QUESTION: &str = "Public host name or IP address of this machine";
 
 /// Keeps other setup commands out of the directory until it is dropped.
 pub(super) struct Home<'a> {
@@ -71,16 +75,91 @@ impl<'a> Home<'a> {
         })
     }
 
-    /// Takes each value from its option, or else from the card of an interrupted run, or else from the operator.
+    /// Takes each value from its option, or else from an interrupted run, or else from the operator.
     pub fn locate(&self, args: &SetupArgs) -> Result<Location, Failure> {
-        let facts = choose_facts(args, stored_card(&self.machine.dir).map(|card| card.facts).as_ref())?;
-        let (mut listen, ip) = (self.machine.listen.clone(), facts.dns.ip());
-        if listen.is_empty() && can_ask() && UdpSocket::bind((ip, 0)).is_err() {
-            let question = format!("This machine does not have the address {ip}. Its own address behind NAT");
-            listen.push(ask(&question, "--listen", ip_address)?);
+        let (answers, card) = (Answers::of(&self.machine.dir), stored_card(&self.machine.dir).map(|card| card.facts));
+        let name = match args.name.as_ref().or(card.as_ref().map(|facts| &facts.name)) {
+            Some(name) => name.clone(),
+            None => ask_once(&answers, "Name of your organization", "name", |name| {
+                placeholder_card(name, 1).map(|_| name.to_owned())
+            })?,
+        };
+        let (stored_host, stored_ip) = match &card {
+            Some(facts) => (Some(host_of(facts).to_owned()), Some(facts.dns.ip())),
+            None => (answers.get("address"), answers.get("dns-address")),
+        };
+        let host = match args.address.as_deref().or(card.as_ref().map(host_of)) {
+            Some(host) => host.to_owned(),
+            None => ask_once(&answers, HOST_QUESTION, "address", parse_host)?,
+        };
+        let stored_ip = stored_ip.filter(|_| stored_host.as_ref() == Some(&host));
+        let ip = match args.dns_address.or(stored_ip).map_or_else(|| facts::dns_address(&host), Ok) {
+            Ok(ip) => ip,
+            Err(_) if can_ask() => {
+                let ip = ask_public(None)?;
+                self.remember(&host, ip, &[])?;
+                ip
+            }
+            Err(error) => return Err(wrong(error)),
+        };
+        let [dns, http, peers] = card.as_ref().map_or([DNS_PORT, HTTP_PORT, PEERS_PORT], ports_of);
+        let ports = [args.dns_port.unwrap_or(dns), args.http_port.unwrap_or(http), args.peers_port.unwrap_or(peers)];
+        let mut listen = self.machine.listen.clone();
+        if listen.is_empty() && stored_ip == Some(ip) {
+            listen = answers.get("listen").unwrap_or_default();
+            listen.retain(|ip| is_local(*ip));
         }
+        self.check_location(&name, host, ip, ports, listen)
+    }
+
+    /// Asks for the addresses, with those of `old` as the defaults.
+    pub fn locate_again(&self, old: &Location) -> Result<Location, Failure> {
+        let host = ask_or(HOST_QUESTION, host_of(&old.facts), parse_host)?;
+        let ip = facts::literal(&host).map_err(wrong)?.map_or_else(|| ask_public(Some(old.facts.dns.ip())), Ok)?;
+        let listen = if is_local(ip) { &self.machine.listen } else { &old.listen };
+        self.check_location(&old.facts.name, host, ip, ports_of(&old.facts), listen.clone())
+    }
+
+    fn check_location(
+        &self,
+        name: &str,
+        mut host: String,
+        mut ip: IpAddr,
+        ports: [u16; 3],
+        mut listen: Vec<IpAddr>,
+    ) -> Result<Location, Failure> {
+        if listen.is_empty() && can_ask() && !is_local(ip) {
+            let is_host = facts::literal(&host) == Ok(Some(ip));
+            (ip, listen) = ask_nat(ip)?;
+            if is_host {
+                host = ip.to_string();
+            }
+            self.remember(&host, ip, &listen)?;
+        }
+        let facts = facts::build(name, &host, ip, ports).map_err(wrong)?;
+        placeholder_card(name, 1).map_err(wrong)?;
+        check_address(&facts.http).map_err(wrong)?;
         let http = check_ports(&facts, &listen).map_err(failure)?.http;
         Ok(Location { facts, listen, http })
+    }
+
+    fn remember(&self, host: &str, ip: IpAddr, listen: &[IpAddr]) -> Result<(), Failure> {
+        let answers = Answers::of(&self.machine.dir);
+        answers.set("address", &host).map_err(failure)?;
+        answers.set("dns-address", &ip).map_err(failure)?;
+        answers.set("listen", &listen).map_err(failure)
+    }
+
+    pub fn replace_card(&self, location: &Location, keys: &MemberKeys) -> Result<Card, Failure> {
+        let card = self.card(location, keys)?;
+        file::replace(&self.machine.dir.join("card"), format!("{card}\n").as_bytes(), 0o644).map_err(wrong)?;
+        Ok(card)
+    }
+
+    fn card(&self, Location { facts, listen, .. }: &Location, keys: &MemberKeys) -> Result<Card, Failure> {
+        let card = Card::new(facts.clone(), keys).map_err(wrong)?;
+        self.remember(host_of(facts), facts.dns.ip(), listen)?;
+        Ok(card)
     }
 
     /// Opens or generates the member's own keys, and writes its card. `new_passphrase` is for new keys.
@@ -96,47 +175,27 @@ impl<'a> Home<'a> {
         } else {
             (MemberKeys::generate(&mut OsRng), new_passphrase().map_err(wrong)?)
         };
-        let card = Card::new(location.facts.clone(), &keys).map_err(wrong)?;
-        if has_keys {
-            file::replace(&dir.join("card"), format!("{card}\n").as_bytes(), 0o644).map_err(wrong)?;
-        } else {
+        let card = if has_keys { self.replace_card(location, &keys) } else { self.card(location, &keys) }?;
+        if !has_keys {
             member::write_locked(dir, &keys, &card, passphrase.as_deref().map(String::as_str)).map_err(wrong)?;
         }
         Ok(Identity { keys, card, passphrase })
     }
 }
 
-fn choose_facts(args: &SetupArgs, stored: Option<&Facts>) -> Result<Facts, Failure> {
-    let name = match args.name.as_ref().or(stored.map(|facts| &facts.name)) {
-        Some(name) => name.clone(),
-        None => ask("Name of your organization", "--name", |name| placeholder_card(name, 1).map(|_| name.to_owned()))?,
-    };
-    let stored_host = stored.and_then(|facts| facts.http.rsplit_once(':')).map(|(host, _)| host);
-    let host = match args.address.as_deref().or(stored_host) {
-        Some(host) => host.to_owned(),
-        None => ask("Public host name or IP address of this machine", "--address", |host| {
-            facts::literal(host).map(|_| host.to_owned())
-        })?,
-    };
-    let stored_ip = stored.filter(|_| stored_host == Some(host.as_str())).map(|facts| facts.dns.ip());
-    let ip = match args.dns_address.or(stored_ip).map_or_else(|| facts::dns_address(&host), Ok) {
-        Ok(ip) => ip,
-        Err(_) if can_ask() => ask("Public IP address of this machine", "--dns-address", ip_address)?,
-        Err(error) => return Err(wrong(error)),
-    };
-    let port = |address: &str| address.rsplit_once(':')?.1.parse::<u16>().ok();
-    let ports = [
-        args.dns_port.or(stored.map(|facts| facts.dns.port())).unwrap_or(DNS_PORT),
-        args.http_port.or(stored.and_then(|facts| port(&facts.http))).unwrap_or(HTTP_PORT),
-        args.peers_port.or(stored.and_then(|facts| port(&facts.peers))).unwrap_or(PEERS_PORT),
-    ];
-    let facts = facts::build(&name, &host, ip, ports).map_err(wrong)?;
-    check_address(&facts.http).map_err(wrong)?;
-    Ok(facts)
+fn parse_host(host: &str) -> Result<String, String> {
+    if facts::literal(host)?.is_none() {
+        check_address(&format!("{host}:{HTTP_PORT}"))?;
+    }
+    Ok(host.to_owned())
 }
 
-fn ip_address(text: &str) -> Result<IpAddr, String> {
-    text.parse().map_err(|_| "expected an IPv4 or IPv6 address".to_owned())
+fn host_of(facts: &Facts) -> &str {
+    facts.http.rsplit_once(':').map_or(&facts.http, |(host, _)| host)
+}
+
+fn ports_of(card: &Facts) -> [u16; 3] {
+    [card.dns.port(), facts::port(&card.http).unwrap_or(HTTP_PORT), facts::port(&card.peers).unwrap_or(PEERS_PORT)]
 }
 
 /// A card with discarded keys, to validate input before the real cards exist. Each `number` gives another address.

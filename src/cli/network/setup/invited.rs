@@ -1,13 +1,14 @@
 //! `torrens network join INVITATION`
 
 use super::founder::{Founder, Installation, plan_file};
-use super::home::Home;
+use super::home::{Home, Identity};
+use super::questions::can_ask;
 use super::{SetupArgs, failure, progress, review};
 use crate::cli::carry_over::CarryOver;
 use crate::cli::network::{MachineArgs, wrong};
 use crate::cli::output::{Failure, Report};
 use torrens_core::text::{normalize, token};
-use torrens_server::internal::{Invitation, Invitee};
+use torrens_server::internal::{Invitation, Invitee, Unreachable};
 use torrens_server::node::join::has_joined;
 
 const IF_REPLACED: &str = "\nIf the inviter uses --reinvite or changes the plan, this plan is void and connections to the \
@@ -38,7 +39,14 @@ pub(in crate::cli::network) async fn run(
                     dir.display()
                 )));
             }
-            None => invitee.fetch_plan(&founder.identity.card, &plan_file(dir)).await.map_err(failure)?,
+            None => loop {
+                let Identity { card, keys, .. } = &founder.identity;
+                match invitee.fetch_plan(card, &keys.link, &founder.location.http, &plan_file(dir)).await {
+                    Err(error) if error.is::<Unreachable>() && can_ask() => progress(&error.to_string()),
+                    result => break result.map_err(failure)?,
+                }
+                founder.correct_addresses()?;
+            },
         };
         if let Some(refusal) = review::refusal(&plan, dir, args, IF_REPLACED)? {
             return Ok(refusal);

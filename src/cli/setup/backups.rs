@@ -1,50 +1,73 @@
 //! Chooses the destination of automatic backups, and enables their timer.
 
-use std::fs;
+use std::fs::{self, DirEntry};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::{property, run};
-use crate::cli::network::setup::progress;
-use crate::cli::network::setup::questions::{ask, can_ask};
-use crate::cli::network::wrong;
+use super::questions::ask_or;
+use super::{failure, progress, resolve};
 use crate::cli::output::Failure;
 use crate::cli::packaged::{BACKUP_DROP_IN as DROP_IN, BACKUPS as DEFAULT, DIR};
+use crate::cli::systemd::{property, run};
 use torrens_client::internal::durable;
 use torrens_server::config::file;
+use torrens_server::internal::checks::forget_backup;
+use torrens_server::internal::setup::Answers;
 
+pub const OPTION: &str = "backups";
 const SERVICE: &str = "torrens-backup.service";
 const TIMER: &str = "torrens-backup.timer";
 /// The replica's own directory, and those that are temporary or that the unit's sandbox hides.
-const UNUSABLE: [&str; 7] = [DIR, "/dev", "/home", "/root", "/run", "/tmp", "/var/tmp"];
+const UNUSABLE: [&str; 9] = [DIR, "/dev", "/home", "/proc", "/root", "/run", "/sys", "/tmp", "/var/tmp"];
 
-/// Returns `None` if backups are already set up and no destination is named.
-pub(super) fn choose(named: Option<&Path>) -> Result<Option<PathBuf>, Failure> {
-    let destination = match named {
-        Some(path) => check(path).map_err(wrong)?,
-        None if property(TIMER, "ActiveState").is_ok_and(|state| state == "active") => return Ok(None),
-        None if can_ask() => {
-            ask(&format!("Directory for backups, on another disk [{DEFAULT}]"), "--backups", |answer| {
-                check(Path::new(if answer.is_empty() { DEFAULT } else { answer }))
-            })?
-        }
+pub fn are_enabled() -> bool {
+    property(TIMER, "ActiveState").is_ok_and(|state| state == "active")
+}
+
+/// The destination in the service's drop-in, if there is one.
+pub fn configured() -> Option<PathBuf> {
+    fs::read_to_string(DROP_IN).ok()?.split_whitespace().skip_while(|word| *word != "--into").nth(1).map(PathBuf::from)
+}
+
+/// Whether root may give a directory to the service's user although that user could have chosen it. This also
+/// excludes the mount point of a disk that is not mounted.
+pub fn is_safe(path: &Path) -> bool {
+    let is_apart = [DIR, "/", "/boot", "/etc", "/usr", "/var"].iter().all(|it| device(path) != device(Path::new(it)));
+    check(path).is_ok() && (path == Path::new(DEFAULT) || is_apart || has_backups(path))
+}
+
+/// Takes `known` or, with `may_ask`, asks.
+pub fn choose(known: Option<&Path>, may_ask: bool) -> Result<PathBuf, Failure> {
+    let destination = match known {
+        Some(path) => check(path).map_err(failure)?,
+        None if may_ask => ask_or("Directory for backups, on another disk", DEFAULT, |text| check(Path::new(text)))?,
         None => DEFAULT.into(),
     };
-    let device = |path: &Path| path.ancestors().find_map(|path| fs::metadata(path).ok()).map(|it| it.dev());
     if device(&destination) == device(Path::new(DIR)) {
         let shown = destination.display();
         progress(&format!("warning: {shown} is on the replica's own disk: mirror it to another machine"));
     }
-    Ok(Some(destination))
+    Ok(destination)
+}
+
+fn device(path: &Path) -> Option<u64> {
+    path.ancestors().find_map(|path| fs::metadata(path).ok()).map(|metadata| metadata.dev())
+}
+
+fn has_backups(path: &Path) -> bool {
+    fs::read_dir(path).is_ok_and(|entries| entries.flatten().any(|entry| is_backup(&entry)))
+}
+
+fn is_backup(entry: &DirEntry) -> bool {
+    entry.file_name().to_string_lossy().starts_with("backup-") && entry.path().join("backup.json").is_file()
 }
 
 /// Returns the canonical path.
 fn check(path: &Path) -> Result<PathBuf, String> {
     let invalid = |cause: &str| format!("cannot keep backups in {}: {cause}", path.display());
-    let new = || Some(durable::parent(path).canonicalize().ok()?.join(path.file_name()?));
-    let path = path.canonicalize().ok().or_else(new).ok_or_else(|| invalid("its parent directory does not exist"))?;
+    let path = resolve(path).ok_or_else(|| invalid("its parent directory does not exist"))?;
     // Unit files give special meanings to most other characters.
     if !path.to_string_lossy().chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
         return Err(invalid("the path may contain only letters, digits and /._-"));
@@ -55,8 +78,12 @@ fn check(path: &Path) -> Result<PathBuf, String> {
     // The directory is given to the service's user, so it must not have anyone else's files.
     let owner = |path: &Path| fs::metadata(path).ok().map(|metadata| metadata.uid());
     let is_ours = owner(&path).is_some_and(|uid| uid != 0) && owner(&path) == owner(Path::new(DIR));
-    let is_empty = fs::read_dir(&path).is_ok_and(|entries| entries.flatten().all(|it| it.file_name() == "lost+found"));
-    if path.exists() && !is_empty && !is_ours {
+    // On a new host, that user may have another id than the owner of the old backups.
+    let is_expected = |entry: DirEntry| {
+        is_backup(&entry)
+            || entry.file_name().to_str().is_some_and(|it| it == "lost+found" || it.starts_with(".scratch-"))
+    };
+    if path.exists() && !is_ours && !fs::read_dir(&path).is_ok_and(|entries| entries.flatten().all(is_expected)) {
         return Err(invalid("choose a new or empty directory"));
     }
     Ok(path)
@@ -65,7 +92,9 @@ fn check(path: &Path) -> Result<PathBuf, String> {
 pub(super) fn enable(destination: &Path) -> Result<()> {
     let (shown, drop_in) = (destination.to_string_lossy(), Path::new(DROP_IN));
     durable::create_dir_all(destination, 0o700).with_context(|| format!("cannot create {shown}"))?;
-    run("chown", &["torrens:", &shown])?;
+    run("chown", &["-R", "torrens:", &shown])?;
+    Answers::of(Path::new(DIR)).set(OPTION, &destination)?;
+    forget_backup(Path::new(DIR))?;
     if shown != DEFAULT || drop_in.exists() {
         let text = format!(
             "[Unit]\nRequiresMountsFor={shown}\n\n[Service]\nReadWritePaths={shown}\nExecStart=\n\
@@ -78,7 +107,7 @@ pub(super) fn enable(destination: &Path) -> Result<()> {
     run("systemctl", &["enable", "--now", TIMER]).map(drop)
 }
 
-pub(super) fn make() -> Result<()> {
+pub fn make() -> Result<()> {
     run("systemctl", &["start", SERVICE])
         .map(drop)
         .context("the replica is running, but has no backup. Correct this, and run the command again")
