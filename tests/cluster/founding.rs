@@ -17,12 +17,12 @@ use crate::support::{SOON, corpus, eventually, eventually_within};
 use torrens::config::root_share::AnyRootShare;
 use torrens_ceremony::card::Facts;
 use torrens_ceremony::{Card, MemberKeys};
-use torrens_server::internal::{Invitation, Inviter, Roster, with_safe_defaults};
+use torrens_server::internal::{Invitation, Inviter, Roster, SAFE_POLICY, with_safe_defaults};
 
 #[test]
 fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth() {
     let site = Site::new();
-    let found = format!("{FOUND} --algorithm ecdsap256sha256");
+    let found = format!("{FOUND} --algorithm ecdsap256sha256 --lock-registry-key --key-copy usb/keys");
     let mut inviter = site.start(0, &found);
     let mut joins = inviter.invitations();
     assert_eq!(joins.len(), 3);
@@ -37,6 +37,7 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
         assert!(!site.path(1, "home/member.key").exists());
     }
     site.run(1, &format!("{} --name 'operator 0'", joins[0])).wrong("have the same name");
+    site.run(1, &format!("{} --address 127.0.0.9 --listen 127.0.0.1", joins[0])).wrong("cannot reach this machine");
     let mut first = site.start(1, &joins[0]);
     first.expect("unused invitations: 2");
 
@@ -94,7 +95,9 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
 
     let _replicas = [0, 1, 2, 3].map(|id| site.replica(id));
     (0..4).for_each(|id| await_signatures(&site, id));
-    let owner = |line: &str| Run::of(&mut site.torrens(0, line));
+    assert!(fs::read_to_string(site.path(0, "usb/keys/secrets.key")).unwrap().contains("LOCKED"));
+    Run::of(&mut site.torrens(0, "key show usb/plan.registry.key")).wrong("the key has a passphrase");
+    let owner = |line: &str| Run::of(site.torrens(0, line).env("TORRENS_PASSPHRASE_FILE", "../passphrase"));
     owner(results[0]["trust_command"].as_str().unwrap().strip_prefix("torrens ").unwrap()).ok();
     eventually("the founders' names", || {
         let settings = owner("proposal settings").ok();
@@ -104,6 +107,10 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
     assert!(ds.contains(" 13 2 ") && owner("ds").ok().contains(ds), "{ds}");
     owner("title set ns.names.example --key usb/plan.registry.key '@ TXT founded'").ok();
     owner("title set ns.names.example --key usb/plan.registry.key '@ TYPE4000 \\# 1 00'").refused("record-types");
+    owner("operator unlock --registry-key usb/plan.registry.key --passphrase-file ../passphrase").ok();
+    let checks = owner("operator check --json --dir home --registry-key usb/plan.registry.key").ok();
+    let checks = serde_json::from_str::<serde_json::Value>(&checks).unwrap()["checks"].take();
+    assert!(checks["registry-key"]["result"] == "ok" && checks["root-share-0"]["result"] == "ok", "{checks}");
     add_zone_keeps_safeguards_and_warns(&site);
     admit(&site, results[0]["fingerprint"].as_str().unwrap());
 }
@@ -244,6 +251,7 @@ fn bad_input_and_busy_ports_fail_before_any_key_exists() {
         (format!("{FOUND} --root-share missing/share.key"), "cannot be written"),
         (format!("{FOUND} --root-share home/share.key"), "choose removable storage"),
         (format!("{FOUND} --backups usb"), "--backups needs the package"),
+        (format!("{FOUND} --key-copy home/keys"), "choose removable storage"),
         (format!("{FOUND} --set prise=off"), "prise"),
         (format!("{FOUND} --policy policy.toml"), "policy.toml:3"),
         (format!("{FOUND} --structure seven.toml"), "its failure structure has 7"),
@@ -260,6 +268,21 @@ fn bad_input_and_busy_ports_fail_before_any_key_exists() {
     }
     fs::write(site.path(0, "home/secrets.key"), "").unwrap();
     site.run(0, FOUND).wrong("belongs to an existing replica");
+}
+
+#[test]
+fn a_plan_names_each_safeguard_that_its_policy_file_leaves_off() {
+    let site = Site::new();
+    let cards = [0, 1, 2, 3].map(|id| format!("--member {}", member(&format!("Operator {id}"), site.port(id)).1));
+    let safeguards: Vec<&str> = SAFE_POLICY.lines().skip(1).map(|line| line.split("  #").next().unwrap()).collect();
+    for (number, kept) in safeguards.iter().enumerate() {
+        fs::write(site.path(0, "policy"), format!("[default]\n{kept}\n")).unwrap();
+        let line = format!("network plan --zone ../zone --policy policy --out {number}.toml {}", cards.join(" "));
+        let shown = Run::of(&mut site.torrens(0, &line)).ok();
+        for setting in &safeguards {
+            assert_eq!(shown.contains(&format!("set `{setting}`")), setting != kept, "{setting}: {shown}");
+        }
+    }
 }
 
 #[test]

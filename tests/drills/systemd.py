@@ -1,6 +1,7 @@
 """Answers systemctl, systemd-run, journalctl and timedatectl for one machine, and refuses whatever it does not model."""
 
 import argparse
+import contextlib
 import http.server
 import re
 import shlex
@@ -28,7 +29,7 @@ class _Parser(argparse.ArgumentParser):
 
 
 class Systemd:
-    """Timers can be enabled, but never elapse: a drill starts their service instead."""
+    """Timers can be enabled, but never elapse: a drill starts their service instead. Their path units work."""
 
     def __init__(self, machine: Machine, logs: Path) -> None:
         self.socket = machine.runtime / "manager"
@@ -60,9 +61,8 @@ class Systemd:
         return self._services[name]
 
     def _systemctl(self, arguments: list[str]) -> Reply:
-        if arguments[:-1] == ["show", "--value", "--property", "LoadState"]:
-            self.unit(arguments[-1])
-            return 0, "loaded"
+        if arguments[:-2] == ["show", "--value", "--property"]:
+            return 0, self._property(self.unit(arguments[-1]), arguments[-2])
         parser = _Parser()
         parser.add_argument("verb")
         parser.add_argument("names", nargs="*")
@@ -80,15 +80,39 @@ class Systemd:
             return max(code for code, _ in replies), "\n".join(text for _, text in replies)
         return 0, ""
 
+    def _property(self, unit: Unit, name: str) -> str:
+        if name == "ActiveState" and unit.name.endswith(".timer"):
+            return "active" if unit.name in self.active_timers else "inactive"
+        if name == "SubState":
+            return {"active": "running", "activating": "start"}.get(self.service(unit.name).state, "dead")
+        if name not in ("LoadState", "Job"):
+            raise UnsupportedError(name)
+        return "loaded" if name == "LoadState" else ""
+
+    def _watch(self, timer: str, path: Unit) -> None:
+        """Starts the service of a path unit whenever its file is written, while the timer is active."""
+        service, seen = path.name.removesuffix(".path"), time.time()
+        while timer in self.active_timers:
+            time.sleep(0.25)
+            with contextlib.suppress(OSError):
+                if (written := self._machine.path(path.get("PathChanged")).stat().st_mtime) > seen:
+                    seen = written
+                    self.service(service).start(self.unit(service))
+
     def _act(self, verb: str, unit: Unit, block: bool) -> Reply:
         if unit.name.endswith(".timer") and verb in ("start", "stop"):
+            is_new = verb == "start" and unit.name not in self.active_timers
             (self.active_timers.add if verb == "start" else self.active_timers.discard)(unit.name)
+            for path in unit.words("Wants") if is_new else []:
+                threading.Thread(target=self._watch, args=(unit.name, self.unit(path)), daemon=True).start()
             return 0, ""
         service = self.service(unit.name)
         if verb == "status":
             lines = [f"{unit.name} - {unit.get('Description')}", f"Active: {service.state}"]
             lines += [f'Status: "{service.status_text}"', *service.journal.read_text().splitlines()[-10:]]
             return 0 if service.state == "active" else 3, "\n".join(lines)
+        if verb == "try-restart":
+            return self._act("restart", unit, block) if service.state == "active" else (0, "")
         if verb not in ("start", "stop", "restart"):
             raise UnsupportedError(verb)
         if verb != "start":

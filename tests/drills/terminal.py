@@ -27,7 +27,7 @@ class Output:
 
 
 def run(command: Sequence[str], on_screen: bool = False) -> Output:
-    """Confirms each question, and types PASSPHRASE when asked for one. Kills a command that does not end.
+    """Confirms each question, accepts each default, and types PASSPHRASE. Kills a command that does not end.
 
     With `on_screen`, standard output is the terminal too, which some commands require before they ask.
     """
@@ -43,10 +43,11 @@ def run(command: Sequence[str], on_screen: bool = False) -> Output:
 
         while process.poll() is None:
             read_screen()
-            prompts = re.findall(r"\[y/N(?:/q)?\] |Passphrase: ", _read(stderr))[answered:]
+            prompts = re.findall(r"\[y/N(?:/q)?\] |Passphrase: | \[[^]\s]+\]: ", _read(stderr))[answered:]
             # What is typed before the echo is off would be discarded.
             if prompts and (prompts[0] != "Passphrase: " or not termios.tcgetattr(terminal)[3] & termios.ECHO):
-                os.write(keyboard, f"{PASSPHRASE if prompts[0] == 'Passphrase: ' else 'y'}\n".encode())
+                answer = PASSPHRASE if prompts[0] == "Passphrase: " else "y" if "y/N" in prompts[0] else ""
+                os.write(keyboard, f"{answer}\n".encode())
                 answered += 1
             if time.monotonic() > deadline:
                 process.kill()

@@ -64,6 +64,7 @@ fn the_package_installs_the_command_manual_completions_units_and_directories() {
         ("/usr/lib/systemd/system/torrens-agent.service", "-rw-r--r--"),
         ("/usr/share/doc/torrens/deploy/external-dns.yaml", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-backup.service", "-rw-r--r--"),
+        ("/usr/lib/systemd/system/torrens-backup.path", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-backup.timer", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-watch@.service", "-rw-r--r--"),
         ("/usr/lib/systemd/system/torrens-watch@.timer", "-rw-r--r--"),

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::cluster::monitoring::expect_status;
 use crate::support::process::Run;
 use crate::support::testbed::{Testbed, copy_folder};
-use crate::support::{Steps, eventually};
+use crate::support::{LIBFAKETIME, Steps, eventually};
 use torrens_core::time::Timestamp;
 use torrens_server::internal::checks::{Evidence, Proof};
 
@@ -31,7 +31,7 @@ fn await_cause(bed: &Testbed, what: &str, remedy: &str) -> Value {
 fn from_elsewhere(token: &str) -> String {
     let mut proof = Proof::parse(token.trim()).unwrap();
     for evidence in &mut proof.evidence {
-        if let Evidence::Backup { location, .. } | Evidence::KeyCopy { location, .. } = evidence {
+        if let Evidence::Backup { location, .. } | Evidence::SecretsCopy { location, .. } = evidence {
             location.machine.0[0] ^= 1;
             location.disks.insert("mirror".into());
         }
@@ -99,7 +99,10 @@ fn a_check_accepts_only_this_members_current_secrets_and_a_backup_elsewhere() {
     let proof = from_elsewhere(&offline(all));
     check(&proof).ok();
     status_says("All is well.\nNext deadlines:");
+    says(check("--registry-key other.key"), 2, "but the registry key is");
     let id = bed.propose("refresh", &[]);
+    let is_warned = |replica| bed.as_operator(replica, "review", &[]).err.contains("off-site backup is unproved");
+    assert!(!is_warned(1) && is_warned(2));
     status_says(&format!("No problems found.\nWaiting for you:\n  Proposal {id:.12}"));
     expect_status(&bed, "Waiting for the operators:");
     assert!(!bed.run_local("status --dir bed/replica-0").ok().contains("awaits approval"));
@@ -120,6 +123,66 @@ fn a_check_accepts_only_this_members_current_secrets_and_a_backup_elsewhere() {
     bed.await_epoch(1, &[0, 1, 2, 3]);
     status_says("Your off-site backup is due");
     says(check(&format!("{proof} --passphrase-file right")), 1, "it is from epoch 0");
+    eventually("the request for a backup", || {
+        fs::metadata(bed.path("replica-1/backup-due")).map_err(|it| it.to_string())
+    });
+    assert!(!bed.path("replica-0/backup-due").exists(), "it has never had a backup");
+
+    steps.next("it also supersedes the copy of secrets.key, until one command replaces that");
+    status_says("it has the founding shares");
+    let erase = |copy: &str| {
+        bed.run_local(&format!("operator erase-shares --dir bed/replica-1 --passphrase-file right --key-copy {copy}"))
+    };
+    for replica in [1, 2] {
+        fs::create_dir(bed.file(&format!("copy-{replica}"))).unwrap();
+        let [from, to] = ["backup", "copy"].map(|name| bed.file(&format!("{name}-{replica}/secrets.key")));
+        fs::copy(from, to).unwrap();
+    }
+    says(erase("copy-2"), 2, "the keys of another member");
+    says(erase("bed/replica-1"), 2, "choose removable storage");
+    let old = fs::File::open(bed.file("copy-1/secrets.key")).unwrap();
+    says(erase("copy-1"), 1, "was written, but failed its check");
+    assert!(std::io::read_to_string(old).unwrap().bytes().all(|byte| byte == 0));
+    says(bed.run_local("operator check --offline --key-copy copy-1 --passphrase-file wrong"), 2, "wrong passphrase");
+    let proof = from_elsewhere(&offline("--key-copy copy-1 --passphrase-file right"));
+    check(&format!("{proof} --passphrase-file right")).ok();
+
+    steps.next("shares that are a year old call for a refresh");
+    for (offset, is_due) in [("+364d", false), ("+366d", true)] {
+        let clock = [("LD_PRELOAD", LIBFAKETIME), ("FAKETIME", offset), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")];
+        let run = Run::of(bed.local("status --dir bed/replica-1").envs(clock));
+        assert_eq!(run.out.contains("`torrens proposal new refresh`"), is_due, "{run:?}");
+    }
+}
+
+#[test]
+fn a_moved_member_sees_itself_and_is_led_to_its_proposal() {
+    let bed = Testbed::start(&[]);
+    let recover = |options: &str| bed.run_local(&format!("operator recover --dir bed/replica-3 {options}"));
+    let status = || bed.run_local("status --dir bed/replica-3").ok();
+    bed.kill_replica(3);
+    let settings = || fs::read_to_string(bed.path("replica-3/replica.toml")).unwrap();
+    let before = settings();
+    says(recover("--yes --dns-address 192.0.2.7"), 2, "does not have the address 192.0.2.7");
+    says(recover("--dry-run --dns-address 127.0.0.7"), 0, "to listen on 127.0.0.7");
+    assert_eq!(settings(), before);
+
+    let report: Value = serde_json::from_str(&recover("--yes --json --dns-address 127.0.0.7").ok()).unwrap();
+    let proposal = report["proposal"].as_str().unwrap().strip_suffix(" --dir bed/replica-3").unwrap();
+    let _replica = bed.start_replica(3);
+    // As behind NAT, the published address does not lead to the replica.
+    eventually("the replica's own answer", || {
+        let text = status();
+        if text.contains(proposal) && !text.contains("does not answer at") { Ok(()) } else { Err(text) }
+    });
+    says(recover(""), 0, proposal);
+    says(recover(""), 0, "Procedure: none");
+    bed.pass(proposal.strip_prefix("torrens proposal new ").unwrap(), &[]);
+    eventually("the end of the move", || {
+        let text = recover("").out;
+        if text.contains("4 of 4 replicas are ready") && !text.contains(proposal) { Ok(()) } else { Err(text) }
+    });
+    assert!(!status().contains(proposal));
 }
 
 #[test]

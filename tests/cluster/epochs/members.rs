@@ -24,7 +24,7 @@ impl Testbed {
     }
 
     /// A command without `--cluster`.
-    pub(super) fn local(&self, arguments: &str) -> Command {
+    pub(crate) fn local(&self, arguments: &str) -> Command {
         let mut command = torrens();
         command
             .args(arguments.split_whitespace())

@@ -13,6 +13,7 @@ from drills.site import Site
 
 REJOIN = Steps("backup.md", "Rejoin with secrets.key")
 WITHOUT_DIRECTORY = REJOIN.without("proposal new")
+NEW_HOST = Steps("backup.md", "Recover on a new host")
 AUTOMATIC = Steps("backup.md", "Automatic backups")
 BACKUPS = "/var/backups/torrens"
 
@@ -37,7 +38,7 @@ def await_lockout(site: Site, member: Host) -> None:
 
 def lose_directory(site: Site, member: Host) -> str:
     member.crash()
-    member.run(f"rm -r {DIRECTORY}")
+    member.run(f"systemctl stop torrens-backup.timer torrens-backup && rm -rf {DIRECTORY} {BACKUPS}/*")
     site.write()
     site.await_fault("the port is closed", "torrens operator recover")
     values = {EXAMPLE_HOST: site.members[0].host_name, EXAMPLE_FINGERPRINT: site.fingerprint()}
@@ -92,6 +93,24 @@ def directory_lost(site: Site) -> None:
     site.verify(repaired=[member])
 
 
+@drill(NEW_HOST)
+def host_reinstalled(site: Site) -> None:
+    """Only a backup and the encrypted copy of secrets.key survive. `tests/hosts` also changes the address."""
+    site.boot()
+    member, elsewhere = site.members[3], "/var/backups/elsewhere"
+    member.run(f"torrens backup --into {elsewhere}")
+    # The copy fails its check, because the machine has only one disk.
+    member.run("torrens operator copy-keys --key-copy /media/usb/keys; grep LOCKED /media/usb/keys/secrets.key")
+    member.crash()
+    member.run(f"rm -r {DIRECTORY} /etc/torrens/secrets.key")
+    site.write()
+    site.await_fault("the port is closed", "torrens operator recover")
+    contains(member.follow(NEW_HOST, {"/mnt/backup/torrens": elsewhere}).text, "It has a current backup")
+    refresh(site)
+    eventually(lambda: contains(member.run(f"cat {elsewhere}/backup-*/backup.json").stdout, '"epoch": 1'))
+    site.verify(repaired=[member])
+
+
 def backups(member: Host) -> list[str]:
     return re.findall(r"backup-\d+", member.run(f"ls {BACKUPS}").stdout)
 
@@ -106,6 +125,7 @@ def automatic_backup(site: Site) -> None:
     member.follow(AUTOMATIC.inline("--into"))
     equal(backups(member), before, "the backups when none is due")
 
+    member.run("systemctl stop torrens-backup.timer")
     refresh(site)
     site.await_alerts("BackupStale")
     site.await_fault("newest backup", "systemctl start torrens-backup")
