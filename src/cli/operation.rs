@@ -23,7 +23,6 @@ pub use torrens_client::local_time;
 use torrens_client::prefixes::Placement;
 use torrens_client::report::receipt::{Bytes, Subject};
 use torrens_client::report::{OperationResult, TitleReport};
-use torrens_client::shell::shell_word;
 use torrens_client::signer::{Signer, sign_by_all};
 use torrens_client::{Client, Cluster, Confirmed, NotConfirmed, Refused, Submission};
 use torrens_core::crypto::digest::Digest;
@@ -79,8 +78,7 @@ impl OwnerArgs {
 
     /// ` --key K --cluster C`, for the command to type next.
     pub fn repeated(&self) -> String {
-        let keys = self.keys.iter().map(|key| format!(" --key {}", shell_word(&key.to_string_lossy())));
-        keys.collect::<String>() + &self.cluster.option()
+        super::environment::key_options(&self.keys) + &self.cluster.option()
     }
 }
 
@@ -100,6 +98,9 @@ pub struct Owner {
     /// With which a name is registered; its key is among the others.
     pub invitation: Option<Invitation>,
 }
+
+/// The result of [`Owner::prepare`].
+pub type Prepared = Result<Operation, Report>;
 
 /// How an operation went.
 pub enum Done {
@@ -128,15 +129,22 @@ impl Owner {
     /// Signs `action` as the title's next operation, submits it, waits for the outcome. If others were faster it is
     /// tried again, where that does no harm.
     pub async fn act(&self, action: Action) -> Result<Done, Failure> {
+        let prepared = self.prepare(action.clone()).await?;
+        self.act_prepared(action, prepared).await
+    }
+
+    /// Like [`Self::act`], but the first attempt uses an earlier result of [`Self::prepare`].
+    pub async fn act_prepared(&self, action: Action, mut prepared: Prepared) -> Result<Done, Failure> {
         let tries = if is_safe_to_retry(&action) { limits::MAX_UPDATE_TRIES } else { 1 };
         for attempt in 1..tries {
-            let done = self.act_once(action.clone()).await?;
+            let done = self.act_once(prepared).await?;
             if !done.came_too_late() {
                 return Ok(done);
             }
             self.back_off(attempt).await;
+            prepared = self.prepare(action.clone()).await?;
         }
-        self.act_once(action).await
+        self.act_once(prepared).await
     }
 
     /// Waits before the next attempt, after a concurrent operation took the sequence number.
@@ -151,6 +159,11 @@ impl Owner {
     /// The zone in which the name is a title.
     pub async fn zone(&self) -> Result<Name, Failure> {
         self.client.refresh_unless_title(&self.name).await;
+        self.known_zone()
+    }
+
+    /// Like [`Self::zone`], but does not look for added zones.
+    pub fn known_zone(&self) -> Result<Name, Failure> {
         let cluster = self.client.cluster();
         // The delegation of one of the cluster's zones is a title in the zone above it.
         let above = self.name.parent().and_then(|parent| cluster.zone_for(&parent));
@@ -163,15 +176,15 @@ impl Owner {
         Ok(zone)
     }
 
-    async fn act_once(&self, action: Action) -> Result<Done, Failure> {
-        match self.prepare(action).await? {
+    async fn act_once(&self, prepared: Prepared) -> Result<Done, Failure> {
+        match prepared {
             Ok(operation) => self.sign_and_submit(operation).await,
             Err(refusal) => Ok(Done::Told(refusal)),
         }
     }
 
     /// The title's next operation, ready to be signed, or the report of why there is none.
-    pub async fn prepare(&self, action: Action) -> Result<Result<Operation, Report>, Failure> {
+    pub async fn prepare(&self, action: Action) -> Result<Prepared, Failure> {
         let zone = self.zone().await?;
         if action == Action::Register {
             if let Some(prefix) =

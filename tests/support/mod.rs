@@ -16,6 +16,7 @@ mod forced_recovery;
 pub mod hosts;
 pub mod inherited_input;
 pub mod invitation_input;
+pub mod lockstep;
 pub mod manual;
 pub mod namespace;
 pub mod nsupdate;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use torrens::client::Cluster;
 
+use super::lockstep::Lockstep;
 use super::testbed::{Testbed, torrens};
 
 pub const ROUND_TRIP: Duration = Duration::from_millis(600);
@@ -21,6 +22,8 @@ pub enum Path {
     Near,
     /// With a [`ROUND_TRIP`], over TCP and UDP.
     Far,
+    /// The API is behind [`Remote::lockstep`].
+    Counted,
     /// Connections and queries are refused.
     Closed,
     /// Nothing ever comes back.
@@ -35,6 +38,7 @@ pub struct Remote<'a> {
     home: tempfile::TempDir,
     /// TCP connections over [`Path::Far`].
     connections: Arc<AtomicUsize>,
+    pub lockstep: Arc<Lockstep>,
     _silent: [(TcpListener, UdpSocket); 4],
 }
 
@@ -42,12 +46,13 @@ impl<'a> Remote<'a> {
     pub fn new(bed: &'a Testbed, paths: [Path; 4]) -> Self {
         let (connections, mut cluster) = (Arc::default(), Cluster::load(&bed.path("cluster.toml")).unwrap());
         let bind = |_| (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("127.0.0.1:0").unwrap());
-        let silent = paths.map(bind);
+        let (silent, lockstep) = (paths.map(bind), Arc::<Lockstep>::default());
         for (((id, replica), path), (tcp, udp)) in (0..).zip(&mut cluster.replicas).zip(paths).zip(&silent) {
             let (silent_api, silent_dns) = (tcp.local_addr().unwrap().port(), udp.local_addr().unwrap().port());
             let (api, dns) = match path {
                 Path::Near => (bed.http(id), bed.dns(id)),
                 Path::Far => (delay_tcp(bed.http(id), Arc::clone(&connections)), delay_udp(bed.dns(id))),
+                Path::Counted => (lockstep.relay(bed.http(id)), bed.dns(id)),
                 Path::Closed => (bed.http(id) + CLOSED_OFFSET, bed.dns(id) + CLOSED_OFFSET),
                 Path::Silent => (silent_api, silent_dns),
                 Path::WithoutDns => (bed.http(id), silent_dns),
@@ -57,7 +62,7 @@ impl<'a> Remote<'a> {
         }
         let home = tempfile::tempdir().unwrap();
         fs::write(home.path().join("cluster.toml"), cluster.to_toml()).unwrap();
-        Self { bed, home, connections, _silent: silent }
+        Self { bed, home, connections, lockstep, _silent: silent }
     }
 
     /// A command with this cluster file, state of its own, and no proxy.

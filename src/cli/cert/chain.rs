@@ -2,14 +2,18 @@
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::TrustAnchor;
 use crate::cli::cluster::{ClusterArgs, authority_file};
 use crate::cli::operation::Accepted;
 use crate::cli::output::{Failure, Report};
 use crate::cli::replacement::Replacement;
+use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::input::{self, InputError};
 use torrens_client::shell::shell_word;
 use torrens_client::{Client, NotConfirmed};
@@ -49,9 +53,16 @@ pub(in crate::cli) async fn fetch(
             "{error}\nTo download it later:\n  torrens cert fetch {name} --position {position} --out {out}{cluster}"
         ))
     };
-    let leaf = client.certificate(position).await.map_err(later)?.body.der;
+    // A visible outcome means that the certificate is signed, so CAs that are read from now on are not older than it.
+    let read_authorities = || timeout(Duration::from_millis(REQUEST_TIMEOUT_MS), client.authorities());
+    let authorities = OptionFuture::from(accepted.confirmed.visible.then(read_authorities));
+    let (leaf, authorities) = tokio::join!(client.certificate(position), authorities);
+    let leaf = leaf.map_err(later)?.body.der;
     let mut authority = TrustAnchor::new(client.cluster(), uses)?;
-    authority.update_for(client, &leaf).await.map_err(later)?;
+    match authorities {
+        Some(Ok(Ok(set))) if set.body.chains_of(&leaf).is_some() => authority.current = Some(set.body),
+        _ => authority.update_for(client, &leaf).await.map_err(later)?,
+    }
     let at = authority.validation_time(&leaf, accepted.confirmed.outcome.agreed_time);
     authority
         .check(&leaf, public_key, names, at)

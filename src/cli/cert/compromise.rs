@@ -43,11 +43,13 @@ pub(super) async fn find(
     let digest = KeyDigest::of(key);
     let serial = if let Some(file) = record_of(client, digest).filter(|file| file.exists()) {
         Some(fs::read_to_string(file).unwrap_or_default())
-    } else if client.active_version().await? >= WITH_BLOCKED_KEYS {
-        let evidence =
-            || format!("the key is blocked for {title}, because a certificate was revoked for keyCompromise");
-        return Ok(is_blocked(client, title, digest).await?.then(evidence));
     } else {
+        let (version, is_blocked) = tokio::join!(client.active_version(), is_blocked(client, title, digest));
+        if version? >= WITH_BLOCKED_KEYS {
+            let evidence =
+                || format!("the key is blocked for {title}, because a certificate was revoked for keyCompromise");
+            return Ok(is_blocked?.then(evidence));
+        }
         search(client, title, key, installed, wait).await?.inspect(|serial| remember(client, digest, serial))
     };
     Ok(serial.map(|serial| format!("certificate {serial} has the same key and was revoked for keyCompromise")))

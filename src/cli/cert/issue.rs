@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use futures_util::future::OptionFuture;
 use serde_json::json;
 
 use super::names::{self, AltName};
@@ -9,14 +10,14 @@ use super::request::Request;
 use super::tls_key::KeyFile;
 use super::{TrustAnchor, chain, compromise, due};
 use crate::cli::access::Preview;
-use crate::cli::operation::{Done, Owner, OwnerArgs, local_time};
+use crate::cli::operation::{Done, Owner, OwnerArgs, Prepared, local_time};
 use crate::cli::output::{Exit, Failure, Report, date};
 use crate::cli::replacement::Replacement;
 use crate::limits::MAX_CERTIFICATE_DAYS;
 use torrens_client::{Client, input};
 use torrens_registry::ca::certificate::public_key_of;
 use torrens_registry::ca::crl::{Serial, serial_of};
-use torrens_registry::directory::operation::{Action, Side};
+use torrens_registry::directory::operation::{Action, Operation, Side};
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::protocol::uses_of;
 use torrens_zone::name::Name;
@@ -91,10 +92,43 @@ impl For {
     }
 }
 
+/// What the command has found out before it signs anything.
+struct Plan {
+    names: Vec<Name>,
+    key: Option<KeyFile>,
+    warnings: Vec<String>,
+    /// The operation, or the report of why none is signed.
+    prepared: Result<Prepared, Failure>,
+}
+
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let mut owner = self.owner.open()?;
-        owner.name = names::title_of(&owner.client, &self.owner.name).await?;
+        let host = &self.owner.name;
+        // The plan's reads also reveal added zones. A dry run may make no such read.
+        let assumed = names::known_title_of(&owner.client, host).filter(|_| !self.preview.dry_run);
+        owner.name = match &assumed {
+            Some(title) => title.clone(),
+            None => names::title_of(&owner.client, host).await?,
+        };
+        let mut plan = self.plan(&owner).await?;
+        if assumed.is_some() && assumed != names::known_title_of(&owner.client, host) {
+            // This erases the new key, so that the second plan can create the file.
+            drop(plan);
+            owner.name = names::title_of(&owner.client, host).await?;
+            plan = self.plan(&owner).await?;
+        }
+        let Plan { names, key, warnings, prepared } = plan;
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        let mut report = match prepared? {
+            Ok(operation) => self.issue(&owner, operation, &names, key).await?,
+            Err(report) => report,
+        };
+        report.json["warnings"] = json!(warnings);
+        Ok(report)
+    }
+
+    async fn plan(&self, owner: &Owner) -> Result<Plan, Failure> {
         let names = names::covered(&owner.client, &owner.name, &self.owner.name, &self.san).await?;
         // The key is created first, so that no output file can take its place.
         let key = self.new_key.as_deref().map(|path| KeyFile::open(path, self.if_due)).transpose()?;
@@ -103,22 +137,29 @@ impl Args {
             (None, Some(csr)) => Request::read(csr, &owner.name, &names)?,
             (None, None) => return Err(Failure::Usage("specify the TLS key with --new-key or --csr".into())),
         };
-        if !self.if_due
-            && key.is_none()
-            && let Ok(Some(evidence)) = compromise::find(&owner.client, &owner.name, &public_key, None, None).await
-        {
-            warnings.push(self.compromised(&evidence));
-        }
-        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let is_renewal = self.if_due && !key.as_ref().is_some_and(KeyFile::is_new);
-        let skipped = if is_renewal { self.reason_not_to_renew(&owner, &public_key, &names).await? } else { None };
-        let mut report = match skipped {
-            Some(report) => report,
-            None if self.preview.dry_run => dry_run(&names),
-            None => self.issue(&owner, public_key, &names, key).await?,
+        if !is_renewal && !self.preview.dry_run {
+            // Report an unwritable file without waiting for the replicas.
+            Replacement::open(&self.out)?;
+        }
+        let check = async {
+            if !self.if_due
+                && key.is_none()
+                && let Ok(Some(evidence)) = compromise::find(&owner.client, &owner.name, &public_key, None, None).await
+            {
+                warnings.push(self.compromised(&evidence));
+            }
+            if is_renewal { self.reason_not_to_renew(owner, &public_key, &names).await } else { Ok(None) }
         };
-        report.json["warnings"] = json!(warnings);
-        Ok(report)
+        let action = self.action(public_key.clone(), names.clone());
+        let prepare = OptionFuture::from((!self.preview.dry_run).then(|| owner.prepare(action)));
+        let prepared = match tokio::join!(check, prepare) {
+            (Err(failure), _) => Err(failure),
+            (Ok(Some(skipped)), _) => Ok(Err(skipped)),
+            (Ok(None), None) => Ok(Err(dry_run(&names))),
+            (Ok(None), Some(prepared)) => prepared,
+        };
+        Ok(Plan { names, key, warnings, prepared })
     }
 
     async fn reason_not_to_renew(&self, owner: &Owner, key: &[u8], names: &[Name]) -> Result<Option<Report>, Failure> {
@@ -160,14 +201,14 @@ impl Args {
     async fn issue(
         &self,
         owner: &Owner,
-        public_key: Vec<u8>,
+        operation: Operation,
         names: &[Name],
         key: Option<KeyFile>,
     ) -> Result<Report, Failure> {
         // Fail on an unwritable file before a certificate is issued.
         let file = Replacement::open(&self.out)?;
-        let action = self.action(public_key, names.to_vec());
-        let done = match owner.act(action.clone()).await? {
+        let action = operation.action.clone();
+        let done = match owner.act_prepared(action.clone(), Ok(operation)).await? {
             Done::Told(mut refusal) if refusal.exit != Exit::Accepted => {
                 if refusal.json["code"] == Rejection::AddressNotCertified.code() {
                     refusal.text += &address_remedy(&owner.client, names).await.unwrap_or_default();

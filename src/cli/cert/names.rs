@@ -50,6 +50,11 @@ pub(super) async fn title_of(client: &Client, host: &Name) -> Result<Name, Failu
     Ok(client.title_of(host).await?.unwrap_or_else(|_| host.clone()))
 }
 
+/// The title that contains `host` unless a zone was added since the client's last request. It sends no request.
+pub(super) fn known_title_of(client: &Client, host: &Name) -> Option<Name> {
+    client.cluster().title_of(host).ok().filter(|_| Prefix::of_name(host).is_none())
+}
+
 /// Returns `host` and `others` without duplicates. A prefix stands for no address of its own.
 pub async fn covered(client: &Client, title: &Name, host: &Name, others: &[AltName]) -> Result<Vec<Name>, Failure> {
     let others = others.iter().map(|name| name.resolve(title)).collect::<Result<Vec<_>, _>>()?;

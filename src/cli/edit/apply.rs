@@ -102,7 +102,7 @@ fn add_to(report: &mut Report, diff: &Diff, tally: Option<Tally>) {
 
 /// Previews an edit, with the checks that the client can make. Nothing is signed.
 pub async fn plan(owner: &Owner, edit: &Edit) -> Result<Plan, EditError> {
-    let mut run = Run::new(owner, edit, Journal::open_if_free(&owner.client, &owner.name), true).await?;
+    let mut run = Run::new(owner, edit, Journal::open_if_free(&owner.client, &owner.name), true);
     let result = owner.client.plan_edit(&owner.name, &mut run).await;
     run.journal.save();
     let mut plan = result.map(|_| run.plan.expect("a run succeeds only with a plan"))?;
@@ -114,7 +114,7 @@ pub async fn plan(owner: &Owner, edit: &Edit) -> Result<Plan, EditError> {
 
 /// Applies an edit to the title's current records, and journals it.
 pub async fn apply(owner: &Owner, edit: &Edit) -> Result<Applied, EditError> {
-    let mut run = Run::new(owner, edit, Journal::open(&owner.client, &owner.name).await, false).await?;
+    let mut run = Run::new(owner, edit, Journal::open(&owner.client, &owner.name).await, false);
     let result = run.until_done().await;
     run.progress.finish_and_clear();
     if matches!(result, Err(EditError::Refused(_))) {
@@ -133,7 +133,8 @@ struct Run<'a> {
     owner: &'a Owner,
     /// Adapted to the cluster's protocol version.
     edit: Edit,
-    context: Context,
+    /// Read on first use.
+    context: Option<Context>,
     is_preview: bool,
     journal: Journal,
     /// The latest plan, those of its effects that are not yet committed, and the operations that they take.
@@ -162,10 +163,15 @@ impl Editor for Run<'_> {
         self.edit.prune.is_none().then(|| self.edit.items.iter().map(|(_, change)| change.place()).collect())
     }
 
+    async fn prepare(&mut self) -> Result<(), EditError> {
+        self.context().await.map(drop)
+    }
+
     async fn plan(&mut self) -> Result<Reading<EditError>, EditError> {
-        let view = Plan::read(self.owner, &self.edit, &self.context, &mut self.journal).await;
+        let context = self.context().await?;
+        let view = Plan::read(self.owner, &self.edit, &context, &mut self.journal).await;
         let sequence = view.as_ref().ok().map(|view| view.title.sequence);
-        match async { self.plan_for(view?).await }.await {
+        match async { self.plan_for(view?, &context).await }.await {
             Err(failure @ EditError::Failed(_)) => Err(failure),
             plan => Ok(Reading { sequence, plan: plan.map(Some) }),
         }
@@ -221,13 +227,11 @@ impl Editor for Run<'_> {
 }
 
 impl<'a> Run<'a> {
-    async fn new(owner: &'a Owner, edit: &Edit, journal: Journal, is_preview: bool) -> Result<Self, EditError> {
-        let mut edit = edit.clone();
-        let context = Context::read(owner, &mut edit).await?;
-        Ok(Self {
+    fn new(owner: &'a Owner, edit: &Edit, journal: Journal, is_preview: bool) -> Self {
+        Self {
             owner,
-            edit,
-            context,
+            edit: edit.clone(),
+            context: None,
             is_preview,
             journal,
             plan: None,
@@ -239,7 +243,14 @@ impl<'a> Run<'a> {
             sequence: None,
             progress: ProgressBar::hidden(),
             overtaken: None,
-        })
+        }
+    }
+
+    async fn context(&mut self) -> Result<Context, EditError> {
+        match self.context {
+            Some(context) => Ok(context),
+            None => Ok(*self.context.insert(Context::read(self.owner, &mut self.edit).await?)),
+        }
     }
 
     async fn until_done(&mut self) -> Result<Outcome, EditError> {
@@ -263,9 +274,9 @@ impl<'a> Run<'a> {
     }
 
     /// Plans the edit, and journals the intent.
-    async fn plan_for(&mut self, view: View) -> Result<edit_loop::Plan, EditError> {
+    async fn plan_for(&mut self, view: View, context: &Context) -> Result<edit_loop::Plan, EditError> {
         let (owner, edit) = (self.owner, &self.edit);
-        let mut plan = Plan::new(edit, view, &owner.signers(), &self.context)?;
+        let mut plan = Plan::new(edit, view, &owner.signers(), context)?;
         // A new plan omits the changes that are committed.
         for earlier in self.plan.iter().filter(|_| self.operations > 0).flat_map(|earlier| &earlier.warnings) {
             if hidden::CODES.contains(&earlier.code) && !plan.warnings.iter().any(|it| it.name == earlier.name) {
@@ -305,7 +316,7 @@ impl<'a> Run<'a> {
             existing.map(|(place, stored)| Some((place.clone(), stored.to_rrset(place).ok()?))).collect();
         let mut next =
             edit_loop::Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before.unwrap_or_default());
-        next.is_costly |= records.len() as u64 > SMALL_TITLE && self.context.prefix.is_none();
+        next.is_costly |= records.len() as u64 > SMALL_TITLE && context.prefix.is_none();
         Ok(next)
     }
 

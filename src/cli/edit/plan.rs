@@ -9,7 +9,7 @@ use super::journal::Journal;
 use super::notice::{Notice, locate};
 use super::parse::doubled_title_notice;
 use super::prefixes::Classless;
-use super::reading::View;
+use super::reading::{SMALL_TITLE, View};
 use super::records::{self, Place, Records, Stored};
 use super::{Edit, EditError, Verb, check, grants, hidden, targets};
 use crate::cli::operation::Owner;
@@ -19,7 +19,7 @@ use torrens_client::report::TitleReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -41,30 +41,53 @@ pub struct Plan {
 
 /// What a plan needs to know about the cluster. It is read first, so that the title has little time to change before the
 /// operation arrives.
+#[derive(Clone, Copy)]
 pub(super) struct Context {
     /// Set if the title has a classless label.
     pub prefix: Option<Prefix>,
     pub version: u16,
     pub max_ttl: u32,
+    /// The number of RRsets in the title, if the edit may read only some of them.
+    pub size: Option<u64>,
 }
 
 impl Context {
     /// Also adapts the records of `edit` to the protocol version.
     pub(super) async fn read(owner: &Owner, edit: &mut Edit) -> Result<Self, EditError> {
         let Owner { client, name, .. } = owner;
-        let zone = owner.zone().await?;
         // Only a classless label needs any adaptation, and a request for it.
-        let prefix = match Prefix::of_title(name).filter(|prefix| !prefix.is_aligned()) {
-            Some(prefix) if client.prefix_of(name).await?.is_some() => Some(prefix),
-            _ => None,
+        let classless = Prefix::of_title(name).filter(|prefix| !prefix.is_aligned());
+        // A request for the names of a sealed operation or a draft would reveal them.
+        let reads_all = owner.sealed || !owner.cosigners.is_empty() || edit.prune.is_some();
+        let layout = async {
+            if classless.is_some() && client.prefix_of(name).await?.is_some() {
+                return Ok((classless, None));
+            }
+            let quota = if reads_all { None } else { client.title_quota(name).await? };
+            Ok((None, quota.map(|quota| quota.body.used.rrsets)))
         };
+        let (max_ttl, (prefix, size)) = tokio::try_join!(Self::read_max_ttl(owner), layout)?;
         let rrsets = edit.items.iter_mut().filter_map(|(_, change)| match change {
             RecordChange::Put { rrset, .. } => Some(rrset),
             RecordChange::Delete { .. } => None,
         });
         client.adapt_case(rrsets.collect::<Vec<_>>().into_iter()).await?;
-        let max_ttl = client.max_ttl(&zone).await?.unwrap_or(u32::MAX);
-        Ok(Self { prefix, max_ttl, version: client.protocol_version(NEWEST).await? })
+        // The reply with the TTL also had the version, so this sends no request.
+        Ok(Self { prefix, max_ttl, size, version: client.protocol_version(0).await? })
+    }
+
+    async fn read_max_ttl(owner: &Owner) -> Result<u32, EditError> {
+        let mut zone = match owner.known_zone() {
+            Ok(zone) => zone,
+            Err(_) => owner.zone().await?,
+        };
+        loop {
+            let max_ttl = owner.client.max_ttl(&zone).await?;
+            // The read has updated the configuration, which may have a new zone for the title.
+            if std::mem::replace(&mut zone, owner.known_zone()?) == zone {
+                return Ok(max_ttl.unwrap_or(u32::MAX));
+            }
+        }
     }
 }
 
@@ -85,7 +108,7 @@ impl Plan {
         }
         let glue = changes.clone().flat_map(|change| targets::inside(name, change, Rtype::NS));
         let mut names: BTreeSet<Name> = changes.clone().map(|change| change.name().clone()).chain(glue).collect();
-        if View::is_selective(owner, names.len()).await?
+        if context.size.is_some_and(|size| size > SMALL_TITLE.max(names.len() as u64))
             && let Some(around) = hidden::names_around(client, name, &Vec::from_iter(changes)).await?
         {
             names.extend(around);
@@ -95,7 +118,7 @@ impl Plan {
     }
 
     pub(super) fn new(edit: &Edit, view: View, signers: &[PublicKey], context: &Context) -> Result<Self, EditError> {
-        let &Context { prefix, version, max_ttl } = context;
+        let &Context { prefix, version, max_ttl, .. } = context;
         let (title, current) = (&view.title, &view.records);
         let mut warnings = edit.warnings.clone();
         // Replacing an RRset is possible without knowing its records.
@@ -124,6 +147,14 @@ impl Plan {
         }
         if let Some(load) = &edit.load {
             warnings.extend(load.skip(&mut wanted, current));
+        }
+        // A delegated key could otherwise keep the owners from deleting NS records, by adding a DS record.
+        if version >= WITH_ACCESS_CONTROL && check::overrules_delegates(title, signers) {
+            let cuts = wanted.iter().filter(|((_, rtype), rrset)| *rtype == Rtype::NS && rrset.is_none());
+            let orphans: Vec<Place> = cuts.map(|((name, _), _)| (name.clone(), Rtype::DS)).collect();
+            for place in orphans.into_iter().filter(|place| current.contains_key(place)) {
+                wanted.entry(place).or_default();
+            }
         }
         let requested: Vec<RecordChange> = wanted.iter().map(|(place, rrset)| change(place, rrset.clone())).collect();
         let large = (!fits_one_operation(&requested)).then_some(requested.len());

@@ -3,7 +3,7 @@
 use super::EditError;
 use super::journal::Journal;
 use super::records::{self, Records};
-use crate::cli::operation::{Owner, missing_title};
+use crate::cli::operation::missing_title;
 use crate::cli::output::Failure;
 use torrens_client::report::TitleReport;
 use torrens_client::{Client, Listing};
@@ -33,16 +33,6 @@ impl View {
         let records = records::from_lines(&title.records)?;
         journal.observe(&title, answer.agreed_time, &records, owners);
         Ok(Self { title, agreed_time: answer.agreed_time, records })
-    }
-
-    /// Whether to read only this many names, rather than the whole title.
-    pub(super) async fn is_selective(owner: &Owner, names: usize) -> Result<bool, EditError> {
-        // A request for the names of a sealed operation or a draft would reveal them.
-        if owner.sealed || !owner.cosigners.is_empty() {
-            return Ok(false);
-        }
-        let quota = owner.client.title_quota(&owner.name).await?;
-        Ok(quota.is_some_and(|it| it.body.used.rrsets > SMALL_TITLE.max(names as u64)))
     }
 
     /// Fails if the replicas are too old to list all records that were asked for.

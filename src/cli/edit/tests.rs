@@ -90,7 +90,7 @@ impl World {
 
     fn plan(&self, edit: &Edit) -> Result<Plan, EditError> {
         let view = View { title: self.title(), agreed_time: NOW, records: self.records.clone() };
-        Plan::new(edit, view, &[OWNER], &Context { prefix: None, version: NEWEST, max_ttl: MAX_TTL })
+        Plan::new(edit, view, &[OWNER], &Context { prefix: None, version: NEWEST, max_ttl: MAX_TTL, size: None })
     }
 
     /// Plans and checks an edit, as a preview does.

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use futures_util::future::OptionFuture;
 use serde_json::json;
 
 use super::set::{doubled_title, published_at, query_argument};
@@ -42,7 +43,10 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let (name, owners) = (&self.name, self.owners()?);
         let client = self.cluster.client()?;
-        let listing = client.list_title(name, owners.as_deref()).await?;
+        let certificates = OptionFuture::from(owners.is_none().then(|| client.certificates(name)));
+        let (listing, quota, certificates) =
+            tokio::join!(client.list_title(name, owners.as_deref()), client.title_quota(name), certificates);
+        let listing = listing?;
         crate::cli::edit::remember(&client, &listing, owners.as_deref());
         let Listing { title: answer, changed } = listing;
         let Some(title) = &answer.body else { return missing_title(&client, name).await };
@@ -51,7 +55,7 @@ impl Args {
                 "{name} changed while it was being read: some records may be newer than the latest operation shown"
             );
         }
-        let quota = client.title_quota(name).await?.map(|quota| quota.body);
+        let quota = quota?.map(|quota| quota.body);
         let mut json = json!({
             "height": answer.height,
             "agreed_time": answer.agreed_time,
@@ -66,8 +70,8 @@ impl Args {
             Some(owners) => text += &format!("\n{}", published_at(title, owners)),
         }
         text += "\n";
-        if owners.is_none() {
-            let certificates = client.certificates(name).await?.body;
+        if let Some(certificates) = certificates {
+            let certificates = certificates?.body;
             let _ = writeln!(text, "{}", in_words(&certificates));
             json["certificates"] = json!(certificates);
         }

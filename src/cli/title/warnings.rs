@@ -13,11 +13,13 @@ use serde_json::json;
 use super::alerts::{Alert, Viewer};
 use crate::cli::cluster::ClusterArgs;
 use crate::cli::output::{Exit, Failure, Report, readable};
+use crate::cli::shared_client;
 use crate::limits::ALERT_CHECK_MS;
 use torrens_client::internal::TitleSummary;
 use torrens_client::report::TitleReport;
 use torrens_client::{Agreed, Client, NotConfirmed};
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Prefix;
 
 /// The name that a command line is about.
 pub struct Target {
@@ -51,11 +53,11 @@ impl Target {
         report.exit != Exit::NotConfirmed && (!self.is_registration || report.json["code"] == "name-taken")
     }
 
+    /// For a command that opened no client.
     fn client(&self) -> Option<Client> {
         // A pipe cannot be read twice.
         self.cluster.file().ok().filter(|file| file.is_file())?;
-        let timeout = self.cluster.timeout.min(Duration::from_millis(ALERT_CHECK_MS));
-        Some(self.cluster.client().ok()?.with_timeout(timeout))
+        self.cluster.client().ok().map(Client::for_command)
     }
 }
 
@@ -64,11 +66,20 @@ pub async fn after(
     command: impl Future<Output = Result<Report, Failure>>,
     target: Option<Target>,
 ) -> Result<Report, Failure> {
-    let mut report = command.await?;
-    if let Some(target) = target.filter(|target| target.is_read_after(&report))
-        && let Some(client) = target.client()
-    {
-        let alerts = warn(&client, &target.name, &target.cluster, &target.key_files).await;
+    let Some(target) = target else { return command.await };
+    let (result, client) = shared_client::scope(target.cluster.clone(), command).await;
+    let mut report = match result {
+        Ok(report) if target.is_read_after(&report) => report,
+        result => {
+            if let Some(client) = client {
+                client.save_height().await;
+            }
+            return result;
+        }
+    };
+    if let Some(client) = client.or_else(|| target.client()) {
+        let client = client.with_timeout(target.cluster.timeout.min(Duration::from_millis(ALERT_CHECK_MS)));
+        let alerts = client.finish_command(warn(&client, &target.name, &target.cluster, &target.key_files)).await;
         if !alerts.is_empty() && report.json.is_object() {
             report.json["alerts"] = json!(alerts);
         }
@@ -78,7 +89,7 @@ pub async fn after(
 
 /// Prints the alerts of the title that contains `name` on standard error, and returns them.
 pub async fn warn(client: &Client, name: &Name, cluster: &ClusterArgs, key_files: &[PathBuf]) -> Vec<Alert> {
-    let print = |text: String| _ = writeln!(io::stderr(), "torrens: warning: {}", readable(&text));
+    let print = |text: String| _ = writeln!(io::stderr(), "warning: {}", readable(&text));
     let (title, now) = match enclosing_title(client, name).await {
         Ok(Agreed { body: Some(title), agreed_time, .. }) => (TitleSummary::from(&title), agreed_time),
         Ok(_) => return Vec::new(),
@@ -98,7 +109,12 @@ pub async fn warn(client: &Client, name: &Name, cluster: &ClusterArgs, key_files
 
 /// The title that is `name` or contains it, without records.
 async fn enclosing_title(client: &Client, name: &Name) -> Result<Agreed<Option<TitleReport>>, NotConfirmed> {
-    client.title_at(&enclosing_name(client, name).await?, &[]).await
+    if Prefix::of_name(name).is_none() {
+        return client.title_at(&enclosing_name(client, name).await?, &[]).await;
+    }
+    // Only the replicas know which title contains an address. Most commands name the title itself.
+    let (enclosing, title) = tokio::try_join!(enclosing_name(client, name), client.title_at(name, &[]))?;
+    if enclosing == *name { Ok(title) } else { client.title_at(&enclosing, &[]).await }
 }
 
 /// The name of that title. An apex stands for itself, because its delegation can be a title of the zone above.

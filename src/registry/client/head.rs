@@ -80,7 +80,7 @@ impl Client {
     /// `needs_proof`, waits briefly for one, because proofs of the configuration are compared only with proven heights.
     pub(super) async fn remember(&self, height: u64, needs_proof: bool) {
         self.seen.raise(height);
-        if !self.is_long_running {
+        if !self.is_long_running && (needs_proof || !self.transport.is_for_command) {
             self.save(height, needs_proof).await;
         }
     }
@@ -97,6 +97,21 @@ impl Client {
     #[doc(hidden)]
     pub async fn save_height(&self) {
         self.save(self.seen.height(), false).await;
+    }
+
+    /// Unstable: runs a command's last read, and saves the observed height without a further round trip.
+    #[doc(hidden)]
+    pub async fn finish_command<T>(&self, last_read: impl Future<Output = T>) -> T {
+        let until = Instant::now() + Duration::from_millis(HEAD_PATIENCE_MS);
+        let newest = timeout_at(until, self.across_epochs(|transport| self.newest_head(transport)));
+        let (result, newest) = tokio::join!(last_read, newest);
+        // The read may have revealed a forced recovery, after which heights repeat.
+        if let Ok(Some(signed)) = newest
+            && signed.head.epoch >= self.cluster.recovery_epoch()
+        {
+            self.seen.prove_chained(&self.cluster.chained(signed));
+        }
+        result
     }
 
     /// Whether the cluster has signed a state root in this epoch or a later one.

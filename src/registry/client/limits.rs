@@ -55,7 +55,7 @@ pub const BEHIND_COMMITS: u64 = 200;
 pub const CLOCKS_DIFFER_MS: u64 = 60_000;
 /// Bytes free on a disk below which its operator is told: hours of a busy network.
 pub const DISK_NEARLY_FULL: u64 = 1 << 30;
-/// Rounds for which a proven lie is news: a day of a network with little to do, minutes of a busy one.
+/// Rounds for which a proven violation is recent, if the replica does not report which rounds are less than a day old.
 pub const RECENT_ROUNDS: u64 = 10_000;
 /// Milliseconds before signatures end at which operators are told: a day, after all renewals have failed.
 pub const SIGNATURES_END_SOON_MS: u64 = 24 * 3600 * 1000;
@@ -89,9 +89,16 @@ pub const CONNECT_TIMEOUT_MS: u64 = 2_000;
 /// Milliseconds to reach a server through a proxy. A deadline for three round trips: TCP, CONNECT and TLS. If the proxy hangs,
 /// the rest of [`REQUEST_TIMEOUT_MS`] must suffice to fetch a replica's new link key directly.
 pub(crate) const PROXY_TIMEOUT_MS: u64 = 3_500;
+/// Connections from a command on one title to each replica. Further requests wait for one of them.
+pub(crate) const COMMAND_CONNECTIONS: usize = 3;
+/// Those that the command opens with its first request: a submission needs one for the operation and one for the outcome.
+pub(crate) const EARLY_CONNECTIONS: usize = 2;
+/// Bytes of an operation that add a millisecond to the deadline for sending it. Replicas accept the largest one at this rate.
+pub(crate) const UPLOAD_BYTES_PER_MS: u64 = 7;
 /// Unreachable replicas whose connection errors are part of a "not confirmed" message.
 pub const MAX_CONNECTION_ERRORS_SHOWN: usize = 4;
 /// Milliseconds for a request that does not wait. A deadline for a new connection, through a proxy if necessary.
+/// In a voted read, it starts again with each part of the response.
 pub const REQUEST_TIMEOUT_MS: u64 = 5_000;
 /// Milliseconds after which an operation that is not confirmed goes to all replicas, and a receipt is requested from
 /// the next one. A hedge: replicas execute an operation only once.

@@ -1,25 +1,22 @@
 //! Reads replicated state: the client polls all replicas until enough of their replies match.
 
+mod poll;
 pub(crate) mod quorum;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use serde::de::DeserializeOwned;
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::health::is_halt;
-use super::throttling::Throttling;
-use super::transport::{RETRY, Transport};
-use super::{Agreed, Client, NotConfirmed, Refused};
+use self::poll::{Next, Replies, Reply};
+use super::transport::Transport;
+use super::{Agreed, Client, NotConfirmed};
 use crate::limits;
 use crate::report::quota::{TitleQuotaReport, ZoneQuotaReport};
 use crate::report::{Answer, CertificateReport, ClusterStatus, HistoryReport, ReplicaStatus, StatusReport};
-use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::committee::{Committee, ReplicaId};
 use torrens_state::vote::Votes;
 use torrens_zone::name::Name;
 
@@ -103,24 +100,20 @@ impl Client {
     async fn status_of(&self, transport: Transport, deadline: Instant) -> Result<Status, NotConfirmed> {
         let (committee, floor) = (transport.committee(), self.seen.height());
         let mut votes = Votes::new(committee.clone(), floor);
-        let mut words = BTreeMap::new();
-        let mut questions: Questions<StatusReport> = ask_all(&transport, "/v1/status");
-        let (mut until, mut agreed, mut awaited) = (deadline, None, committee.everybody());
-        while let Ok(Some((id, reply))) = timeout_at(until, questions.replies.recv()).await {
-            awaited.remove(id);
-            if let Reply::Answer(Answer { height, agreed_time, body: StatusReport { cluster, replica } }) = reply {
+        let (mut words, mut agreed) = (BTreeMap::new(), None);
+        let count = |replies: &Replies, id, answer: Option<Answer<StatusReport>>| {
+            if let Some(Answer { height, agreed_time, body: StatusReport { cluster, replica } }) = answer {
                 words.insert(id, (height, cluster.clone(), replica));
                 votes.cast(id, Answer { height, agreed_time, body: cluster });
-                agreed = votes.agreed().or(agreed);
+                agreed = votes.agreed().or(agreed.take());
             }
-            if votes.settled().is_some() && awaited.is_empty() {
-                break;
+            if votes.settled().is_some() && replies.tried == committee.everybody() {
+                Next::Stop
+            } else {
+                Next::stop_soon_if(agreed.is_some())
             }
-            if agreed.is_some() {
-                until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
-            }
-        }
-        self.linger(questions.tasks);
+        };
+        self.poll(&transport, "/v1/status", deadline, count).await;
         let cluster = agreed.ok_or_else(|| self.not_agreed(&votes, floor, ""))?;
         let mut word = |id| {
             let (height, said, status) = words.remove(&id)?;
@@ -200,31 +193,22 @@ impl Client {
     {
         let (committee, floor) = (transport.committee(), self.seen.height());
         let mut votes = Votes::new(committee.clone(), floor);
-        let mut questions: Questions<T> = ask_all(&transport, path);
-        let (mut unsupported, mut throttled) = (ReplicaSet::EMPTY, Throttling::default());
-        let mut halted = ReplicaSet::EMPTY;
-        let (mut until, mut agreed) = (deadline, None);
-        while let Ok(Some((id, reply))) = timeout_at(until, questions.replies.recv()).await {
-            match reply {
-                Reply::Answer(Answer { height, agreed_time, body }) => {
-                    let Some(body) = vote(body) else { continue };
-                    votes.cast(id, Answer { height, agreed_time, body });
-                    // Under frequent changes, newer replies can evict the matching ones from `votes`.
-                    agreed = votes.agreed().or(agreed);
-                }
-                Reply::UnknownRoute => _ = unsupported.insert(id),
-                Reply::Throttled(message) => throttled.note(id, &message),
-                Reply::Halted => _ = halted.insert(id),
-                Reply::Failed => {}
+        let mut agreed = None;
+        let count = |replies: &Replies, id, answer: Option<Answer<T>>| {
+            if let Some(Answer { height, agreed_time, body }) = answer
+                && let Some(body) = vote(body)
+            {
+                votes.cast(id, Answer { height, agreed_time, body });
+                // Under frequent changes, newer replies can evict the matching ones from `votes`.
+                agreed = votes.agreed().or(agreed.take());
             }
-            if votes.settled().is_some() || committee.is_quorum(unsupported) {
-                break;
+            if votes.settled().is_some() || committee.is_quorum(replies.unsupported) {
+                Next::Stop
+            } else {
+                Next::stop_soon_if(agreed.is_some() || committee.is_kernel(replies.unsupported))
             }
-            if agreed.is_some() || committee.is_kernel(unsupported) {
-                until = until.min(Instant::now() + Duration::from_millis(limits::STRAGGLERS_MS));
-            }
-        }
-        self.linger(questions.tasks);
+        };
+        let Replies { unsupported, halted, throttled, .. } = self.poll(&transport, path, deadline, count).await;
         if agreed.is_none() && !committee.is_kernel(unsupported) {
             if committee.is_kernel(halted) {
                 let (count, all) = (halted.len(), committee.len());
@@ -247,71 +231,6 @@ impl Client {
             why += "; no signed state root covers that height, so the next command will accept older replies";
         }
         self.not_confirmed(why)
-    }
-}
-
-fn ask_all<T: DeserializeOwned + Send + 'static>(transport: &Transport, path: &str) -> Questions<T> {
-    let (answered, replies) = mpsc::channel(transport.committee().len());
-    let mut tasks = JoinSet::new();
-    let path: Arc<str> = path.into();
-    for id in transport.committee().ids() {
-        tasks.spawn(ask(transport.without_lost_history(), id, path.clone(), answered.clone()));
-    }
-    Questions { replies, tasks }
-}
-
-/// What one replica returned for a read.
-enum Reply<T> {
-    Answer(Answer<T>),
-    /// The replica's release does not have the route.
-    UnknownRoute,
-    /// The client exceeded a rate limit; the text says which.
-    Throttled(String),
-    /// The replica has halted without loading its state.
-    Halted,
-    /// The request failed, or the response was invalid. It will be repeated.
-    Failed,
-}
-
-impl<T: DeserializeOwned> Reply<T> {
-    fn parse(status: StatusCode, body: &[u8]) -> Option<Self> {
-        let answer = || serde_json::from_slice(body).ok().map(Self::Answer);
-        let problem =
-            || serde_json::from_slice::<Refused>(body).ok().filter(|_| body.len() <= limits::MAX_OUTCOME_ANSWER);
-        match status {
-            StatusCode::OK => answer(),
-            StatusCode::NOT_FOUND => {
-                answer().or_else(|| (problem()?.code == "no-such-endpoint").then_some(Self::UnknownRoute))
-            }
-            StatusCode::TOO_MANY_REQUESTS => problem().map(|problem| Self::Throttled(problem.message)),
-            StatusCode::SERVICE_UNAVAILABLE => is_halt(&problem()?.message).then_some(Self::Halted),
-            _ => None,
-        }
-    }
-}
-
-/// Replies as they arrive. Dropping it stops the requests.
-struct Questions<T> {
-    replies: mpsc::Receiver<(ReplicaId, Reply<T>)>,
-    tasks: JoinSet<()>,
-}
-
-/// Asks one replica until nobody listens.
-async fn ask<T: DeserializeOwned>(
-    transport: Transport,
-    id: ReplicaId,
-    path: Arc<str>,
-    answered: mpsc::Sender<(ReplicaId, Reply<T>)>,
-) {
-    let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
-    let mut backoff = RETRY;
-    while !answered.is_closed() {
-        let answer = transport.get(id, &path, limits::MAX_ANSWER, within).await;
-        let reply = answer.and_then(|(status, body)| Reply::parse(status, &body)).unwrap_or(Reply::Failed);
-        if answered.send((id, reply)).await.is_err() {
-            return;
-        }
-        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

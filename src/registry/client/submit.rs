@@ -367,7 +367,8 @@ struct ReplicaTask {
 impl ReplicaTask {
     /// Submits until the replica acknowledges or refuses.
     async fn deliver(self, bytes: Bytes) {
-        let within = Duration::from_millis(limits::REQUEST_TIMEOUT_MS);
+        let within =
+            Duration::from_millis(limits::REQUEST_TIMEOUT_MS + bytes.len() as u64 / limits::UPLOAD_BYTES_PER_MS);
         let mut backoff = RETRY;
         loop {
             let answer = self.transport.post(self.replica, self.path, bytes.clone(), within).await;

@@ -13,7 +13,7 @@ use crate::fetch::get_by_any_route;
 use crate::limits::{CONFIGURATION_POLL_MS, CONFIGURATION_RETRY_MS, MAX_CONFIGURATION_PROOF, REQUEST_TIMEOUT_MS};
 use crate::transport::Transport;
 use crate::{Client, Cluster, NotConfirmed};
-use torrens_core::committee::ReplicaSet;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_registry::governance::member::check_address;
 use torrens_zone::name::Name;
 
@@ -41,7 +41,7 @@ impl Client {
     /// Updates the configuration, and confirms with f + 1 replicas that they have no newer one. Each replica is tried
     /// once. Other requests update the configuration too, so this is needed only before using [`Self::cluster`] alone.
     pub async fn refresh(&self) -> Result<(), NotConfirmed> {
-        let confirmed = tokio::time::timeout(self.timeout, confirm(&self.transport)).await;
+        let confirmed = tokio::time::timeout(self.timeout, confirm(&self.transport, |rest| self.linger(rest))).await;
         let (epoch, confirmed) = confirmed.unwrap_or((self.epoch(), ReplicaSet::EMPTY));
         let committee = &self.cluster.view(epoch).cluster.committee;
         if committee.is_kernel(confirmed) {
@@ -141,7 +141,7 @@ impl Client {
         let poll = async move {
             loop {
                 sleep(Duration::from_millis(CONFIGURATION_POLL_MS)).await;
-                confirm(&transport).await;
+                confirm(&transport, drop).await;
             }
         };
         self.background.spawn_on(poll, &runtime);
@@ -149,7 +149,8 @@ impl Client {
 }
 
 /// Returns an epoch and its members that have no newer configuration than the client, as soon as they are f + 1.
-async fn confirm(transport: &Transport) -> (u64, ReplicaSet) {
+/// `finish` gets the requests that are still running then.
+async fn confirm(transport: &Transport, finish: impl FnOnce(JoinSet<Option<ReplicaId>>)) -> (u64, ReplicaSet) {
     let cluster = transport.cluster();
     loop {
         let (revision, mut confirmed, mut requests) = (cluster.revision(), ReplicaSet::EMPTY, JoinSet::new());
@@ -166,6 +167,7 @@ async fn confirm(transport: &Transport) -> (u64, ReplicaSet) {
                 confirmed.insert(id);
             }
             if transport.committee().is_kernel(confirmed) {
+                finish(requests);
                 return (transport.epoch(), confirmed);
             }
         }

@@ -18,6 +18,11 @@ pub trait Editor {
     /// The RRsets that the edit may change, or `None` for any. They determine the strength of the read.
     fn scope(&self) -> Option<Vec<Place>>;
 
+    /// Called before each [`Self::plan`], while the loop catches up with a quorum. It must not read the title's records.
+    async fn prepare(&mut self) -> Result<(), Self::Error> {
+        Ok(())
+    }
+
     /// Reads the title and computes the changes. Called again after a conflict.
     async fn plan(&mut self) -> Result<Reading<Self::Error>, Self::Error>;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand_core::{OsRng, RngCore};
 
-use super::attempts::{Attempts, backoff};
+use super::attempts::{Attempts, backoff, deletes_cut};
 use super::batches::{self, ONE_OPERATION, fits_one_operation};
 use super::editor::{Editor, Ended, Options, Plan, Reading};
 use super::staging::Parts;
@@ -40,14 +40,16 @@ impl Client {
     pub async fn plan_edit<E: Editor>(&self, title: &Name, editor: &mut E) -> Result<Option<Plan>, E::Error> {
         let needs_quorum =
             editor.scope().is_none_or(|scope| scope.iter().any(|(name, rtype)| affects_keys(name, *rtype)));
-        if needs_quorum {
-            self.catch_up(title).await.map_err(EditError::from)?;
-        }
+        let catch_up = async { Ok(if needs_quorum { self.catch_up_with_sequence(title).await } else { Ok(None) }) };
+        // If both fail, the editor's error is the more specific one.
+        let ((), confirmed) = tokio::try_join!(editor.prepare(), catch_up)?;
+        let confirmed = confirmed.map_err(EditError::from)?;
         let Reading { sequence, plan } = editor.plan().await?;
         // Unless a quorum is going to confirm an operation, the caller learns from this read alone that a key is gone.
         let is_confirmed_later =
             matches!(&plan, Ok(Some(it)) if Confirmation::of_changes(&it.changes) == Confirmation::Quorum);
-        if needs_quorum && !is_confirmed_later {
+        let is_confirmed = confirmed.is_some() && confirmed == sequence;
+        if needs_quorum && !is_confirmed && !is_confirmed_later {
             self.confirm_read(title, sequence).await.map_err(EditError::from)?;
         }
         Ok(plan?.filter(|plan| !plan.changes.is_empty()))
@@ -171,10 +173,12 @@ impl<E: Editor> Run<'_, E> {
         let can_stage = self.attempts.conflicts > 0 && !self.is_delegated && self.can_stage().await?;
         self.attempts.max_bytes = if can_stage { MAX_STAGED_UPDATE } else { ONE_OPERATION };
         let delegates = protection.meant().map(|protection| protection.delegates).unwrap_or_default();
+        self.attempts.has_delegates = !delegates.is_empty();
         let is_delegated = |change: &RecordChange| {
-            delegates
-                .iter()
-                .any(|it| it.reaches(self.attempts.version, Titles::Prefixes, change.name(), change.place().1))
+            delegates.iter().any(|it| {
+                deletes_cut(change)
+                    || it.reaches(self.attempts.version, Titles::Prefixes, change.name(), change.place().1)
+            })
         };
         // Unless a delegated key could void it, a draft remains a `Set`, which co-signers can review with any release.
         let before =

@@ -6,16 +6,15 @@
 use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use super::{Questions, Reply, ask_all};
+use super::poll::{Next, Replies};
 use crate::listing::owner_query;
 use crate::report::{Answer, TitleReport};
 use crate::submit::Confirmation;
-use crate::throttling::Throttling;
 use crate::transport::Transport;
 use crate::{Agreed, Client, NotConfirmed};
-use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
+use torrens_core::committee::{Committee, ReplicaId};
 use torrens_registry::directory::operation::Action;
 use torrens_state::vote::Votes;
 use torrens_zone::name::Name;
@@ -31,19 +30,27 @@ impl Client {
     /// Unstable: makes later reads of the title reflect every change to it that a quorum has confirmed.
     #[doc(hidden)]
     pub async fn catch_up(&self, title: &Name) -> Result<(), NotConfirmed> {
+        self.catch_up_with_sequence(title).await.map(drop)
+    }
+
+    /// Like [`Self::catch_up`]. Returns the title's sequence number if a quorum reported the same version.
+    pub(crate) async fn catch_up_with_sequence(&self, title: &Name) -> Result<Option<u64>, NotConfirmed> {
         let (path, _) = owner_query(title, &[]);
         // Replicas may never agree on the version of a busy title, and those of an idle cluster rest at different heights.
         let counter = |committee: Committee| {
             let (mut versions, mut heights) = (Votes::new(committee.clone(), 0), Heights::default());
             move |id: ReplicaId, Answer { height, agreed_time, body }: Answer<Option<TitleReport>>| {
-                versions.cast(id, Answer { height, agreed_time, body: body.map(|title| title.head) });
+                versions.cast(id, Answer { height, agreed_time, body: body.map(|title| (title.sequence, title.head)) });
                 heights.note(id, height);
-                versions.settled().map(|agreed| agreed.height).or_else(|| heights.crossed(&committee))
+                let settled =
+                    versions.settled().map(|agreed| (agreed.height, agreed.body.map(|(sequence, _)| sequence)));
+                settled.or_else(|| Some((heights.crossed(&committee)?, None)))
             }
         };
-        let height = self.poll(&path, Route::Required, counter).await?.ok_or_else(|| self.unsupported())?;
+        let (height, sequence) =
+            self.poll_quorum(&path, Route::Required, counter).await?.ok_or_else(|| self.unsupported())?;
         self.seen.raise(height);
-        Ok(())
+        Ok(sequence)
     }
 
     /// Unstable: waits until a quorum has reached this sequence number of the title, or with `None`, has no such title.
@@ -113,12 +120,12 @@ impl Client {
                 votes.settled().filter(|agreed| agreed.height >= floor)
             }
         };
-        let agreed = self.poll(path, route, counter).await?;
+        let agreed = self.poll_quorum(path, route, counter).await?;
         Ok(agreed.inspect(|agreed| self.seen.raise(agreed.height)))
     }
 
     /// Passes the replies to a counter until it has a result. Each epoch gets a new counter.
-    async fn poll<T, R, C>(
+    async fn poll_quorum<T, R, C>(
         &self,
         path: &str,
         route: Route,
@@ -144,33 +151,23 @@ impl Client {
         mut count: impl FnMut(ReplicaId, Answer<T>) -> Option<R>,
         deadline: Instant,
     ) -> Result<Option<R>, NotConfirmed> {
-        let committee = transport.committee();
-        let mut questions: Questions<T> = ask_all(&transport.for_quorum_read(), path);
-        let (mut answered, mut unsupported) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
-        let (mut throttled, mut until) = (Throttling::default(), deadline);
-        while let Ok(Some((id, reply))) = timeout_at(until, questions.replies.recv()).await {
-            match reply {
-                Reply::Answer(answer) => {
-                    answered.insert(id);
-                    if let Some(result) = count(id, answer) {
-                        self.linger(questions.tasks);
-                        return Ok(Some(result));
-                    }
-                }
-                Reply::UnknownRoute if route == Route::Optional => {
-                    unsupported.insert(id);
-                    if committee.is_kernel(unsupported) {
-                        return Ok(None);
-                    }
-                    // During an upgrade, one replica may be old while another is down.
-                    until = deadline - self.timeout / 2;
-                }
-                Reply::Throttled(message) => throttled.note(id, &message),
-                Reply::UnknownRoute | Reply::Halted | Reply::Failed => {}
+        let (committee, mut result) = (transport.committee(), None);
+        let is_optional = route == Route::Optional;
+        let step = |replies: &Replies, id, answer: Option<Answer<T>>| {
+            result = answer.and_then(|answer| count(id, answer));
+            if result.is_some() || is_optional && committee.is_kernel(replies.unsupported) {
+                Next::Stop
+            } else if is_optional && !replies.unsupported.is_empty() {
+                // During an upgrade, one replica may be old while another is down.
+                Next::StopBy(deadline - self.timeout / 2)
+            } else {
+                Next::Continue
             }
-        }
-        if !unsupported.is_empty() {
-            return Ok(None);
+        };
+        let Replies { answered, unsupported, throttled, .. } =
+            self.poll(&transport.for_quorum_read(), path, deadline, step).await;
+        if result.is_some() || is_optional && !unsupported.is_empty() {
+            return Ok(result);
         }
         Err(self.not_confirmed(format!(
             "{} of {} replicas answered, but no quorum agreed on the current state; see \
