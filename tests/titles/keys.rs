@@ -1,7 +1,7 @@
 //! Publishing, looking up and withdrawing keys.
 
 mod files;
-mod fronts;
+pub(super) mod fronts;
 mod pins;
 mod programs;
 mod quorums;

@@ -14,7 +14,7 @@ use torrens_client::internal::grants::Timing;
 use torrens_client::report::protection::{WaitingReport, in_units};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::protection::Protection;
-use torrens_registry::internal::access::{Grant, RecordKind};
+use torrens_registry::internal::access::{ChallengeAliases, Grant, RecordKind};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 
@@ -34,6 +34,8 @@ pub struct Change {
     pub surviving: Vec<Entry>,
     /// After a revocation, the serial numbers of the title's revoked certificates that do not fit into the CRL.
     pub(super) missing_from_crl: Vec<String>,
+    /// `lock` or `recovery`, if the request named such keys and the title now has none.
+    pub(super) missing_parties: Vec<&'static str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
@@ -75,7 +77,7 @@ impl Change {
     /// The grants among removed and added record lines. A new TTL changes no access.
     pub fn of_records(removed: &[String], added: &[String]) -> Self {
         let entries = |lines: &[String]| -> BTreeSet<Entry> {
-            let records = lines.iter().filter_map(|line| granting_record(line));
+            let records = lines.iter().filter_map(|line| granting_record(line, &ChallengeAliases::default()));
             records.map(|(kind, record)| Entry::of_record(kind, &record)).collect()
         };
         let (removed, added) = (entries(removed), entries(added));
@@ -116,6 +118,12 @@ impl Change {
                 Timing::Never => "These keys are not enough for this change of access".into(),
             };
             text = format!("{heading}:\n{text}");
+        }
+        for party in &self.missing_parties {
+            text += &format!(
+                "The name now has no {party} key, because another request removed the one that this request names. Set \
+                 one at once with `torrens title protect --{party}`.\n"
+            );
         }
         if !self.surviving.is_empty() {
             text += "This access remains. End any that you do not recognize with `torrens title access --remove`:\n";

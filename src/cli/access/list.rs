@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use crate::cli::operation::{missing_title, protection_of};
 use crate::cli::output::{Failure, Report};
 use crate::cli::spinner::spinner;
-use torrens_client::internal::grants::{Entry, certifies, certifies_any, consent_text};
+use torrens_client::internal::grants::{Entry, consent_text};
 use torrens_client::limits::MAX_CERTIFICATE_PAGE;
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::ListedCertificate;
@@ -18,12 +18,13 @@ use torrens_registry::ca::acme::consent::Consents;
 use torrens_registry::ca::crl::{Serial, serial_from_text};
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
-use torrens_registry::internal::access::{Access, Grant, Record, RecordKind};
+use torrens_registry::internal::access::{Access, ChallengeAliases, Grant, Record, RecordKind};
 use torrens_zone::case::Case;
 use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
 use torrens_zone::rdata::rtype_from_text;
+use torrens_zone::rrset::Rtype;
 
 #[derive(Clone)]
 pub struct AccessList {
@@ -141,17 +142,15 @@ impl AccessList {
         let reached: BTreeSet<&Record> = access.within_reach(Titles::Prefixes, key).into_iter().collect();
         let (inside, outside): (Vec<_>, Vec<_>) = self.records.iter().partition(|(_, it)| reached.contains(it));
         let consents = Consents::read(outside.iter().filter_map(|(_, it)| Some((it.name.clone(), consent_text(it)?))));
-        let delegations = || self.protection.delegates.iter().filter(|it| it.key == *key);
+        let scope = self.aliases().scope(self.protection.delegates.iter().filter(|it| it.key == *key));
         let certificates = self.certificates.iter().filter(|(_, certificate)| {
             let Some(account) = &certificate.line.account else { return false };
             let authorized = consents.of_thumbprint(account, (&self.title.zone, &self.title.name), self.now);
             let Some(names) = &certificate.names else {
-                return !authorized.include(&self.title.name)
-                    && delegations().any(|it| certifies_any(it, self.version));
+                return !authorized.include(&self.title.name) && scope.includes_any_host();
             };
             let names: Vec<Name> = names.iter().filter_map(|it| subject_name(it)).collect();
-            !names.iter().all(|name| authorized.include(name))
-                && delegations().any(|delegate| names.iter().any(|name| certifies(delegate, self.version, name)))
+            !names.iter().all(|name| authorized.include(name)) && names.iter().any(|name| scope.includes(name))
         });
         let records = inside.into_iter().map(|(kind, record)| Grant::Record(*kind, record.clone()));
         records.chain(certificates.map(|(serial, _)| Grant::Certificate(*serial))).collect()
@@ -165,7 +164,11 @@ impl AccessList {
     }
 
     pub fn entry(&self, grant: &Grant) -> Entry {
-        Entry::of(grant, &self.protection, self.version, &self.certificates)
+        Entry::of(grant, &self.protection, self.version, || self.aliases(), &self.certificates)
+    }
+
+    fn aliases(&self) -> ChallengeAliases {
+        ChallengeAliases::new(self.records.iter().map(|(_, record)| record))
     }
 }
 
@@ -179,17 +182,24 @@ fn subject_name(host: &str) -> Option<Name> {
 
 /// The title's records that grant access or hand control to another server.
 pub fn granting_records(title: &TitleReport) -> impl Iterator<Item = (RecordKind, Record)> {
-    title.records.iter().filter_map(|line| granting_record(line))
+    let cnames = title.records.iter().filter_map(|line| parse_if(line, |_, rtype| rtype == Rtype::CNAME));
+    let aliases = ChallengeAliases::new(&cnames.collect::<Vec<_>>());
+    title.records.iter().filter_map(move |line| granting_record(line, &aliases))
 }
 
 /// Reads a line of a title's report. Returns `None` for a record that grants nothing.
-pub fn granting_record(line: &str) -> Option<(RecordKind, Record)> {
+pub fn granting_record(line: &str, aliases: &ChallengeAliases) -> Option<(RecordKind, Record)> {
+    let record = parse_if(line, |name, rtype| RecordKind::of(name, rtype).is_some() || aliases.is_target(name))?;
+    Some((aliases.kind(&record.name, record.rtype, &record.rdata)?, record))
+}
+
+fn parse_if(line: &str, is_selected: impl Fn(&Name, Rtype) -> bool) -> Option<Record> {
     let mut fields = line.splitn(5, ' ');
     let (name, rtype) = (Name::parse(fields.next()?, None).ok()?, rtype_from_text(fields.nth(2)?)?);
-    let kind = RecordKind::of(&name, rtype)?;
+    is_selected(&name, rtype).then_some(())?;
     let text = format!(". 0 IN {rtype} {}", fields.next().unwrap_or_default());
     let parsed = check_records_with(Case::Preserved, &[text], &Name::root(), 0).ok();
     // A record that this release cannot parse is still listed.
     let rdata = parsed.and_then(|(rrsets, _)| rrsets.first()?.1.rdatas().first().cloned()).unwrap_or_default();
-    Some((kind, Record { name, rtype, rdata }))
+    Some(Record { name, rtype, rdata })
 }

@@ -12,6 +12,7 @@ use torrens_client::internal::grants::Timing;
 use torrens_client::report::protection::WaitingReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_registry::internal::access::AccessRequest;
 
@@ -27,6 +28,8 @@ pub struct Plan {
     pub before: AccessList,
     pub change: Change,
     signers: Vec<PublicKey>,
+    /// The protection that the request asks for.
+    requested: Option<Protection>,
     /// A pending request that has to be cancelled first.
     conflict: Option<WaitingReport>,
 }
@@ -64,7 +67,9 @@ impl Preview {
         let mut change = Change::between(&before, &after, &signers);
         change.timing = timing;
         review::forecast(&change);
-        Ok(Plan { before, change, signers, conflict })
+        let is_protect = matches!(action, Action::Protect { .. } | Action::ProtectWithCertificates { .. });
+        let requested = is_protect.then_some(after.protection);
+        Ok(Plan { before, change, signers, requested, conflict })
     }
 
     /// Runs an action that does not depend on the title's current keys. The caller adds the change to its report of an
@@ -132,6 +137,8 @@ impl Plan {
         let mut observed = Change::between(&self.before, &after, &self.signers);
         let Some(seconds) = accepted.delay(&after.title) else {
             observed.applied = true;
+            observed.missing_parties =
+                self.requested.iter().flat_map(|it| missing_parties(it, &after.protection)).collect();
             if observed.count_removed(Kind::Certificate) > 0 {
                 observed.missing_from_crl = warn_of_unlisted(client, &after.title.name).await;
             }
@@ -140,4 +147,10 @@ impl Plan {
         (predicted.timing, predicted.ended_requests) = (Timing::Delayed { seconds }, observed.ended_requests);
         predicted
     }
+}
+
+/// An overtaken request restores no removed key, and a report of a theft keeps no unseen one. That can leave none.
+fn missing_parties(requested: &Protection, result: &Protection) -> Vec<&'static str> {
+    let parties = [("lock", &requested.lock, &result.lock), ("recovery", &requested.recovery, &result.recovery)];
+    parties.into_iter().filter(|(_, asked, got)| asked.is_some() && got.is_none()).map(|(party, ..)| party).collect()
 }

@@ -113,6 +113,11 @@ pub(super) fn delegated(title: &TitleReport, signers: &[PublicKey]) -> Option<Pr
     protection(title).filter(|it| !is_owner(it, signers) && is_delegate(it, signers))
 }
 
+/// Whether the signers are the owners of a title that has delegated keys.
+pub(super) fn overrules_delegates(title: &TitleReport, signers: &[PublicKey]) -> bool {
+    protection(title).is_some_and(|it| is_owner(&it, signers) && !it.delegates.is_empty())
+}
+
 /// A warning if the signers are neither the owners nor delegates.
 pub(super) fn unknown_signers(title: &TitleReport, signers: &[PublicKey]) -> Option<Notice> {
     let is_unknown = protection(title).is_some_and(|it| !is_owner(&it, signers) && !is_delegate(&it, signers));

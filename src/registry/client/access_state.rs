@@ -19,6 +19,8 @@ pub struct AccessState {
     pub unlisted: Vec<String>,
     /// The thumbprints of the ACME accounts that have lost a consent record, unless it was published again.
     pub removed_accounts: Vec<String>,
+    /// A missing consent that was last seen before this sequence number counts as removed too.
+    pub consents_removed_before: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -105,8 +105,6 @@ pub const AUTHORIZATIONS_PER_CERTIFICATE: usize = 4;
 pub const CERTIFICATES_PER_KEY_CHANGE: usize = 2;
 const _: () = assert!(MAX_CERTIFICATES_PER_TITLE * AUTHORIZATIONS_PER_CERTIFICATE == MAX_AUTHORIZATIONS_PER_TITLE);
 const _: () = assert!(MAX_CERTIFICATES_PER_TITLE / CERTIFICATES_PER_KEY_CHANGE == MAX_KEY_CHANGES_PER_TITLE);
-/// CNAME records followed from the name of a challenge record.
-pub const MAX_CHALLENGE_ALIASES: usize = 8;
 
 // --- Key generation in a running cluster ---
 

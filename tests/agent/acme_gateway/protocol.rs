@@ -213,6 +213,24 @@ fn a_removed_consent_returns_only_through_an_owner() {
     fleet.bed.run(&format!("title rekey {NAME} --stolen --key d.key --new-key e.key")).ok();
     fleet.start("--key e.key");
     account.order(&fleet, &[NAME], None).refused("unauthorized");
+
+    // The thief rekeys first, and then pushes the deleted consent out of the replicas' list.
+    fleet.bed.run(&allow.replace("alice.key", "e.key")).ok();
+    fleet.bed.await_execution(0..4);
+    account.order(&fleet, &[NAME], None).ok();
+    fleet.bed.key("f");
+    fleet.bed.key("g");
+    fleet.bed.run(&format!("title rekey {NAME} --key e.key --new-key f.key")).ok();
+    let flood = (0..torrens_registry::limits::MAX_REMOVED_CONSENTS)
+        .map(|it| format!("_validation-persist.h{} TXT {it}", it % 8));
+    let flood: Vec<String> = flood.collect();
+    fleet
+        .bed
+        .run_with(&format!("title add {NAME} --key f.key"), &Vec::from_iter(flood.iter().map(String::as_str)))
+        .ok();
+    fleet.bed.run(&format!("title rekey {NAME} --stolen --key f.key --new-key g.key")).ok();
+    fleet.start("--key g.key");
+    account.order(&fleet, &[NAME], None).refused("unauthorized");
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! Revoking a certificate for keyCompromise, and unblocking its key.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Scene;
+use crate::titles::keys::fronts::{Fronts, Mode};
 use crate::titles::signing::shell;
 
 #[test]
@@ -47,4 +48,33 @@ fn a_compromised_key_is_blocked_until_an_owner_unblocks_it() {
     assert_eq!(title.json("cert blocked NAME")["blocked_keys"], json!([]));
     title.all(&[&format!("{issue} --if-due --state server"), &format!("{issue} --if-due")]);
     assert_eq!(title.access(), "certificate certificate owner:a");
+}
+
+/// Proxies report the overflow, because a real one takes 100,000 revocations.
+#[test]
+fn an_owner_learns_of_revocations_that_the_crl_omits() {
+    const SERIAL: &str = "4f00000000000000000000000000000000000001";
+    let (scene, watch) = (Scene::start(""), "title watch NAME --once --json");
+    let issue = "cert issue NAME --key a.key --csr tls.csr --out chain.pem";
+    let (title, fronts) = (scene.title("full", &[watch]), Fronts::start(&scene.bed));
+    fronts.set([Mode::FullCrl(SERIAL); 4]);
+    for revoke in
+        ["cert revoke NAME --key a.key --cert chain.pem", "title rekey NAME --stolen --key a.key --new-key new.key"]
+    {
+        title.all(&[issue]);
+        let run = title.run(&format!("{revoke} --json"));
+        assert!(run.err.contains("the CRL is full") && run.err.contains(SERIAL), "{run:?}");
+        assert_eq!(serde_json::from_str::<Value>(&run.ok()).unwrap()["access"]["missing_from_crl"], json!([SERIAL]));
+    }
+    for list in ["title access NAME", "cert list NAME"] {
+        assert_eq!(title.json(list)["missing_from_crl"], json!([SERIAL]), "{list}");
+    }
+    for _ in 0..2 {
+        let run = title.run(watch);
+        let mut events = run.out.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let serials = events.find(|it| it["event"] == "crl-full").map(|it| it["serials"].clone());
+        assert_eq!((run.code, serials), (1, Some(json!([SERIAL]))), "{run:?}");
+    }
+    fronts.set([Mode::Correct; 4]);
+    assert_eq!(title.run(watch).ok(), "");
 }

@@ -2,7 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use torrens_registry::limits::MAX_NAMES_BELOW_CUT;
+
 use super::{LOCKED, Scene, TWO_OF_THREE};
+use crate::support::eventually;
 use crate::titles::signing::at_terminal;
 
 const DELEGATE: &str = "title protect NAME --key a.key --delegate d.key=@";
@@ -189,4 +192,58 @@ fn the_list_says_what_a_delegated_key_can_grant() {
             "{scope}: {can}"
         );
     }
+}
+
+#[test]
+fn the_list_and_a_removal_follow_challenge_aliases() {
+    let scene = Scene::start("");
+    let title = scene.title(
+        "aliased",
+        &[
+            "title protect NAME --key a.key --delegate d.key=_auth:TXT",
+            "title add NAME --key a.key '_acme-challenge.www CNAME hop' 'hop CNAME _auth'",
+            &format!("title add NAME --key d.key '_auth TXT {}' '_auth TXT other'", "a".repeat(43)),
+        ],
+    );
+    assert!(title.run("title access NAME").ok().contains("get certificates through ACME"));
+    for option in [" --dry-run", ""] {
+        let report = title.json(&format!("title access NAME --key a.key --remove d.key{option}"));
+        assert_eq!(scene.summary(&report["access"]["removed"]), "acme-challenge delegate:d");
+    }
+    assert_eq!(title.access(), "challenge-alias challenge-alias owner:a");
+}
+
+#[test]
+fn a_delegates_records_do_not_block_the_deletion_of_ns_records() {
+    let scene = Scene::start("");
+    let ds = format!("title add NAME --key d.key 'sub DS 1 15 2 {}'", "0".repeat(64));
+    let title = scene.title("cut", &[DELEGATE, "title add NAME --key a.key 'sub NS ns.example.'", &ds]);
+    let hosts: String = (0..=MAX_NAMES_BELOW_CUT).map(|host| format!("h{host}.sub 60 TXT x\n")).collect();
+    std::fs::write(scene.bed.file("hosts.zone"), hosts).unwrap();
+    title.all(&["title set NAME --key d.key --file hosts.zone"]);
+    for option in [" --dry-run", ""] {
+        let report = title.json(&format!("title set NAME --key a.key 'sub A 192.0.2.1' --delete sub NS{option}"));
+        assert_eq!(report["removed"].as_array().unwrap().len(), 2, "{report}");
+    }
+    assert_eq!(title.access(), "delegate:d owner:a");
+}
+
+#[test]
+fn a_stale_rescue_says_that_it_left_no_lock() {
+    let scene = Scene::start("");
+    let title = scene.title(
+        "unlocked",
+        &[
+            &format!("{LOCKED} --delay 1s"),
+            "title rekey NAME --stolen --key a.key --cosigner rec.key --new-key new.key > draft",
+            "title protect NAME --key a.key --key d.key --lock d.key",
+        ],
+    );
+    eventually("the thief replaces the lock", || {
+        let run = title.run("title complete NAME --key a.key");
+        if run.code == 0 { Ok(()) } else { Err(format!("{run:?}")) }
+    });
+    let report = title.run("title sign draft --key rec.key --yes").ok();
+    assert!(report.contains("The name now has no lock key"), "{report}");
+    assert_eq!(title.access(), "owner:new recovery:rec");
 }

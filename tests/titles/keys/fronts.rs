@@ -37,6 +37,8 @@ pub enum Mode {
     Old,
     /// Never reports the same version of a title twice, as if it changed between any two requests.
     Busy,
+    /// Reports that the revocation with this serial number does not fit into the CRL.
+    FullCrl(&'static str),
 }
 
 struct Shared {
@@ -135,6 +137,14 @@ async fn answer(State(front): State<Front>, request: Request) -> Result<(StatusC
         let mut reply: Value = serde_json::from_slice(&body).unwrap();
         reply["body"]["sequence"] = number.into();
         reply["body"]["head"] = format!("{number:064x}").into();
+        body = reply.to_string().into();
+    }
+    if let Mode::FullCrl(serial) = mode
+        && status == StatusCode::OK
+        && path.ends_with("/access")
+    {
+        let mut reply: Value = serde_json::from_slice(&body).unwrap();
+        reply["body"]["unlisted"] = vec![serial].into();
         body = reply.to_string().into();
     }
     Ok((status, body))

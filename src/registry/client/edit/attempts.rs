@@ -9,6 +9,7 @@
 //! | 17 | The operation forbids overtaking, unless it is a draft | The guard is dropped |
 //! | Earlier | None | |
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::batches::ONE_OPERATION;
@@ -21,7 +22,7 @@ use torrens_registry::directory::update::Records;
 use torrens_registry::internal::access::{AccessRequest, Condition, Record, Removal};
 use torrens_registry::internal::strictly_after;
 use torrens_zone::name::Name;
-use torrens_zone::rrset::Rrset;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// The attempts at one operation.
 #[derive(Clone, Debug)]
@@ -34,19 +35,38 @@ pub struct Attempts {
     pub(super) max_bytes: usize,
     /// The number of attempts that came too late.
     pub(super) conflicts: usize,
+    /// Whether the title may have delegated keys.
+    pub(super) has_delegates: bool,
     is_draft: bool,
+    /// Whether a delegated key can obstruct the last attempt: see [`deletes_cut`].
+    can_be_obstructed: bool,
+    /// Whether an attempt was refused for that reason.
+    is_obstructed: bool,
 }
 
 impl Attempts {
     /// A draft waits for co-signers, so it gets one attempt, and is likely to be overtaken.
     pub fn new(version: u16, is_draft: bool) -> Self {
-        Self { version, conditions: None, max_bytes: ONE_OPERATION, conflicts: 0, is_draft }
+        Self {
+            version,
+            conditions: None,
+            max_bytes: ONE_OPERATION,
+            conflicts: 0,
+            has_delegates: true,
+            is_draft,
+            can_be_obstructed: false,
+            is_obstructed: false,
+        }
     }
 
     /// Turns a `Set` operation that was computed from `before` into the one to sign. Returns whether replicas will keep
     /// it from overwriting a concurrent change.
-    pub fn bind(&self, operation: &mut Operation, is_protected: bool, before: &Records) -> bool {
+    pub fn bind(&mut self, operation: &mut Operation, is_protected: bool, before: &Records) -> bool {
         let (Action::Set { changes }, true) = (&operation.action, is_protected) else { return true };
+        let cuts: BTreeSet<&Name> = changes.iter().filter(|it| deletes_cut(it)).map(RecordChange::name).collect();
+        let adds_orphan = |change: &RecordChange| matches!(change, RecordChange::Put { name, rrset } if rrset.rtype == Rtype::DS && cuts.contains(name));
+        self.can_be_obstructed = self.has_delegates && !cuts.is_empty() && !changes.iter().any(adds_orphan);
+        self.is_obstructed &= self.conflicts > 0;
         let is_starved = self.conflicts >= MAX_STRICT_TRIES;
         if self.version < WITH_ACCESS_CONTROL {
             let must_pass = is_starved && changes.iter().any(|change| !removed(change, before).is_empty());
@@ -56,9 +76,9 @@ impl Attempts {
             }
             return is_strict;
         }
-        let removal = match &self.conditions {
-            Some(conditions) => is_starved.then(|| {
-                let mut removal = Removal { conditions: conditions.clone(), ..restate(changes, before) };
+        let removal = match self.conditions.clone().or_else(|| self.is_obstructed.then(Vec::new)) {
+            Some(conditions) => (is_starved || self.is_obstructed).then(|| {
+                let mut removal = Removal { conditions, ..restate(changes, before) };
                 // So far, any change of the title was a conflict. Now only those of the same RRsets are.
                 let is_last_resort = !removal.records.is_empty() && self.conflicts >= 2 * MAX_STRICT_TRIES;
                 if !removal.added.is_empty() && !is_last_resort {
@@ -85,13 +105,21 @@ impl Attempts {
     /// Takes the code of a refusal. Returns whether to read the title and try again.
     pub fn retry(&mut self, code: &str) -> bool {
         self.conflicts += 1;
-        came_too_late(code) && !self.is_draft && self.conflicts < MAX_UPDATE_TRIES
+        let is_first_obstruction = code == "delegation-conflict" && self.can_be_obstructed && !self.is_obstructed;
+        self.is_obstructed |= is_first_obstruction;
+        (came_too_late(code) || is_first_obstruction) && !self.is_draft && self.conflicts < MAX_UPDATE_TRIES
     }
 }
 
 /// The pause after this many conflicts. It is random, so that competing clients spread out.
 pub fn backoff(conflicts: usize, random: u64) -> Duration {
     Duration::from_millis(random % (50 << conflicts.min(8)))
+}
+
+/// Replicas refuse such a change in a `Set` if the name has DS records or too many names below it, both of which a
+/// delegated key can add. They accept it from the owners as a removal.
+pub(super) fn deletes_cut(change: &RecordChange) -> bool {
+    matches!(change, RecordChange::Delete { rtype: Rtype::NS, .. })
 }
 
 fn removed(change: &RecordChange, before: &Records) -> Vec<Record> {
@@ -133,7 +161,6 @@ mod tests {
     use torrens_core::crypto::digest::Digest;
     use torrens_core::time::Timestamp;
     use torrens_registry::directory::update::testing::{name, records};
-    use torrens_zone::rrset::Rtype;
 
     #[test]
     fn each_attempt_signs_the_safest_form_that_cannot_starve_a_removal() {
@@ -175,7 +202,7 @@ mod tests {
                 action: Action::Set { changes: edit.changes(&before) },
             };
             let conditions = (mode == "conditional").then(|| vec![Condition::Present(name("alice"), None)]);
-            let attempts = Attempts { conflicts, conditions, ..Attempts::new(version, mode == "draft") };
+            let mut attempts = Attempts { conflicts, conditions, ..Attempts::new(version, mode == "draft") };
             let is_guarded = attempts.bind(&mut operation, mode != "unprotected", &before);
             let form = match AccessRequest::from_action(&operation.action) {
                 _ if !is_guarded => "unguarded".into(),

@@ -5,7 +5,6 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::certifies_any;
 use crate::keys::record::{KeyRecord, Purpose};
 use crate::report::pages::ListedCertificate;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -13,7 +12,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::{account, consent};
 use torrens_registry::ca::crl::Serial;
 use torrens_registry::directory::protection::{Delegate, Party, Protection};
-use torrens_registry::internal::access::{Grant, Record, RecordKind};
+use torrens_registry::internal::access::{ChallengeAliases, Grant, Record, RecordKind};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 use torrens_zone::rdata::rdata_to_text;
@@ -112,6 +111,9 @@ impl Entry {
             RecordKind::SigningKey => (Kind::PublishedKey(Purpose::Signing), format!("sign as {host}")),
             RecordKind::TlsKey => (Kind::PublishedKey(Purpose::Tls), format!("pass DANE checks of {name} {rtype}")),
             RecordKind::Consent => (Kind::AcmeAccount, format!("order certificates under {host}")),
+            RecordKind::Challenge if RecordKind::of(name, rtype) != Some(kind) => {
+                (Kind::AcmeChallenge, format!("pass an ACME challenge through an alias to {name}"))
+            }
             RecordKind::Challenge => (Kind::AcmeChallenge, format!("pass an ACME challenge for {host}")),
             RecordKind::ChallengeAlias => {
                 (Kind::ChallengeAlias, format!("answer ACME challenges through {name} {rtype}"))
@@ -151,6 +153,7 @@ impl Entry {
         grant: &Grant,
         protection: &Protection,
         version: u16,
+        aliases: impl FnOnce() -> ChallengeAliases,
         certificates: &BTreeMap<Serial, ListedCertificate>,
     ) -> Self {
         match grant {
@@ -161,7 +164,7 @@ impl Entry {
                 scope: Scope::Title { threshold: 1 },
                 can: "accept the name and become its only owner".into(),
             },
-            Grant::Delegate(delegate) => Self::of_delegate(delegate, version),
+            Grant::Delegate(delegate) => Self::of_delegate(delegate, version, &aliases()),
             Grant::Record(kind, record) => Self::of_record(*kind, record),
             Grant::Certificate(serial) => Self::of_certificate(&certificates[serial]),
         }
@@ -185,7 +188,7 @@ impl Entry {
         Self { kind, id: key.to_string(), scope: Scope::Title { threshold }, can }
     }
 
-    fn of_delegate(delegate: &Delegate, version: u16) -> Self {
+    fn of_delegate(delegate: &Delegate, version: u16, aliases: &ChallengeAliases) -> Self {
         let Delegate { key, name, types } = delegate;
         let types: Vec<String> = types.iter().map(ToString::to_string).collect();
         let listed = if types.is_empty() { "all".into() } else { types.join(", ") };
@@ -197,7 +200,7 @@ impl Entry {
         }) {
             can += "; publish login keys";
         }
-        if certifies_any(delegate, version) {
+        if aliases.scope([delegate]).includes_any_host() {
             can += "; get certificates through ACME";
         }
         Self { kind: Kind::Delegate, id: key.to_string(), scope: Scope::Subtree { name: name.clone(), types }, can }

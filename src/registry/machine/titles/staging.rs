@@ -2,30 +2,37 @@
 //!
 //! A part is deleted when its commit is accepted, after it expires, or when newer parts need the space. Evicting the
 //! oldest, instead of refusing new ones, keeps one owner from occupying the space: to displace a part, it must have
-//! [`MAX_STAGED_BYTES`] ordered before that part's commit.
+//! [`MAX_STAGED_BYTES`] ordered before that part's commit. From version 18, that takes several writers, because each
+//! evicts its own parts beyond [`MAX_STAGED_BYTES_PER_WRITER`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{MAX_OPERATION, MAX_STAGED_BYTES};
+use crate::limits::{MAX_OPERATION, MAX_STAGED_BYTES, MAX_STAGED_BYTES_PER_WRITER};
 use crate::machine::{Executed, Machine};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::crypto::digest::Digest;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{RecordChange, VerifiedOperation};
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::access::AccessRequest;
 use torrens_registry::protocol::outcome::Accepted;
+use torrens_zone::name::Name;
 
 /// The key prefix of the rows in [`Table::Meta`]. The part's digest follows.
 const ROW: &[u8] = b"staged-part/";
 /// The fewest bytes that a part counts as, which bounds their number.
 const MIN_PART: usize = 4096;
+
+/// A title, with a delegated key or `None` for its owners.
+type Writer = (Name, Option<PublicKey>);
 
 #[derive(Serialize, Deserialize)]
 struct Part {
@@ -34,12 +41,38 @@ struct Part {
     /// Encoded, because decoded changes can take ten times the memory.
     #[serde(with = "codec::bytes")]
     changes: Vec<u8>,
+    /// Follows the other fields in the row, from protocol version 18.
+    #[serde(skip)]
+    writer: Option<Writer>,
+}
+
+impl Part {
+    fn size(&self) -> usize {
+        self.changes.len().max(MIN_PART)
+    }
+
+    fn to_row(&self) -> Vec<u8> {
+        self.writer.as_ref().map_or_else(|| codec::encode(self), |writer| codec::encode(&(self, writer)))
+    }
+
+    fn from_row(row: &[u8]) -> Option<Self> {
+        let with_writer = |(part, writer): (Self, Writer)| Self { writer: Some(writer), ..part };
+        codec::decode(row, usize::MAX).map(with_writer).or_else(|_| codec::decode(row, usize::MAX)).ok()
+    }
+}
+
+/// The parts of one writer.
+#[derive(Default)]
+struct Usage {
+    positions: BTreeSet<u64>,
+    bytes: usize,
 }
 
 #[derive(Default)]
 pub(crate) struct Staging {
     parts: BTreeMap<Digest, Part>,
     by_position: BTreeMap<u64, Digest>,
+    by_writer: BTreeMap<Writer, Usage>,
     bytes: usize,
 }
 
@@ -49,27 +82,47 @@ impl Staging {
         let mut staging = Self::default();
         for (key, value) in meta.range(ROW.to_vec()..) {
             let Some(digest) = key.strip_prefix(ROW) else { break };
-            staging.index(Digest(digest.try_into().ok()?), codec::decode(value, usize::MAX).ok()?);
+            staging.index(Digest(digest.try_into().ok()?), Part::from_row(value)?);
         }
         Some(staging)
     }
 
     fn index(&mut self, digest: Digest, part: Part) {
-        self.bytes += part.changes.len().max(MIN_PART);
+        self.bytes += part.size();
+        if let Some(writer) = &part.writer {
+            let usage = self.by_writer.entry(writer.clone()).or_default();
+            usage.positions.insert(part.position);
+            usage.bytes += part.size();
+        }
         self.by_position.insert(part.position, digest);
         self.parts.insert(digest, part);
     }
 
     fn insert(&mut self, digest: Digest, part: Part, rows: &mut Vec<Row>) {
         self.remove(&digest, rows);
-        rows.push(Row::put(Table::Meta, [ROW, &digest.0].concat(), codec::encode(&part)));
+        rows.push(Row::put(Table::Meta, [ROW, &digest.0].concat(), part.to_row()));
+        while let Some(usage) = part.writer.as_ref().and_then(|writer| self.by_writer.get(writer))
+            && usage.bytes + part.size() > MAX_STAGED_BYTES_PER_WRITER
+            && let Some(&oldest) = usage.positions.first().and_then(|position| self.by_position.get(position))
+        {
+            self.remove(&oldest, rows);
+        }
         self.index(digest, part);
         self.expire(Timestamp(0), rows);
     }
 
     fn remove(&mut self, digest: &Digest, rows: &mut Vec<Row>) {
         if let Some(part) = self.parts.remove(digest) {
-            self.bytes -= part.changes.len().max(MIN_PART);
+            self.bytes -= part.size();
+            if let Some(writer) = &part.writer
+                && let Some(usage) = self.by_writer.get_mut(writer)
+            {
+                usage.positions.remove(&part.position);
+                usage.bytes -= part.size();
+                if usage.positions.is_empty() {
+                    self.by_writer.remove(writer);
+                }
+            }
             self.by_position.remove(&part.position);
             rows.push(Row::delete(Table::Meta, [ROW, &digest.0].concat()));
         }
@@ -96,6 +149,15 @@ impl Machine {
         (!staged.parts().is_empty()).then(|| staged.assemble(|digest| self.staging.changes(digest))).transpose()
     }
 
+    /// Signers without a role are ignored, because anyone can add those.
+    fn writer_of(&self, staged: &Staged) -> Writer {
+        let (name, signers) = (&staged.operation().title, staged.verified().signers());
+        let protection = self.directory.title(name).and_then(|title| Some(&title.protected.as_ref()?.protection));
+        let delegates =
+            protection.into_iter().filter(|it| !it.may_change_records(signers)).flat_map(|it| &it.delegates);
+        (name.clone(), delegates.map(|delegate| delegate.key).find(|key| signers.contains(key)))
+    }
+
     /// Like [`Self::has_room`]. Only a commit can grow its zone.
     pub(crate) fn has_room_for_staged(&self, proposer: ReplicaId, staged: &Staged, now: Timestamp) -> bool {
         self.room_from(Some(&staged.operation().zone), 0, proposer, now) <= now
@@ -111,7 +173,8 @@ impl Machine {
         let context = self.context(self.core.progress.agreed_time);
         let Some(whole) = self.assemble(staged, context.now)? else {
             let (valid_until, changes) = (staged.operation().valid_until, codec::encode(&staged.changes()));
-            let part = Part { position: context.position, valid_until, changes };
+            let writer = (context.rules >= WITH_ACCESS_CONTROL).then(|| self.writer_of(staged));
+            let part = Part { position: context.position, valid_until, changes, writer };
             self.staging.insert(staged.digest(), part, &mut executed.rows);
             return Ok(self.accept(&staged.operation().title));
         };
@@ -135,7 +198,7 @@ mod tests {
     fn the_oldest_parts_are_evicted_or_expire_also_after_a_reload() {
         let (mut staging, mut rows, capacity) = (Staging::default(), Vec::new(), (MAX_STAGED_BYTES / MIN_PART) as u64);
         for position in 0..capacity + 2 {
-            let part = Part { position, valid_until: Timestamp(position), changes: vec![0] };
+            let part = Part { position, valid_until: Timestamp(position), changes: vec![0], writer: None };
             staging.insert(hash("test", &[&position.to_be_bytes()]), part, &mut rows);
         }
         let latest: BTreeMap<_, _> = rows.drain(..).map(|row| (row.key, row.value)).collect();

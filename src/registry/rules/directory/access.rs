@@ -3,6 +3,7 @@
 //! | Module | Defines |
 //! |---|---|
 //! | `grant` | what grants access |
+//! | `challenges` | who can answer ACME challenges |
 //! | `request` | the requests that remove access |
 //! | `recent` | which overtaken operations still apply |
 //! | `blocked` | compromised TLS keys |
@@ -10,6 +11,7 @@
 //! | `store` | how that state is stored |
 
 pub(crate) mod blocked;
+pub(crate) mod challenges;
 pub(super) mod consents;
 pub(crate) mod grant;
 pub(super) mod recent;

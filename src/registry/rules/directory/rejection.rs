@@ -34,11 +34,12 @@ pub enum Rejection {
     HistoryLimit,
     RequestPending,
     JointOffer,
+    OfferTooSoon,
     KeyBlocked,
 }
 
 impl Rejection {
-    const ALL: [Self; 23] = [
+    const ALL: [Self; 24] = [
         Self::AlreadySigned,
         Self::BadApproval,
         Self::BadProposal,
@@ -61,6 +62,7 @@ impl Rejection {
         Self::HistoryLimit,
         Self::RequestPending,
         Self::JointOffer,
+        Self::OfferTooSoon,
         Self::KeyBlocked,
     ];
 
@@ -89,6 +91,7 @@ impl Rejection {
             Self::HistoryLimit => "history-limit",
             Self::RequestPending => "request-pending",
             Self::JointOffer => "joint-offer",
+            Self::OfferTooSoon => "offer-too-soon",
             Self::KeyBlocked => "key-blocked",
         }
     }
@@ -127,6 +130,7 @@ impl Rejection {
                 "this would replace a pending request: complete that first, or cancel it with `torrens title cancel`"
             }
             Self::JointOffer => "the offer was signed jointly: sign with a second key to cancel or replace it",
+            Self::OfferTooSoon => "an offer was cancelled less than an hour ago: wait, or sign with a second key",
             Self::KeyBlocked => "this key was revoked as compromised: generate a new key",
             Self::VoidExpiry => {
                 "consensus time was set back, and this request or its invitation may have been used before: make a new \

@@ -6,6 +6,7 @@
 #![cfg(debug_assertions)]
 
 mod model;
+mod obstruction;
 mod world;
 
 use std::collections::BTreeSet;
@@ -113,7 +114,8 @@ impl Run {
         let is_delegated = self.model.state.delegates.contains(&delegate);
         Some(match self.rng.below(32) {
             0..10 if name == CONSENTS => (Intent::Add(consent_of(account)), writer),
-            0..10 => (Intent::Add((name, self.rng.below(1 << 40).to_string())), writer),
+            // The text has the form of an answer to a challenge.
+            0..10 => (Intent::Add((name, format!("{:043}", self.rng.below(1 << 40)))), writer),
             10..17 => (Intent::Remove(self.model.state.records.iter().find(|it| it.0 == name)?.clone()), writer),
             17 if name == scope => (Intent::Flood(name), writer),
             18..20 if is_delegated => {
@@ -137,10 +139,10 @@ impl Run {
         &mut self,
         intent: Intent,
         signers: Vec<Key>,
-        attempts: Option<Attempts>,
+        mut attempts: Option<Attempts>,
         is_final: bool,
     ) -> Option<Request> {
-        let bytes = self.world.sign(&intent, &signers, attempts.as_ref())?;
+        let bytes = self.world.sign(&intent, &signers, attempts.as_mut())?;
         let is_final = is_final && attempts.is_some();
         Some(Request { intent, signers, attempts, is_final, seen: self.model.version, bytes })
     }

@@ -14,10 +14,13 @@ pub const LOGINS: &str = "_ssh-user.alice";
 pub const CONSENTS: &str = "_validation-persist.alice";
 pub const CHALLENGES: &str = "_acme-challenge.alice";
 pub const TITLE: &str = "alice";
-pub const NAMES: [&str; 4] = [LOGINS, CONSENTS, CHALLENGES, TITLE];
+/// The target of a challenge alias.
+pub const ALIASED: &str = "auth.alice";
+pub const NAMES: [&str; 5] = [LOGINS, CONSENTS, CHALLENGES, ALIASED, TITLE];
 
 /// The name for whose TXT records each key can be delegated.
-pub const SCOPES: [(Key, &str); 5] = [(AGENT, CHALLENGES), (6, LOGINS), (7, CONSENTS), (8, TITLE), (THIEF, LOGINS)];
+pub const SCOPES: [(Key, &str); 6] =
+    [(AGENT, CHALLENGES), (6, LOGINS), (7, CONSENTS), (8, TITLE), (THIEF, LOGINS), (10, ALIASED)];
 
 /// A TXT record's name and text.
 pub type Text = (&'static str, String);
@@ -105,7 +108,7 @@ impl Model {
             Intent::Add((name, _)) | Intent::Remove((name, _)) | Intent::Flood(name) => {
                 let mut scopes = signers.iter().filter(|key| self.state.delegates.contains(key)).map(|key| scope(*key));
                 self.is_by_owners(signers)
-                    || scopes.any(|scope| scope == *name || (scope, *name) == (TITLE, CHALLENGES))
+                    || scopes.any(|scope| scope == *name || scope == TITLE && [CHALLENGES, ALIASED].contains(name))
             }
             Intent::Order(consent) => self.state.records.contains(consent),
             Intent::Cancel | Intent::VoidDrafts => self.parties(signers) > 0,
@@ -143,7 +146,8 @@ impl Model {
             Intent::Undelegate { key, ends_grants } => {
                 self.undelegated.insert(*key, self.version);
                 if self.state.delegates.remove(key) && *ends_grants {
-                    let reach: &[&str] = if scope(*key) == TITLE { &[LOGINS, CHALLENGES] } else { &[scope(*key)] };
+                    let reach: &[&str] =
+                        if scope(*key) == TITLE { &[LOGINS, CHALLENGES, ALIASED] } else { &[scope(*key)] };
                     self.state.records.retain(|(name, _)| !reach.contains(name));
                 }
             }

@@ -11,7 +11,7 @@ use torrens_machine::fixture::{Fixture, deal};
 use torrens_registry::ca::acme::request::tests::{Client, order};
 use torrens_registry::ca::acme::{Finalization, Order, consent};
 use torrens_registry::directory::delays::Delays;
-use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_registry::directory::title::Title;
@@ -21,7 +21,9 @@ use torrens_registry::limits::MAX_RECENT_CHANGES;
 use torrens_registry::signing::policy::Policy;
 use torrens_zone::rrset::{Rrset, Rtype};
 
-use crate::model::{CONSENTS, Intent, Key, LOCK, NAMES, NEW_OWNER, RECOVERY, SCOPES, State, THIEF, TITLE, Text, scope};
+use crate::model::{
+    ALIASED, CONSENTS, Intent, Key, LOCK, NAMES, NEW_OWNER, RECOVERY, SCOPES, State, THIEF, TITLE, Text, scope,
+};
 
 const DAY: u32 = 86_400;
 
@@ -37,7 +39,7 @@ pub fn consent_of(account: Key) -> Text {
     (CONSENTS, consent::text(&name("@"), &Client::new(account).account.uri(&name("@"))))
 }
 
-fn rrset(text: &str) -> Rrset {
+pub fn rrset(text: &str) -> Rrset {
     Rrset::new(Rtype::TXT, 300, vec![[&[text.len() as u8], text.as_bytes()].concat()])
 }
 
@@ -45,7 +47,7 @@ fn delegation(delegate: Key) -> Delegate {
     Delegate { key: key(delegate).public(), name: name(scope(delegate)), types: vec![Rtype::TXT] }
 }
 
-fn signed(operation: Operation, signers: &[Key]) -> Vec<u8> {
+pub fn signed(operation: Operation, signers: &[Key]) -> Vec<u8> {
     let keys: Vec<_> = signers.iter().copied().map(key).collect();
     operation.sign_by_all(&Vec::from_iter(&keys)).unwrap().to_bytes()
 }
@@ -58,7 +60,7 @@ impl World {
             let delays = Delays { decision: Some(DAY), setup: 60, ..Delays::default() };
             at_version(deal(&[(&zone_file("names.example."), Policy { delays, ..Policy::default() })]), version)
         });
-        let publics = (0..=THIEF).map(|number| key(number).public()).collect();
+        let publics = (0..=THIEF + 1).map(|number| key(number).public()).collect();
         let mut world = Self { pipeline: Pipeline::at_genesis(fixture), version, publics, count: 0 };
         let set =
             |keys: &[Key]| KeySet::new(keys.len() as u8, keys.iter().map(|it| key(*it).public()).collect()).unwrap();
@@ -71,16 +73,19 @@ impl World {
             delegates: SCOPES.iter().filter(|(key, _)| *key != THIEF).map(|(key, _)| delegation(*key)).collect(),
         });
         world.execute(&signed(world.operation(Action::Register), &[0])).unwrap();
+        let alias = Rrset::new(Rtype::CNAME, 300, vec![name(ALIASED).as_wire().to_vec()]);
+        let changes = vec![RecordChange::Put { name: name("_acme-challenge.www.alice"), rrset: alias }];
+        world.execute(&signed(world.operation(Action::Set { changes }), &[0])).unwrap();
         world.execute(&signed(world.operation(Action::Protect { protection }), &[0, 1, LOCK])).unwrap();
         world.pipeline.clock = world.pipeline.clock.later_by(61);
         world
     }
 
-    fn title(&self) -> Arc<Title> {
+    pub fn title(&self) -> Arc<Title> {
         Arc::clone(self.pipeline.machine.directory().title(&name(TITLE)).unwrap())
     }
 
-    fn operation(&self, action: Action) -> Operation {
+    pub fn operation(&self, action: Action) -> Operation {
         let valid_until = self.pipeline.clock.later_by(600 + self.count);
         Operation { valid_until, ..next_operation(&self.pipeline.machine, &name(TITLE), action) }
     }
@@ -93,7 +98,7 @@ impl World {
 
     /// Signs a request for the current state, unless there is nothing to do. A client without `attempts` sends a bare
     /// copy, like released agents and drafts.
-    pub fn sign(&mut self, intent: &Intent, signers: &[Key], attempts: Option<&Attempts>) -> Option<Vec<u8>> {
+    pub fn sign(&mut self, intent: &Intent, signers: &[Key], attempts: Option<&mut Attempts>) -> Option<Vec<u8>> {
         self.count += 1;
         let (title, is_new) = (self.title(), self.version >= WITH_ACCESS_CONTROL);
         let (records, mut protection) =

@@ -202,17 +202,17 @@ impl Upstream {
         let mut sequence = title.sequence;
         if !self.has_consent(title, host) {
             let was_removed = match self.consents.get(title, owner).map_err(failed)? {
-                State::Unpublished => self.is_listed_as_removed(title).await?,
+                State::Unpublished => self.is_listed_as_removed(title, None).await?,
                 State::Uncertain { after } => {
                     let is_own = |entry: &HistoryLine| self.signers.contains(&entry.signer) && !entry.is_registration();
                     self.may_have_written(title, owner, after, is_own).await?
-                        || self.is_listed_as_removed(title).await?
+                        || self.is_listed_as_removed(title, None).await?
                 }
                 // A rekey deletes all consents. An owner who then gives the agent the new key authorizes it again.
                 State::Published { sequence, owners: earlier } => {
                     held.iter().all(|key| earlier.contains(key))
                         || self.may_have_written(title, owner, Some(sequence), |_| true).await?
-                        || self.is_listed_as_removed(title).await?
+                        || self.is_listed_as_removed(title, Some(sequence)).await?
                 }
                 State::Removed => true,
             };
@@ -229,11 +229,15 @@ impl Upstream {
         save(State::Published { sequence, owners }).map(|()| true)
     }
 
-    /// Whether the replicas have recorded the removal of a consent for the agent's account.
-    async fn is_listed_as_removed(&self, title: &TitleReport) -> Result<bool, Problem> {
+    /// Whether the replicas have recorded the removal of a consent for the agent's account, which the agent last saw at
+    /// the sequence number `seen`.
+    async fn is_listed_as_removed(&self, title: &TitleReport, seen: Option<u64>) -> Result<bool, Problem> {
         let access = self.client().title_access(&title.name).await;
         let access = access.map_err(|error| Problem::unavailable(error.to_string()))?;
-        Ok(access.is_some_and(|access| access.removed_accounts.contains(&self.key.account().thumbprint())))
+        Ok(access.is_some_and(|access| {
+            seen.is_some_and(|seen| seen < access.consents_removed_before)
+                || access.removed_accounts.contains(&self.key.account().thumbprint())
+        }))
     }
 
     /// Whether a selected operation after this sequence number may have edited the records at `owner`.

@@ -15,6 +15,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::ca::Uses;
 use torrens_registry::ca::acme::Order;
 use torrens_registry::ca::certificate::subject_in;
+use torrens_registry::ca::crl::Serial;
 use torrens_registry::directory::rules::WITH_ACME_ACCOUNTS;
 use torrens_zone::name::Name;
 
@@ -64,6 +65,13 @@ impl Orders {
         self.positions.insert(finalized.order, position);
         self.of_account.insert((Arc::clone(&finalized.account), position));
         self.by_position.insert(position, finalized);
+    }
+
+    fn detach_if(&mut self, position: u64, is_selected: impl Fn(&str) -> bool) -> Option<Row> {
+        let finalized = self.by_position.get(&position).filter(|it| is_selected(&it.account))?;
+        let account = format!("{}{FORMER}", finalized.account.trim_end_matches(FORMER)).into();
+        let finalized = Finalized { account, ..finalized.clone() };
+        Some(self.put(position, finalized))
     }
 
     pub fn remove(&mut self, position: u64) -> Option<Row> {
@@ -145,12 +153,12 @@ impl Certificates {
     /// The same for the accounts whose thumbprint is selected.
     pub(crate) fn detach_accounts_if(&mut self, title: &Name, is_selected: impl Fn(&str) -> bool) -> Vec<Row> {
         let positions: Vec<u64> = self.of_title(title).map(|(position, ..)| position).collect();
-        let detach = |position| {
-            let finalized = self.orders.by_position.get(&position).filter(|it| is_selected(&it.account))?;
-            let account = format!("{}{FORMER}", finalized.account.trim_end_matches(FORMER)).into();
-            let finalized = Finalized { account, ..finalized.clone() };
-            Some(self.orders.put(position, finalized))
-        };
-        positions.into_iter().filter_map(detach).collect()
+        positions.into_iter().filter_map(|position| self.orders.detach_if(position, &is_selected)).collect()
+    }
+
+    /// The same for one certificate.
+    pub(crate) fn detach_account(&mut self, serial: &Serial) -> Option<Row> {
+        let (position, ..) = self.find(serial)?;
+        self.orders.detach_if(position, |account| !account.ends_with(FORMER))
     }
 }

@@ -4,19 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ca::acme::consents;
 use crate::machine::{Executed, Machine};
-use torrens_registry::ca::acme::consent::{self, Consents};
+use torrens_registry::ca::acme::consent::Consents;
 use torrens_registry::ca::certificate::subject_in;
 use torrens_registry::ca::crl::{Reason, Serial};
-use torrens_registry::directory::protection::Delegate;
-use torrens_registry::internal::access::{EndedAccess, GrantId, RemovedGrants};
+use torrens_registry::internal::access::{EndedAccess, GrantId, Record, RemovedGrants};
 use torrens_zone::name::Name;
-use torrens_zone::prefix::Titles;
-use torrens_zone::records::CHALLENGE_LABEL;
-use torrens_zone::rrset::Rtype;
 
 impl Machine {
     pub(crate) fn end_access(&mut self, title: &Name, ended: EndedAccess, executed: &mut Executed) {
-        let EndedAccess { authorizations, certificates: mut serials, removed, all_certificates_except } = ended;
+        let EndedAccess { authorizations, certificates: mut serials, removed, all_certificates_except, examined } =
+            ended;
+        self.scanned_certificates = self.scanned_certificates.wrapping_add(examined);
         if removed.is_some() {
             self.meter_scan(title);
         }
@@ -25,12 +23,15 @@ impl Machine {
         }
         serials.retain(|serial| self.revocable(serial).is_some_and(|certificate| certificate.title == *title));
         if let Some(removed) = removed {
-            let account = |rdata: &Vec<u8>| consents::account_of_consent(rdata);
+            let account = |consent: &Record| consents::account_of_consent(&consent.rdata);
             let accounts: BTreeSet<String> =
                 removed.consents.iter().filter_map(account).chain(removed.accounts.clone()).collect();
             serials.extend(self.unreviewed(title, &removed, &accounts));
             executed.rows.extend(self.certificates.detach_accounts_if(title, |account| accounts.contains(account)));
         }
+        // The ordering account could otherwise still block the key of a revoked certificate.
+        executed.rows.extend(serials.iter().filter_map(|serial| self.certificates.detach_account(serial)));
+        serials.retain(|serial| self.revocations.get(serial).is_none());
         if let Some(kept) = all_certificates_except {
             let all = self.serials_of(title).into_iter();
             serials.extend(all.filter(|serial| !kept.contains(&GrantId::of_certificate(serial))));
@@ -40,15 +41,17 @@ impl Machine {
         }
     }
 
-    /// The certificates that the removed `accounts` have ordered since the review, or that a removed delegation can
-    /// have authorized for an account without a consent.
+    /// The certificates missing from the review that the removed `accounts` have ordered, or that a removed delegation
+    /// can have authorized for an account without a consent.
     fn unreviewed(&mut self, title: &Name, removed: &RemovedGrants, accounts: &BTreeSet<String>) -> Vec<Serial> {
         let Some(held) = self.directory.title(title) else { return Vec::new() };
-        let later = self.certificates.of_title(title).map(|(at, ..)| at).filter(|at| *at > removed.reviewed);
+        // An account must not stay attached to a certificate by revoking it first, which hides it from the review.
+        let is_revoked =
+            |at| self.certificates.serial(at).is_some_and(|serial| self.revocations.get(&serial).is_some());
+        let positions = self.certificates.of_title(title).map(|(at, ..)| at);
         let mut ordered = BTreeMap::<&str, Vec<(u64, Vec<Name>)>>::new();
-        for position in later {
-            let account = self.certificates.account(position);
-            if let Some(account) = account.filter(|it| accounts.contains(*it) || !removed.delegations.is_empty())
+        for position in positions.filter(|at| *at > removed.reviewed || is_revoked(*at)) {
+            if let Some(account) = self.certificates.account(position)
                 && let Some(names) = self.certificates.to_be_signed(position).and_then(subject_in)
             {
                 ordered.entry(account).or_default().push((position, names));
@@ -63,7 +66,7 @@ impl Machine {
         for (account, certificates) in ordered {
             let places = consents.of_thumbprint(account, (&held.zone, title), now);
             for (position, names) in certificates {
-                let is_reached = names.iter().any(|name| removed.delegations.iter().any(|it| can_authorize(it, name)));
+                let is_reached = names.iter().any(|name| removed.delegations.includes(name));
                 if !names.iter().all(|name| places.include(name)) && (is_reached || accounts.contains(account)) {
                     serials.extend(self.certificates.serial(position));
                 }
@@ -72,17 +75,4 @@ impl Machine {
         self.scanned_certificates = self.scanned_certificates.wrapping_add(work);
         serials
     }
-}
-
-/// Whether the delegation covers a consent or a challenge for this name of a certificate.
-fn can_authorize(delegate: &Delegate, name: &Name) -> bool {
-    let host = name.parent().filter(|_| name.is_wildcard()).unwrap_or_else(|| name.clone());
-    let has_type = delegate.types.is_empty() || delegate.types.iter().any(|it| [Rtype::TXT, Rtype::CNAME].contains(it));
-    let is_place = if consent::is_place(&delegate.name) {
-        delegate.name.parent().is_some_and(|parent| Titles::Prefixes.covers(&parent, &host))
-    } else {
-        host.child(CHALLENGE_LABEL.as_bytes())
-            .is_ok_and(|at| at.is_within(&delegate.name) || delegate.name.is_within(&at))
-    };
-    has_type && is_place
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::grant::RecordKind;
+use serde::{Deserialize, Serialize};
+
+use super::grant::{Record, RecordKind};
 use super::recent::Place;
 use crate::directory::Directory;
 use crate::directory::rrsets::Rrsets;
@@ -11,40 +13,76 @@ use crate::limits::{MAX_REMOVED_CONSENT, MAX_REMOVED_CONSENTS};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
 
+/// A new holder of the title starts with the default.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub(in crate::directory) struct RemovedConsents {
+    /// The consents that nobody has published again at the same name, in the order of eviction.
+    entries: Vec<(Cause, Record)>,
+    /// The sequence number of the last theft or eviction.
+    floor: u64,
+}
+
+/// Why consents were deleted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::directory) enum Cause {
+    /// A routine change of keys. It counts as a removal only once a theft is reported.
+    Rekey,
+    Edit,
+    Theft,
+}
+
 impl Directory {
-    /// Unstable: the RDATA of the consents that a change of records or a theft has removed, and that nobody has published
-    /// again, oldest first. A new holder starts without any.
+    /// Unstable: the consents that a change of records or a theft has removed, and that nobody has published again.
     #[doc(hidden)]
-    pub fn removed_consents(&self, title: &Name) -> &[Vec<u8>] {
-        self.access.removed_consents.get(title).map_or(&[], Vec::as_slice)
+    pub fn removed_consents(&self, title: &Name) -> Vec<&Record> {
+        let entries = self.access.removed_consents.get(title).into_iter().flat_map(|removed| &removed.entries);
+        entries.filter(|(cause, _)| *cause != Cause::Rekey).map(|(_, record)| record).collect()
     }
 
-    /// The new list, if these changed RRsets include consents.
+    /// Unstable: a missing consent that was last seen before this sequence number counts as removed, even if unlisted.
+    #[doc(hidden)]
+    pub fn consents_removed_before(&self, title: &Name) -> u64 {
+        self.access.removed_consents.get(title).map_or(0, |removed| removed.floor)
+    }
+
+    /// The new state, after a theft or if these changed RRsets include consents.
     pub(in crate::directory) fn consents_removed_by(
         &self,
         (title, next): (&Title, &Title),
         places: &[Place],
-    ) -> Option<Vec<Vec<u8>>> {
-        places.iter().find(|(name, rtype)| RecordKind::of(name, *rtype) == Some(RecordKind::Consent))?;
+        cause: Cause,
+    ) -> Option<RemovedConsents> {
         let mut deleted = deleted_consents(&title.records, &next.records, places);
-        let published = BTreeSet::from_iter(deleted_consents(&next.records, &title.records, places));
-        deleted.retain(|rdata| rdata.len() <= MAX_REMOVED_CONSENT);
-        deleted.sort();
-        deleted.dedup();
-        let mut list = self.removed_consents(&title.name).to_vec();
-        list.retain(|rdata| deleted.binary_search(rdata).is_err() && !published.contains(rdata));
-        list.extend(deleted);
-        Some(list.split_off(list.len().saturating_sub(MAX_REMOVED_CONSENTS)))
+        let published = deleted_consents(&next.records, &title.records, places);
+        if deleted.is_empty() && published.is_empty() && cause != Cause::Theft {
+            return None;
+        }
+        deleted.retain(|record| record.rdata.len() <= MAX_REMOVED_CONSENT);
+        let RemovedConsents { mut entries, mut floor } =
+            self.access.removed_consents.get(&title.name).cloned().unwrap_or_default();
+        entries.retain(|(_, record)| !deleted.contains(record) && !published.contains(record));
+        entries.extend(deleted.into_iter().map(|record| (cause, record)));
+        entries.sort_by_key(|(cause, _)| *cause != Cause::Rekey);
+        let excess = entries.len().saturating_sub(MAX_REMOVED_CONSENTS);
+        if entries.drain(..excess).any(|(cause, _)| cause != Cause::Rekey) {
+            floor = next.sequence;
+        }
+        if cause == Cause::Theft {
+            entries.iter_mut().for_each(|(earlier, _)| *earlier = cause);
+            floor = next.sequence;
+        }
+        Some(RemovedConsents { entries, floor })
     }
 }
 
-/// The RDATA of the consents at `places` that only `before` has.
-pub(in crate::directory) fn deleted_consents(before: &Rrsets, after: &Rrsets, places: &[Place]) -> Vec<Vec<u8>> {
-    let mut deleted = Vec::new();
+/// The consents at `places` that only `before` has.
+pub(in crate::directory) fn deleted_consents(before: &Rrsets, after: &Rrsets, places: &[Place]) -> BTreeSet<Record> {
+    let mut deleted = BTreeSet::new();
     for (name, rtype) in places.iter().filter(|(name, rtype)| RecordKind::of(name, *rtype) == Some(RecordKind::Consent))
     {
         let [old, new] = [before, after].map(|records| records.get(name, *rtype).map_or(&[][..], Rrset::rdatas));
-        deleted.extend(old.iter().filter(|rdata| !new.contains(rdata)).cloned());
+        let record = |rdata: &Vec<u8>| Record { name: name.clone(), rtype: *rtype, rdata: rdata.clone() };
+        deleted.extend(old.iter().filter(|rdata| !new.contains(rdata)).map(record));
     }
     deleted
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Serial;
+use super::challenges::ChallengeAliases;
 use crate::directory::protection::{Delegate, Party, Protection};
 use crate::directory::rrsets::{is_challenge, is_consent};
 use torrens_core::codec;
@@ -36,7 +37,7 @@ pub enum RecordKind {
 }
 
 impl RecordKind {
-    /// Returns `None` for records that give nobody access.
+    /// Returns `None` for records that give nobody access, unless an [alias](ChallengeAliases::kind) leads to them.
     pub fn of(name: &Name, rtype: Rtype) -> Option<Self> {
         Some(match (name.labels().next()?, rtype) {
             (b"_ssh-user", Rtype::TXT) => Self::Login,
@@ -159,11 +160,13 @@ impl Access {
         for (party, set) in protection.sets() {
             grants.extend(set.keys().iter().map(|&key| Grant::Signer { party, key, needed: set.needed() }));
         }
-        for (&(ref name, rtype), rrset) in records {
-            let Some(kind) = RecordKind::of(name, rtype) else { continue };
-            let grant = |rdata| Grant::Record(kind, Record { name: name.clone(), rtype, rdata });
-            grants.extend(rrset.rdatas().iter().cloned().map(grant));
-        }
+        let records = records.into_iter().flat_map(|((name, rtype), rrset)| {
+            rrset.rdatas().iter().map(|rdata| Record { name: name.clone(), rtype: *rtype, rdata: rdata.clone() })
+        });
+        let records: Vec<Record> = records.collect();
+        let aliases = ChallengeAliases::new(&records);
+        let grant = |it: Record| Some(Grant::Record(aliases.kind(&it.name, it.rtype, &it.rdata)?, it));
+        grants.extend(records.into_iter().filter_map(grant));
         Self { grants }
     }
 

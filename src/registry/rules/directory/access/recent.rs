@@ -19,6 +19,7 @@ use crate::limits::{MAX_DELEGATES, MAX_PROTECTION_DELAY, MAX_RECENT_CHANGES, MAX
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 use torrens_zone::rrset::Rtype;
@@ -73,6 +74,8 @@ pub struct Recent {
     pub joint: u64,
     /// Whether the title's offer was a joint decision.
     pub has_joint_offer: bool,
+    /// When an offer by the lock or recovery keys was last cancelled.
+    pub offer_cancelled: Option<Timestamp>,
     /// The sequence number up to which all removals are void, unless they are joint.
     pub voided: u64,
     /// RRsets, by who wrote them.
@@ -226,6 +229,7 @@ impl Recent {
         }
         if !before.has_same_settings(&after.protection) {
             self.void_record_changes(sequence);
+            self.offer_cancelled = None;
             let first = self.replaced.last().map_or(0, |(range, _)| range.end().saturating_add(1));
             self.replaced.push((first..=sequence, Protection { delegates: Vec::new(), ..before.clone() }));
             self.replaced.drain(..self.replaced.len().saturating_sub(MAX_RECENT_VERSIONS));

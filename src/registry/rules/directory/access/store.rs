@@ -10,10 +10,12 @@ use serde::de::DeserializeOwned;
 
 use super::Serial;
 use super::blocked::BlockedKey;
-use super::grant::GrantId;
+use super::challenges::AcmeScope;
+use super::consents::RemovedConsents;
+use super::grant::{GrantId, Record};
 use super::recent::Recent;
 use crate::directory::Directory;
-use crate::directory::protection::{Delegate, Party};
+use crate::directory::protection::Party;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_zone::name::Name;
@@ -29,7 +31,7 @@ pub(in crate::directory) struct AccessStore {
     pub recent: ByTitle<Recent, b'r'>,
     pub thefts: ByTitle<Thefts, b't'>,
     pub blocked: ByTitle<Vec<BlockedKey>, b'b'>,
-    pub removed_consents: ByTitle<Vec<Vec<u8>>, b'c'>,
+    pub removed_consents: ByTitle<RemovedConsents, b'c'>,
 }
 
 /// New values for one title. `None` leaves a value unchanged.
@@ -38,7 +40,7 @@ pub(in crate::directory) struct AccessChange {
     pub recent: Option<Box<Recent>>,
     pub thefts: Option<Thefts>,
     pub blocked: Option<Vec<BlockedKey>>,
-    pub removed_consents: Option<Vec<Vec<u8>>>,
+    pub removed_consents: Option<RemovedConsents>,
     pub ended: EndedAccess,
 }
 
@@ -51,6 +53,8 @@ pub struct EndedAccess {
     pub removed: Option<RemovedGrants>,
     /// If set, every other certificate of the title is revoked.
     pub all_certificates_except: Option<BTreeSet<GrantId>>,
+    /// The number of aliases and records that were examined, for metering.
+    pub examined: usize,
 }
 
 /// What may have authorized ACME orders since the signers of a removal last looked.
@@ -58,11 +62,10 @@ pub struct EndedAccess {
 pub struct RemovedGrants {
     /// The position of the newest certificate that they saw.
     pub reviewed: u64,
-    /// The RDATA of the removed consents.
-    pub consents: Vec<Vec<u8>>,
+    pub consents: BTreeSet<Record>,
     /// The thumbprints of further accounts.
     pub accounts: BTreeSet<String>,
-    pub delegations: Vec<Delegate>,
+    pub delegations: AcmeScope,
 }
 
 /// One row per title whose value is not the default.
@@ -111,7 +114,7 @@ impl AccessStore {
         rows.extend(self.recent.set(title, Recent::default()));
         rows.extend(self.thefts.set(title, Thefts::new()));
         rows.extend(self.blocked.set(title, Vec::new()));
-        rows.extend(self.removed_consents.set(title, Vec::new()));
+        rows.extend(self.removed_consents.set(title, RemovedConsents::default()));
     }
 }
 

@@ -8,11 +8,12 @@ use crate::directory::access::recent::Place;
 use crate::directory::access::store::{AccessChange, Thefts};
 use crate::directory::apply::Change;
 use crate::directory::operation::Action;
-use crate::directory::protection::{Delegate, Protection, Waiting};
+use crate::directory::protection::{Delegate, Party, Protection, Waiting};
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
 use crate::directory::rules::WITH_ACCESS_CONTROL;
 use crate::directory::title::{Event, Title};
+use crate::limits::OFFER_PAUSE_S;
 use torrens_zone::rrset::Rtype;
 
 /// What a request keeps, if it reports a theft.
@@ -93,10 +94,19 @@ impl Step<'_> {
             if !is_allowed {
                 return Err(Rejection::RequestPending.into());
             }
+            if matches!(event, Event::OfferedFrom { .. }) && party != Party::Owners && self.are_offers_paused() {
+                return Err(Rejection::OfferTooSoon.into());
+            }
             thefts.extend(theft.map(|kept| (party, kept.clone())));
         }
         thefts.retain(|party, _| pending(next).iter().any(|it| it.by == *party && it.protection.is_some()));
         Ok(thefts)
+    }
+
+    /// A title has one offer. Without a pause, a stolen second key could renew its own before the owners make theirs.
+    fn are_offers_paused(&self) -> bool {
+        let cancelled = self.directory.recent(self.title).offer_cancelled;
+        cancelled.is_some_and(|at| (at..at.later_by(OFFER_PAUSE_S)).contains(&self.context.now))
     }
 
     /// Records that the operation has named these RRsets and produced `next`.
@@ -114,6 +124,11 @@ impl Step<'_> {
             Action::Transfer { .. } => self.is_joint(),
             _ => recent.has_joint_offer && next.offered_to.is_some() && can_decide_jointly(next),
         };
+        if next.offered_to.is_none()
+            && pending(title).iter().any(|it| it.protection.is_none() && it.by != Party::Owners)
+        {
+            recent.offer_cancelled = Some(self.context.now);
+        }
         recent.note((title, next), signers, places);
         change.recent = Some(Box::new(recent));
         // A validated challenge does not say who wrote its record.

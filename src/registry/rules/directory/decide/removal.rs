@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::signers::{self, ALL_RECORDS};
 use super::{Cuts, Step, entry, set_records};
 use crate::directory::access::blocked::KeyDigest;
-use crate::directory::access::consents::deleted_consents;
-use crate::directory::access::grant::{GrantId, Record};
+use crate::directory::access::challenges::ChallengeAliases;
+use crate::directory::access::consents::{Cause, deleted_consents};
+use crate::directory::access::grant::{GrantId, Record, RecordKind};
 use crate::directory::access::recent::Place;
 use crate::directory::access::request::Removal;
 use crate::directory::access::store::{AccessChange, RemovedGrants};
@@ -14,7 +15,7 @@ use crate::directory::apply::Change;
 use crate::directory::operation::{Action, RecordChange};
 use crate::directory::protection::Delegate;
 use crate::directory::refusal::Refusal;
-use crate::directory::rrsets::{Edits, Rrsets};
+use crate::directory::rrsets::{Edits, Entry, Rrsets};
 use crate::directory::title::{Event, Title};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -59,14 +60,18 @@ impl Step<'_> {
             delete_orphans(&mut changes);
         }
         if !changes.is_empty() {
-            let cuts = if is_by_owners && added.is_empty() { Cuts::Unlimited } else { Cuts::Limited };
+            let adds_cut = added.iter().any(|(_, rrset)| rrset.rtype == Rtype::NS);
+            let cuts = if is_by_owners && !adds_cut { Cuts::Unlimited } else { Cuts::Limited };
             event = Some(set_records(directory, &mut next, &mut edited, &changes, (quota, cuts), context.rules)?);
         }
         let mut protected = title.protected();
         let removed = protected.undelegate(|delegate| keys.contains(&delegate.key));
+        let (mut aliases, mut examined) = (ChallengeAliases::default(), 0);
         if protected != title.protected() {
+            aliases = ChallengeAliases::of_title(&title.records);
+            examined = sweep_cost(&title.records, &aliases);
             let reaches = |name: &Name, rtype| removed.iter().any(|it| it.may_have_written(titles, name, rtype));
-            let swept = delete_grants(&mut next, reaches, kept, context.rules);
+            let swept = delete_grants(&mut next, &aliases, reaches, kept, context.rules);
             edited.extend(swept.keys().map(|(name, _)| name.clone()));
             edited.sort();
             edited.dedup();
@@ -81,13 +86,14 @@ impl Step<'_> {
             None
         };
         let mut access = self.note(&next, &places, false);
-        access.removed_consents = directory.consents_removed_by((title, &next), &places);
+        access.removed_consents = directory.consents_removed_by((title, &next), &places, Cause::Edit);
+        access.ended.examined = examined;
         access.ended.certificates.clone_from(certificates);
         if let Some(reviewed) = *reviewed {
             let consents = deleted_consents(&title.records, &next.records, &places);
             access.ended.authorizations = true;
-            access.ended.removed =
-                Some(RemovedGrants { reviewed, consents, accounts: accounts.clone(), delegations: removed });
+            let delegations = aliases.scope(&removed);
+            access.ended.removed = Some(RemovedGrants { reviewed, consents, accounts: accounts.clone(), delegations });
         }
         Ok(self.change(next, event, access).editing(edited, quota).with_allowances(allowances))
     }
@@ -193,16 +199,33 @@ fn filtered(rrset: &Rrset, keeps: impl Fn(&[u8]) -> bool) -> Option<Rrset> {
     (!rdatas.is_empty()).then(|| Rrset::new(rrset.rtype, rrset.ttl, rdatas))
 }
 
+/// The RRsets that can contain grants.
+fn candidates<'a>(records: &'a Rrsets, aliases: &'a ChallengeAliases) -> impl Iterator<Item = &'a Entry> {
+    let at_targets = aliases.targets().flat_map(|target| records.at(target));
+    records.grants().chain(at_targets.filter(|((_, rtype), _)| [Rtype::TXT, Rtype::CNAME].contains(rtype)))
+}
+
+/// The number of aliases and records that [`delete_grants`] needs to examine.
+pub(super) fn sweep_cost(records: &Rrsets, aliases: &ChallengeAliases) -> usize {
+    aliases.hops() + candidates(records, aliases).map(|(_, rrset)| rrset.rdatas().len()).sum::<usize>()
+}
+
 /// Deletes the selected grants, except those that are `kept`. This cannot fail, whatever a thief has published.
 pub(super) fn delete_grants(
     next: &mut Title,
+    aliases: &ChallengeAliases,
     is_selected: impl Fn(&Name, Rtype) -> bool,
     kept: &BTreeSet<GrantId>,
     rules: u16,
 ) -> Edits {
     let mut edits = Edits::new();
-    for ((name, rtype), rrset) in next.records.grants().filter(|((name, rtype), _)| is_selected(name, *rtype)) {
-        let remaining = filtered(rrset, |rdata| kept.contains(&GrantId::of_record(name, *rtype, rdata)));
+    for ((name, rtype), rrset) in
+        candidates(&next.records, aliases).filter(|((name, rtype), _)| is_selected(name, *rtype))
+    {
+        let remaining = filtered(rrset, |rdata| {
+            !aliases.kind(name, *rtype, rdata).is_some_and(RecordKind::is_grant)
+                || kept.contains(&GrantId::of_record(name, *rtype, rdata))
+        });
         if remaining.as_ref() != Some(rrset) {
             edits.insert((name.clone(), *rtype), remaining);
         }

@@ -89,12 +89,13 @@ impl Listings for Api {
             let unlisted = snapshot.revocations.unlisted().get(name).into_iter().flatten();
             let unlisted = unlisted.take(MAX_UNLISTED_SHOWN).map(serial_text).collect();
             let removed_accounts =
-                directory.removed_consents(name).iter().filter_map(|it| account_of_consent(it)).collect();
+                directory.removed_consents(name).iter().filter_map(|it| account_of_consent(&it.rdata)).collect();
             Some(AccessState {
                 blocked_keys: blocked.collect(),
                 waiting: waiting.collect(),
                 unlisted,
                 removed_accounts,
+                consents_removed_before: directory.consents_removed_before(name),
             })
         })
     }

@@ -11,7 +11,7 @@ use super::{MINUTE, Writer, alice, records};
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::ca::acme::request::tests::Client;
-use torrens_registry::ca::acme::{Order, Revocation, consent};
+use torrens_registry::ca::acme::{ChallengeResponse, Order, Revocation, consent};
 use torrens_registry::ca::certificate::subject;
 use torrens_registry::ca::crl::{Reason, serial_of};
 use torrens_registry::ca::testing::P384_KEY;
@@ -93,6 +93,9 @@ pub(super) fn access(log: &mut Writer) {
     }
     issue(log, TITLE, &spki());
 
+    act(log, TITLE, Action::Transfer { to: key(11).public() }, &[LOCK], "accepted");
+    act(log, TITLE, Action::Cancel, &[OWNER], "accepted");
+    act(log, TITLE, Action::Transfer { to: key(11).public() }, &[LOCK], "offer-too-soon");
     act(log, TITLE, Action::Transfer { to: key(11).public() }, &[OWNER, LOCK], "accepted");
     act(log, TITLE, Action::Cancel, &[OWNER], "joint-offer");
     let ids = [GrantId::of_certificate(&serial_of(&kept).unwrap())].into();
@@ -222,6 +225,51 @@ fn a_removal_revokes_what_its_grant_authorized_after_the_review() {
         assert_eq!(revoked, [false, !removes_delegate, removes_delegate]);
         let expected = if removes_delegate { "accepted" } else { "may-not-revoke" };
         assert_eq!(results(log, [acme_report(Some(&consenting), &certificates[0])]), [expected]);
+    }
+}
+
+#[test]
+fn a_delegate_behind_a_challenge_alias_keeps_no_certificate_or_prepared_order() {
+    let alias = GrantId::of_record(&name("_acme-challenge.www.alice"), Rtype::CNAME, name("www.auth.alice").as_wire());
+    let removal = Removal { delegates: vec![key(SERVER).public()], reviewed: Some(0), ..Removal::default() };
+    let report = AccessRequest::Stolen { protection: locked("alice", NEW_OWNER), kept: [alias].into() };
+    for request in [AccessRequest::Remove(removal), report] {
+        let (log, client) = (&mut with_title(), Client::new(20));
+        act(log, "alice", Action::Protect { protection: locked("auth.alice", OWNER) }, &[OWNER, LOCK], "accepted");
+        act(log, "alice", records("alice", &["_acme-challenge.www CNAME www.auth"]), &[OWNER], "accepted");
+        let orders = [1, 2].map(|number| Order { number: [number; 16], ..order_for(log, "www.alice") });
+        let [used, prepared] =
+            orders.each_ref().map(|it| ChallengeResponse::to_bytes(&response(log, &client, it, "dns-01")));
+        let lines =
+            [&used, &prepared].map(|it| format!("www.auth TXT {}", ChallengeResponse::read(it).unwrap().record.text));
+        act(log, "alice", records("alice", &[&lines[0], &lines[1]]), &[SERVER], "accepted");
+        assert_eq!(results(log, [used, finalize(&client, &orders[0])]), ["accepted"; 2]);
+        let der = newest(log, "alice");
+        act(log, "alice", request.to_action(), &[OWNER, LOCK, NEW_OWNER], "accepted");
+        assert_eq!(reason(log, &der), Some(Reason::CessationOfOperation));
+        assert_eq!(results(log, [prepared]), ["challenge-not-met"]);
+    }
+}
+
+#[test]
+fn a_removed_delegates_account_cannot_block_the_key_of_a_revoked_certificate() {
+    for case in ["named", "unreviewed", "revoked before"] {
+        let (log, client) = (&mut with_title(), Client::new(20));
+        act(log, "alice", Action::Protect { protection: locked("alice", OWNER) }, &[OWNER, LOCK], "accepted");
+        let order = order_for(log, "alice");
+        let response = response(log, &client, &order, "dns-01");
+        meet(log, &key(SERVER), &response);
+        assert_eq!(results(log, [finalize(&client, &order)]), ["accepted"]);
+        let der = newest(log, "alice");
+        let mut removal =
+            Removal { delegates: vec![key(SERVER).public()], reviewed: Some(u64::MAX), ..Removal::default() };
+        match case {
+            "named" => removal.certificates.extend(serial_of(&der)),
+            "unreviewed" => removal.reviewed = Some(0),
+            _ => act(log, "alice", revoke(&der, 4), &[OWNER], "accepted"),
+        }
+        act(log, "alice", AccessRequest::Remove(removal).to_action(), &[OWNER], "accepted");
+        assert_eq!(results(log, [acme_report(Some(&client), &der)]), ["already-revoked"], "{case}");
     }
 }
 

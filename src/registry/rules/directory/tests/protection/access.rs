@@ -10,6 +10,7 @@ use crate::directory::access::grant::{Access, Grant, GrantId, Record};
 use crate::directory::access::request::{Condition, Removal};
 use crate::directory::rules::WITH_ACCESS_CONTROL;
 use crate::limits::{MAX_BLOCKED_KEYS, MAX_INLINE_RRSETS, MAX_KEPT_GRANTS, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
+use crate::limits::{MAX_CHALLENGE_ALIASES, MAX_REMOVED_CONSENTS, OFFER_PAUSE_S};
 use torrens_core::codec;
 use torrens_zone::prefix::Titles;
 
@@ -357,14 +358,85 @@ fn removed_consents_are_remembered_until_the_title_changes_hands() {
         for action in [removal, remove(&[text("www", b'c')], &[])] {
             case.act(action, &[OWNER]).unwrap();
         }
-        assert_eq!(case.directory.removed_consents(&name(ALICE)), [consent(b'a').rdata]);
+        assert_eq!(case.directory.removed_consents(&name(ALICE)), [&consent(b'a')]);
         case.act(set(&["_validation-persist TXT a", "_validation-persist TXT d"]), &[OWNER]).unwrap();
-        assert!(!case.directory.removed_consents(&name(ALICE)).contains(&consent(b'a').rdata));
+        assert!(!case.directory.removed_consents(&name(ALICE)).contains(&&consent(b'a')));
         case.act(stolen(&protected(), &[]), &[OWNER, LOCK, NEW_OWNER]).unwrap();
-        assert_eq!(case.directory.removed_consents(&name(ALICE)).last(), Some(&consent(b'd').rdata));
+        assert_eq!(case.directory.removed_consents(&name(ALICE)).last(), Some(&&consent(b'd')));
         case.act(Action::Transfer { to: public(9) }, &[NEW_OWNER, LOCK]).unwrap();
         case.act(Action::Accept, &[9]).unwrap();
         assert!(case.directory.removed_consents(&name(ALICE)).is_empty());
+    }
+}
+
+#[test]
+fn a_consent_stays_removed_after_narrowing_a_rekey_or_a_flood() {
+    let (consent, alice) = (text("_validation-persist", b'a'), name(ALICE));
+    let start = || {
+        let mut case = Case::new(protected());
+        case.act(set(&["_validation-persist TXT a"]), &[OWNER]).unwrap();
+        case
+    };
+    let mut case = start();
+    for action in [remove(std::slice::from_ref(&consent), &[]), set(&["_validation-persist.www TXT a"])] {
+        case.act(action, &[OWNER]).unwrap();
+    }
+    for host in 0..MAX_REMOVED_CONSENTS {
+        assert_eq!(case.directory.removed_consents(&alice)[0], &consent);
+        assert_eq!(case.directory.consents_removed_before(&alice), 0);
+        case.act(set(&[&format!("_validation-persist.www TXT {host}")]), &[OWNER]).unwrap();
+    }
+    assert_eq!(case.directory.removed_consents(&alice).len(), MAX_REMOVED_CONSENTS);
+    assert_eq!(case.directory.consents_removed_before(&alice), title(&case).sequence);
+
+    let mut case = start();
+    case.act(owned_by(9, &protected()), &[OWNER, LOCK, 9]).unwrap();
+    assert!(case.directory.removed_consents(&alice).is_empty());
+    case.act(stolen(&protected(), &[]), &[RECOVERY, LOCK, NEW_OWNER]).unwrap();
+    assert_eq!(case.directory.removed_consents(&alice), [&consent]);
+    assert_eq!(case.directory.consents_removed_before(&alice), title(&case).sequence);
+}
+
+#[test]
+fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
+    let (last, answer) = (MAX_CHALLENGE_ALIASES, format!("{} {}", "a".repeat(40), "-_0"));
+    let mut lines: Vec<String> = (1..last).map(|hop| format!("h{hop}.auth CNAME h{}.auth", hop + 1)).collect();
+    lines.extend(
+        ["_x._acme-challenge CNAME H1.auth", "_acme-challenge.www CNAME loop", "loop CNAME loop"].map(String::from),
+    );
+    lines.extend([format!("h{last}.auth TXT {answer}"), format!("h{last}.auth TXT a"), format!("auth TXT {answer}")]);
+    for others in [1, MAX_INLINE_RRSETS] {
+        for (removal, cnames) in [(remove(&[], &[SERVER]), 3), (stolen(&protected(), &[]), 0)] {
+            let delegates = vec![Delegate { types: Vec::new(), ..delegate(SERVER, "auth") }];
+            let mut case = Case::new(Protection { delegates, ..protected() });
+            for action in [many(others), set(&Vec::from_iter(lines.iter().map(String::as_str)))] {
+                case.act(action, &[OWNER]).unwrap();
+            }
+            assert_eq!(access(&case).within_reach(Titles::Names, &public(SERVER)).len(), last);
+            case.act(removal, &[OWNER, LOCK, NEW_OWNER]).unwrap();
+            let records = &title(&case).records;
+            assert_eq!(records.get(&below(&format!("h{last}.auth")), Rtype::TXT).unwrap().rdatas(), [vec![1, b'a']]);
+            assert_eq!(records.len(), others + cnames + 2);
+        }
+    }
+}
+
+#[test]
+fn a_second_key_cannot_block_the_owners_offer_by_repeating_its_own() {
+    let offer = |to| Action::Transfer { to: public(to) };
+    for (thief, canceller) in [(RECOVERY, OWNER), (RECOVERY, RECOVERY), (LOCK, OWNER), (LOCK, LOCK)] {
+        let mut case = Case::new(protected());
+        case.act(offer(9), &[thief]).unwrap();
+        case.refused(offer(8), &[OWNER], "request-pending");
+        case.act(Action::Cancel, &[canceller]).unwrap();
+        case.now = case.now.later_by(OFFER_PAUSE_S - 1);
+        case.refused(offer(9), &[thief], "offer-too-soon");
+        case.act(offer(8), &[OWNER]).unwrap();
+        case.act(Action::Cancel, &[OWNER]).unwrap();
+        // A thief of the owner key can neither delay a rescue with the pause, nor prolong it.
+        case.act(stolen(&protected(), &[]), &[thief, NEW_OWNER]).unwrap();
+        case.now = case.now.later_by(1);
+        case.act(offer(9), &[thief]).unwrap();
     }
 }
 

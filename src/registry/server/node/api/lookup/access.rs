@@ -21,7 +21,7 @@ use torrens_core::time::Timestamp;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::title::Title;
-use torrens_registry::internal::access::{Access, Record, RecordKind};
+use torrens_registry::internal::access::{Access, ChallengeAliases, Record, RecordKind};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
@@ -153,7 +153,11 @@ fn protection(title: &Title) -> Protection {
 fn keys(title: &Title, version: u16) -> Vec<Entry> {
     let protection = protection(title);
     let grants = Access::new(&protection, title.offered_to, []).grants;
-    let mut keys: Vec<Entry> = grants.iter().map(|it| Entry::of(it, &protection, version, &BTreeMap::new())).collect();
+    // Following the aliases of a large title would exceed the work that one page may cost.
+    let mut keys: Vec<Entry> = grants
+        .iter()
+        .map(|it| Entry::of(it, &protection, version, ChallengeAliases::default, &BTreeMap::new()))
+        .collect();
     keys.sort();
     keys
 }

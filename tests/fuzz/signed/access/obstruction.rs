@@ -1,0 +1,73 @@
+//! A delegate exhausts a limit to make the owner's request fail.
+
+use torrens_client::edit::Edit;
+use torrens_client::internal::edit::Attempts;
+use torrens_fuzz_signed::key;
+use torrens_registry::directory::operation::{Action, RecordChange};
+use torrens_registry::directory::rules::{NEWEST, WITH_ACCESS_CONTROL};
+use torrens_registry::directory::staged::split;
+use torrens_registry::directory::update::testing::name;
+use torrens_registry::limits::MAX_STAGED_BYTES;
+use torrens_zone::rrset::{Rrset, Rtype};
+
+use crate::model::{AGENT, CHALLENGES, LOGINS, TITLE};
+use crate::world::{World, rrset, signed};
+
+/// Returns the result of each attempt.
+fn edit(world: &mut World, edit: &Edit) -> Vec<Result<(), &'static str>> {
+    let (mut attempts, mut results) = (Attempts::new(NEWEST, false), Vec::new());
+    loop {
+        let before = world.title().records.to_map();
+        let mut operation = world.operation(Action::Set { changes: edit.changes(&before) });
+        attempts.bind(&mut operation, true, &before);
+        let result = world.execute(&signed(operation, &[0]));
+        results.push(result);
+        if !result.is_err_and(|code| attempts.retry(code)) {
+            return results;
+        }
+    }
+}
+
+#[test]
+fn a_ds_record_costs_a_deletion_of_ns_records_one_more_attempt() {
+    let (sub, conflict) = (name("sub.alice"), Err("delegation-conflict"));
+    let ns = Rrset::new(Rtype::NS, 300, vec![name("ns.bob").as_wire().to_vec()]);
+    let ds = |digest| Rrset::new(Rtype::DS, 300, vec![[&[0, 1, 15, 2][..], &[digest; 32]].concat()]);
+    let delete = || Edit::default().delete(sub.clone(), Rtype::NS);
+    for (change, results, remaining) in [
+        (delete(), &[conflict, Ok(())][..], 0),
+        (delete().add(sub.clone(), rrset("a")), &[conflict, Ok(())], 1),
+        (delete().add(sub.clone(), ds(2)), &[conflict], 2),
+        (delete().add(name(TITLE), ds(2)), &[conflict, conflict], 2),
+    ] {
+        let world = &mut World::new(NEWEST, &[0], false);
+        assert_eq!(edit(world, &Edit::default().add(sub.clone(), ns.clone()).add(sub.clone(), ds(1))), [Ok(())]);
+        assert_eq!(edit(world, &change), results, "{change:?}");
+        assert_eq!(world.title().records.at(&sub).len(), remaining);
+    }
+}
+
+#[test]
+fn a_delegates_staged_parts_evict_only_its_own() {
+    const PART: usize = 60_000;
+    let delete = |at| RecordChange::Delete { name: name(at), rtype: Rtype::TXT };
+    for (version, expected) in [(WITH_ACCESS_CONTROL - 1, Err("missing-part")), (NEWEST, Ok(()))] {
+        let mut world = World::new(version, &[0], false);
+        let deletion = world.operation(Action::Set { changes: vec![delete(TITLE), delete(LOGINS)] });
+        let deletion = split(deletion, |it| Some(it.sign(&key(0)))).unwrap();
+        world.execute(&deletion[0]).unwrap();
+        let count = MAX_STAGED_BYTES / PART + 1;
+        for number in 0..count {
+            let rrset = Rrset::new(Rtype::TXT, number as u32, vec![vec![0; PART]]);
+            let changes = vec![RecordChange::Put { name: name(CHALLENGES), rrset }, delete(CHALLENGES)];
+            let keys = [key(100 + (number % 100) as u8), key(AGENT)];
+            let flood = split(world.operation(Action::Set { changes }), |it| it.sign_by_all(&keys.each_ref()));
+            world.pipeline.clock.0 += 200;
+            if number == count - 2 {
+                world.pipeline.reload();
+            }
+            world.execute(&flood.unwrap()[0]).unwrap();
+        }
+        assert_eq!(world.execute(&deletion[1]), expected);
+    }
+}
