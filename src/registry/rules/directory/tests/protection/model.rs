@@ -25,6 +25,8 @@ struct Model {
     /// From protocol version 18, the number of the last joint decision.
     joint: Option<u64>,
     has_joint_offer: bool,
+    /// Whether an offer by the current lock or recovery key has ended. No run outlasts the pause that follows.
+    are_offers_paused: bool,
 }
 
 /// `by`: the one party that did it, if it was one that others may object to; or else nobody alone.
@@ -88,6 +90,7 @@ impl Model {
             past,
             joint: None,
             has_joint_offer: false,
+            are_offers_paused: false,
         }
     }
 
@@ -224,6 +227,14 @@ impl Model {
         if next.past.last().is_some_and(|it| request(&it.2).is_some()) && !pending(self).is_subset(&pending(&next)) {
             return None;
         }
+        let has_second_keys_offer =
+            |it: &Self| it.offer().is_some_and(|at| matches!(it.past[at].2.by(), Some('l' | 'r')));
+        if self.are_offers_paused && has_second_keys_offer(&next) {
+            return None;
+        }
+        let settings = |it: &Self| (it.owners.clone(), it.lock, it.recovery, it.delay);
+        next.are_offers_paused = settings(self) == settings(&next)
+            && (self.are_offers_paused || has_second_keys_offer(self) && next.offer().is_none());
         let is_binding = self.has_joint_offer && !self.is_joint(signers);
         if is_binding && next.past.is_empty() && !matches!(tried, Try::Accept) {
             next.past.extend(self.offer().map(|at| self.past[at].clone()));
