@@ -31,6 +31,8 @@ fn a_planned_retirement_switches_every_chain_and_breaks_no_server() {
     let mut steps = Steps::new();
     let site = Site::on(Testbed::start_with_https(&[]));
     let bed = &site.bed;
+    fs::create_dir_all(bed.path("replica-1/trust")).unwrap();
+    fs::copy(bed.file(super::FOUNDING_ROOT), bed.path("replica-1/trust/ca.pem")).unwrap();
     let (_agent, through_agent) = agent(&site);
     let mut direct = Client::new(&site.directory(), None);
     direct.register("{}").ok();
@@ -111,6 +113,8 @@ fn a_planned_retirement_switches_every_chain_and_breaks_no_server() {
     assert!(machine_accepts(&site, "renewed.pem"));
     eventually("only the new root in the replica's own bundle", || {
         let bundle = bed.text("replica-1/trust/ca.pem");
-        if bundle == site.text(NEW_ROOT) { Ok(()) } else { Err(bundle) }
+        let retired = fs::read_to_string(bed.path("replica-1/trust/ca.retired.pem")).map_err(|it| it.to_string())?;
+        containing(site.text(super::FOUNDING_ROOT), &retired)?;
+        if bundle.contains(&site.text(NEW_ROOT)) && !bundle.contains(&retired) { Ok(()) } else { Err(bundle) }
     });
 }

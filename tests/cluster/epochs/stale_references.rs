@@ -56,3 +56,22 @@ fn a_former_newcomer_is_no_holder_of_the_founders_root() {
     let keys = bed.json("status", &[])["membership"]["keys"].to_string();
     assert!(keys.contains("key of issuer 0") && !keys.contains("key of root 0"), "{keys}");
 }
+
+#[test]
+#[ignore = "long"]
+fn holder_ids_stay_with_their_members_when_seats_move() {
+    let bed = &Testbed::start(&[]);
+    bed.pass_as(&[0, 1, 2], &format!("add-member {}", bed.new_card(4)));
+    expect_status(bed, "An epoch change is in progress");
+    let _newcomer = bed.join(4, "");
+    bed.await_epoch(1, &[0, 1, 2, 3, 4]);
+    expect_status(bed, "Root 0 has no share for replica-4");
+    bed.pass_as(&[0, 1, 2, 3], "root-reshared 0");
+    bed.pass_as(&[0, 1, 2, 3], "remove-member 1");
+    bed.await_epoch(2, &[0, 2, 3, 4]);
+    for options in ["--signers 0,1,3", "--reshare --dealers 0,1"] {
+        bed.run(&format!("root request refused {options}")).wrong("no current member has the share of holder 1");
+    }
+    let shown = bed.run("root request signing --signers 0,1,4 --any-holders").ok();
+    assert!(shown.contains("Holder 1 is not a member.\nHolder 4 is replica-1"), "{shown}");
+}
