@@ -125,6 +125,8 @@ fn replicas_and_clients_follow_members_to_new_addresses_and_keys() {
     bed.pass(&format!("member 3 --link-key {token}"), &[]);
     expect_status(bed, &format!("leads to {}, where no member runs any more", address(bed.http(0))));
     bed.pass(&format!("crl-urls http://{}/ca.crl", address(bed.http(0) + MOVED)), &[]);
+    expect_status(bed, "Issuer 0 awaits the signature of root 0");
+    bed.sign_as_root();
     expect_status(bed, "All is well.");
 
     steps.next("clients with only the original file follow through its old address");

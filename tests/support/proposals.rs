@@ -24,6 +24,17 @@ impl Testbed {
         Run::of(shell.args(["-c", &line]).current_dir(folder).env("XDG_STATE_HOME", folder))
     }
 
+    /// Founders 1 to 3 sign what the founding root has to sign, and install it.
+    pub fn sign_as_root(&self) {
+        let request = self.json("root request signing --signers 1,2,3", &[]);
+        let sign =
+            format!("root sign signing --state roots --fingerprint {}", request["fingerprint"].as_str().unwrap());
+        for holder in [1, 2, 3, 1, 2, 3, 1] {
+            self.run_local(&format!("{sign} --share bed/keys/root-share-{holder}.key")).ok();
+        }
+        self.run("root submit signing --dir bed/replica-1").ok();
+    }
+
     /// Has replica 0 run `torrens proposal new KIND MORE`, and returns the id.
     #[track_caller]
     pub fn propose(&self, kind: &str, more: &[&str]) -> String {

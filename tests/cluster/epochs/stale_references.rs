@@ -25,6 +25,8 @@ fn a_replaced_member_is_reported_in_crl_urls_ns_records_and_root_holders() {
     expect_status(bed, "root 0 has no spare holder: signing takes 3, and 3 are members");
 
     bed.pass_as(&[1, 2, 3], &format!("crl-urls http://{}/ca.crl http://crl.example.org/ca.crl", bed.address(1, 4)));
+    expect_status(bed, "Issuer 0 awaits the signature of root 0");
+    bed.sign_as_root();
     bed.pass_as(&[1, 2, 3], "root-reshared 0");
     expect_status(bed, "All is well.");
     bed.await_log(1, "moving the replica's ACME account");
