@@ -38,7 +38,7 @@ impl Testbed {
     }
 
     /// Runs `torrens operator new`, and returns the path of the card.
-    pub(super) fn new_card(&self, replica: u16) -> String {
+    pub(crate) fn new_card(&self, replica: u16) -> String {
         let (dns, http) = (self.dns(replica), self.http(replica));
         let ports = format!("--dns-port {dns} --http-port {http} --peers-port {}", http + 1);
         self.run_local(&format!(
@@ -49,14 +49,14 @@ impl Testbed {
     }
 
     /// Starts `torrens operator join`.
-    pub(super) fn join(&self, replica: u16, options: &str) -> Process {
+    pub(crate) fn join(&self, replica: u16, options: &str) -> Process {
         let mut command = self.local(&format!("operator join bed/cluster.toml --dir bed/replica-{replica} {options}"));
         Process::start(command.stdout(Stdio::null()), &self.path(&format!("replica-{replica}/log")))
     }
 
     /// The first of `operators` proposes the change, and the others approve it.
     #[track_caller]
-    pub(super) fn pass_as(&self, operators: &[u16], change: &str) {
+    pub(crate) fn pass_as(&self, operators: &[u16], change: &str) {
         let id = self.as_operator(operators[0], &format!("new {change}"), &[]).ok();
         for &operator in &operators[1..] {
             self.as_operator(operator, &format!("approve {id} --yes"), &[]).ok();
