@@ -433,6 +433,16 @@ tests:
         exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
   - interval: 1m
     input_series:
+      - series: 'torrens_findings{job="torrens", instance="bad", kind="log-limited", result="warning"}'
+        values: "1x90"
+      - series: 'torrens_findings{job="torrens", instance="good", kind="disk-filling-up", result="warning"}'
+        values: "1x90"
+    promql_expr_test:
+      - expr: count by (instance, alertstate) (ALERTS{alertname="TorrensLogLimited"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad", alertstate="firing"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - series: 'torrens_disk_full_in_seconds{job="torrens", instance="bad"}'
         values: "500000x90"
       - series: 'torrens_disk_full_in_seconds{job="torrens", instance="good"}'

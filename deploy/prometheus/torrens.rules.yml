@@ -266,6 +266,13 @@ groups:
         annotations:
           summary: "Replica {{ $labels.instance }} keeps rejecting work at {{ $labels.limit }}"
           description: "Resolve any stall, then slow down bulk clients or add CPU capacity."
+      - alert: TorrensLogLimited
+        expr: torrens_findings{kind="log-limited"} > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The consensus log of replica {{ $labels.instance }} has reached its limit on disk space"
+          description: "Auditors that are off can get a gap. Raise `log_mib` or lower `log_days`, and check the free space."
       - alert: TorrensDiskFillingUp
         expr: torrens_disk_full_in_seconds < 7 * 86400
         for: 30m

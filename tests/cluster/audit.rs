@@ -200,6 +200,23 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
 }
 
 #[test]
+#[ignore = "long"]
+fn an_auditor_that_was_off_for_several_epochs_has_no_gap() {
+    let bed = with_title();
+    audit(&bed, "--dir audit", 0);
+    for epoch in 1..=3 {
+        bed.pass("refresh", &[]);
+        eventually("the next epoch", || {
+            let status: Value = serde_json::from_str(&bed.run("status --json").ok()).unwrap();
+            if status["epoch"] == epoch { Ok(()) } else { Err(status.to_string()) }
+        });
+        set(&bed, "alice", &format!("www 60 A 198.51.100.{epoch}"));
+    }
+    let pass = audit(&bed, "--dir audit", 0);
+    assert!(pass["gaps"] == Value::Array(vec![]) && pass["last_good"]["epoch"] == 3, "{pass}");
+}
+
+#[test]
 fn an_rrset_that_a_removal_of_access_shrank_is_no_forgery() {
     let bed = with_title();
     let server = bed.key("server");

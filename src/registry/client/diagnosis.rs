@@ -11,6 +11,7 @@ use crate::health::{Survey, listed};
 use crate::limits::{BEHIND_COMMITS, CLOCKS_DIFFER_MS, DISK_NEARLY_FULL, RECENT_ROUNDS, SIGNATURES_END_SOON_MS};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::time::Timestamp;
+use torrens_order::{base_round, epoch_of};
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 
 /// A problem that needs an operator's attention.
@@ -158,7 +159,10 @@ impl Diagnosis<'_> {
     fn check_evidence(&mut self) {
         let mut accusers: BTreeMap<ReplicaId, ReplicaSet> = BTreeMap::new();
         for (&id, reply) in &self.replies {
-            let since = reply.status.round.saturating_sub(RECENT_ROUNDS);
+            let dated = self.survey.and_then(|survey| survey.diagnoses().find(|(it, _)| *it == id)?.1.recent_round);
+            // Evidence names a seat, which another member may have had in an earlier epoch.
+            let epoch_start = base_round(epoch_of(reply.status.round));
+            let since = dated.unwrap_or(reply.status.round.saturating_sub(RECENT_ROUNDS)).max(epoch_start);
             for it in reply.status.evidence.iter().filter(|it| it.proven && it.round >= since) {
                 accusers.entry(ReplicaId(it.culprit)).or_default().insert(id);
             }

@@ -368,7 +368,8 @@ pub const MAX_ENVELOPES_REMEMBERED: usize = 1024;
 pub const MAX_LOG_PAGE: usize = 3 * MAX_BLOCK_MESSAGE + 2 * SYNC_CHUNK;
 /// Bytes of a request for named blocks.
 pub const MAX_LOG_REQUEST: usize = 64 * MAX_FETCH;
-/// MiB of blocks that a replica keeps for auditors by default. Eight days with 3,000 daily certificates fit.
+/// MiB of blocks that a replica keeps for auditors by default. Over eight days, that is 175 KiB for each of 3,000 daily
+/// certificates.
 pub const DEFAULT_LOG_MIB: u32 = 4096;
 /// Names, and certificates, that an auditor samples in one pass.
 pub const MAX_AUDIT_SAMPLE: u16 = 10_000;

@@ -29,3 +29,16 @@ def full(site: Site) -> None:
     equal(served.strip(), '"founded"', "the answer of a replica with a full disk")
     member.run(f"rm {DIRECTORY}/filler && mount -o remount,size=4g {DIRECTORY}")
     site.verify(repaired=[member])
+
+
+@drill(entry("LogLimited"))
+def log_limit(site: Site) -> None:
+    member = site.members[2]
+    member.configure("[http]", "log_mib = 0")
+    site.boot()
+    site.await_alerts("LogLimited")
+    site.await_fault("has reached its limit of 0 MiB", "TorrensLogLimited")
+    site.write()
+    member.run(f"sed -i 's/^log_mib = 0/log_mib = 100/' {DIRECTORY}/replica.toml")
+    contains(member.follow(entry("LogLimited")).text, "torrens_log_limit_bytes 0")
+    site.verify(repaired=[member])

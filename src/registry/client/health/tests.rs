@@ -106,6 +106,29 @@ fn a_replica_that_answers_only_the_survey_counts_towards_the_quorum() {
 }
 
 #[test]
+fn a_violation_is_recent_for_a_day_however_many_rounds_pass() {
+    let is_reported = |round: u64, recent_round| {
+        let word = |id: u8| {
+            let status = serde_json::json!({
+                "id": id, "round": round, "pending_signatures": 0, "peers_connected": [], "version": "0.1.0",
+                "evidence": [{ "culprit": 3, "round": 500, "what": "equivocation", "proven": true }],
+            });
+            crate::ReplicaWord { height: 1, zones_as_agreed: true, status: serde_json::from_value(status).unwrap() }
+        };
+        let body = crate::report::ClusterStatus { network: cluster().network, rules: 0, zones: vec![], beacon: None };
+        let replicas = (0..4).map(|id| (ReplicaId(id), Some(word(id)))).collect();
+        let status = Status { cluster: crate::Agreed { height: 1, agreed_time: NOW, body }, replicas };
+        let diagnosis = Box::new(Diagnosis { recent_round, ..Diagnosis::default() });
+        let replies = (0..4).map(|id| (ReplicaId(id), survey::Reply::Diagnosis(diagnosis.clone()))).collect();
+        let problems = status.problems(Some(&Survey { committee: cluster().committee, replies }), &cluster(), NOW);
+        problems.iter().any(|problem| problem.trouble.what.contains("violate the protocol"))
+    };
+    assert!(is_reported(900_000, Some(400)) && !is_reported(900, Some(600)));
+    assert!(is_reported(900, None) && !is_reported(900_000, None), "an older release");
+    assert!(!is_reported(torrens_order::base_round(1) + 1, Some(400)), "the seat may have changed hands");
+}
+
+#[test]
 fn seats_get_names_but_paths_and_hosts_do_not() {
     let names = MemberNames { by_peer_id: [(ReplicaId(4), "Museum".into())].into(), peer_ids: vec![ReplicaId(4)] };
     let annotated = names.annotate("replica-0, replica-4 and replica-0.");

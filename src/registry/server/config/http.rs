@@ -1,11 +1,14 @@
 //! `[http]` in `replica.toml`: what unauthenticated clients may do at the HTTP API.
 
 use std::num::NonZeroU32;
+use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::limits::{DEFAULT_SUBMISSION_RATE, MAX_OPERATOR, MAX_PAGE_ADDRESS};
+use crate::limits::{DEFAULT_LOG_MIB, DEFAULT_SUBMISSION_RATE, MAX_OPERATOR, MAX_PAGE_ADDRESS};
+use torrens_runtime::internal::Retention;
+use torrens_runtime::limits::LOG_PERIOD;
 use torrens_zone::access::Subnet;
 
 /// What unauthenticated clients may do at the HTTP API.
@@ -21,6 +24,12 @@ pub struct Http {
     /// Who may read the log and the state, as `torrens audit` does, likewise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<Vec<Subnet>>,
+    /// How long the log is kept for auditors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    log_days: Option<u16>,
+    /// The disk space that the log may take.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    log_mib: Option<u32>,
     /// Who runs this replica.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "operator")]
     pub operator: Option<String>,
@@ -37,6 +46,13 @@ pub struct Http {
 }
 
 impl Http {
+    pub(crate) fn log_retention(&self) -> Retention {
+        Retention {
+            period: self.log_days.map_or(LOG_PERIOD, |days| Duration::from_secs(u64::from(days) * 86_400)),
+            max_bytes: u64::from(self.log_mib.unwrap_or(DEFAULT_LOG_MIB)) << 20,
+        }
+    }
+
     pub fn submission_rate(&self) -> Option<NonZeroU32> {
         NonZeroU32::new(self.submission_rate)
     }
@@ -49,6 +65,8 @@ impl Default for Http {
             metrics: None,
             status: None,
             log: None,
+            log_days: None,
+            log_mib: None,
             operator: None,
             page: None,
             submission_rate: DEFAULT_SUBMISSION_RATE,

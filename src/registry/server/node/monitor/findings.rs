@@ -16,6 +16,7 @@ use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::crl::Serial;
 use torrens_registry::signing::keyring::{DelegationFault, KeyRing, Trust};
 use torrens_registry::signing::keys::KeyStatus;
+use torrens_runtime::internal::RetainedLog;
 use torrens_zone::name::Name;
 
 impl Api {
@@ -38,6 +39,7 @@ impl Api {
         delegations
             .chain(roots)
             .chain(storage)
+            .chain(self.core.retained_log().and_then(limited_log))
             .chain(self.jobs.divergence.finding())
             .chain(suspended)
             .chain(full_crl(snapshot.revocations.unlisted()))
@@ -61,6 +63,19 @@ impl Api {
         finding.local = true;
         Some(finding)
     }
+}
+
+fn limited_log(log: RetainedLog) -> Option<Finding> {
+    let detail = format!(
+        "has reached its limit of {} MiB and covers {} hours, so an auditor that is off for longer can get a gap",
+        log.max_bytes >> 20,
+        log.span.as_secs() / 3600
+    );
+    let remedy = "raise `log_mib` or lower `log_days` in replica.toml, and check the free disk space; see \
+                  TorrensLogLimited in the runbook";
+    let mut finding = Finding::new("log-limited", "consensus log", detail, remedy);
+    finding.local = true;
+    log.is_limited.then_some(finding)
 }
 
 fn full_crl(unlisted: &BTreeMap<Name, Vec<Serial>>) -> Option<Finding> {

@@ -93,6 +93,7 @@ pub fn render(api: &Api) -> String {
     build(&mut registry, api);
     consensus(&mut registry, api, &snapshot, &health);
     replica(&mut registry, api, &health);
+    log(&mut registry, api);
     epochs(&mut registry, &snapshot, &health);
     super::proposals::register_metrics(&mut registry, &snapshot, api.me);
     zones(&mut registry, api, &snapshot);
@@ -178,6 +179,17 @@ fn replica(registry: &mut Registry, api: &Api, health: &HealthReport) {
         Gauges::plain(u64::from(backup.problem.is_some())),
     );
     registry.register("misbehaviour", "Recorded protocol violations by a replica", Gauges::by("replica", violations));
+}
+
+fn log(registry: &mut Registry, api: &Api) {
+    let log = api.core.retained_log().unwrap_or_default();
+    registry.register("log_bytes", "Disk space that blocks take", Gauges::plain(log.bytes));
+    registry.register("log_limit_bytes", "Disk space that blocks may take", Gauges::plain(log.max_bytes));
+    registry.register(
+        "log_retained_seconds",
+        "Consensus time that the stored blocks cover",
+        Gauges::plain(log.span.as_secs()),
+    );
 }
 
 fn epochs(registry: &mut Registry, snapshot: &Snapshot, health: &HealthReport) {
