@@ -1,0 +1,40 @@
+"""Checks that a replica's resources level off, or measures its running costs."""
+
+import argparse
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from lab import sandbox
+from lab.cluster import ALGORITHMS
+from lab.lab import Lab
+from wear import costs, soak
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="python3 -m wear", description=__doc__)
+    parser.add_argument("--binary", type=Path, default="target/debug/torrens", help="the torrens program")
+    parser.add_argument("--out", type=Path, default="target/tmp/wear", help="directory for the files of failed runs")
+    parser.add_argument("--scale", type=int, default=1, help="multiplies the length of the run")
+    parser.add_argument("--epochs", action="store_true", help="run many short epochs instead of one long one")
+    parser.add_argument("--costs", choices=ALGORITHMS, help="measure the traffic and disk writes with this algorithm")
+    options = parser.parse_args()
+    if options.scale < 1:
+        parser.error("--scale must be at least 1")
+    sandbox.enter()
+    options.out.mkdir(parents=True, exist_ok=True)
+    directory = Path(tempfile.mkdtemp(dir=options.out))
+    try:
+        with Lab(directory, options.binary) as lab:
+            if options.costs:
+                costs.measure(lab, options.costs, options.scale)
+            else:
+                soak.run(lab, options.scale, options.epochs)
+    except Exception:
+        print(f"The logs and databases are in {directory}", file=sys.stderr)
+        raise
+    shutil.rmtree(directory)
+
+
+main()

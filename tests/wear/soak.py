@@ -1,0 +1,215 @@
+"""Runs a cluster with its real limits for weeks of consensus time.
+
+Each step sets the clocks three days ahead, which renews signatures, and then issues certificates and updates records.
+A replica accepts such a jump only when it starts, or when consensus confirms it. Three members therefore restart in
+every step. The fourth never does, so that it shows leaks.
+
+Consensus needs the last 40,000 rounds, or else the previous epoch. There are thus two ways to let blocks expire: one
+long epoch, or a refresh of the key shares in every step, which is much cheaper.
+"""
+
+import math
+import re
+import time
+from dataclasses import dataclass
+from statistics import median
+
+from lab import wait
+from lab.clock import DAY, AdjustableClock
+from lab.cluster import Cluster, Member
+from lab.lab import Lab, stop
+from wear import probes
+
+MIB = 1 << 20
+STEP_DAYS = 3
+STEP_ROUNDS = 10_000
+EPOCH_ROUNDS = 300
+# The steps that pass the longest limits once: 40,000 rounds, and eight days.
+PASS_STEPS = 4
+LOG_DAYS = 8
+HISTORY_ENTRY_BYTES = 200
+ECDSA_ZONE = "p256.example"
+# Three renewals of this zone exceed the 16 MiB of IXFR history. In the other zones, that history expires by age.
+BULKY_ZONE = "text.example"
+
+
+@dataclass(frozen=True)
+class Resource:
+    name: str
+    # The growth from the second pass to the last that counts as noise.
+    tolerance: float
+    # A further allowance, in the resource's unit.
+    slack: float = 0
+
+
+MEMORY = Resource("memory, MiB", 0.1)
+# Write-ahead logs and uncompacted files come and go over several steps.
+DISK = Resource("disk, MiB", 0.15, slack=32)
+FILES = Resource("open files", 0.15)
+# CPU time, unlike elapsed time, hardly depends on the machine's load.
+RESTART = Resource("restart, CPU s", 0.3)
+CERTIFICATES = Resource("certificates", 0.25)
+# Blocks are deleted in files of up to 8 MiB.
+LOG = Resource("log, MiB", 0.1, slack=8)
+RESOURCES = (MEMORY, DISK, LOG, FILES, RESTART, CERTIFICATES)
+
+
+def set_http_option(member: Member, key: str, value: object) -> None:
+    file = member.directory / "replica.toml"
+    before, _, after = file.read_text().partition("[http]\n")
+    others = re.sub(rf"(?m)^{key} = .*\n", "", after)
+    file.write_text(f"{before}[http]\n{key} = {value}\n{others}")
+
+
+def is_limited(metrics: dict[str, float]) -> bool:
+    return any('kind="log-limited"' in series for series in metrics)
+
+
+class Soak:
+    def __init__(self, lab: Lab) -> None:
+        self.lab = lab
+        self.cluster = Cluster(lab)
+        text = " ".join(["x" * 250] * 60)
+        self.cluster.found(
+            policy=f'zonemd-names = 0\n[zone."{ECDSA_ZONE}."]\nalgorithm = "ecdsap256sha256"',
+            records="$GENERATE 1-100 host$ A 192.0.2.1",
+            other_zones={
+                ECDSA_ZONE: "$GENERATE 1-20 host$ A 192.0.2.1",
+                BULKY_ZONE: "\n".join(f"host{number} TXT {text}" for number in range(380)),
+            },
+        )
+        self.veteran, *self.restarting = self.cluster.members
+        # Serving the auditor's first checkpoint would fill a cache in the middle of the measurement.
+        set_http_option(self.veteran, "log", [])
+        # Only the limit on disk space deletes this member's blocks.
+        self.cramped = self.restarting[-1]
+        set_http_option(self.cramped, "log_days", 10_000)
+        self.evictions = 0
+        self.failures: list[str] = []
+        self.clock = AdjustableClock(lab.directory / "clock")
+        for member in self.cluster.members:
+            set_http_option(member, "submission_rate", 0)
+            member.start(env=self.clock.environment() if member is self.veteran else None)
+        for member in self.cluster.members:
+            member.await_ready(600)
+
+    def metric(self, name: str) -> float:
+        return probes.metrics(self.veteran)[name]
+
+    def advance_clocks(self) -> float:
+        """Returns the CPU time in which a replica loads its state."""
+        for member in self.restarting:
+            member.stop()
+        self.lab.clock_offset += STEP_DAYS * DAY
+        self.clock.set(self.lab.clock_offset)
+        # Two members are no quorum, so the first one does nothing but load.
+        first, *others = self.restarting
+        first.start()
+        wait.until("the state to load", lambda: probes.metrics(first).get("abcast_height"), 600)
+        seconds = probes.cpu_seconds(first)
+        for member in others:
+            member.start()
+        for member in self.cluster.members:
+            member.await_ready(600)
+        wait.until("the renewal of all due signatures", self.is_renewed, 600, interval=1)
+        return seconds
+
+    def is_renewed(self) -> bool:
+        metrics, now = probes.metrics(self.veteran), time.time() + self.lab.clock_offset
+        labels = [f'{{zone="{zone}."}}' for zone in (self.cluster.zone, ECDSA_ZONE, BULKY_ZONE)]
+        return all(
+            metrics[f"zone_signed_until_seconds{zone}"] > now + metrics[f"zone_signature_margin_seconds{zone}"]
+            for zone in labels
+        )
+
+    def bench(self, work: str, clients: int, metric: str, target: float) -> None:
+        """Runs clients until the metric reaches the target. A client stops at its first failure."""
+        options = (f"--cluster={self.cluster.file}", f"--concurrency={clients}", f"--names={clients}", "--seconds=900")
+        load = self.lab.spawn("load", "torrens", "bench", work, *options)
+        wait.until(f"{metric} to reach {target:.0f}", lambda: self.metric(metric) >= target, 900, interval=0.3)
+        stop(load)
+
+    def work(self, until_round: int) -> None:
+        # A name can have 16 certificates.
+        self.bench("cert", 2, "certificates_issued", self.metric("certificates_issued") + 2 * 16)
+        self.bench("update", 1, "abcast_round", until_round)
+
+    def refresh(self) -> None:
+        epoch = self.metric("epoch")
+        self.cluster.pass_proposal("refresh")
+        wait.until(
+            "the next epoch",
+            lambda: all(probes.metrics(member)["epoch"] > epoch for member in self.cluster.members),
+            600,
+            interval=1,
+        )
+        wait.until("its first commit", lambda: self.metric("abcast_round") < EPOCH_ROUNDS, 600)
+
+    def expect(self, condition: bool, failure: str) -> None:
+        """Records a failure. The run continues, because the later samples help to explain it."""
+        if not condition:
+            self.failures.append(f"day {self.lab.clock_offset // DAY}: {failure}")
+            print(self.failures[-1], flush=True)
+
+    def check_logs(self, cramped_before: dict[str, float]) -> None:
+        veteran, cramped = probes.metrics(self.veteran), probes.metrics(self.cramped)
+        days = veteran["log_retained_seconds"] / DAY
+        self.expect(LOG_DAYS <= days < 2 * LOG_DAYS, f"the log covers {days:.1f} days")
+        self.expect(not is_limited(veteran), "a complete log is reported as limited")
+        self.expect(cramped["log_bytes"] <= cramped["log_limit_bytes"], "a log exceeds its limit")
+        if cramped["log_retained_seconds"] < cramped_before["log_retained_seconds"] + DAY:
+            self.expect(is_limited(cramped), "an eviction is not reported")
+            self.evictions += 1
+
+    def audit(self) -> list[object]:
+        """Returns all gaps so far."""
+        return list(self.lab.json("audit", "--once", "--dir", "audit", "--sample", "4")["gaps"])
+
+    def sample(self, restart_seconds: float) -> dict[Resource, float]:
+        history = HISTORY_ENTRY_BYTES * self.metric("operations_executed")
+        return {
+            MEMORY: probes.memory_bytes(self.veteran) / MIB,
+            DISK: (probes.disk_bytes(self.veteran) - history) / MIB,
+            LOG: self.metric("log_bytes") / MIB,
+            FILES: probes.open_files(self.veteran),
+            RESTART: restart_seconds,
+            CERTIFICATES: self.metric("certificates_issued"),
+        }
+
+
+def growth(samples: list[dict[Resource, float]]) -> list[str]:
+    """Compares the last pass with the second, in which all limits have been reached."""
+    found = []
+    for resource in RESOURCES:
+        values = [sample[resource] for sample in samples]
+        early, late = median(values[PASS_STEPS : 2 * PASS_STEPS]), median(values[-PASS_STEPS:])
+        if late > early * (1 + resource.tolerance) + resource.slack:
+            found.append(f"{resource.name} grew from {early:.2f} to {late:.2f}")
+    return found
+
+
+def run(lab: Lab, scale: int, changes_epochs: bool) -> None:
+    soak, steps = Soak(lab), 3 * PASS_STEPS * scale + 1
+    samples, gaps, cramped = [], [], probes.metrics(soak.cramped)
+    print(*(f"{name:>15}" for name in ("day", "round", *(resource.name for resource in RESOURCES))))
+    for step in range(1, steps + 1):
+        restart_seconds = soak.advance_clocks()
+        if step > PASS_STEPS + 2:
+            soak.check_logs(cramped)
+        cramped = probes.metrics(soak.cramped)
+        if step == PASS_STEPS + 2:
+            set_http_option(soak.cramped, "log_mib", math.ceil(cramped["log_bytes"] / MIB))
+        if step == steps:
+            soak.expect(soak.audit() == gaps, "an auditor that was off for over a week has a new gap")
+        if changes_epochs:
+            soak.refresh()
+        soak.work(EPOCH_ROUNDS if changes_epochs else step * STEP_ROUNDS)
+        samples.append(soak.sample(restart_seconds))
+        row = (step * STEP_DAYS, soak.metric("abcast_round"), *samples[-1].values())
+        print(*(f"{round(value, 2):15g}" for value in row), flush=True)
+        if step == steps - 3:
+            gaps = soak.audit()
+    soak.expect(soak.evictions >= 3, f"the limit on disk space applied only {soak.evictions} times")
+    failures = soak.failures + growth(samples)
+    assert not failures, "; ".join(failures)
+    print(f"All resources have levelled off after {soak.metric('operations_executed'):.0f} operations.")
