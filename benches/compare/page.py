@@ -5,6 +5,7 @@ import string
 import sys
 from pathlib import Path
 
+import distance
 import plot
 import results
 import tables
@@ -14,6 +15,7 @@ HERE = Path(__file__).resolve().parent
 SECTIONS = [
     *["queries", "updates", "agent", "acme", "fleet-orders", "commands", "key-lookup", "latency", "change-size"],
     *["scale", "baseline", "baseline-ecdsa", "baseline-queries", "baseline-change"],
+    *distance.SUBJECTS,
 ]
 
 
@@ -43,6 +45,9 @@ def render(data: tables.Data, build: str, baseline: str) -> str:
         scale_ed25519=tables.scale(data, "ed25519"),
         scale_ecdsa=tables.scale(data, "ecdsa"),
         baseline=tables.baseline(data, with_times=False),
+        congestion_control={"reno": "Reno", "cubic": "CUBIC"}[runs["wan"]["options"]["congestion_control"]],
+        sync_timeout=runs["state-sync"]["options"]["wan_timeout"],
+        **{name.replace("-", "_"): tables.distance(data, name, baseline) for name in distance.SUBJECTS},
     )
 
 

@@ -144,12 +144,12 @@ def baseline(data: Data, with_times: bool = True) -> str:
     return grid(["", "Baseline", "This build", "Ratio"], rows) if rows else ""
 
 
-def distance(data: Data, section: str) -> str:
+def distance(data: Data, section: str, baseline_name: str = "Baseline") -> str:
     """One column for each cluster size and binary."""
     runs = data[section]
 
     def heading(run: Data) -> str:
-        binary = "Baseline" if run["binary"] == "baseline" else "This build"
+        binary = baseline_name if run["binary"] == "baseline" else "This build"
         size = f", n = {run['members']}" if section == "wan" else ""
         return binary + size + (" (unfinished)" if "error" in run else "")
 
