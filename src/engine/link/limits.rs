@@ -44,10 +44,11 @@ pub const MAX_ADDRESS_BOOK: u64 = 128 * 1024;
 pub const PING_INTERVAL_MS: u64 = 2_600;
 /// Consecutive pings that may arrive at less than half that interval, as they do after a stall. More count as a flood.
 pub const MAX_QUICK_PINGS: u32 = 16;
-/// Milliseconds without a complete frame after which a link counts as dead: eleven pings, or the largest frame at 70
-/// kB/s.
+/// Bytes of a large frame that count as progress: one TLS record.
+pub(crate) const LINK_STEP: usize = 16 * 1024;
+/// Milliseconds without a complete frame or such a step after which a link counts as dead: eleven pings.
 pub const LINK_IDLE_MS: u64 = 30_000;
-/// Milliseconds for a write to complete. The links of a process that exits close at once; this covers a peer that hangs
+/// Milliseconds to write one batch. The links of a process that exits close at once; this covers a peer that hangs
 /// or is unreachable.
 pub const WRITE_TIMEOUT_MS: u64 = 30_000;
 /// Milliseconds before the second attempt to reach a peer.

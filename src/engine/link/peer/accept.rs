@@ -6,17 +6,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::server::TlsStream;
 
 use super::announce;
-use super::frame::Frame;
-use super::link::{LinkError, exchange_hello, handshake_error, next_frame, write_all};
+use super::frame::{Frame, PartialFrame};
+use super::link::{LinkError, exchange_hello, handshake_error, in_time, write_all};
 use super::routes::LinkKeys;
 use super::shared::PeerEvent;
-use super::shared::Shared;
+use super::shared::{Peer, Shared};
 use crate::limits::{HANDSHAKE_TIMEOUT_MS, MAX_QUICK_PINGS, PENDING_HANDSHAKES, PING_INTERVAL_MS};
 use crate::net::TcpListeners;
 use torrens_core::committee::ReplicaId;
@@ -129,10 +130,9 @@ async fn receive(peer: ReplicaId, keys: LinkKeys, mut link: Link, shared: Arc<Sh
 async fn receive_all(peer: ReplicaId, link: &mut Link, shared: &Shared) -> Result<Infallible, LinkError> {
     let state = &shared.peers[peer.index()];
     let (mut quick_pings, mut last_ping) = (0, Instant::now());
+    let mut last_pong = last_ping;
     loop {
-        let frame = next_frame(link).await?;
-        state.note_heard();
-        match frame {
+        match next_frame(link, state, &mut last_pong).await? {
             Frame::Message(bytes) => {
                 let slot = state.budget.slot(bytes.len()).await;
                 let message = PeerMessage::decode(&bytes)?;
@@ -151,11 +151,64 @@ async fn receive_all(peer: ReplicaId, link: &mut Link, shared: &Shared) -> Resul
                 if quick_pings > MAX_QUICK_PINGS {
                     return Err(LinkError::Pings);
                 }
-                let mut pong = Vec::new();
-                Frame::Pong.write(&mut pong);
-                write_all(link, &pong).await?;
+                pong(link, &mut last_pong).await?;
             }
             Frame::Hello(_) | Frame::Pong => return Err(LinkError::Unexpected),
+        }
+    }
+}
+
+/// Reads a frame for as long as its bytes keep arriving. Pings wait behind the data, so overdue pongs are sent unasked.
+async fn next_frame(
+    link: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    state: &Peer,
+    last_pong: &mut Instant,
+) -> Result<Frame, LinkError> {
+    let mut frame = in_time(PartialFrame::begin(link)).await?;
+    loop {
+        state.note_heard();
+        if last_pong.elapsed() > Duration::from_millis(2 * PING_INTERVAL_MS) {
+            pong(link, last_pong).await?;
+        }
+        if frame.is_complete() {
+            return Ok(frame.finish()?);
+        }
+        in_time(frame.read_more(link)).await?;
+    }
+}
+
+async fn pong(link: &mut (impl AsyncWrite + Unpin), last_pong: &mut Instant) -> Result<(), LinkError> {
+    let mut bytes = Vec::new();
+    Frame::Pong.write(&mut bytes);
+    *last_pong = Instant::now();
+    write_all(link, &bytes).await
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::duplex;
+
+    use super::*;
+    use crate::limits::{LINK_IDLE_MS, LINK_STEP};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frame_may_take_any_time_while_it_makes_progress() {
+        for (step, arrives) in [(LINK_STEP, true), (1, false)] {
+            let ((mut near, mut far), frame, mut bytes) =
+                (duplex(LINK_STEP), Frame::Message(vec![7; 20 * LINK_STEP]), Vec::new());
+            frame.write(&mut bytes);
+            let sender = tokio::spawn(async move {
+                for piece in bytes.chunks(step) {
+                    sleep(Duration::from_millis(LINK_IDLE_MS / 3)).await;
+                    write_all(&mut far, piece).await?;
+                }
+                for _ in 0..20 {
+                    assert_eq!(in_time(Frame::read(&mut far)).await?, Frame::Pong);
+                }
+                Ok::<_, LinkError>(far)
+            });
+            let read = next_frame(&mut near, &Peer::default(), &mut Instant::now()).await;
+            assert_eq!((read.ok(), sender.await.unwrap().is_ok()), (arrives.then_some(frame), arrives));
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio_rustls::client::TlsStream;
 use super::about::About;
 use super::announce;
 use super::frame::{Frame, write_message};
-use super::link::{LinkError, exchange_hello, handshake_error, next_frame, write_all};
+use super::link::{LinkError, exchange_hello, handshake_error, in_time, write_all};
 use super::routes::{LinkKeys, Route};
 use super::shared::PeerEvent;
 use super::shared::Shared;
@@ -233,7 +233,7 @@ fn describe(addresses: &[String], errors: &BTreeMap<String, LinkError>) -> Strin
 /// Reads pongs, which show that the peer still reads from the link.
 async fn listen(mut link: impl AsyncRead + Unpin, state: &Peer) -> Result<Infallible, LinkError> {
     loop {
-        match next_frame(&mut link).await? {
+        match in_time(Frame::read(&mut link)).await? {
             Frame::Pong => state.note_answer(),
             _ => return Err(LinkError::Unexpected),
         }

@@ -7,7 +7,7 @@
 //!                  (the first frame in each direction)
 //! kind 1  message  see `message`
 //! kind 2  ping     the dialer's self-description, sent periodically: see `about`
-//! kind 3  pong     empty; answers a ping
+//! kind 3  pong     empty; answers a ping, or data that holds one up
 //! ```
 
 use std::io;
@@ -15,7 +15,7 @@ use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::about::About;
-use crate::limits::{MAX_FRAME, MAX_HELLO};
+use crate::limits::{LINK_STEP, MAX_FRAME, MAX_HELLO};
 use torrens_core::crypto::digest::Digest;
 
 /// The version of frames and messages. Increment it when any of them changes. Links between different versions are
@@ -93,18 +93,47 @@ impl Frame {
 
     /// Reads one frame. Memory grows with the bytes that arrive, not with the length that was announced.
     pub async fn read(link: &mut (impl AsyncRead + Unpin)) -> Result<Self, FrameError> {
+        let mut frame = PartialFrame::begin(link).await?;
+        while !frame.is_complete() {
+            frame.read_more(link).await?;
+        }
+        frame.finish()
+    }
+}
+
+/// A frame that is read in steps of [`LINK_STEP`], so that a slow link can show progress.
+pub(super) struct PartialFrame {
+    kind: u8,
+    length: usize,
+    body: Vec<u8>,
+}
+
+impl PartialFrame {
+    /// Reads the header and the first step.
+    pub async fn begin(link: &mut (impl AsyncRead + Unpin)) -> Result<Self, FrameError> {
         let length = link.read_u32().await? as usize;
         if length > MAX_FRAME {
             return Err(FrameError::TooLong(length));
         }
-        let body_length = length.checked_sub(1).ok_or(FrameError::Empty)?;
-        let kind = link.read_u8().await?;
-        let mut body = Vec::with_capacity(body_length.min(16 * 1024));
-        link.take(body_length as u64).read_to_end(&mut body).await?;
-        if body.len() < body_length {
-            return Err(FrameError::Closed);
-        }
-        Self::parse(kind, body)
+        let length = length.checked_sub(1).ok_or(FrameError::Empty)?;
+        let mut frame = Self { kind: link.read_u8().await?, length, body: Vec::new() };
+        frame.read_more(link).await?;
+        Ok(frame)
+    }
+
+    pub async fn read_more(&mut self, link: &mut (impl AsyncRead + Unpin)) -> Result<(), FrameError> {
+        let start = self.body.len();
+        self.body.resize(self.length.min(start + LINK_STEP), 0);
+        link.read_exact(&mut self.body[start..]).await?;
+        Ok(())
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.body.len() == self.length
+    }
+
+    pub fn finish(self) -> Result<Frame, FrameError> {
+        Frame::parse(self.kind, self.body)
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::frame::{Frame, FrameError, Hello};
 use crate::connect::LookupError;
-use crate::limits::{HANDSHAKE_TIMEOUT_MS, LINK_IDLE_MS, MAX_QUICK_PINGS, WRITE_TIMEOUT_MS};
+use crate::limits::{HANDSHAKE_TIMEOUT_MS, LINK_IDLE_MS, MAX_QUICK_PINGS, WRITE_BATCH, WRITE_TIMEOUT_MS};
 use torrens_core::crypto::digest::Digest;
 use torrens_state::message::MessageError;
 
@@ -103,18 +103,20 @@ pub async fn exchange_hello(link: &mut (impl AsyncRead + AsyncWrite + Unpin), ou
     Ok(theirs)
 }
 
-/// Reads the next frame. The timeout covers the whole frame, so a peer cannot hold the link by trickling bytes.
-pub async fn next_frame(link: &mut (impl AsyncRead + Unpin)) -> Result<Frame, LinkError> {
-    let frame = timeout(Duration::from_millis(LINK_IDLE_MS), Frame::read(link)).await;
-    Ok(frame.map_err(|_| LinkError::Silent)??)
+/// Reads a small frame, or one step of a large one, with a timeout.
+pub async fn in_time<T>(read: impl Future<Output = Result<T, FrameError>>) -> Result<T, LinkError> {
+    Ok(timeout(Duration::from_millis(LINK_IDLE_MS), read).await.map_err(|_| LinkError::Silent)??)
 }
 
-/// Writes and flushes all bytes, with a timeout.
+/// Writes and flushes all bytes, with a timeout for each batch.
 pub async fn write_all(link: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Result<(), LinkError> {
-    let written = async {
-        link.write_all(bytes).await?;
-        link.flush().await
-    };
-    let written = timeout(Duration::from_millis(WRITE_TIMEOUT_MS), written).await;
-    written.map_err(|_| LinkError::Stuck)?.map_err(|error| LinkError::Frame(error.into()))
+    for batch in bytes.chunks(WRITE_BATCH) {
+        let written = async {
+            link.write_all(batch).await?;
+            link.flush().await
+        };
+        let written = timeout(Duration::from_millis(WRITE_TIMEOUT_MS), written).await;
+        written.map_err(|_| LinkError::Stuck)?.map_err(FrameError::from)?;
+    }
+    Ok(())
 }

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client};
 
 use super::frame::{Frame, Hello, VERSION, write_message};
-use super::link::{LinkError, exchange_hello, handshake_error, next_frame};
+use super::link::{LinkError, exchange_hello, handshake_error, in_time};
 use super::*;
 use crate::limits::{
     INBOUND_MESSAGES, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS, LINK_IDLE_MS, MAX_FRAME, MAX_QUICK_PINGS,
@@ -337,7 +337,7 @@ async fn a_peer_that_trickles_bytes_is_cut_off() {
         }
     });
     let started = tokio::time::Instant::now();
-    assert!(matches!(next_frame(&mut ours).await, Err(LinkError::Silent)));
+    assert!(matches!(in_time(Frame::read(&mut ours)).await, Err(LinkError::Silent)));
     assert_eq!(started.elapsed(), Duration::from_millis(LINK_IDLE_MS));
     trickle.abort();
 }
