@@ -7,6 +7,8 @@ pub use torrens_registry::limits::*;
 
 /// Polls for which a nonce, and an answer to it, stay fresh.
 pub(crate) const HISTORY_FRESH_POLLS: usize = 10;
+/// Polls between two queries while both histories stand still. The answer has two more before the last one expires.
+pub(crate) const HISTORY_IDLE_POLLS: usize = HISTORY_FRESH_POLLS - 2;
 /// Consecutive answers in which a conflicting member must report that a quorum shares its history. The first ones can
 /// predate its own comparisons.
 pub(crate) const HISTORY_CONFIRMATIONS: u32 = 3;

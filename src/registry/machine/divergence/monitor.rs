@@ -7,6 +7,7 @@ use super::tally::{Members, Tally};
 use super::wire::{Answer, Message, Nonce, PROBE, REFUSAL};
 use crate::limits::HISTORY_MESSAGES_PER_POLL;
 use torrens_core::committee::ReplicaId;
+use torrens_driver::recovery::stored_progress;
 use torrens_state::message::PeerMessage;
 use torrens_store::Read;
 
@@ -34,22 +35,37 @@ pub struct Monitor {
     instance: Nonce,
     /// The number of events of each peer during this poll.
     examined: BTreeMap<ReplicaId, u32>,
+    /// This replica's height when each peer agreed, unless it has been queried again or has shown a conflict since.
+    agreed_at: BTreeMap<ReplicaId, u64>,
 }
 
 impl Monitor {
     /// `instance` must be random.
     pub fn new(instance: Nonce) -> Self {
-        Self { history: History::default(), tally: Tally::default(), instance, examined: BTreeMap::new() }
+        Self {
+            history: History::default(),
+            tally: Tally::default(),
+            instance,
+            examined: BTreeMap::new(),
+            agreed_at: BTreeMap::new(),
+        }
     }
 
-    /// Begins a poll with a random nonce. The caller then [asks](Self::ask) each connected peer.
+    /// Begins a poll with a random nonce. The caller then [asks](Self::ask) each connected peer that needs it.
     pub fn begin_poll(&mut self, nonce: Nonce) {
         self.examined.clear();
         self.tally.begin_poll(nonce);
     }
 
+    /// False if the peer has recently agreed with the same history. A peer whose own history grows sends a query itself.
+    pub fn needs_query(&self, store: &impl Read, peer: ReplicaId) -> bool {
+        let is_unchanged = |height: &u64| stored_progress(store).is_ok_and(|progress| progress.height == *height);
+        !(self.tally.is_settled_with(peer) && self.agreed_at.get(&peer).is_some_and(is_unchanged))
+    }
+
     /// Queries a peer, in a poll or on a new link.
     pub fn ask(&mut self, store: &impl Read, peer: ReplicaId) -> Reaction {
+        self.agreed_at.remove(&peer);
         let Some(nonce) = self.tally.nonce().filter(|_| self.has_budget(peer)) else { return Reaction::default() };
         let Ok(summary) = self.history.summarize(store) else { return Reaction::unable() };
         Reaction { send: vec![Message { nonce, summary, answer: None }.encode(), PROBE], conflicts: None }
@@ -76,6 +92,11 @@ impl Monitor {
         let Ok(ours) = self.history.summarize(store) else { return Reaction::unable() };
         // The scrubber and the core thread report a damaged database.
         let conflicts = self.history.contradicts(store, committees, &ours, &theirs).unwrap_or(false);
+        if conflicts {
+            self.agreed_at.remove(&from);
+        } else if answer.is_some() && Some(nonce) == self.tally.nonce() {
+            self.agreed_at.insert(from, ours.progress.height);
+        }
         if let Some(mut answer) = answer {
             answer.conflicts |= conflicts;
             let is_ahead = theirs.progress.height > ours.progress.height;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::wire::{Answer, Nonce};
-use crate::limits::{HISTORY_CONFIRMATIONS, HISTORY_FRESH_POLLS};
+use crate::limits::{HISTORY_CONFIRMATIONS, HISTORY_FRESH_POLLS, HISTORY_IDLE_POLLS};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_state::membership::Membership;
 
@@ -90,6 +90,12 @@ impl Tally {
         };
         self.reports.insert(from, Report { nonce, answer, is_ahead, confirmations });
         Some(answer.conflicts)
+    }
+
+    /// Whether `peer` has agreed so recently that its answer stays fresh without a query in this poll.
+    pub fn is_settled_with(&self, peer: ReplicaId) -> bool {
+        let mut recent = self.nonces.iter().rev().take(HISTORY_IDLE_POLLS);
+        self.reports.get(&peer).is_some_and(|it| !it.answer.conflicts && recent.any(|nonce| *nonce == it.nonce))
     }
 
     /// The seats whose fresh answer satisfies `counts`.

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::gate::Gate;
 use super::history::{Committees, History};
+use super::monitor::Monitor;
 use super::tally::Verdict::{self, Consistent, Disputed, Diverged};
 use super::tally::{Members, Tally};
 use super::wire::{Answer, Message};
@@ -280,4 +281,25 @@ fn a_comparison_releases_no_state_root_of_an_earlier_link() {
     }
     gate.reset(peer);
     assert_eq!(gate.compared(peer, false), [(block(), ())], "an idle peer does not repeat its block");
+}
+
+#[test]
+fn idle_replicas_compare_rarely_until_a_history_changes() {
+    let (members, peer, (store, _)) = (members(), ReplicaId(1), LOG.stored());
+    let committees = Committees::new(&members.committee, None);
+    let [mut ours, mut theirs] = [[1; 32], [2; 32]].map(Monitor::new);
+    let mut queried = Vec::new();
+    for poll in 0..20 {
+        ours.begin_poll([poll; 32]);
+        if ours.needs_query(&store, peer) {
+            queried.push(poll);
+            let answer = theirs.receive(&store, &members, committees, peer, &ours.ask(&store, peer).send[0]);
+            assert_eq!(ours.receive(&store, &members, committees, peer, &answer.send[0]).conflicts, Some(false));
+        }
+    }
+    assert_eq!(queried, [0, 8, 16]);
+    assert!(ours.needs_query(&Log { height: 21, ..LOG }.stored().0, peer));
+    let forked = Message { answer: None, ..Log { branch: 1, ..LOG }.answer() };
+    drop(ours.receive(&store, &members, committees, peer, &forked.encode()));
+    assert!(ours.needs_query(&store, peer));
 }

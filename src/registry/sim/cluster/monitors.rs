@@ -39,7 +39,9 @@ impl Cluster {
             let Some((monitor, _)) = self.monitors.get_mut(&id) else { continue };
             if (self.world.now / TICK).is_multiple_of(TICKS_PER_POLL) {
                 monitor.begin_poll(nonce);
-                self.peers_of(id).iter().for_each(|peer| self.compare(id, peer, None));
+                let needs_query = |peer: &ReplicaId| monitor.needs_query(&self.world.node(id).store, *peer);
+                let peers: Vec<ReplicaId> = self.world.peers_of(id).iter().filter(needs_query).collect();
+                peers.into_iter().for_each(|peer| self.compare(id, peer, None));
             } else {
                 drop(monitor.history.sample(&self.world.node(id).store));
             }

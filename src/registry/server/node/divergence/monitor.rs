@@ -142,7 +142,11 @@ impl Worker {
             if polled.is_none_or(|polled| polled.elapsed() >= HISTORY_POLL) || self.monitor.tally.nonce().is_none() {
                 polled = Some(Instant::now());
                 self.monitor.begin_poll(fresh_randomness());
-                self.mesh.connected().iter().for_each(|peer| self.exchange(peer, None));
+                for peer in self.mesh.connected().iter() {
+                    if catch_panic(|| self.monitor.needs_query(&**self.reader.load(), peer)).unwrap_or(true) {
+                        self.exchange(peer, None);
+                    }
+                }
             }
             match events.recv_timeout(RETRY_INTERVAL) {
                 Ok(Event::Message(.., received)) if received.elapsed() > HISTORY_MESSAGE_WAIT => {}
