@@ -132,6 +132,20 @@ fixed_bugs! {
     SessionRandomizerPublic
         => a_signer_that_commits_two_ways_gets_no_answer,
 
+    // --- slow links ---
+    /// Each tick repeats the blocks and requests that are still in flight, which floods a slow link.
+    RetriesUnpaced
+        => a_slow_link_carries_little_more_than_a_fast_one,
+    /// State sync discards late answers, so it never ends on a slow link.
+    LateChunksDiscarded
+        => late_answers_complete_a_sync_and_are_not_requested_twice,
+    /// An empty block is not repeated, so a replica cannot wake idle peers that throttle it.
+    WakingBlockSentOnce
+        => a_throttled_requester_wakes_its_peers,
+    /// A request for dropped blocks is not repeated on a new link, so the last round never completes at that replica.
+    RefetchSentOnce
+        => the_last_block_of_a_throttled_peer_is_fetched,
+
     // --- FROST retries ---
     /// Overdue attempts are closed and their late shares ignored, so a network scheduler can stall signing forever.
     LateSharesForgotten

@@ -2,6 +2,7 @@
 
 use crate::host::{LabelOf, PayloadOf};
 use crate::limits::{COST_OF_VAIN_ENVELOPE, MAX_UNUSED_NONCES, PROPOSER_ABSENT_ROUNDS, REPROPOSE_ROUNDS};
+use crate::pacing::Urgency;
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -42,10 +43,7 @@ impl<H: Host> Replica<H> {
                     let message = PeerMessage::Block(block.bytes().to_vec());
                     performed.extend(self.peer_at(to).map(|to| Effect::Send { to, message }));
                 }
-                order::Effect::Fetch { from, refs, above } => {
-                    let message = PeerMessage::Fetch { refs, above };
-                    performed.extend(self.peer_at(from).map(|to| Effect::Send { to, message }));
-                }
+                order::Effect::Fetch { .. } => performed.extend(self.request_blocks([effect], Urgency::First)),
                 order::Effect::Commit(commit) => {
                     let (executed, next_graph) = self.execute(commit);
                     if let Some(start) = next_graph {

@@ -1,6 +1,7 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
 pub use crate::integrity::is_intact;
+pub use crate::pacing::probe::is_probe;
 pub use crate::recovery::may_serve;
 
 /// The digests of all rows that `replica` has executed.

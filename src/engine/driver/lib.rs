@@ -43,12 +43,14 @@ mod internals;
 #[doc(hidden)]
 pub mod limits;
 mod lost_history;
+mod pacing;
 mod peer_budget;
 pub mod pool;
 mod proposing;
 mod receiving;
 pub mod recovery;
 mod replica;
+mod retrying;
 pub mod shares;
 pub mod shell;
 mod starting;

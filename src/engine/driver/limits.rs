@@ -91,8 +91,15 @@ pub const HEADS_PER_PEER: usize = 4;
 pub const BLOCKS_KEPT_ROUNDS: u64 = 10 * ORDER_DEPTH;
 /// Rounds that are pruned at a time. Each step leaves a range tombstone in the store.
 pub const PRUNE_STEP_ROUNDS: u64 = 1024;
-/// Ticks that a peer has to deliver one chunk of the state before another peer is asked: 5 s for a megabyte.
+/// Ticks that a peer has to deliver one chunk of the state before another peer is asked: 5 s.
 pub const SYNC_PATIENCE: u64 = 20;
+/// Doublings of that time for the manifest, which cannot be split.
+pub(crate) const MAX_SYNC_DOUBLINGS: usize = 2;
+/// Bytes of the first chunk from a peer, and of the smallest. They arrive in time at 210 and 26 kbit/s.
+pub(crate) const FIRST_SYNC_CHUNK: usize = 128 * 1024;
+pub(crate) const MIN_SYNC_CHUNK: usize = 16 * 1024;
+/// Ticks that a chunk should take: longer than a round trip, and half of [`SYNC_PATIENCE`] at most.
+pub(crate) const SYNC_CHUNK_TICKS: std::ops::Range<u64> = 4..10;
 /// State rows for which a peer gets one more tick to deliver its first chunk. It must first index all rows, at about
 /// 200,000 a second on a machine that is not busy.
 pub const SYNC_ROWS_INDEXED_PER_TICK: u64 = 10_000;
@@ -140,3 +147,26 @@ pub const CONVERGENCE_ROUNDS: u64 = 6;
 pub const MAX_SYNC_FAILURES: u32 = 4;
 /// Ticks for which the checkpoints of a peer are ignored after it has announced a lost one.
 pub const LOST_CHECKPOINT_TICKS: u32 = 240;
+
+// --- Pacing of retries ---
+
+/// Bytes of a delivered block for which its repetition waits one tick. An empty block, which wakes peers, does not wait.
+pub(crate) const REPEATED_BYTES_PER_TICK: usize = 1024;
+/// The longest such wait, in ticks.
+pub(crate) const MAX_BLOCK_REPEAT_TICKS: usize = 20;
+/// Retries in flight to one peer that are remembered. Further ones are not paced.
+pub(crate) const MAX_TRACKED_RETRIES: usize = 1024;
+/// Ticks after which an answer counts as slow. The first can come at once, so two prove a whole interval.
+pub(crate) const SLOW_ANSWER_TICKS: u64 = 2;
+/// Bytes from which a slow answer without a new block delays later requests. A smaller one shows only distance.
+pub(crate) const MIN_WASTED_ANSWER: usize = 16 * 1024;
+/// The multiple of that delay for which it stays in force.
+pub(crate) const FETCH_PATIENCE_SPAN: u64 = 8;
+/// Ticks for which one peer's answer is awaited before a second peer is asked: for named blocks, and for a range of
+/// rounds, which can take a megabyte.
+pub(crate) const FETCH_HEDGE_TICKS: u64 = 2;
+pub(crate) const RANGE_HEDGE_TICKS: u64 = 8;
+/// The limit on each of these waits, in ticks.
+pub(crate) const MAX_FETCH_WAIT_TICKS: u64 = 20;
+/// Ticks after which a deferred request leaves without an echo. A link that is silent for so long is closed.
+pub(crate) const MAX_ECHO_TICKS: u64 = 120;

@@ -13,6 +13,9 @@
 //! Verifying a head's signature costs a pairing, a hundred times as much as verifying a block, and no correct replica
 //! relays an invalid one. The sender of an invalid one is ignored for a period that doubles each time ([`Distrust`]).
 
+#[cfg(test)]
+mod waking_model;
+
 use crate::Work;
 use crate::limits::{
     COST_OF_DEEP_FETCH, FORWARDED_BURST_US, FORWARDED_PER_TICK_US, IDLE_BYTES_PER_TICK, LOOKUPS_PER_FETCH_COST,
@@ -21,6 +24,7 @@ use crate::limits::{
     TICKS_FOR_FORWARDED_IN_VAIN,
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::FixedBug;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_state::Carried;
 
@@ -52,6 +56,31 @@ impl PeerBudget {
     };
 }
 
+/// What consensus is doing at a tick.
+#[derive(Clone, Copy)]
+pub struct Activity {
+    /// The highest complete round, now and at the previous tick.
+    pub round: u64,
+    pub previous_round: Option<u64>,
+    /// See [`Order::unfinished`](torrens_order::Order::unfinished).
+    pub is_unfinished: bool,
+    /// Whether the replica needs a round for any reason.
+    pub is_due: bool,
+}
+
+impl Activity {
+    /// Whether a round is needed, but none has completed since the previous tick.
+    pub fn is_stalled(self) -> bool {
+        self.previous_round == Some(self.round) && (self.is_unfinished || self.is_due)
+    }
+
+    /// Whether the replica should send its last block again. While rounds advance, the next block makes a peer fetch it.
+    /// An empty block counts too, because idle peers that throttle this replica drop the one that should wake them.
+    pub fn repeats_block(self) -> bool {
+        self.is_stalled() && (self.is_unfinished || !FixedBug::WakingBlockSentOnce.is_planted())
+    }
+}
+
 /// The budgets of all peers, by peer id.
 pub struct PeerBudgets {
     peers: Vec<PeerBudget>,
@@ -61,6 +90,8 @@ pub struct PeerBudgets {
     throttled: ReplicaSet,
     /// The peers whose blocks were dropped unchecked.
     dropped: ReplicaSet,
+    /// The peers that were asked for dropped blocks since a round last completed.
+    refetched: ReplicaSet,
 }
 
 impl PeerBudgets {
@@ -70,6 +101,7 @@ impl PeerBudgets {
             work: vec![Work::default(); replicas],
             throttled: ReplicaSet::EMPTY,
             dropped: ReplicaSet::EMPTY,
+            refetched: ReplicaSet::EMPTY,
         }
     }
 
@@ -153,7 +185,7 @@ impl PeerBudgets {
     }
 
     /// The authors of such blocks that are no longer throttled. One that wants no further round resends nothing.
-    pub fn take_unthrottled(&mut self) -> ReplicaSet {
+    fn take_unthrottled(&mut self) -> ReplicaSet {
         let accepted: ReplicaSet = self.throttled.iter().filter(|author| self.accepts_payload_of(*author)).collect();
         self.throttled = self.throttled.iter().filter(|author| !accepted.contains(*author)).collect();
         accepted
@@ -201,6 +233,24 @@ impl PeerBudgets {
     /// Records that blocks from all these peers were dropped unchecked.
     pub fn mark_dropped(&mut self, peers: ReplicaSet) {
         self.dropped = peers;
+    }
+
+    /// Handles a new link. A request for dropped blocks may have been lost with the old one.
+    pub fn connected(&mut self, peer: ReplicaId) {
+        if self.refetched.contains(peer) && !FixedBug::RefetchSentOnce.is_planted() {
+            self.dropped.insert(peer);
+        }
+    }
+
+    /// Renews all budgets, and returns the peers to ask for the blocks that were dropped.
+    pub fn tick(&mut self, activity: Activity) -> ReplicaSet {
+        let mut peers = self.refill(activity.is_stalled());
+        if activity.is_stalled() {
+            peers = peers.union(self.take_unthrottled());
+        }
+        self.refetched =
+            if activity.previous_round == Some(activity.round) { self.refetched.union(peers) } else { peers };
+        peers
     }
 
     /// Renews all budgets at a tick, and returns the peers whose blocks were dropped since the last one. `stalled`

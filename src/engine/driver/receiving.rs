@@ -3,12 +3,18 @@
 use crate::heads::SignedHead;
 use crate::host::PayloadOf;
 use crate::limits::COST_OF_FORWARDED_ENVELOPE;
+use crate::pacing::probe::is_probe;
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_order::{Order, VerifiedBlock, epoch_of, round_in_epoch};
 use torrens_state::message::PeerMessage;
 use torrens_state::{Epochal, Machine, envelope};
+
+/// Changes when consensus keeps a new block.
+fn held(order: &Order) -> (u64, usize) {
+    (order.inserted(), order.suspended_blocks())
+}
 
 impl<H: Host> Replica<H> {
     /// Handles a message from an authenticated peer.
@@ -17,7 +23,6 @@ impl<H: Host> Replica<H> {
             return Vec::new();
         }
         self.linked.insert(from);
-        let held = |order: &Order| (order.inserted(), order.suspended_blocks());
         let (size, before) = (message.size(), held(&self.order));
         let effects = self.take(from, message);
         if held(&self.order) == before && self.sync.is_none() {
@@ -37,7 +42,9 @@ impl<H: Host> Replica<H> {
             PeerMessage::Blocks(blocks) if self.sync.is_some() => self.sync_blocks(from, &blocks),
             PeerMessage::Block(bytes) => self.receive_block(from, &bytes),
             PeerMessage::Blocks(blocks) => {
+                let before = held(&self.order);
                 let mut effects: Effects<H> = blocks.iter().flat_map(|bytes| self.receive_block(from, bytes)).collect();
+                self.pacer.answered(from, blocks.iter().map(Vec::len).sum(), held(&self.order) != before);
                 let more = self.seat_of(from).map_or_else(Vec::new, |seat| self.order.fetched(seat));
                 effects.extend(self.perform(more));
                 effects
@@ -98,6 +105,7 @@ impl<H: Host> Replica<H> {
             PeerMessage::StateAnswer { height, part, bytes } => {
                 self.drive_sync(|sync, peers| sync.receive(from, height, part, &bytes, peers))
             }
+            PeerMessage::StateRefusal { height } if is_probe(height) => self.receive_echo(from, height),
             PeerMessage::StateRefusal { height } => self.drive_sync(|sync, peers| sync.refused(from, height, peers)),
             PeerMessage::Ceremony(bytes) => self.receive_recovery(from, &bytes),
         }

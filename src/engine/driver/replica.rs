@@ -1,4 +1,4 @@
-//! The state of a replica, its ticks, and what it reports.
+//! The state of a replica, and what it reports.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use crate::handover::Credentials;
 use crate::heads::{Heads, SignedHead};
 use crate::host::LabelOf;
 use crate::lost_history::Fence;
+use crate::pacing::Pacer;
 use crate::peer_budget::PeerBudgets;
 use crate::pool::{Kind, Pool};
 use crate::shares::Keeper;
@@ -23,7 +24,7 @@ use torrens_core::crypto::merkle::Proof;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_order::startup::Startup;
-use torrens_order::{self as order, Commit, Order, OrderPublic, Verifier};
+use torrens_order::{Commit, Order, OrderPublic, Verifier};
 use torrens_state::Machine;
 use torrens_state::message::PeerMessage;
 use torrens_state::sealed::Ticket;
@@ -100,6 +101,7 @@ pub struct Replica<H: Host> {
     pub(crate) clock: Timestamp,
     /// The work that each peer may still cause until the next tick.
     pub(crate) peer_budgets: PeerBudgets,
+    pub(crate) pacer: Pacer,
     /// The highest complete round at the last tick.
     pub(crate) round_at_tick: Option<u64>,
     /// The cluster has activated a protocol version that this release does not support.
@@ -112,79 +114,6 @@ impl<H: Host> Replica<H> {
     /// Whether the replica has stopped for good.
     pub(crate) fn is_over(&self) -> bool {
         self.heads.diverged() || self.is_outdated || self.needs_reload() || self.superseded_by().is_some()
-    }
-
-    /// Handles a new link to `peer`.
-    pub fn connected(&mut self, peer: ReplicaId) -> Effects<H> {
-        self.linked.insert(peer);
-        let mut effects = Vec::from_iter(self.ask_startup(peer));
-        effects.extend(self.heads.offer_head(peer));
-        // Consensus addresses by seat, but observers need the block too, so it is sent to the peer id.
-        let resent = self.order.connected(peer).into_iter().filter_map(|effect| match effect {
-            order::Effect::Send { block, .. } => Some(PeerMessage::Block(block.bytes().to_vec())),
-            _ => None,
-        });
-        effects.extend(resent.map(|message| Effect::Send { to: peer, message }));
-        effects
-    }
-
-    /// Asks again for what is missing. The shell calls this at every tick, because broken links lose messages.
-    pub fn retry(&mut self) -> Effects<H> {
-        if self.is_over() {
-            return Vec::new();
-        }
-        let round = self.order.quorum_round();
-        let previous = self.round_at_tick.replace(round);
-        let stalled = previous == Some(round) && (self.order.unfinished() || self.is_due(self.clock));
-        let mut refilled = self.peer_budgets.refill(stalled);
-        if stalled {
-            refilled = refilled.union(self.peer_budgets.take_unthrottled());
-        }
-        // Any peer may have the missing blocks, and the answers of correct ones overlap.
-        if stalled || self.order.is_behind() || self.sync.is_some() {
-            self.peer_budgets.forgive_useless();
-        }
-        self.heads.tick();
-        if !self.is_voting() {
-            self.drop_refused_statements();
-        }
-        let operations = self.pool.forward();
-        let mut effects = std::mem::take(&mut self.queued);
-        effects.extend(self.forward(operations));
-        effects.extend(self.next_rsa_job());
-        effects.extend(self.fence_on_tick());
-        if self.sync.is_some() {
-            effects.extend(self.sync_on_tick());
-            return effects;
-        }
-        let mut again = self.order.retry();
-        // While rounds advance, the next block makes a peer fetch any that it has missed.
-        if previous.is_some_and(|previous| previous < round) {
-            again.retain(|effect| !matches!(effect, order::Effect::Broadcast(_)));
-        }
-        // Idle peers that throttle this replica drop the empty block that should wake them.
-        if stalled && !self.order.unfinished() {
-            again.extend(self.order.own_last_block().cloned().map(order::Effect::Broadcast));
-        }
-        for seat in refilled.iter().filter_map(|peer| self.seat_of(peer)).collect::<Vec<_>>() {
-            again.extend(self.order.ask_for_rest(seat));
-        }
-        effects.extend(self.perform(again));
-        effects.extend(self.heads.undurable().map(|height| Effect::Sync { height }));
-        effects.extend(self.heads.retry());
-        // An observer without a signed state has no other way to learn of a checkpoint.
-        if self.order.is_behind() || self.is_unproven() && !self.is_voting() {
-            effects.extend(self.other_members().flat_map(|peer| self.heads.offer_head(peer)));
-        }
-        if !self.started {
-            effects.extend(self.other_members().filter_map(|peer| self.ask_startup(peer)));
-        }
-        effects.extend(self.request_recovery());
-        effects.extend(self.catch_up_on_tick());
-        effects.extend(self.converge_on_tick());
-        let awaits = self.order.awaits().map(|round| PeerMessage::Awaits { round });
-        effects.extend(awaits.map(Effect::Broadcast));
-        effects
     }
 
     /// Sends clients' requests that have not been ordered to all other members, which may be able to propose them.

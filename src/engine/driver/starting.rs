@@ -12,6 +12,7 @@ use crate::heads::{HeadSigning, Heads, Keyring};
 use crate::host::LabelOf;
 use crate::limits::{MAX_REPLICAS, MAX_STARTUP_ANSWER};
 use crate::lost_history::Fence;
+use crate::pacing::Pacer;
 use crate::peer_budget::PeerBudgets;
 use crate::pool::Pool;
 use crate::recovery::Recovery;
@@ -193,6 +194,7 @@ impl<H: Host> Replica<H> {
             ahead: 0,
             clock: Timestamp::default(),
             peer_budgets: PeerBudgets::new(MAX_REPLICAS),
+            pacer: Pacer::default(),
             round_at_tick: None,
             is_outdated: false,
             is_retired: false,
@@ -267,6 +269,8 @@ impl<H: Host> Replica<H> {
         self.learn_head_keys(&before.heads.keyring().chain);
         self.heads.inherit_witnesses(before.heads);
         self.fence = before.fence.inherited();
+        // The links stayed up while blocks were dropped, so no peer sends its last one at once.
+        self.peer_budgets.mark_dropped(self.other_members().collect());
         self.update_floor();
         let is_same_epoch = before.machine.epoch() == self.machine.epoch();
         let keeps_sealing_key = before.machine.membership().sealing_key == self.machine.membership().sealing_key;

@@ -14,15 +14,19 @@
 //! then it serves its old state, takes no part in consensus, and drops incoming blocks, which it later fetches by
 //! digest.
 //!
-//! No single peer is trusted or required. All data is verified against the signed root. A peer whose chunk is invalid,
-//! short or late is excluded from this sync, and another peer is asked for the chunk. When no peer is left, all are
+//! No single peer is trusted or required. All data is verified against the signed root. A peer whose chunk is invalid
+//! or short is excluded from this sync, and another peer is asked for the chunk. When no peer is left, all are
 //! tried again, from a newer checkpoint if one has been signed. Checkpoints older than one already seen are ignored.
 //! The manifest determines all lengths, so every response is bounded.
+//!
+//! Each peer's chunks are sized to take a second or two. A peer that is late is excluded only until its answer arrives, and
+//! that answer still counts. Nothing waits for it, so a peer that trickles data holds up one chunk for [`SYNC_PATIENCE`].
 //!
 //! Staged data survives a crash, and is reused for the next checkpoint if no peer retains the current one: buckets that
 //! are unchanged in the manifest are not requested again. In other buckets, the old rows are deleted when the new ones
 //! arrive, so that no stale row remains. Their keys are held in memory until then.
 
+mod jobs;
 mod staged;
 #[cfg(test)]
 mod tests;
@@ -31,10 +35,11 @@ mod verifying;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
+use self::jobs::{Asked, Job, Status};
 pub use self::staged::Staged;
 use self::staged::StagedBuckets;
 use crate::heads::SignedHead;
-use crate::limits::{MAX_FETCH, SYNC_CHUNK, SYNC_PATIENCE, SYNC_ROWS_INDEXED_PER_TICK};
+use crate::limits::{SYNC_CHUNK, SYNC_PATIENCE};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::merkle::{BUCKETS, BucketDigest};
 use torrens_order::BlockRef;
@@ -78,6 +83,8 @@ pub(crate) struct Sync {
     /// Runs of buckets that no peer has been asked for.
     waiting: VecDeque<Range<usize>>,
     jobs: BTreeMap<ReplicaId, Job>,
+    /// The bytes to request from each peer at a time.
+    chunk_sizes: BTreeMap<ReplicaId, usize>,
     /// Peers that have sent a chunk of this state.
     answered: ReplicaSet,
     /// Peers that are excluded from this sync.
@@ -96,23 +103,6 @@ pub(crate) struct Sync {
 struct Layout {
     buckets: Vec<BucketDigest>,
     starts: Vec<u64>,
-}
-
-/// An outstanding request to a peer.
-struct Job {
-    what: Asked,
-    /// The tick by which the next chunk must arrive.
-    until: u64,
-}
-
-enum Asked {
-    Manifest,
-    /// A run of buckets, and the bytes received so far.
-    Buckets {
-        run: Range<usize>,
-        bytes: Vec<u8>,
-    },
-    Blocks,
 }
 
 /// The answer to a request for a part of the state. `server` holds the copy of `height`, if there is one.
@@ -162,6 +152,7 @@ impl Sync {
             layout: None,
             waiting: VecDeque::new(),
             jobs: BTreeMap::new(),
+            chunk_sizes: BTreeMap::new(),
             answered: ReplicaSet::EMPTY,
             given_up: ReplicaSet::EMPTY,
             failures: 0,
@@ -204,74 +195,11 @@ impl Sync {
         self.failures = self.failures.saturating_add(1);
     }
 
-    /// Excludes the peers that have timed out, and asks others.
-    pub fn tick(&mut self, peers: ReplicaSet) -> Vec<Step> {
-        self.tick += 1;
-        let late: Vec<ReplicaId> =
-            self.jobs.iter().filter(|(_, job)| job.until < self.tick).map(|(peer, _)| *peer).collect();
-        for peer in late {
-            self.give_up(peer);
-        }
-        self.go_on(peers)
-    }
-
     /// Sends the next requests, or finishes. Every job ends here.
     fn go_on(&mut self, peers: ReplicaSet) -> Vec<Step> {
         let mut steps = self.ask(peers);
         steps.extend(self.finish());
         steps
-    }
-
-    /// Sends a request to each idle peer.
-    pub fn ask(&mut self, peers: ReplicaSet) -> Vec<Step> {
-        let mut steps = Vec::new();
-        for peer in peers.difference(self.given_up).iter() {
-            if peer == self.me || self.jobs.contains_key(&peer) {
-                continue;
-            }
-            let Some(what) = self.next_job() else { break };
-            steps.push(Step::Send { to: peer, message: self.request(&what) });
-            let indexes =
-                if self.answered.contains(peer) { 0 } else { self.signed.head.rows / SYNC_ROWS_INDEXED_PER_TICK };
-            self.jobs.insert(peer, Job { what, until: self.tick + SYNC_PATIENCE + indexes });
-        }
-        steps
-    }
-
-    fn next_job(&mut self) -> Option<Asked> {
-        if self.layout.is_none() {
-            // Only one peer is asked at a time, because the manifest can only be verified as a whole.
-            return self.jobs.is_empty().then_some(Asked::Manifest);
-        }
-        if let Some(run) = self.waiting.pop_front() {
-            return Some(Asked::Buckets { run, bytes: Vec::new() });
-        }
-        (self.jobs.is_empty() && !self.frontier.is_empty()).then_some(Asked::Blocks)
-    }
-
-    fn request(&self, what: &Asked) -> PeerMessage {
-        let height = self.signed.head.height;
-        match what {
-            Asked::Manifest => PeerMessage::StateQuery { height, part: StatePart::Manifest },
-            Asked::Buckets { run, bytes } => {
-                let starts = &self.layout.as_ref().expect("runs are cut from the manifest").starts;
-                let offset = starts[run.start] + bytes.len() as u64;
-                let length = (starts[run.end] - offset).min(SYNC_CHUNK as u64) as u32;
-                PeerMessage::StateQuery { height, part: StatePart::Range { offset, length } }
-            }
-            Asked::Blocks => {
-                let refs = self.frontier.iter().take(MAX_FETCH).copied().collect();
-                PeerMessage::Fetch { refs, above: u64::MAX }
-            }
-        }
-    }
-
-    /// Excludes a peer, and queues its job for another one.
-    fn give_up(&mut self, peer: ReplicaId) {
-        self.given_up.insert(peer);
-        if let Some(Job { what: Asked::Buckets { run, .. }, .. }) = self.jobs.remove(&peer) {
-            self.waiting.push_front(run);
-        }
     }
 
     /// Handles a chunk of the state from `from`.
@@ -283,48 +211,37 @@ impl Sync {
         piece: &[u8],
         peers: ReplicaSet,
     ) -> Vec<Step> {
-        let Some(job) = self.jobs.get_mut(&from).filter(|_| height == self.signed.head.height) else {
-            return Vec::new();
-        };
+        let query = PeerMessage::StateQuery { height, part };
+        let Some(job) = self.jobs.get(&from).filter(|job| self.request(&job.what) == query) else { return Vec::new() };
+        let (is_overtaken, took) = (self.has(&job.what), self.tick - job.since);
         self.answered.insert(from);
-        let judged = match (&mut job.what, part) {
-            (Asked::Manifest, StatePart::Manifest) => {
-                self.jobs.remove(&from);
-                self.take_manifest(piece)
+        let judged = match (self.jobs.get_mut(&from), part) {
+            _ if is_overtaken => Ok(None),
+            (_, StatePart::Range { length, .. }) if piece.len() != length as usize => {
+                Err("a state sync chunk of the wrong length".to_owned())
             }
-            (Asked::Buckets { run, bytes }, StatePart::Range { offset, .. }) => {
+            (Some(Job { what: Asked::Buckets { run, bytes }, status, .. }), _) => {
                 let starts = &self.layout.as_ref().expect("runs are cut from the manifest").starts;
-                let expected = starts[run.start] + bytes.len() as u64;
-                let left = starts[run.end] - expected;
-                if offset != expected {
-                    // This answers an earlier request.
-                    return Vec::new();
+                bytes.extend_from_slice(piece);
+                if (bytes.len() as u64) < starts[run.end] - starts[run.start] {
+                    *status = match status {
+                        Status::Awaited(_) => Status::Awaited(self.tick + SYNC_PATIENCE),
+                        Status::Late | Status::Lost => Status::Late,
+                    };
+                    return vec![Step::Send { to: from, message: self.request(&self.jobs[&from].what) }];
                 }
-                if piece.len() as u64 != left.min(SYNC_CHUNK as u64) {
-                    Err("a state sync chunk of the wrong length".to_owned())
-                } else if (piece.len() as u64) < left {
-                    bytes.extend_from_slice(piece);
-                    job.until = self.tick + SYNC_PATIENCE;
-                    let job = self.jobs.remove(&from).expect("just there");
-                    let message = self.request(&job.what);
-                    self.jobs.insert(from, job);
-                    return vec![Step::Send { to: from, message }];
-                } else {
-                    bytes.extend_from_slice(piece);
-                    let (run, bytes) = (run.clone(), std::mem::take(bytes));
-                    let checked = self.check(&run, &bytes);
-                    if checked.is_ok() {
-                        self.jobs.remove(&from);
-                        self.done += bytes.len() as u64;
-                        self.failures = 0;
-                    }
-                    checked
-                }
+                let (run, bytes) = (run.clone(), std::mem::take(bytes));
+                self.check(&run, &bytes).inspect(|_| self.failures = 0)
             }
-            _ => return Vec::new(),
+            _ => self.take_manifest(piece),
         };
         let mut steps = match judged {
-            Ok(batch) => batch.into_iter().map(Step::Stage).collect(),
+            Ok(batch) => {
+                self.jobs.remove(&from);
+                self.given_up.remove(from);
+                self.resize_chunks(from, took);
+                batch.into_iter().map(Step::Stage).collect()
+            }
             Err(what) => {
                 self.give_up(from);
                 vec![Step::Fault { culprit: from, what }]
@@ -343,7 +260,12 @@ impl Sync {
     }
 
     fn finish(&mut self) -> Option<Step> {
-        let all = self.layout.is_some() && self.waiting.is_empty() && self.jobs.is_empty() && self.frontier.is_empty();
+        let all =
+            self.layout.is_some() && self.waiting.is_empty() && !self.awaits_answers() && self.frontier.is_empty();
+        if all {
+            // A late answer must not change the store that is being adopted.
+            self.jobs.clear();
+        }
         let was_finished = std::mem::replace(&mut self.finished, all);
         (all && !was_finished).then_some(Step::Adopt)
     }

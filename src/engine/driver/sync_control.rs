@@ -113,6 +113,7 @@ impl<H: Host> Replica<H> {
     }
 
     pub(super) fn begin_sync(&mut self, signed: SignedHead) -> Effects<H> {
+        self.pacer.cancel_fetches();
         let steps = match &mut self.sync {
             Some(sync) => sync.move_on(signed),
             None => {
@@ -174,6 +175,7 @@ impl<H: Host> Replica<H> {
             effects.extend(others.flat_map(|peer| self.heads.offer_head(peer)));
         }
         effects.extend(self.drive_sync(Sync::tick));
+        self.sync.iter().flat_map(Sync::late_peers).for_each(|peer| self.pacer.probe(peer));
         effects
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::block::{BlockRef, VerifiedBlock};
 use super::dag::Handle;
 use super::{Effect, Order};
-use crate::limits::MAX_TICKS_UNASKED;
+use crate::limits::{MAX_TICKS_UNASKED, NAMED_FETCH_TICKS};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 
 impl Order {
@@ -81,7 +81,12 @@ impl Order {
             effects.push(self.fetch(from, refs));
         }
         for from in self.public.committee.ids().filter(|&id| !self.own.is(id)) {
-            if self.seen(from) > self.dag.top() {
+            // The requests above cover the history of a suspended block, without the blocks that are already here.
+            let latest = self.latest[from.index()].as_ref();
+            let is_covered = latest.is_some_and(|block| self.suspended.contains(&block.reference()))
+                && !self.is_behind()
+                && self.quiet_ticks < NAMED_FETCH_TICKS;
+            if self.seen(from) > self.dag.top() && !is_covered {
                 self.requested_at[from.index()] = self.inserted;
                 effects.push(Effect::Fetch { from, refs: Vec::new(), above });
             }
@@ -105,6 +110,12 @@ impl Order {
         self.quiet_ticks = 0;
         let block = self.own.last_block().cloned();
         block.map(|block| Effect::Send { to: peer, block }).into_iter().collect()
+    }
+
+    /// Unstable: whether a suspended block has this parent, which has not arrived.
+    #[doc(hidden)]
+    pub fn is_missing(&self, reference: &BlockRef) -> bool {
+        self.suspended.is_parent(reference) && !self.knows(reference)
     }
 
     /// This replica's latest durable block.

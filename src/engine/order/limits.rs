@@ -43,6 +43,8 @@ pub const MAX_PROOFS_PER_CULPRIT: usize = 8;
 pub const MAX_FETCHED_REFERENCES: usize = 64;
 /// Maximum ticks between two requests for missing blocks while nothing new arrives: one minute.
 pub const MAX_TICKS_UNASKED: u32 = 256;
+/// Ticks without a new block after which a replica that misses parents also requests whole rounds.
+pub(crate) const NAMED_FETCH_TICKS: u32 = 16;
 /// Rounds below the last committed leader whose ordered blocks stay in memory, to serve peers that lag slightly. Older
 /// blocks are only on disk.
 pub const KEPT_ROUNDS: u64 = 64;

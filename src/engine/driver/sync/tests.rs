@@ -4,6 +4,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
+use crate::limits::SYNC_ROWS_INDEXED_PER_TICK;
 use torrens_core::codec;
 use torrens_core::crypto::bls::HeadSignature;
 use torrens_core::crypto::digest::Digest;
@@ -330,4 +331,64 @@ fn a_staged_row_that_names_the_largest_round_is_not_fetched() {
     store.commit(first_batch(&signed), Durability::Sync).unwrap();
     let staged = Staged::read(&store).unwrap().unwrap();
     assert_eq!(staged.buckets.values().map(|bucket| bucket.blocks.len()).collect::<Vec<_>>(), [0]);
+}
+
+/// Syncs from peers whose links take `ticks` for an answer of a given size. Returns the ticks, and the requested bytes
+/// of rows as a percentage of the state.
+fn copy_slowly(peers: u8, ticks: impl Fn(ReplicaId, u64) -> u64) -> (u64, u64) {
+    let rows = (0u32..4000).map(|number| Row::put(Table::SERVICE, number.to_be_bytes(), vec![7; 700]));
+    let (store, signed) = after(MemoryStore::create(Digest::ZERO, b""), 7, rows.collect());
+    let (server, peers) = (StateServer::new(store).unwrap(), (0..=peers).map(ReplicaId).collect());
+    let (mut joiner, (mut sync, mut steps)) = (MemoryStore::create(Digest::ZERO, b""), Sync::begin(ME, signed));
+    let (mut in_flight, mut requested) = (Vec::new(), 0);
+    for now in 0..10_000 {
+        for step in std::mem::take(&mut steps) {
+            match step {
+                Step::Begin => joiner.begin_staging().unwrap(),
+                Step::Stage(batch) => joiner.stage(batch).unwrap(),
+                Step::Send { to, message: PeerMessage::StateQuery { height, part } } => {
+                    assert!(!in_flight.iter().any(|(_, peer, asked, _)| (*peer, *asked) == (to, part)), "{part:?}");
+                    let bytes = std::mem::take(bytes_of(&mut answer(Some(&server), height, part).unwrap()));
+                    requested += if part == StatePart::Manifest { 0 } else { bytes.len() as u64 };
+                    in_flight.push((now + ticks(to, bytes.len() as u64), to, part, bytes));
+                }
+                Step::Adopt => {
+                    assert!(is_whole(&joiner).unwrap() && sync.progress().done == server.len());
+                    sync.drop_index();
+                    for (_, from, part, bytes) in in_flight {
+                        assert!(sync.receive(from, 7, part, &bytes, peers).is_empty());
+                    }
+                    return (now, 100 * requested / server.len());
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+        for (_, from, part, bytes) in in_flight.extract_if(.., |(at, ..)| *at <= now) {
+            steps.extend(sync.receive(from, 7, part, &bytes, peers));
+        }
+        if sync.is_alone(peers) {
+            sync.readmit_peers();
+        }
+        steps.extend(sync.tick(peers));
+    }
+    panic!("it never ends: {:?}", sync.progress());
+}
+
+#[test]
+fn late_answers_complete_a_sync_and_are_not_requested_twice() {
+    for peers in [1, 3, 6] {
+        for bytes_per_tick in [1_000, 4_000, 16_000] {
+            let (_, percent) = copy_slowly(peers, |_, size| size / bytes_per_tick);
+            assert!(percent <= 105, "{percent} % from {peers} peers at {bytes_per_tick}");
+        }
+    }
+}
+
+#[test]
+fn a_trickling_peer_delays_only_the_manifest_and_the_last_chunk() {
+    let (without, _) = copy_slowly(2, |_, _| 1);
+    for delay in [SYNC_PATIENCE - 1, SYNC_PATIENCE + 2, 1000] {
+        let (ticks, _) = copy_slowly(3, |peer, _| if peer == BYZANTINE { delay } else { 1 });
+        assert!(ticks <= without + 2 * SYNC_PATIENCE, "{ticks} against {without}");
+    }
 }

@@ -64,6 +64,10 @@ impl Sync {
             if digest != Some(expected) && !planted(Mutant::ChunkUnverified) {
                 return Err(format!("state rows that do not match the manifest for bucket {bucket}"));
             }
+            // A late answer can overlap with another.
+            if self.is_staged(bucket) {
+                continue;
+            }
             batch.rows.extend(self.staged.get(&bucket).into_iter().flat_map(StagedBucket::delete));
             let mut there = StagedBucket { digest: expected, ..StagedBucket::default() };
             for (table, key, value) in rows.into_iter().flatten() {
@@ -71,8 +75,11 @@ impl Sync {
                 batch.rows.push(Row::put(table, key, value.to_vec()));
             }
             there.keys.shrink_to_fit();
-            self.frontier.extend(&there.blocks);
             staged.push((bucket, there));
+        }
+        for (_, there) in &staged {
+            self.done += there.digest.bytes;
+            self.frontier.extend(&there.blocks);
         }
         self.staged.extend(staged);
         Ok(Some(batch))
@@ -90,8 +97,9 @@ impl Sync {
         public: &OrderPublic,
         peers: ReplicaSet,
     ) -> Vec<Step> {
-        let is_fetching_rows = self.jobs.values().any(|job| !matches!(job.what, Asked::Blocks));
-        if self.layout.is_none() || !self.waiting.is_empty() || is_fetching_rows || self.given_up.contains(from) {
+        let is_fetching_rows = self.jobs.values().any(|job| job.is_awaited() && !matches!(job.what, Asked::Blocks));
+        let is_excluded = self.given_up.contains(from) && !self.jobs.contains_key(&from);
+        if self.layout.is_none() || !self.waiting.is_empty() || is_fetching_rows || is_excluded {
             return Vec::new();
         }
         let wanted = |bytes| Some((VerifiedBlock::peek(public, bytes).filter(|it| self.is_missing(it))?, bytes));
@@ -115,6 +123,7 @@ impl Sync {
             self.give_up(from);
         } else if matches!(self.jobs.get(&from), Some(Job { what: Asked::Blocks, .. })) {
             self.jobs.remove(&from);
+            self.given_up.remove(from);
         }
         let mut steps = Vec::new();
         if !batch.is_empty() {

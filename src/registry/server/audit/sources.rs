@@ -16,6 +16,7 @@ use crate::node::api::audit_log::LogPage;
 use torrens_client::Client;
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_driver::internal::is_probe;
 use torrens_state::message::{PeerMessage, StatePart};
 
 pub(super) enum Reply {
@@ -199,6 +200,10 @@ pub(super) async fn state(client: &Client, peer: ReplicaId, height: u64, part: S
 
 async fn carry(client: &Client, peer: ReplicaId, message: PeerMessage) -> Option<PeerMessage> {
     if let PeerMessage::StateQuery { height, part } = message {
+        // HTTP requests have no common order for a probe to follow.
+        if is_probe(height) {
+            return Some(PeerMessage::StateRefusal { height });
+        }
         return Some(match state(client, peer, height, part).await {
             Ok(bytes) => PeerMessage::StateAnswer { height, part, bytes: bytes.into() },
             Err(_) => PeerMessage::StateRefusal { height },

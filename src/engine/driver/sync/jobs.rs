@@ -1,0 +1,190 @@
+//! Assigns the parts of the state to peers, and reassigns those that are late.
+
+use std::ops::Range;
+
+use super::{Step, Sync};
+use crate::limits::{
+    FIRST_SYNC_CHUNK, MAX_FETCH, MAX_SYNC_DOUBLINGS, MIN_SYNC_CHUNK, SYNC_CHUNK, SYNC_CHUNK_TICKS, SYNC_PATIENCE,
+    SYNC_ROWS_INDEXED_PER_TICK,
+};
+use torrens_core::committee::{ReplicaId, ReplicaSet};
+use torrens_core::internal::FixedBug;
+use torrens_state::message::{PeerMessage, StatePart};
+
+/// An outstanding request to a peer.
+pub(super) struct Job {
+    pub what: Asked,
+    /// The tick of the request.
+    pub since: u64,
+    pub status: Status,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    /// The sync waits for the answer until this tick.
+    Awaited(u64),
+    /// Other peers may take over. The answer may be in flight, so the request is not repeated.
+    Late,
+    /// The answer is late and not in flight.
+    Lost,
+}
+
+pub(super) enum Asked {
+    Manifest,
+    /// A run of buckets, and the bytes received so far.
+    Buckets {
+        run: Range<usize>,
+        bytes: Vec<u8>,
+    },
+    Blocks,
+}
+
+impl Job {
+    pub fn is_awaited(&self) -> bool {
+        matches!(self.status, Status::Awaited(_))
+    }
+}
+
+impl Sync {
+    /// Suspends the peers that are late, and asks others.
+    pub fn tick(&mut self, peers: ReplicaSet) -> Vec<Step> {
+        self.tick += 1;
+        for (peer, job) in &mut self.jobs {
+            if matches!(job.status, Status::Awaited(until) if until < self.tick) {
+                job.status = Status::Late;
+                self.given_up.insert(*peer);
+                // The run goes last, which gives its answer the most time.
+                if let Asked::Buckets { run, .. } = &job.what
+                    && !self.waiting.contains(run)
+                {
+                    self.waiting.push_back(run.clone());
+                }
+            }
+        }
+        if FixedBug::LateChunksDiscarded.is_planted() {
+            self.jobs.retain(|_, job| job.is_awaited());
+        }
+        self.go_on(peers)
+    }
+
+    /// The peers whose late answer may be in flight.
+    pub fn late_peers(&self) -> impl Iterator<Item = ReplicaId> {
+        self.jobs.iter().filter(|(_, job)| job.status == Status::Late).map(|(peer, _)| *peer)
+    }
+
+    /// Records that nothing is in flight from `peer`.
+    pub fn link_drained(&mut self, peer: ReplicaId) {
+        if let Some(job) = self.jobs.get_mut(&peer).filter(|job| job.status == Status::Late) {
+            job.status = Status::Lost;
+        }
+    }
+
+    pub(super) fn awaits_answers(&self) -> bool {
+        self.jobs.values().any(Job::is_awaited)
+    }
+
+    /// Sends a request to each idle peer.
+    pub fn ask(&mut self, peers: ReplicaSet) -> Vec<Step> {
+        let mut steps = Vec::new();
+        let is_overtaken = |job: &Job| job.is_awaited() && self.has(&job.what);
+        let overtaken: ReplicaSet =
+            self.jobs.iter().filter(|(_, job)| is_overtaken(job)).map(|(peer, _)| *peer).collect();
+        self.jobs.retain(|peer, _| !overtaken.contains(*peer));
+        self.skip_staged();
+        for peer in peers.difference(self.given_up).iter() {
+            if peer == self.me || self.jobs.get(&peer).is_some_and(Job::is_awaited) {
+                continue;
+            }
+            // Only rows come from several peers at a time. The manifest can only be verified as a whole.
+            if self.waiting.is_empty() && (self.awaits_answers() || self.layout.is_some() && self.frontier.is_empty()) {
+                break;
+            }
+            let in_flight = self.jobs.remove(&peer).filter(|job| job.status == Status::Late && !self.has(&job.what));
+            let status = Status::Awaited(self.tick + self.patience_with(peer));
+            let job = in_flight.unwrap_or_else(|| {
+                let what = self.next_job(peer);
+                steps.push(Step::Send { to: peer, message: self.request(&what) });
+                Job { what, since: self.tick, status }
+            });
+            self.jobs.insert(peer, Job { status, ..job });
+        }
+        steps
+    }
+
+    /// Each copy of the manifest that may be in flight doubles the wait for the next.
+    fn patience_with(&self, peer: ReplicaId) -> u64 {
+        let indexing =
+            if self.answered.contains(peer) { 0 } else { self.signed.head.rows / SYNC_ROWS_INDEXED_PER_TICK };
+        let copies = if self.layout.is_none() { self.late_peers().count() } else { 0 };
+        (SYNC_PATIENCE << copies.min(MAX_SYNC_DOUBLINGS)) + indexing
+    }
+
+    fn next_job(&mut self, peer: ReplicaId) -> Asked {
+        let Some(layout) = &self.layout else { return Asked::Manifest };
+        let Some(first) = self.waiting.front_mut() else { return Asked::Blocks };
+        let (start, size) = (first.start, self.chunk_sizes.get(&peer).copied().unwrap_or(FIRST_SYNC_CHUNK) as u64);
+        let fitting = layout.starts[start + 1..=first.end].partition_point(|end| end - layout.starts[start] <= size);
+        first.start += fitting.max(1);
+        let run = start..first.start;
+        self.skip_staged();
+        Asked::Buckets { run, bytes: Vec::new() }
+    }
+
+    /// Makes the first waiting run, if any, start with a missing bucket.
+    fn skip_staged(&mut self) {
+        while let Some(run) = self.waiting.pop_front() {
+            if let Some(start) = run.clone().find(|bucket| !self.is_staged(*bucket)) {
+                return self.waiting.push_front(start..run.end);
+            }
+        }
+    }
+
+    pub(super) fn is_staged(&self, bucket: usize) -> bool {
+        let Some(expected) = self.layout.as_ref().map(|layout| layout.buckets[bucket]) else { return false };
+        expected.bytes == 0 || self.staged.get(&bucket).is_some_and(|staged| staged.digest == expected)
+    }
+
+    /// Whether another peer has delivered this part of the state.
+    pub(super) fn has(&self, what: &Asked) -> bool {
+        match what {
+            Asked::Manifest => self.layout.is_some(),
+            Asked::Buckets { run, .. } => run.clone().all(|bucket| self.is_staged(bucket)),
+            Asked::Blocks => false,
+        }
+    }
+
+    /// Adapts the size of the next chunk from `peer` to the time that the last one took.
+    pub(super) fn resize_chunks(&mut self, peer: ReplicaId, ticks: u64) {
+        let size = self.chunk_sizes.entry(peer).or_insert(FIRST_SYNC_CHUNK);
+        if ticks < SYNC_CHUNK_TICKS.start {
+            *size = (2 * *size).min(SYNC_CHUNK);
+        } else if ticks >= SYNC_CHUNK_TICKS.end {
+            *size = (*size / 2).max(MIN_SYNC_CHUNK);
+        }
+    }
+
+    pub(super) fn request(&self, what: &Asked) -> PeerMessage {
+        let height = self.signed.head.height;
+        match what {
+            Asked::Manifest => PeerMessage::StateQuery { height, part: StatePart::Manifest },
+            Asked::Buckets { run, bytes } => {
+                let starts = &self.layout.as_ref().expect("runs are cut from the manifest").starts;
+                let offset = starts[run.start] + bytes.len() as u64;
+                let length = (starts[run.end] - offset).min(SYNC_CHUNK as u64) as u32;
+                PeerMessage::StateQuery { height, part: StatePart::Range { offset, length } }
+            }
+            Asked::Blocks => {
+                let refs = self.frontier.iter().take(MAX_FETCH).copied().collect();
+                PeerMessage::Fetch { refs, above: u64::MAX }
+            }
+        }
+    }
+
+    /// Excludes a peer, and queues its job for another one.
+    pub(super) fn give_up(&mut self, peer: ReplicaId) {
+        self.given_up.insert(peer);
+        if let Some(Job { what: Asked::Buckets { run, .. }, .. }) = self.jobs.remove(&peer).filter(Job::is_awaited) {
+            self.waiting.push_front(run);
+        }
+    }
+}
