@@ -55,6 +55,8 @@
 #[doc(hidden)]
 pub mod adversary;
 #[doc(hidden)]
+pub mod bandwidth;
+#[doc(hidden)]
 pub mod check;
 mod client;
 mod cluster;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::bandwidth::Bandwidth;
 use crate::delays::{Delays, Micros, Scheduler};
 use crate::links::Links;
 use crate::stream::Stream;
@@ -48,6 +49,7 @@ pub type Endpoint = (usize, ReplicaId);
 /// Decides whether, when and how often a message arrives.
 pub struct Net {
     pub links: Links,
+    pub bandwidth: Bandwidth,
     pub rng: Stream,
     delays: Delays,
     /// Messages in a thousand that arrive twice.
@@ -58,6 +60,7 @@ impl Net {
     pub fn new(seed: u64, n: usize, scheduler: Scheduler, reorders: bool, duplicates: u64) -> Self {
         Self {
             links: Links::new(reorders),
+            bandwidth: Bandwidth::default(),
             rng: Stream::new(seed, "network", 0),
             delays: Delays::new(scheduler, n, Stream::new(seed, "delays", 0)),
             duplicates,
@@ -101,9 +104,10 @@ impl Net {
         self.links.is_up(from, to) && self.links.epoch(from, to) == epoch
     }
 
-    /// Ends adversarial scheduling and all holds.
+    /// Ends adversarial scheduling, rate limits and all holds.
     pub fn heal(&mut self) {
         self.delays.heal();
+        self.bandwidth.lift_limits();
         self.links.release_all();
     }
 }

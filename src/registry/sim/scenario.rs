@@ -102,6 +102,10 @@ impl Scenario {
         let network = keyring.network_at(&plan.committee, zones, features.version);
         let founders = Dealt::new(network, plan.real, !steps.is_empty());
         let mut cluster = Cluster::new(plan, Box::new(founders), !steps.is_empty());
+        if let Some((process, rate)) = features.slow_links {
+            cluster.count("slow links");
+            cluster.net.bandwidth.limit(process, rate);
+        }
         cluster.features = features;
         (cluster, steps)
     }

@@ -119,8 +119,12 @@ impl<S: Simulator> World<S> {
         let block = self.net.inspect(&public, &*self.verifier, bytes);
         for to in [to.into(), NodeId::twin_of(to)] {
             let Some(recipient) = self.nodes.get(&to) else { continue };
-            let sent = self.now + recipient.lag.max(self.node(from).lag) + self.twin_delay(from, to);
+            let lag = recipient.lag.max(self.node(from).lag) + self.twin_delay(from, to);
+            if !self.net.links.is_up(from.index(), to.index()) {
+                continue;
+            }
             let link = self.net.links.epoch(from.index(), to.index());
+            let sent = self.net.bandwidth.enqueue((from.index(), to.index()), link, self.now, bytes.len()) + lag;
             let (sender, recipient) = ((from.index(), from.peer), (to.index(), to.peer));
             for at in self.net.arrivals(&public, sent, sender, recipient, block.as_deref()) {
                 (self.last_message, self.messages) = (self.now, self.messages + 1);

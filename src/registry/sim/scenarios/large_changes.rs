@@ -1,6 +1,7 @@
 //! Counts the rounds and the writes that changes of every size need. Run with `--nocapture` to see the figures.
 
 mod interruptions;
+mod slow_links;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -95,7 +96,7 @@ impl Cluster {
     fn submit(&mut self, client: &mut Client, action: Action) {
         let operation = Operation {
             network: self.world.fixture().public.network,
-            zone: self.apex.clone(),
+            zone: client.title.parent().unwrap(),
             title: client.title.clone(),
             sequence: client.sequence,
             previous: client.last,

@@ -1,0 +1,54 @@
+//! The rates and send queues of links, and the bytes that they carry.
+//!
+//! Each direction of a link has its own queue, as a TCP connection has. A small message from one peer can thus overtake a
+//! large one from another.
+
+use std::collections::BTreeMap;
+
+use crate::delays::{MS, Micros};
+
+/// Bytes that the frame, TLS, TCP and IP add to a small message.
+const OVERHEAD: u64 = 80;
+
+/// Links are unlimited by default.
+#[derive(Default)]
+pub struct Bandwidth {
+    /// The rate of each link of a process, in kbit/s.
+    rates: BTreeMap<usize, u64>,
+    /// By sender and recipient.
+    queues: BTreeMap<(usize, usize), SendQueue>,
+}
+
+#[derive(Default)]
+struct SendQueue {
+    /// The [epoch](crate::links::Links::epoch) of the link. A disconnection empties the queue.
+    epoch: u32,
+    busy_until: Micros,
+    bytes: u64,
+}
+
+impl Bandwidth {
+    /// Limits each link of `process`, in each direction.
+    pub fn limit(&mut self, process: usize, kbit_per_second: u64) {
+        self.rates.insert(process, kbit_per_second.max(1));
+    }
+
+    pub fn lift_limits(&mut self) {
+        self.rates.clear();
+    }
+
+    /// The bytes that were sent to `process` so far.
+    pub fn bytes_to(&self, process: usize) -> u64 {
+        self.queues.iter().filter(|((_, to), _)| *to == process).map(|(_, queue)| queue.bytes).sum()
+    }
+
+    /// Queues a message, and returns the time at which its last byte leaves.
+    pub(crate) fn enqueue(&mut self, (from, to): (usize, usize), epoch: u32, now: Micros, size: usize) -> Micros {
+        let (queue, bytes) = (self.queues.entry((from, to)).or_default(), size as u64 + OVERHEAD);
+        let rate = [from, to].iter().filter_map(|process| self.rates.get(process)).min();
+        let start = if queue.epoch == epoch { queue.busy_until.max(now) } else { now };
+        let busy_until = start + rate.map_or(0, |rate| 8 * bytes * MS / rate);
+        *queue = SendQueue { epoch, busy_until, bytes: queue.bytes + bytes };
+        busy_until
+    }
+}
