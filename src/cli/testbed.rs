@@ -262,7 +262,7 @@ impl TestbedArgs {
         }
         if self.policy.is_some() {
             progress.warn(
-                "--policy applies only to a new cluster: use `torrens network propose` to change an existing policy",
+                "--policy applies only to a new cluster: use `torrens proposal new policy` to change an existing policy",
             );
         }
         Ok(())

@@ -74,7 +74,7 @@ fn describe(report: &KeysReport, approved: &[String], awaits_foreign_keys: bool)
         text += &describe_parent(report, awaits_foreign_keys);
     }
     if let Some(warning) = parent_warning(report) {
-        let _ = writeln!(text, "\nWarning: {warning}");
+        let _ = writeln!(text, "\nwarning: {warning}");
     }
     let settings = report.policy.settings().map(|(option, value)| format!("{option} {value}"));
     text + &format!("\nKey policy: {}, cds {}\n", settings.join(", "), report.cds)

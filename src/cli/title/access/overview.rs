@@ -85,7 +85,7 @@ impl Overview {
         if !self.blocked_keys.is_empty() {
             text += &format!("\nTLS keys that cannot be certified:\n{}", blocked_table(&self.blocked_keys));
         }
-        text.extend(unlisted_warning(&self.missing_from_crl).map(|warning| format!("\nWarning: {warning}\n")));
+        text.extend(unlisted_warning(&self.missing_from_crl).map(|warning| format!("\nwarning: {warning}\n")));
         text
     }
 }
