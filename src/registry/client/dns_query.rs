@@ -20,6 +20,7 @@ use super::cluster::Zone;
 use super::next_operation::local_time;
 use crate::limits::{DNS_TIMEOUT_MS, PROBE_TIMEOUT_MS, PROBE_TRIES, RETRY_MS};
 use crate::proxy::{self, Attempt, Proxy};
+use torrens_core::committee::ReplicaSet;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::signing::rrsig::{Validity, validity_of, verify_with_dnskey};
 use torrens_zone::name::Name;
@@ -71,7 +72,7 @@ impl Client {
             questions.spawn(async move { (id, ask(server, &zone.name, &keys, &name, rtype).await) });
         }
         // A replica that is down must not delay every negative answer.
-        let mut denying = torrens_core::committee::ReplicaSet::EMPTY;
+        let mut denying = ReplicaSet::EMPTY;
         while !self.cluster.committee.is_quorum(denying)
             && let Some(reply) = questions.join_next().await
         {

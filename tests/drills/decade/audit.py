@@ -8,6 +8,8 @@ from drills.host import DIRECTORY, ZONE
 
 # The resolver's cache and the replica's trust/ca.pem may lag by a few seconds.
 _LAG = 10
+# The pairs of a key copy and its original that match. Unlocking is slow.
+_compared: set[tuple[bytes, ...]] = set()
 
 
 def services(world: World) -> None:
@@ -64,5 +66,8 @@ def backup(member: Operator) -> None:
     for share in member.host.path(f"{DIRECTORY}/shares").glob("*"):
         copy = newest / "shares" / share.name
         assert copy.exists() and copy.read_bytes() == share.read_bytes(), f"{member.name}'s backup lacks {share.name}"
-    member.run(f"cp -a {KEY_COPY} opened && torrens operator unlock --dir opened {UNLOCK}")
-    member.run("cmp opened/secrets.key /etc/torrens/secrets.key && rm -r opened")
+    files = tuple(member.host.path(f"{it}/secrets.key").read_bytes() for it in (KEY_COPY, "/etc/torrens"))
+    if files not in _compared:
+        member.run(f"cp -a {KEY_COPY} opened && torrens operator unlock --dir opened {UNLOCK}")
+        member.run("cmp opened/secrets.key /etc/torrens/secrets.key && rm -r opened")
+        _compared.add(files)

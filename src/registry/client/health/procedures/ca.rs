@@ -66,7 +66,9 @@ impl Ca {
         let step = match goal {
             _ if self.is_outdated => Step::Recheck,
             _ if self.version < WITH_ECDSA => Step::Upgrade,
-            CaGoal::RenewUnder(root) if self.is_outgoing(root) => self.replace_root(root),
+            CaGoal::RenewUnder(root) if self.is_outgoing(root) || self.try_sign(root).is_none() => {
+                self.replace_root(root)
+            }
             CaGoal::RenewIssuer | CaGoal::RenewUnder(_) => self.renew_issuer(),
             CaGoal::DistrustIssuer(issuer) => self.distrust_issuer(issuer),
             CaGoal::Sign(root) => self.sign(root),

@@ -1,5 +1,7 @@
 //! Follows the advice from every combination of faults. Proposals go through the real rules; ceremonies are modelled.
 
+use std::sync::LazyLock;
+
 use super::*;
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
@@ -24,7 +26,9 @@ fn holders(root: u32, count: u8) -> RootHolders {
 }
 
 fn founded(root_days: u64, issuer_days: u64, holder_count: u8) -> Ca {
-    let mut set = AuthoritySet::founding(None, authority().certificate(), None).unwrap();
+    static FOUNDING: LazyLock<AuthoritySet> =
+        LazyLock::new(|| AuthoritySet::founding(None, authority().certificate(), None).unwrap());
+    let mut set = FOUNDING.clone();
     (set.roots[0].path_length, set.roots[0].certificate.lifetime) = (1, ending_in(root_days));
     set.issuers[0].certificates[0].certificate.lifetime = ending_in(issuer_days.min(root_days));
     let (holders, exposed) = (vec![holders(0, holder_count)], Vec::new());
@@ -78,7 +82,7 @@ fn take(ca: &mut Ca, step: Step) {
             for issuer in &mut set.issuers {
                 assert_ne!(issuer.status, IssuerStatus::Generating);
                 if issuer.requests.extract_if(.., |request| request.root == root).count() > 0 {
-                    let certificate = Certificate { der: authority().certificate().to_vec(), lifetime };
+                    let certificate = Certificate { der: vec![root as u8, issuer.number as u8], lifetime };
                     issuer.certificates.push(IssuerCertificate { root, certificate });
                 }
             }
