@@ -332,7 +332,7 @@ class Scenario:
         old.shut_down()
         for disk in disks:
             self.lab.run("cp", "-a", f"{old.path(disk)}/.", new.path(disk))
-            new.run(f"chown -R 4711 {disk}")
+            new.run(f"chown -R 4711 {disk}/*")
         new.name, self.founders[seat] = old.name, new
         return new
 

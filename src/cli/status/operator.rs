@@ -85,17 +85,17 @@ async fn read(
     for standing @ Standing { item, failure, .. } in &standings {
         let action = format!("run {}", operator.remedy(*item));
         let risk = (*item == Item::Backup).then(|| operator.backup_risk()).flatten();
+        let remedy = match &risk {
+            Some(_) if packaged::is_replica_dir(dir) => {
+                format!("run `torrens operator recover --backups DIR` with another disk. For a mirror, {action}")
+            }
+            Some(_) => format!("keep or mirror the backups elsewhere, and {action}"),
+            None => format!("correct that, and {action}"),
+        };
         if let Some(failure) = failure {
-            let remedy = format!("correct that, and {action}");
             troubles.push(Trouble { replica, what: format!("needs attention: {failure}"), remedy });
         } else if let Some(risk) = risk {
             let what = format!("has no backup that would survive the loss of its disk: {risk}");
-            let remedy = match packaged::is_replica_dir(dir) {
-                true => {
-                    format!("run `torrens operator recover --backups DIR` with another disk. For a mirror, {action}")
-                }
-                false => format!("keep or mirror the backups elsewhere, and {action}"),
-            };
             troubles.push(Trouble { replica, what, remedy });
         } else if standing.is_due(local_time()) {
             let is_stale = *item == Item::KeyCopy && standing.proved.is_some() && standing.until.is_none();

@@ -141,11 +141,12 @@ fn destination(args: &Args, found: &Examination, source: &Path) -> Result<Option
     if args.backups.is_none() && found.facts.has_files && (backups::are_enabled() || stored.is_none()) {
         return Ok(None);
     }
-    let restored_from = found.backup.as_ref().map(|backup| durable::parent(&backup.path).to_owned());
+    let restored_from = found.backup.as_ref().and_then(|backup| durable::parent(&backup.path).canonicalize().ok());
     let earlier = || stored.iter().chain(&restored_from).find(|path| backups::is_safe(path)).cloned();
     let known = args.backups.clone().or_else(backups::configured).or_else(earlier);
     if let (None, Some(stored)) = (&known, &stored) {
-        let problem = format!("backups were kept in {}, which is not mounted here", stored.display());
+        let problem =
+            format!("backups were kept in {}, which is not mounted or needs your confirmation", stored.display());
         if !args.may_ask() && !args.dry_run {
             return Err(usage(format!("{problem}: mount it, or pass --backups DIR; nothing was changed")));
         }
