@@ -26,20 +26,20 @@ impl Args {
         let (args, dir) = (&self.copy, &self.copy.dir);
         let copy = args.prepare()?;
         let erased = superseded::erase(dir, args.secrets.directory(dir), &|| args.passphrase()).map_err(failure)?;
-        // systemd keeps its own copy of the old file until the service stops.
-        if let Some(service) = Service::of(dir).filter(|_| erased) {
-            progress("Restarting the replica.");
-            service.restart().map_err(failure)?;
-        }
         let text = match (erased, &copy) {
             (true, Some(_)) => "Erased the superseded key shares. Destroy any other copy of the old secrets.key.\n",
             (true, None) => "Erased the superseded key shares. Replace your copy: repeat this with --key-copy DIR.\n",
             (false, _) => "The replica has reported no superseded key shares in its own secrets.key.\n",
         };
         let report = Report::accepted(text, json!({ "result": if erased { "erased" } else { "unchanged" } }));
-        match copy {
+        let report = match copy {
             Some(copy) => args.write(&copy, report),
             None => Ok(report),
+        };
+        if let Some(service) = Service::of(dir).filter(|service| erased || service.has_erased_shares()) {
+            progress("Restarting the replica.");
+            service.restart().map_err(failure)?;
         }
+        report
     }
 }

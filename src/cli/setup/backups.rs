@@ -34,12 +34,11 @@ pub fn configured() -> Option<PathBuf> {
 /// Whether root may give a directory to the service's user although that user could have chosen it. This also
 /// excludes the mount point of a disk that is not mounted.
 pub fn is_safe(path: &Path) -> bool {
-    let is_apart = [DIR, "/", "/boot", "/etc", "/usr", "/var"].iter().all(|it| device(path) != device(Path::new(it)));
     // Otherwise that user could redirect the path after this check.
     let is_fixed = |parent: &Path| fs::metadata(parent).is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0);
     path.ancestors().skip(1).all(is_fixed)
         && check(path).is_ok_and(|canonical| canonical == path)
-        && (path == Path::new(DEFAULT) || is_apart || has_backups(path))
+        && (path == Path::new(DEFAULT) || has_backups(path))
 }
 
 /// Takes `known` or, with `may_ask`, asks.

@@ -10,10 +10,13 @@ use super::questions::{ask_or, can_ask, report_stored};
 use super::{SECRETS, failure, progress, service};
 use crate::cli::output::Failure;
 use crate::cli::packaged;
+use torrens_client::Cluster;
+use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::internal::durable;
 use torrens_server::config::SecretBundle;
 use torrens_server::internal::checks::{self, Evidence, Item};
 use torrens_server::internal::setup::Answers;
+use torrens_server::node::ceremony::cluster_file;
 use torrens_server::node::passphrase;
 
 pub const OPTION: &str = "key-copy";
@@ -81,7 +84,7 @@ pub fn open(directory: &Path, passphrase_file: Option<&Path>) -> Result<(SecretB
         }
         passphrase::find(passphrase_file, None)
     };
-    let secrets = SecretBundle::of_replica(directory, Some(directory), &|| entered.get_or_init(ask).clone())?;
+    let secrets = SecretBundle::of_copy(directory, &|| entered.get_or_init(ask).clone())?;
     Ok((secrets, entered.into_inner().and_then(Result::ok)))
 }
 
@@ -113,10 +116,30 @@ impl KeyCopy {
         Ok(())
     }
 
+    /// The copy must get no superseded share, and lose no current one.
+    fn check_shares(&self, home: &Path, secrets: &SecretBundle) -> Result<()> {
+        let cluster = Cluster::load(&cluster_file(home))?;
+        let proven = ProvenConfiguration::load(&home.join("configuration.json"), &cluster.heads, cluster.network);
+        let is_reshared = proven.is_some_and(|proven| proven.configuration().resharings() > 0);
+        ensure!(
+            !is_reshared || !secrets.has_founding_shares(),
+            "{SECRETS} still has the founding shares: wait until the replica is ready, and run `torrens operator \
+             erase-shares`"
+        );
+        let is_covered =
+            |old: &SecretBundle| secrets.is_remainder_of(old) && (is_reshared || old.is_remainder_of(secrets));
+        ensure!(
+            self.old.as_ref().is_none_or(is_covered),
+            "the copy in {} has other keys than the replica's {SECRETS}, and was not changed",
+            self.directory.display()
+        );
+        Ok(())
+    }
+
     /// Overwrites any old copy once the new one is durable, and reads that back. Returns why it does not count as
     /// proved, if it does not.
     pub fn write(&self, home: &Path, secrets: &SecretBundle) -> Result<Option<String>> {
-        self.check_owner(secrets)?;
+        self.check_shares(home, secrets)?;
         let (directory, path) = (&self.directory, self.directory.join(SECRETS));
         let text = secrets.to_locked_text(&self.passphrase);
         let written = durable::create_dir_all(directory, 0o700).and_then(|()| match self.old {
@@ -126,7 +149,7 @@ impl KeyCopy {
         written.with_context(|| format!("cannot write {}", path.display()))?;
         Answers::of(home).set(OPTION, directory)?;
         let prove = || {
-            let copy = SecretBundle::of_replica(directory, Some(directory), &|| Ok(self.passphrase.clone()))?;
+            let copy = SecretBundle::of_copy(directory, &|| Ok(self.passphrase.clone()))?;
             checks::record_new(home, &Evidence::of_key_copy(directory, &copy)?)
         };
         Ok(prove().err().map(|error| format!("{} was written, but failed its check: {error:#}", path.display())))

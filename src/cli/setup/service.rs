@@ -40,6 +40,12 @@ impl Service {
         run("systemctl", &["stop", REPLICA]).map(drop)
     }
 
+    /// Whether systemd's copy of `secrets.key`, which lasts until the service stops, has more than the file itself.
+    pub fn has_erased_shares(&self) -> bool {
+        let size = |directory: &Path| directory.join(SECRETS).metadata().ok().map(|file| file.len());
+        size(Path::new(KEYS)).is_some_and(|own| size(&Path::new("/run/credentials").join(REPLICA)) > Some(own))
+    }
+
     /// Leaves a stopped replica stopped.
     pub fn restart(&self) -> Result<()> {
         run("systemctl", &["try-restart", REPLICA]).map(drop)

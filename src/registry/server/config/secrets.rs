@@ -30,6 +30,7 @@ use super::lock::{Labels, Passphrase};
 use crate::limits::MAX_REPLICAS;
 use torrens_client::files::file;
 use torrens_core::committee::ReplicaId;
+use torrens_core::constant_time;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::text::pem;
 use torrens_runtime::shares::CHECKSUM;
@@ -102,6 +103,27 @@ impl SecretBundle {
     /// Writes a new file that its owner alone may read. An existing one is never overwritten: shares are dealt once.
     pub fn write(&self, path: &Path) -> Result<(), ConfigError> {
         file::write_new(path, pem::encode(LABELS.open, &self.encode()).as_bytes(), 0o600)
+    }
+
+    /// Unstable: reads an operator's copy. A locked one may have any mode, because FAT file systems store none.
+    #[doc(hidden)]
+    pub fn of_copy(directory: &Path, passphrase: &Passphrase) -> Result<Self, ConfigError> {
+        let path = directory.join(FILE);
+        let text = file::read(&path)?;
+        let text = if LABELS.are_locked(&text) { text } else { file::read_credential(&path)? };
+        Self::parse(&path, &text, passphrase)
+    }
+
+    /// Unstable: whether this has the same keys as `original`, apart from erased shares.
+    #[doc(hidden)]
+    pub fn is_remainder_of(&self, original: &Self) -> bool {
+        let is_kept = |own: &SecretBytes, old: &SecretBytes| own.is_empty() || constant_time::equal(own, old);
+        (self.identity.public(), self.link.public()) == (original.identity.public(), original.link.public())
+            && self.shares().into_iter().zip(original.shares()).all(|(own, old)| is_kept(own, old))
+            && self
+                .zone_shares
+                .iter()
+                .all(|(zone, own)| original.zone_shares.get(zone).is_some_and(|old| is_kept(own, old)))
     }
 
     /// Unstable: the text of a file that only `passphrase` opens.

@@ -26,8 +26,9 @@ pub enum Superseded {
 }
 
 impl SecretBundle {
-    /// Whether it has the founding shares of the keys that epoch changes reshare.
-    pub(crate) fn has_founding_shares(&self) -> bool {
+    /// Unstable: whether it has the founding shares of the keys that epoch changes reshare.
+    #[doc(hidden)]
+    pub fn has_founding_shares(&self) -> bool {
         let shares = [&self.coin_share, &self.head_share, &self.sealing_share];
         shares.iter().any(|share| !share.is_empty()) || !self.zone_shares.is_empty()
     }
@@ -93,6 +94,7 @@ mod tests {
         assert_eq!([erase(Superseded::AllButRsa).unwrap(), erase(Superseded::AllButRsa).unwrap()], [true, false]);
         let left = SecretBundle::read(&path).unwrap();
         assert!(!left.has_founding_shares() && left.rsa_share == sample().rsa_share);
+        assert!(left.is_remainder_of(&sample()) && !sample().is_remainder_of(&left));
         let mut bytes = Vec::new();
         old.read_to_end(&mut bytes).unwrap();
         assert!(!bytes.is_empty() && bytes.iter().all(|byte| *byte == 0));

@@ -61,15 +61,18 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
         spared: Vec::new(),
     };
     let answers = |directory: &Path| fs::read(directory.join(ANSWERS_FILE)).ok();
+    let is_recorded =
+        |path: &Path| manifest::latest_verified(home).is_some_and(|(it, _)| path.canonicalize().ok() == Some(it));
     let reason = match backups.first() {
         None => "there was none",
         Some((path, newest)) => match why_due(newest, &current) {
             Some(reason) => reason,
             // Otherwise a restore would bring back the addresses from before a move.
             None if answers(home) != answers(path) => "the set-up has changed",
+            // The replica was restored, or was last backed up elsewhere.
+            None if !is_recorded(path) && inspect(path, bar).is_err() => "the newest was unusable",
             None => {
-                // The replica was restored, or was last backed up elsewhere.
-                if manifest::latest_verified(home).is_none_or(|(latest, _)| path.canonicalize().ok() != Some(latest)) {
+                if !is_recorded(path) {
                     Manifest { is_verified: true, ..newest.clone() }.record(home, path);
                 }
                 return Ok(result(path, newest, None));

@@ -106,9 +106,9 @@ pub fn record_new(home: &Path, evidence: &Evidence) -> anyhow::Result<()> {
     write(home, &records)
 }
 
-/// Whether the item has ever passed a check.
+/// Whether the item passed its latest check.
 pub fn is_proved(home: &Path, item: Item) -> bool {
-    read(home).get(&item.id()).is_some_and(|record| record.proved.is_some())
+    read(home).get(&item.id()).is_some_and(|record| record.proved.is_some() && record.failure.is_none())
 }
 
 /// The proof of a mirror says nothing about the backups of another host or directory.
