@@ -21,6 +21,8 @@ pub struct AccessState {
     pub removed_accounts: Vec<String>,
     /// A missing consent that was last seen before this sequence number counts as removed too.
     pub consents_removed_before: u64,
+    /// Whether `removed_accounts` has lost an entry. Every missing consent then counts as removed.
+    pub removed_accounts_truncated: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

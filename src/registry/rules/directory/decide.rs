@@ -426,7 +426,7 @@ fn rekeyed(
     rules: u16,
 ) -> Option<Revocation> {
     if let Some(kept) = theft {
-        let aliases = ChallengeAliases::of_title(&title.records);
+        let aliases = ChallengeAliases::after_theft(&title.records, &title.protected().protection.delegates, kept);
         *examined = sweep_cost(&title.records, &aliases);
         *edited = edited_names(&delete_grants(next, &aliases, |_, _| true, kept, rules));
         return Some(Revocation::OfAccounts);

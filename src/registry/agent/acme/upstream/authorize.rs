@@ -236,6 +236,7 @@ impl Upstream {
         let access = access.map_err(|error| Problem::unavailable(error.to_string()))?;
         Ok(access.is_some_and(|access| {
             seen.is_some_and(|seen| seen < access.consents_removed_before)
+                || access.removed_accounts_truncated
                 || access.removed_accounts.contains(&self.key.account().thumbprint())
         }))
     }

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
-use super::grant::{Record, RecordKind};
+use super::grant::{GrantId, Record, RecordKind};
 use crate::directory::protection::Delegate;
 use crate::directory::rrsets::{Rrsets, is_consent};
 use crate::limits::MAX_CHALLENGE_ALIASES;
@@ -31,8 +31,29 @@ impl ChallengeAliases {
 
     /// Like [`Self::new`]. A large title is not scanned.
     pub(in crate::directory) fn of_title(records: &Rrsets) -> Self {
+        Self::of_selected(records, |_, _| true)
+    }
+
+    /// The aliases that a report of a theft follows. A delegate could point an alias at any record, to have the report
+    /// delete that record. An alias that leaves its delegation is therefore followed only if it is kept.
+    pub(in crate::directory) fn after_theft(
+        records: &Rrsets,
+        delegates: &[Delegate],
+        kept: &BTreeSet<GrantId>,
+    ) -> Self {
+        Self::of_selected(records, |name, rdata| {
+            let covers = |delegate: &Delegate, name: &Name| Titles::Prefixes.covers(&delegate.name, name);
+            let mut writers = delegates.iter().filter(|it| it.has_type(Rtype::CNAME) && covers(it, name));
+            Name::from_wire(rdata).is_ok_and(|target| writers.all(|it| covers(it, &target)))
+                || kept.contains(&GrantId::of_record(name, Rtype::CNAME, rdata))
+        })
+    }
+
+    fn of_selected(records: &Rrsets, is_followed: impl Fn(&Name, &[u8]) -> bool) -> Self {
         let starts = records.grants().filter(|((_, rtype), _)| *rtype == Rtype::CNAME).map(|((name, _), _)| name);
-        Self::follow(starts, |name| records.get(name, Rtype::CNAME)?.rdatas().first())
+        Self::follow(starts, |name| {
+            records.get(name, Rtype::CNAME)?.rdatas().first().filter(|it| is_followed(name, it))
+        })
     }
 
     fn follow<'a>(starts: impl Iterator<Item = &'a Name>, cname: impl Fn(&Name) -> Option<&'a Vec<u8>>) -> Self {

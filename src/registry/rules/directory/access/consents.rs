@@ -18,8 +18,9 @@ use torrens_zone::rrset::Rrset;
 pub(in crate::directory) struct RemovedConsents {
     /// The consents that nobody has published again at the same name, in the order of eviction.
     entries: Vec<(Cause, Record)>,
-    /// The sequence number of the last theft or eviction.
+    /// The sequence number of the last theft.
     floor: u64,
+    has_evicted: bool,
 }
 
 /// Why consents were deleted.
@@ -45,6 +46,12 @@ impl Directory {
         self.access.removed_consents.get(title).map_or(0, |removed| removed.floor)
     }
 
+    /// Unstable: whether [`Self::removed_consents`] has lost an entry. Every missing consent then counts as removed.
+    #[doc(hidden)]
+    pub fn has_evicted_consents(&self, title: &Name) -> bool {
+        self.access.removed_consents.get(title).is_some_and(|removed| removed.has_evicted)
+    }
+
     /// The new state, after a theft or if these changed RRsets include consents.
     pub(in crate::directory) fn consents_removed_by(
         &self,
@@ -58,20 +65,18 @@ impl Directory {
             return None;
         }
         deleted.retain(|record| record.rdata.len() <= MAX_REMOVED_CONSENT);
-        let RemovedConsents { mut entries, mut floor } =
+        let RemovedConsents { mut entries, mut floor, mut has_evicted } =
             self.access.removed_consents.get(&title.name).cloned().unwrap_or_default();
         entries.retain(|(_, record)| !deleted.contains(record) && !published.contains(record));
         entries.extend(deleted.into_iter().map(|record| (cause, record)));
         entries.sort_by_key(|(cause, _)| *cause != Cause::Rekey);
         let excess = entries.len().saturating_sub(MAX_REMOVED_CONSENTS);
-        if entries.drain(..excess).any(|(cause, _)| cause != Cause::Rekey) {
-            floor = next.sequence;
-        }
+        has_evicted |= entries.drain(..excess).any(|(cause, _)| cause != Cause::Rekey);
         if cause == Cause::Theft {
             entries.iter_mut().for_each(|(earlier, _)| *earlier = cause);
             floor = next.sequence;
         }
-        Some(RemovedConsents { entries, floor })
+        Some(RemovedConsents { entries, floor, has_evicted })
     }
 }
 

@@ -96,6 +96,7 @@ impl Listings for Api {
                 unlisted,
                 removed_accounts,
                 consents_removed_before: directory.consents_removed_before(name),
+                removed_accounts_truncated: directory.has_evicted_consents(name),
             })
         })
     }

@@ -383,11 +383,11 @@ fn a_consent_stays_removed_after_narrowing_a_rekey_or_a_flood() {
     }
     for host in 0..MAX_REMOVED_CONSENTS {
         assert_eq!(case.directory.removed_consents(&alice)[0], &consent);
-        assert_eq!(case.directory.consents_removed_before(&alice), 0);
+        assert!(!case.directory.has_evicted_consents(&alice));
         case.act(set(&[&format!("_validation-persist.www TXT {host}")]), &[OWNER]).unwrap();
     }
     assert_eq!(case.directory.removed_consents(&alice).len(), MAX_REMOVED_CONSENTS);
-    assert_eq!(case.directory.consents_removed_before(&alice), title(&case).sequence);
+    assert!(case.directory.has_evicted_consents(&alice));
 
     let mut case = start();
     case.act(owned_by(9, &protected()), &[OWNER, LOCK, 9]).unwrap();
@@ -419,6 +419,17 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
             assert_eq!(records.len(), others + cnames + 2);
         }
     }
+}
+
+#[test]
+fn a_delegates_alias_does_not_make_a_rescue_delete_records_beyond_its_scope() {
+    let delegates = vec![Delegate { types: Vec::new(), ..delegate(SERVER, "lab") }];
+    let mut case = Case::new(Protection { delegates, ..protected() });
+    case.act(set(&["www CNAME cdn.example."]), &[OWNER]).unwrap();
+    case.act(set(&["_acme-challenge.lab CNAME hop.lab", "hop.lab CNAME www"]), &[SERVER]).unwrap();
+    case.act(stolen(&protected(), &[]), &[OWNER, LOCK, NEW_OWNER]).unwrap();
+    let records = &title(&case).records;
+    assert!(records.len() == 1 && records.get(&below("www"), Rtype::CNAME).is_some());
 }
 
 #[test]
