@@ -57,7 +57,8 @@ class Host(Machine):
         """Runs commands of the manual in order, and returns all their output with the highest exit code.
 
         `values` replaces example values, and `options` are those that the prose says to add. Only commands that start
-        with a text in `may_fail` may exit with an error.
+        with a text in `may_fail` may exit with an error. A command that succeeds must print the lines that the manual
+        shows below it, unless `options` selects JSON.
         """
         commands = steps.commands()
         assert commands, f"'{steps.heading}' in docs/{steps.page} has no commands"
@@ -69,7 +70,11 @@ class Host(Machine):
         for command in commands:
             text = f"{substitute(command.text, values)} {options}".strip()
             check = not text.startswith(tuple(may_fail))
-            outputs.append(self.run(text, as_root=command.as_root, check=check))
+            output = self.run(text, as_root=command.as_root, check=check)
+            if output.code == 0 and "--json" not in options.split():
+                missing = command.missing_output(output.text, values)
+                assert not missing, f"{command}\ndid not print {missing}, but:\n{output.text}"
+            outputs.append(output)
             Host.followed.append(command)
         code = max(output.code for output in outputs)
         return Output(code, "".join(it.stdout for it in outputs), "".join(it.stderr for it in outputs))

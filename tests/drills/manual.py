@@ -24,6 +24,13 @@ class Command:
     text: str
     as_root: bool
     is_inline: bool = False
+    output: tuple[str, ...] = ()
+
+    def missing_output(self, printed: str, values: Mapping[str, str]) -> list[str]:
+        """The documented output lines that no printed line contains. `…` matches any text, and spacing may differ."""
+        lines = "\n".join(" ".join(line.split()) for line in printed.splitlines())
+        expected = (" ".join(substitute(line, values).split()) for line in self.output)
+        return [line for line in expected if not re.search(".*".join(map(re.escape, line.split("…"))), lines)]
 
     def __str__(self) -> str:
         return f"docs/{self.page}:{self.line}: {self.text}"
@@ -46,6 +53,10 @@ def sections(page: str) -> dict[str, list[Command]]:
             commands += [Command(page, number, text, True, is_inline=True) for text in _INLINE.findall(line)]
         elif language == "console" and line[:2] in ("# ", "$ "):
             commands.append(Command(page, number, _join(line[2:], lines), line[0] == "#"))
+        elif language == "console" and line:
+            if not commands or commands[-1].is_inline:
+                raise ManualError(f"docs/{page}:{number}: output without a command")
+            commands[-1] = replace(commands[-1], output=(*commands[-1].output, line))
         elif language in ("sh", "bash", "shell") and line and not line.startswith("#"):
             commands.append(Command(page, number, _join(line, lines), True))
     return found

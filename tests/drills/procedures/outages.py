@@ -60,6 +60,7 @@ def quorum_lost_under_load(site: Site) -> None:
     assert all(output.code != 0 for output in outputs), "a write was confirmed without a quorum"
     site.await_alerts("OrderingStalled", "SigningStalled", "Overloaded", since=before, after_stall=300)
     site.await_fault("no quorum", "torrens operator recover")
+    contains(member.follow(entry("OrderingStalled"), may_fail=["torrens status"]).text, "no quorum")
     contains(member.follow(entry("Overloaded")).text, "operation_pool")
     concurrently(lambda host: host.follow(RECOVER), lost)
     site.await_validation(f"host-40.alice.{ECDSA_ZONE}", "A", ["192.0.2.40"])
