@@ -95,6 +95,10 @@ pub const PRUNE_STEP_ROUNDS: u64 = 1024;
 pub const SYNC_PATIENCE: u64 = 20;
 /// Doublings of that time for the manifest, which cannot be split.
 pub(crate) const MAX_SYNC_DOUBLINGS: usize = 2;
+/// How often that time is granted again when all peers are late, before a sync moves to a newer checkpoint.
+pub(crate) const MAX_SYNC_EXTENSIONS: u32 = 3;
+/// Ticks after which excluded peers are asked again although others still deliver.
+pub(crate) const SYNC_READMISSION_TICKS: u64 = 4 * SYNC_PATIENCE;
 /// Bytes of the first chunk from a peer, and of the smallest. They arrive in time at 210 and 26 kbit/s.
 pub(crate) const FIRST_SYNC_CHUNK: usize = 128 * 1024;
 pub(crate) const MIN_SYNC_CHUNK: usize = 16 * 1024;

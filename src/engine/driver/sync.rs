@@ -15,7 +15,7 @@
 //! digest.
 //!
 //! No single peer is trusted or required. All data is verified against the signed root. A peer whose chunk is invalid
-//! or short is excluded from this sync, and another peer is asked for the chunk. When no peer is left, all are
+//! or short is excluded for a while, and another peer is asked for the chunk. When no peer is left, all are
 //! tried again, from a newer checkpoint if one has been signed. Checkpoints older than one already seen are ignored.
 //! The manifest determines all lengths, so every response is bounded.
 //!
@@ -89,6 +89,12 @@ pub(crate) struct Sync {
     answered: ReplicaSet,
     /// Peers that are excluded from this sync.
     given_up: ReplicaSet,
+    /// The tick of the last periodic readmission.
+    readmitted_at: u64,
+    /// Peers whose last answer was that they lack this state.
+    refusing: ReplicaSet,
+    /// How often all peers were readmitted since the last answer for this state.
+    extensions: u32,
     /// How often all peers were excluded since the last rows arrived.
     pub failures: u32,
     /// The blocks that are still missing.
@@ -140,7 +146,12 @@ impl Sync {
 
     /// Restarts at a newer head, and reuses the staged data.
     pub fn move_on(&mut self, signed: SignedHead) -> Vec<Step> {
-        *self = Self { failures: self.failures, ..Self::at(self.me, signed, std::mem::take(&mut self.staged)) };
+        let chunk_sizes = std::mem::take(&mut self.chunk_sizes);
+        *self = Self {
+            failures: self.failures,
+            chunk_sizes,
+            ..Self::at(self.me, signed, std::mem::take(&mut self.staged))
+        };
         vec![Step::Stage(first_batch(&signed))]
     }
 
@@ -155,6 +166,9 @@ impl Sync {
             chunk_sizes: BTreeMap::new(),
             answered: ReplicaSet::EMPTY,
             given_up: ReplicaSet::EMPTY,
+            readmitted_at: 0,
+            refusing: ReplicaSet::EMPTY,
+            extensions: 0,
             failures: 0,
             frontier: Vec::new(),
             done: 0,
@@ -193,6 +207,7 @@ impl Sync {
         self.answered = self.answered.difference(self.given_up);
         self.given_up = ReplicaSet::EMPTY;
         self.failures = self.failures.saturating_add(1);
+        self.extensions = self.extensions.saturating_add(1);
     }
 
     /// Sends the next requests, or finishes. Every job ends here.
@@ -220,7 +235,7 @@ impl Sync {
             (_, StatePart::Range { length, .. }) if piece.len() != length as usize => {
                 Err("a state sync chunk of the wrong length".to_owned())
             }
-            (Some(Job { what: Asked::Buckets { run, bytes }, status, .. }), _) => {
+            (Some(Job { what: Asked::Buckets { run, bytes }, status, was_late, .. }), _) => {
                 let starts = &self.layout.as_ref().expect("runs are cut from the manifest").starts;
                 bytes.extend_from_slice(piece);
                 if (bytes.len() as u64) < starts[run.end] - starts[run.start] {
@@ -228,6 +243,7 @@ impl Sync {
                         Status::Awaited(_) => Status::Awaited(self.tick + SYNC_PATIENCE),
                         Status::Late | Status::Lost => Status::Late,
                     };
+                    *was_late = *status == Status::Late;
                     return vec![Step::Send { to: from, message: self.request(&self.jobs[&from].what) }];
                 }
                 let (run, bytes) = (run.clone(), std::mem::take(bytes));
@@ -239,6 +255,9 @@ impl Sync {
             Ok(batch) => {
                 self.jobs.remove(&from);
                 self.given_up.remove(from);
+                self.refusing.remove(from);
+                self.extensions = 0;
+                self.readmit_periodically();
                 self.resize_chunks(from, took);
                 batch.into_iter().map(Step::Stage).collect()
             }
@@ -254,6 +273,7 @@ impl Sync {
     /// Handles the answer that `from` does not have the state at this height.
     pub fn refused(&mut self, from: ReplicaId, height: u64, peers: ReplicaSet) -> Vec<Step> {
         if height == self.signed.head.height && self.jobs.contains_key(&from) {
+            self.refusing.insert(from);
             self.give_up(from);
         }
         self.go_on(peers)

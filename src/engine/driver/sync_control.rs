@@ -160,10 +160,11 @@ impl<H: Host> Replica<H> {
         let newest = self.newest_checkpoint().copied();
         let Some(sync) = &mut self.sync else { return Vec::new() };
         let mut effects = Vec::new();
+        let newer = newest.filter(|newer| newer.head.height > sync.signed().head.height);
+        if let Some(newer) = newer.filter(|_| sync.should_move_on(peers)) {
+            return self.begin_sync(newer);
+        }
         if sync.is_alone(peers) {
-            if let Some(newer) = newest.filter(|newer| newer.head.height > sync.signed().head.height) {
-                return self.begin_sync(newer);
-            }
             let may_be_lost = std::mem::take(&mut self.deciding.is_asked) || self.heads.floor() != Floor::default();
             let is_repair = self.heads.checkpoint() == Some(sync.signed());
             if may_be_lost && !is_repair && sync.failures >= MAX_SYNC_FAILURES {

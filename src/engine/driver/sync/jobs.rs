@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use super::{Step, Sync};
 use crate::limits::{
-    FIRST_SYNC_CHUNK, MAX_FETCH, MAX_SYNC_DOUBLINGS, MIN_SYNC_CHUNK, SYNC_CHUNK, SYNC_CHUNK_TICKS, SYNC_PATIENCE,
-    SYNC_ROWS_INDEXED_PER_TICK,
+    FIRST_SYNC_CHUNK, MAX_FETCH, MAX_SYNC_DOUBLINGS, MAX_SYNC_EXTENSIONS, MIN_SYNC_CHUNK, SYNC_CHUNK, SYNC_CHUNK_TICKS,
+    SYNC_PATIENCE, SYNC_READMISSION_TICKS, SYNC_ROWS_INDEXED_PER_TICK,
 };
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
@@ -17,6 +17,8 @@ pub(super) struct Job {
     /// The tick of the request.
     pub since: u64,
     pub status: Status,
+    /// Whether the request has been late, even if the sync now waits for it again.
+    pub was_late: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -51,7 +53,7 @@ impl Sync {
         self.tick += 1;
         for (peer, job) in &mut self.jobs {
             if matches!(job.status, Status::Awaited(until) if until < self.tick) {
-                job.status = Status::Late;
+                (job.status, job.was_late) = (Status::Late, true);
                 self.given_up.insert(*peer);
                 // The run goes last, which gives its answer the most time.
                 if let Asked::Buckets { run, .. } = &job.what
@@ -67,6 +69,22 @@ impl Sync {
         self.go_on(peers)
     }
 
+    /// Gives the excluded peers another chance now and then, so that a peer that trickles rows cannot stay the only source.
+    pub(super) fn readmit_periodically(&mut self) {
+        if self.tick >= self.readmitted_at + SYNC_READMISSION_TICKS {
+            self.readmitted_at = self.tick;
+            self.given_up = self.late_peers().collect();
+        }
+    }
+
+    /// Whether a newer checkpoint is worth a new manifest: over a third of the replicas lack this one, or no peer is left
+    /// and late answers have had their time.
+    pub fn should_move_on(&self, peers: ReplicaSet) -> bool {
+        let replicas = 1 + peers.iter().filter(|peer| *peer != self.me).count();
+        let may_arrive = self.late_peers().next().is_some() && self.extensions < MAX_SYNC_EXTENSIONS;
+        !self.finished && 3 * self.refusing.iter().count() > replicas || self.is_alone(peers) && !may_arrive
+    }
+
     /// The peers whose late answer may be in flight.
     pub fn late_peers(&self) -> impl Iterator<Item = ReplicaId> {
         self.jobs.iter().filter(|(_, job)| job.status == Status::Late).map(|(peer, _)| *peer)
@@ -74,7 +92,7 @@ impl Sync {
 
     /// Records that nothing is in flight from `peer`.
     pub fn link_drained(&mut self, peer: ReplicaId) {
-        if let Some(job) = self.jobs.get_mut(&peer).filter(|job| job.status == Status::Late) {
+        if let Some(job) = self.jobs.get_mut(&peer).filter(|job| job.was_late) {
             job.status = Status::Lost;
         }
     }
@@ -104,7 +122,7 @@ impl Sync {
             let job = in_flight.unwrap_or_else(|| {
                 let what = self.next_job(peer);
                 steps.push(Step::Send { to: peer, message: self.request(&what) });
-                Job { what, since: self.tick, status }
+                Job { what, since: self.tick, status, was_late: false }
             });
             self.jobs.insert(peer, Job { status, ..job });
         }

@@ -4,7 +4,7 @@ use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::*;
-use crate::limits::SYNC_ROWS_INDEXED_PER_TICK;
+use crate::limits::{MAX_SYNC_EXTENSIONS, SYNC_READMISSION_TICKS, SYNC_ROWS_INDEXED_PER_TICK};
 use torrens_core::codec;
 use torrens_core::crypto::bls::HeadSignature;
 use torrens_core::crypto::digest::Digest;
@@ -390,5 +390,45 @@ fn a_trickling_peer_delays_only_the_manifest_and_the_last_chunk() {
     for delay in [SYNC_PATIENCE - 1, SYNC_PATIENCE + 2, 1000] {
         let (ticks, _) = copy_slowly(3, |peer, _| if peer == BYZANTINE { delay } else { 1 });
         assert!(ticks <= without + 2 * SYNC_PATIENCE, "{ticks} against {without}");
+    }
+}
+
+#[test]
+fn a_late_request_is_extended_and_then_repeated_after_a_late_echo() {
+    let (peer, peers): (_, ReplicaSet) = (ReplicaId(1), (0..2).map(ReplicaId).collect());
+    let (mut sync, _) = Sync::begin(ME, source_state().1);
+    assert_eq!(sync.ask(peers).len(), 1);
+    for extensions in 0..=MAX_SYNC_EXTENSIONS {
+        while !sync.is_alone(peers) {
+            assert!(sync.tick(peers).is_empty());
+        }
+        assert_eq!(sync.should_move_on(peers), extensions == MAX_SYNC_EXTENSIONS);
+        sync.readmit_peers();
+    }
+    assert!(sync.tick(peers).is_empty());
+    sync.link_drained(peer);
+    assert!(matches!(sync.tick(peers)[..], [Step::Send { .. }]));
+}
+
+#[test]
+fn a_trickling_peer_does_not_stay_the_only_source() {
+    let (store, signed) = source_state();
+    let (server, peers): (_, ReplicaSet) = (StateServer::new(store).unwrap(), (0..4).map(ReplicaId).collect());
+    let (mut sync, _) = Sync::begin(ME, signed);
+    let (mut steps, mut refusals) = (sync.ask(peers), 0);
+    while refusals < 4 {
+        assert!(sync.tick <= 3 * SYNC_READMISSION_TICKS);
+        assert_eq!(sync.should_move_on(peers), refusals >= 2);
+        let Step::Send { to, message: PeerMessage::StateQuery { height, part } } = steps.pop().unwrap() else {
+            continue;
+        };
+        if to == BYZANTINE {
+            (0..SYNC_PATIENCE).for_each(|_| steps.extend(sync.tick(peers)));
+            let mut message = answer(Some(&server), height, part).unwrap();
+            steps.extend(sync.receive(to, height, part, bytes_of(&mut message), peers));
+        } else {
+            refusals += 1;
+            steps.extend(sync.refused(to, height, peers));
+        }
     }
 }

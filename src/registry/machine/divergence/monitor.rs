@@ -35,8 +35,10 @@ pub struct Monitor {
     instance: Nonce,
     /// The number of events of each peer during this poll.
     examined: BTreeMap<ReplicaId, u32>,
-    /// This replica's height when each peer agreed, unless it has been queried again or has shown a conflict since.
+    /// This replica's height when each peer agreed, unless it has been queried again or its history has changed.
     agreed_at: BTreeMap<ReplicaId, u64>,
+    /// The height in each peer's last summary.
+    heights: BTreeMap<ReplicaId, u64>,
 }
 
 impl Monitor {
@@ -48,6 +50,7 @@ impl Monitor {
             instance,
             examined: BTreeMap::new(),
             agreed_at: BTreeMap::new(),
+            heights: BTreeMap::new(),
         }
     }
 
@@ -92,7 +95,9 @@ impl Monitor {
         let Ok(ours) = self.history.summarize(store) else { return Reaction::unable() };
         // The scrubber and the core thread report a damaged database.
         let conflicts = self.history.contradicts(store, committees, &ours, &theirs).unwrap_or(false);
-        if conflicts {
+        // Only the peer may have the evidence against its new history, and only an answer reports that.
+        let has_moved = self.heights.insert(from, theirs.progress.height) != Some(theirs.progress.height);
+        if conflicts || has_moved && answer.is_none() {
             self.agreed_at.remove(&from);
         } else if answer.is_some() && Some(nonce) == self.tally.nonce() {
             self.agreed_at.insert(from, ours.progress.height);
