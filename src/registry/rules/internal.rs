@@ -42,6 +42,7 @@ pub mod member_names {
     pub use crate::governance::member_names::change::{MemberNamesChange, check_hosts_unclaimed};
     pub use crate::governance::member_names::founding::{Founders, are_name_servers};
     pub use crate::governance::member_names::host_of;
+    pub use crate::governance::member_names::preview::note_hosts_in;
     pub use crate::governance::member_names::report::{Control, HostReport, NamesReport};
-    pub use crate::governance::member_names::update::{Inputs, Update, is_due};
+    pub use crate::governance::member_names::update::{Inputs, Update, is_due, with_earlier_hosts};
 }

@@ -64,7 +64,7 @@ fn check_host(host: &HostReport, release: Option<Timestamp>, now: Timestamp) -> 
             (format!("lacks the member's address {address}"), remedy)
         }
         Control::Unavailable => (
-            format!("is reserved or used by another member, and lacks the address {}", host.missing_address?),
+            format!("is reserved or used by another server, and lacks the address {}", host.missing_address?),
             format!(
                 "any operator runs `torrens proposal new member {seat} --http HOST:PORT`, with an unused host name"
             ),

@@ -15,7 +15,7 @@ use torrens_registry::directory::apply::Revocation;
 use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
 use torrens_registry::governance::{Member, Origin, Preview};
 use torrens_registry::internal::member_names::{
-    Founders, Inputs, MemberHosts, NamesReport, Role, Update, are_name_servers, is_due,
+    Founders, Inputs, MemberHosts, NamesReport, Role, Update, are_name_servers, is_due, with_earlier_hosts,
 };
 use torrens_zone::name::Name;
 
@@ -54,6 +54,8 @@ impl Machine {
 
     /// Reserves the hosts of an existing cluster's members, without changing any record.
     pub(crate) fn adopt_member_names(&mut self, executed: &mut Executed) {
+        let reserved = with_earlier_hosts(&self.directory, &self.configuration().crl_urls, self.authorities());
+        self.change_member_hosts(executed, |state| *state = reserved);
         if let Some(update) = self.name_update() {
             self.change_member_hosts(executed, |state| *state = update.state);
         }
@@ -180,6 +182,8 @@ impl Handler for Founders {
         if !machine.is_kernel(agreeing) {
             return machine.change_member_hosts(executed, |state| state.reports = reports);
         }
+        // Adoption publishes nothing, so a title that has ended earlier in this commit must be replaced first.
+        machine.step_member_names(executed);
         machine.change_member_hosts(executed, |state| {
             state.founders.clone_from(&self.0);
             state.reports.clear();

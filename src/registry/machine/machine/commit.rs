@@ -151,8 +151,9 @@ impl torrens_state::Machine for Machine {
     fn request_signatures(&mut self, executed: &mut Executed) {
         self.take_from_primaries(executed);
         self.publish_versions(executed);
-        self.step_zone_set(executed);
+        // A zone that the next step adds has no reserved names until the end of the commit.
         self.step_member_names(executed);
+        self.step_zone_set(executed);
         self.step_key_rings(executed);
         self.start_versions(executed);
         self.step_issuers(executed);

@@ -133,7 +133,7 @@ impl Directory {
         let is_registry = self.zones().get(&title.zone).is_some_and(|zone| title.owners() == [zone.registry]);
         let mut edits = RecordEdits::new();
         for (name, host) in self.member_hosts.within(&title.name) {
-            if is_registry && host.zone == title.zone && matches!(host.role, Role::InTitle(Some(_))) {
+            if is_registry && host.zone == title.zone && host.free_at.is_none() {
                 let addresses =
                     self.rrsets_at(&host.zone, name).into_iter().filter(|it| ADDRESS_TYPES.contains(&it.rtype));
                 edits

@@ -16,7 +16,7 @@
 
 pub(crate) mod change;
 pub(crate) mod founding;
-mod preview;
+pub(crate) mod preview;
 pub(crate) mod report;
 mod servers;
 pub(crate) mod update;

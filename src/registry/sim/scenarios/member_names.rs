@@ -181,7 +181,10 @@ fn check_names(world: &World, keys: &BTreeSet<PublicKey>) -> usize {
         } else {
             assert!(authorized.is_empty(), "{host} is certified for another key than its member's");
             let near = peers.iter().filter(|(it, _)| *it != zone() && (it.is_within(&host) || host.is_within(it)));
-            let is_members = configuration.members.iter().any(|it| addresses(it).0 == host);
+            // A contested host keeps the address that it had in the registry's title.
+            let is_kept =
+                host.is_within(&name("shop")) && published.iter().any(|it| RECORDS.contains(&format!(" {it}\n")));
+            let is_members = !is_kept && configuration.members.iter().any(|it| addresses(it).0 == host);
             assert!(!is_members || near.count() > 1, "{host} is uncontested, and its member does not have it");
         }
     }
@@ -312,4 +315,19 @@ fn an_upgrade_changes_no_record_until_the_owner_hands_its_title_over() {
     world.run_until_quiet();
     assert_eq!(served(&world, &zone(), Rtype::NS), [name("ns").to_string()]);
     assert_restarts_change_nothing(&world);
+}
+
+#[test]
+fn an_upgrade_reserves_earlier_hosts_and_gives_no_member_a_secondarys_name() {
+    let mut world = start(1, Founded::BeforeMemberNames);
+    let Fixture { registry, genesis, .. } = world.fixture();
+    world.pass(apex(&["@ NS ns", "@ NS x", "x A 192.0.2.99"]));
+    world.pass(rename(1, "x"));
+    world.pass(Change::Member(MemberChange { dns: Some(dns(44)), ..MemberChange::of(ReplicaId(1)) }));
+    act(&mut world, "m1", registry, Action::Release).unwrap();
+    world.upgrade_to_newest();
+    assert_eq!(act(&mut world, "m1", &key(1), Action::Register), Err("name-reserved"), "a CRL URL names it");
+    assert!(!may_order(&world.replica(0).snapshot(), &genesis.links[1], &name("x")));
+    world.pass(apex(&["x A 192.0.2.44"]));
+    assert!(may_order(&world.replica(0).snapshot(), &genesis.links[1], &name("x")));
 }

@@ -7,10 +7,12 @@ use crate::zones::zone_set::{Pending, ZoneSet};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
 use torrens_registry::directory::rules::{WITH_PREFIX_TITLES, WITH_ZONE_SAFEGUARDS};
 use torrens_registry::governance::Preview;
 use torrens_registry::governance::zones::content::{Summary, inspect, record_lines};
 use torrens_registry::governance::zones::{AddZone, Content, RemoveZone};
+use torrens_registry::internal::member_names::note_hosts_in;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 use torrens_zone::rrset::{Rrset, Rtype};
@@ -107,6 +109,9 @@ impl Kind for AddZone {
         }
         if self.policy().source == ZoneSource::Primary {
             preview.note("Each operator must add a [[primary]] entry for the zone to replica.toml.");
+        } else if snapshot.rules.in_force() >= WITH_MEMBER_NAMES {
+            let configuration = snapshot.configuration();
+            note_hosts_in(apex, directory, configuration.members.iter().chain(&configuration.joining), &mut preview);
         }
         preview.note(match directory.delegating_zone(apex) {
             Some(parent) => format!("The cluster publishes the zone's NS and DS records in {parent} itself."),

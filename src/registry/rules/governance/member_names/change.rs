@@ -124,7 +124,7 @@ pub fn check_hosts_unclaimed(change: &Change, directory: &Directory, proposed: T
     match labels.find(|label| directory.title(label).is_some_and(|title| title.since >= proposed)) {
         Some(label) => Err(format!(
             "somebody has registered {label} since this proposal was made, and would control the member's host: choose \
-             another host name, or propose the change again if you trust that owner"
+             another host name, and register it yourself first. If you trust that owner, propose the change again"
         )),
         None => Ok(()),
     }

@@ -1,6 +1,6 @@
 //! Shows the approvers of a proposal what it does to the members' names.
 
-use super::servers::is_outside;
+use super::servers::{crl_url, is_outside};
 use super::update::{Inputs, Location, Update};
 use super::{Peer, targets};
 use crate::directory::Directory;
@@ -8,13 +8,36 @@ use crate::directory::member_hosts::Role;
 use crate::governance::apex::lines;
 use crate::governance::{Member, Preview};
 use crate::limits::MAX_ZONES_PREVIEWED;
+use torrens_core::committee::ReplicaSet;
+use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
+
+/// Shows the approvers of a new zone of titles which of its names the `members` would get.
+pub fn note_hosts_in<'a>(
+    apex: &Name,
+    directory: &Directory,
+    members: impl Iterator<Item = &'a Member>,
+    preview: &mut Preview,
+) {
+    for member in members {
+        let host = Peer::new(member, directory.member_hosts()).host;
+        if let Some(host) = host.filter(|host| host != apex && host.is_within(apex)) {
+            preview.note(format!(
+                "Peer {} gets the address record and the certificates of its host {}, unless that name is reserved or in \
+                 a title.",
+                member.peer_id.0,
+                host.to_host()
+            ));
+        }
+    }
+}
 
 impl Update {
     /// `inputs` have the members after the change, and `before` are the current ones.
     pub fn preview(&self, inputs: Inputs<'_>, before: &[Member], preview: &mut Preview) {
         let (directory, state) = (inputs.directory, inputs.directory.member_hosts());
         self.show_records(directory, preview);
+        self.note_redundancy(inputs, preview);
         for member in inputs.members {
             let peer = Peer::new(member, state);
             let earlier = before.iter().find(|it| it.peer_id == peer.id).map(|it| Peer::new(it, state));
@@ -35,6 +58,26 @@ impl Update {
                 "The certificates of {} are revoked. Nobody can register the name while any certificate refers to it.",
                 host.to_host()
             ));
+        }
+    }
+
+    /// Warns if the lists that follow the members can name only faulty ones, because the other hosts are not theirs.
+    fn note_redundancy(&self, inputs: Inputs<'_>, preview: &mut Preview) {
+        let peers: Vec<_> = inputs.members.iter().map(|member| Peer::new(member, &self.state)).collect();
+        let are_too_few = |is_listed: &dyn Fn(&Peer<'_>) -> bool| {
+            let listed = inputs.committee.ids().zip(&peers).filter(|(_, peer)| is_listed(peer));
+            !inputs.committee.is_kernel(listed.map(|(seat, _)| seat).collect::<ReplicaSet>())
+        };
+        let has_url = |peer: &Peer<'_>| peer.api.is_some_and(|api| self.crl_urls.contains(&crl_url(api)));
+        if self.state.crl_urls_follow && are_too_few(&has_url) {
+            preview.note("The CRL URLs will name fewer than f + 1 members.");
+        }
+        for zone in self.state.following_zones.iter().take(MAX_ZONES_PREVIEWED) {
+            let servers = targets(self.at_apex(inputs.directory, zone, Rtype::NS));
+            let is_server = |peer: &Peer<'_>| peer.host.as_ref().is_some_and(|host| servers.contains(host));
+            if are_too_few(&is_server) {
+                preview.note(format!("The NS records of {zone} will name fewer than f + 1 members."));
+            }
         }
     }
 
@@ -67,12 +110,12 @@ impl Update {
         }
         let reason = match Location::of(directory, name) {
             Some(Location { label, .. }) if directory.title(&label).is_some() => format!(
-                "the owner of the title {label} controls its address and its certificates, unless that owner runs \
-                 `torrens title hand-over`"
+                "the owner of the title {label} controls its address and its certificates, until the title is handed \
+                 over, is released or expires. The member gets the name then"
             ),
             Some(location) if location.is_reserved(directory) => "the name is reserved".into(),
             Some(_) if self.state.hosts.contains_key(name) => {
-                "another member uses it, or a name above or below it".into()
+                "it has another server's address, or another member uses it or a name above or below it".into()
             }
             Some(_) => "the cluster has reached its limit of host names".into(),
             None => "it contains a zone, or is in a zone of prefixes or from a hidden primary".into(),

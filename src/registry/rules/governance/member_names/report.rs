@@ -53,7 +53,7 @@ pub enum Control {
     AwaitsHandOver,
     /// The owner of any other title.
     Owner,
-    /// It is reserved, or another member uses it.
+    /// It is reserved, or another member or server uses it.
     Unavailable,
 }
 

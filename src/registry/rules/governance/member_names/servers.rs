@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::update::{Inputs, Update};
+use super::update::{Inputs, Update, addresses_at};
 use super::{Peer, targets};
 use crate::directory::Directory;
 use crate::directory::member_hosts::Role;
@@ -29,8 +29,14 @@ impl Update {
             let records = &directory.zones()[&zone].records;
             let Some(rrset) = records.get(&Rtype::NS) else { continue };
             let current = targets(Some(rrset));
+            let is_lame = |name: &Name| {
+                let vacant = self.state.hosts.get(name).filter(|host| host.role == Role::Vacant);
+                vacant.is_some_and(|host| addresses_at(directory, &host.zone, name).is_empty())
+            };
             let listed = |it: &Peer<'_>| {
-                it.host.clone().filter(|host| current.contains(host) || self.may_advertise(directory, it))
+                it.host
+                    .clone()
+                    .filter(|host| current.contains(host) && !is_lame(host) || self.may_advertise(directory, it))
             };
             let wanted: BTreeSet<Name> = members.iter().filter_map(listed).collect();
             let Some(first) = wanted.first().filter(|_| wanted != current) else { continue };
@@ -53,8 +59,7 @@ impl Update {
             return;
         }
         let seats = inputs.committee.ids().zip(members);
-        let mut candidates: Vec<_> =
-            seats.filter_map(|(seat, it)| Some((seat, it, format!("http://{}/ca.crl", it.api?)))).collect();
+        let mut candidates: Vec<_> = seats.filter_map(|(seat, it)| Some((seat, it, crl_url(it.api?)))).collect();
         let position = |url: &String| inputs.crl_urls.iter().position(|current| current == url);
         candidates.sort_by_key(|(.., url)| position(url).unwrap_or(usize::MAX));
         let (mut next, mut named) = (CrlUrlsChange { urls: Vec::new() }, ReplicaSet::EMPTY);
@@ -86,6 +91,10 @@ impl Update {
         }
         zones
     }
+}
+
+pub(super) fn crl_url(api: &str) -> String {
+    format!("http://{api}/ca.crl")
 }
 
 pub(super) fn is_outside(directory: &Directory, name: &Name) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::servers::primary_of;
-use super::{Peer, address_record, has_address, host_of_url, overlap, targets};
+use super::{Peer, address_record, has_address, host_of, host_of_url, overlap, targets};
 use crate::ca::certificate::crl_urls_of;
 use crate::directory::Directory;
 use crate::directory::decide::pass::is_reserved;
@@ -14,7 +14,7 @@ use crate::directory::state::ZoneRegistry;
 use crate::governance::Member;
 use crate::governance::authorities::AuthoritySet;
 use crate::limits::{MAX_CERTIFICATE_DAYS, MAX_MEMBER_HOSTS, MEMBER_ADDRESS_TTL};
-use torrens_core::committee::{Committee, ReplicaId};
+use torrens_core::committee::Committee;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
@@ -92,21 +92,22 @@ impl Update {
         for (name, host) in before {
             if Location::of(directory, name).is_none_or(|location| location.zone.apex != host.zone) {
                 self.free(directory, name);
+                reserve(&mut self.state, directory, name);
             }
         }
         for name in peers.iter().filter_map(|peer| peer.host.as_ref()) {
-            let has_capacity = self.state.hosts.len() + self.state.freed.len() < MAX_MEMBER_HOSTS;
-            if let Some(location) =
-                Location::of(directory, name).filter(|it| has_capacity && !it.is_reserved(directory))
-            {
-                let host = Host { zone: location.zone.apex.clone(), role: Role::Vacant, address: None, free_at: None };
-                self.state.hosts.entry(name.clone()).or_insert(host);
-            }
+            reserve(&mut self.state, directory, name);
         }
         for (name, host) in &mut self.state.hosts {
             let Some(location) = Location::of(directory, name) else { continue };
             let holder = peers.iter().find(|peer| Some(peer.id) == host.role.member());
-            let claimant = sole_claimant(name, &location.label, peers).filter(|_| !location.is_reserved(directory));
+            // Addresses that the operators have set, such as a secondary's glue, show whose name it is.
+            let is_unassigned = host.address.is_none() && !matches!(host.role, Role::InTitle(Some(_)));
+            let chosen = if is_unassigned { addresses_at(directory, &host.zone, name) } else { Vec::new() };
+            let claimant = sole_claimant(name, &location.label, peers)
+                .filter(|peer| chosen.is_empty() || peer.address.is_some_and(|address| has_address(&chosen, address)))
+                .filter(|_| !location.is_reserved(directory))
+                .map(|peer| peer.id);
             host.role = match (holder, claimant) {
                 _ if directory.title(&location.label).is_some() => Role::InTitle(claimant),
                 (Some(holder), _) if holder.host.as_ref() == Some(name) => Role::Current(holder.id),
@@ -137,8 +138,7 @@ impl Update {
             {
                 continue;
             }
-            let mut current = directory.operator_names(&host.zone).rrsets_at(name);
-            current.retain(|rrset| ADDRESS_TYPES.contains(&rrset.rtype));
+            let current = addresses_at(directory, &host.zone, name);
             let has_old = std::mem::replace(&mut host.address, address).is_some_and(|old| has_address(&current, old));
             let lacks_new = address.is_some_and(|new| !has_address(&current, new));
             if current.is_empty() || !is_unchanged && (has_old || lacks_new) {
@@ -207,11 +207,41 @@ impl Update {
     }
 }
 
+fn reserve(state: &mut MemberHosts, directory: &Directory, name: &Name) {
+    let has_capacity = state.hosts.len() + state.freed.len() < MAX_MEMBER_HOSTS;
+    if let Some(location) = Location::of(directory, name).filter(|it| has_capacity && !it.is_reserved(directory)) {
+        let host = Host { zone: location.zone.apex.clone(), role: Role::Vacant, address: None, free_at: None };
+        state.hosts.entry(name.clone()).or_insert(host);
+    }
+}
+
+/// The state with the founders' first hosts and the hosts of all CRL URLs reserved. In an upgraded cluster, these can be
+/// the names of members that have already left or moved.
+pub fn with_earlier_hosts(directory: &Directory, crl_urls: &[String], authorities: &AuthoritySet) -> MemberHosts {
+    let mut urls = crl_urls.to_vec();
+    for certified in authorities.issuers.iter().flat_map(|issuer| &issuer.certificates) {
+        urls.extend(crl_urls_of(&certified.certificate.der).unwrap_or_default());
+    }
+    let mut state = directory.member_hosts().clone();
+    let founders = directory.member_hosts().founders.iter().filter_map(|founder| host_of(&founder.api));
+    for name in founders.chain(urls.iter().filter_map(|url| host_of_url(url))) {
+        reserve(&mut state, directory, &name);
+    }
+    state
+}
+
+/// The operators' A and AAAA RRsets at `name`.
+pub(super) fn addresses_at(directory: &Directory, zone: &Name, name: &Name) -> Vec<Rrset> {
+    let mut rrsets = directory.operator_names(zone).rrsets_at(name);
+    rrsets.retain(|rrset| ADDRESS_TYPES.contains(&rrset.rtype));
+    rrsets
+}
+
 /// The member whose host is `name`, if no other's host is at, above or below it within `label`.
-fn sole_claimant(name: &Name, label: &Name, peers: &[Peer<'_>]) -> Option<ReplicaId> {
+fn sole_claimant<'p, 'a>(name: &Name, label: &Name, peers: &'p [Peer<'a>]) -> Option<&'p Peer<'a>> {
     let mut near =
         peers.iter().filter(|peer| peer.host.as_ref().is_some_and(|host| host.is_within(label) && overlap(host, name)));
-    near.next().filter(|peer| peer.host.as_ref() == Some(name) && near.next().is_none()).map(|peer| peer.id)
+    near.next().filter(|peer| peer.host.as_ref() == Some(name) && near.next().is_none())
 }
 
 /// When the last certificate of an issuer or a TSA has expired that has a CRL URL at `host`.
