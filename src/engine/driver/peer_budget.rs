@@ -90,7 +90,7 @@ pub struct PeerBudgets {
     throttled: ReplicaSet,
     /// The peers whose blocks were dropped unchecked.
     dropped: ReplicaSet,
-    /// The peers that were asked for dropped blocks since a round last completed.
+    /// The peers that were ever asked for dropped blocks. A later round does not show that the answer has arrived.
     refetched: ReplicaSet,
 }
 
@@ -248,8 +248,7 @@ impl PeerBudgets {
         if activity.is_stalled() {
             peers = peers.union(self.take_unthrottled());
         }
-        self.refetched =
-            if activity.previous_round == Some(activity.round) { self.refetched.union(peers) } else { peers };
+        self.refetched = self.refetched.union(peers);
         peers
     }
 

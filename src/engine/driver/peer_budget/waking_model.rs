@@ -86,7 +86,9 @@ impl State {
 
     fn activity(&self, id: usize) -> Activity {
         let (graph, round) = (self.graphs[id], self.quorum_round(id));
-        let is_unfinished = graph[0] >= 2 && round < ROUNDS || graph.iter().any(|top| *top > graph[id]);
+        // Only a replica that has the request begins the last round, so that round has it as an ancestor.
+        let has_request = graph[0] >= 2 || graph.contains(&ROUNDS);
+        let is_unfinished = has_request && round < ROUNDS || graph.iter().any(|top| *top > graph[id]);
         let is_due = is_unfinished || id == 0 && round < ROUNDS;
         Activity {
             round: round.into(),
@@ -165,6 +167,9 @@ impl Waking {
                     (peer.repeat, peer.has_echoed, peer.probe) = Default::default();
                     // Only the requester's second block has a payload.
                     peer.debt += usize::from(self.subject == 0 && graph[0] < 2 && last >= 2);
+                    if last == ROUNDS {
+                        *peer = Peer::default();
+                    }
                     state.insert(id, self.subject, last);
                 } else {
                     peer.with_budgets(|budgets| budgets.mark_throttled(AUTHOR));
