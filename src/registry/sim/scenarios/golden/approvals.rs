@@ -36,7 +36,7 @@ pub(super) fn approvals(log: &mut Writer) {
     pass(log, quota(first + 1, Quota::MINIMUM));
     pass(log, Change::RootSharing(RootSharing { reshared: RootReshared { root: 0 }, sharing: [7; 20] }));
 
-    let (member, old, zone) = (ReplicaId(1), log.fixture.genesis.links[1], apex(TITLES));
+    let (member, old, zone) = (ReplicaId(1), log.reader.machine.configuration().members[1].link_key, apex(TITLES));
     let line = format!("_validation-persist TXT \"{}\"", consent::text(&zone, &Account::of_ed25519(&old).uri(&zone)));
     for action in [operation::Action::Register, records("replica", &[line.as_str()])] {
         let signed = log.next("replica", action).sign(&log.fixture.registry);

@@ -12,7 +12,7 @@ use torrens_registry::governance::member::{EndorsedKey, MemberChange};
 use torrens_registry::governance::{self, Change, Origin, Statement};
 use torrens_registry::internal::member_names::{Control, Founders, MemberNamesChange};
 
-const LINK_SEED: u8 = 210;
+const LINK_SEED: u8 = 211;
 
 pub(super) fn member_names(log: &mut Writer) {
     let (network, zone, member) = (log.fixture.genesis.network(), apex(TITLES), ReplicaId(1));
