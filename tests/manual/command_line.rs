@@ -106,7 +106,7 @@ fn the_environment_supplies_a_required_key_and_hints_omit_it() {
     assert!(run("title list").ok().contains("alice.names.example"));
     // An explicit key replaces the variable, and does not sign beside it.
     assert!(run(&format!("title register bob.names.example --key {bob}")).ok().contains(&format!("--key {bob}")));
-    run(&format!("title release alice.names.example --key {bob}")).refused("not-owner");
+    run(&format!("title release alice.names.example --key {bob}")).refused("wrong-owner");
     run("title register").wrong("<NAME>");
 
     let log = bed.text("replica-0/log");

@@ -1,5 +1,5 @@
 //! The stored state of the members' host names, from protocol version 18.
-//! [`crate::governance::member_names`] has the rules that change it.
+//! `governance::member_names` has the rules that change it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

@@ -70,7 +70,7 @@ fn nothing_is_renewed_early_while_owners_change_the_zone() {
     };
     let time = times.find(is_suitable).unwrap();
     cluster.jump_to(time);
-    cluster.owner.valid_until = time.later_by(600);
+    cluster.owner = cluster.owner.until(time.later_by(600));
     cluster.set_hosts(0..1, 2);
     cluster.finish_version();
     let waiting = cluster.due_soon();
