@@ -5,7 +5,7 @@ use serde_json::json;
 use super::copy_keys::CopyArgs;
 use crate::cli::output::{Failure, Report};
 use crate::cli::setup::service::Service;
-use crate::cli::setup::{failure, progress};
+use crate::cli::setup::{failure, key_copy, progress};
 use torrens_server::node::superseded;
 
 #[derive(Debug, clap::Args)]
@@ -24,6 +24,9 @@ pub struct Args {
 impl Args {
     pub fn run(self) -> Result<Report, Failure> {
         let (args, dir) = (&self.copy, &self.copy.dir);
+        if superseded::is_pending(dir) && !key_copy::is_reshared(dir).map_err(failure)? {
+            return Err(failure("the replica has saved no proof of an epoch change; nothing was erased"));
+        }
         let copy = args.prepare()?;
         let erased = superseded::erase(dir, args.secrets.directory(dir), &|| args.passphrase()).map_err(failure)?;
         let text = match (erased, &copy) {

@@ -88,6 +88,13 @@ pub fn open(directory: &Path, passphrase_file: Option<&Path>) -> Result<(SecretB
     Ok((secrets, entered.into_inner().and_then(Result::ok)))
 }
 
+/// Whether the replica has saved a proof that the cluster has replaced the founding shares.
+pub fn is_reshared(home: &Path) -> Result<bool> {
+    let cluster = Cluster::load(&cluster_file(home))?;
+    let proven = ProvenConfiguration::load(&home.join("configuration.json"), &cluster.heads, cluster.network);
+    Ok(proven.is_some_and(|proven| proven.configuration().resharings() > 0))
+}
+
 /// A copy that can be written without further questions.
 pub struct KeyCopy {
     pub directory: PathBuf,
@@ -118,9 +125,7 @@ impl KeyCopy {
 
     /// The copy must get no superseded share, and lose no current one.
     fn check_shares(&self, home: &Path, secrets: &SecretBundle) -> Result<()> {
-        let cluster = Cluster::load(&cluster_file(home))?;
-        let proven = ProvenConfiguration::load(&home.join("configuration.json"), &cluster.heads, cluster.network);
-        let is_reshared = proven.is_some_and(|proven| proven.configuration().resharings() > 0);
+        let is_reshared = is_reshared(home)?;
         ensure!(
             !is_reshared || !secrets.has_founding_shares(),
             "{SECRETS} still has the founding shares: wait until the replica is ready, and run `torrens operator \
