@@ -104,6 +104,7 @@ fn manage(bed: &Testbed, ui: &Ui, user: &mut User) {
     let mut steps = Steps::new();
     steps.next("records");
     edit_and_undo(bed, user);
+    forms::a_conflict_is_shown_beside_the_name(ui);
     steps.next("renewal");
     renew(bed, user);
     steps.next("certificates");
@@ -125,7 +126,7 @@ fn edit_and_undo(bed: &Testbed, user: &mut User) {
     user.inspect("error");
     assert_eq!(user.browser.eval("document.activeElement.value"), "www A 192.0.2");
     user.fill("Records", &format!("www 300 A 192.0.2.7\n@ TXT \"v=spf1 -all\"\n@ TXT \"{MARKUP}\""));
-    user.review(&["0 removed, 3 added", MARKUP]);
+    user.review(&["0 removed, 3 added", MARKUP, "Submit before", "Sequence", "Set at signing"]);
     user.browser.press("Enter");
     assert_eq!(title(bed)["records"], json!([]), "a repeated key must not sign");
     user.sign();
@@ -156,7 +157,7 @@ fn renew(bed: &Testbed, user: &mut User) {
     user.activate("Renew");
     user.review(&["renew"]);
     user.browser.press("Escape");
-    user.sees(&["History"]);
+    user.sees(&["History", "signed by you"]);
     assert_eq!(user.browser.eval("document.activeElement.textContent"), "Renew");
     user.activate("Renew");
     user.review(&["renew"]);

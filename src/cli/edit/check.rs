@@ -72,8 +72,10 @@ pub(super) fn explain(error: EditError, edit: &Edit, plan: &Plan, signers: &[Pub
     };
     let title = &plan.view.title.name;
     let (location, remedy) = match &refusal {
-        Refusal::OutsideTitle { name, .. } => (
-            edit.location(name, None),
+        // Without its final dot, as Cloudflare writes it, another domain's name is read as a name in the title.
+        Refusal::OutsideTitle { name, .. }
+        | Refusal::Records(RecordsError::TypeNotAllowed { name, rtype: Rtype::SOA }) => (
+            edit.location(name, Some(Rtype::SOA)),
             edit.is_from_file
                 .then(|| format!(". If the file is for another domain, replace that domain with {title} in it")),
         ),

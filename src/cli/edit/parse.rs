@@ -129,8 +129,9 @@ impl Edit {
         // A failed `export > FILE` leaves such a file.
         if prune && read.rrsets.is_empty() && skipped.is_empty() && !is_export {
             return Err(bad_record(&format!(
-                "the file has no records, so --prune would delete all records of {title}. To do that, load an export \
-                 from which you have deleted them"
+                "the file has no records, so --prune would delete all records of {}. To do that, load an export \
+                 from which you have deleted them",
+                title.to_host()
             )));
         }
         let mut edit = Self {

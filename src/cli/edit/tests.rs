@@ -177,7 +177,7 @@ fn mistakes_are_explained() {
         (refusal(file("a A 192.0.2.1\nb A 192.0.2", false)), "line 2: "),
         (refusal(file("a A 192.0.2.1\n$INCLUDE other", true)), "line 2: "),
         (refusal(file("a A 192.0.2.1\nb NSEC c A", true)), "line 2: "),
-        (refusal(file("\n", true)), "would delete all records"),
+        (refusal(file("\n", true)), "would delete all records of a.example. To"),
         (refusal(world.plan(&file("w.a.example TXT x", false).unwrap())), "$ORIGIN ends with a dot"),
         (
             refusal(world.plan(&remove(&["@ TXT spf", "@ TXT spv"]))),

@@ -96,9 +96,11 @@ impl Syntax {
             Self::U16 => parse::<u16>(text, "a number from 0 to 65535"),
             Self::Tag if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric()) => Ok(text.into()),
             Self::Tag => Err("enter issue, issuewild or iodef".into()),
-            Self::Text | Self::Data if line.contains(['\r', '\n']) => {
-                Err("remove the line breaks, or use Paste records for text in zone file format".into())
-            }
+            Self::Text | Self::Data if line.contains(['\r', '\n']) => Err(
+                "enter only the value, on one line. If it has the quotation marks or parentheses of a zone file, use \
+                 Paste records instead"
+                    .into(),
+            ),
             Self::Text => Ok(quoted(line)),
             Self::Data if text.is_empty() => Err("enter the record's data".into()),
             Self::Data => Ok(text.into()),
@@ -111,8 +113,12 @@ fn parse<T: FromStr + Display>(text: &str, expected: &str) -> Result<String, Str
 }
 
 fn quoted(text: &str) -> String {
-    if text.starts_with('"') && text.ends_with('"') {
-        tracing::warn!("the quotation marks become part of the value, which is rarely intended");
+    // Zone files put parentheses around the strings of a long value, and often a comment after them.
+    if text.trim_start_matches(|it: char| it == '(' || it.is_whitespace()).starts_with('"') {
+        tracing::warn!(
+            "the quotation marks and any parentheses become part of the value, which is rarely intended: remove \
+             them, or use Paste records for text in zone file format"
+        );
     }
     let escaped = text.bytes().map(|byte| match byte {
         b'"' | b'\\' => format!("\\{}", char::from(byte)),

@@ -13,6 +13,7 @@ use crate::cli::edit::{self, Edit, EditError};
 use crate::cli::operation::{Owner, protection_of};
 use crate::cli::output::{Exit, Failure, Report, readable};
 use crate::cli::review::{Reviewer, Subject};
+use crate::limits::OPERATION_VALIDITY_MS;
 use torrens_client::internal::Description;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_zone::name::Name;
@@ -69,7 +70,14 @@ impl Work {
                 let edit = Edit::default().remove_lines(&remove, &owner.name);
                 match edit.and_then(|edit| edit.add_lines(&add, &owner.name)) {
                     Err(EditError::Refused(report)) => Ok(blame(report, field)),
-                    edit => edit::finish(preview_and_apply(&owner, edit, reviewer).await),
+                    edit => match preview_and_apply(&owner, edit, reviewer).await {
+                        Err(EditError::Refused(report)) if report.json["line"].is_u64() => {
+                            // Valid data is refused because of its name's other records or permissions.
+                            let is_about_name = field != "records" && report.json["code"] != "bad-record-data";
+                            Ok(blame(report, if is_about_name { "owner" } else { field }))
+                        }
+                        result => edit::finish(result),
+                    },
                 }
             }
             Self::Undo { by_anyone } => {
@@ -160,8 +168,12 @@ fn changes_records(preview: &Value) -> bool {
 async fn review(owner: &Owner, preview: Value, reviewer: &Reviewer) -> Result<(), Failure> {
     let labels = ["Signers"].into_iter().chain(std::iter::repeat(""));
     let mut fields: Vec<_> = labels.zip(owner.signers().iter().map(ToString::to_string)).collect();
+    let minutes = OPERATION_VALIDITY_MS / 60_000;
+    fields.push(("Submit before", format!("Set at signing: {minutes} minutes after each operation is prepared")));
     fields.push(("Zone", owner.zone().await?.to_string()));
     fields.push(("Network ID", owner.client.cluster().network.to_string()));
+    fields
+        .push(("Sequence", "Set at signing: the next number in the name's history, after its latest operation".into()));
     let request = Description { summary: format!("{}: to change these records", owner.name), fields };
     let access = Change::of_records(&lines(&preview, "removed"), &lines(&preview, "added"));
     reviewer.ask(Subject { request, access: Some(access), records: Some(preview) }).await

@@ -21,6 +21,13 @@ fn record(ui: &Ui, owner: &str, rtype: &str, mut fields: Value) -> Value {
     preview(ui, json!({ "kind": "record", "record": fields }))
 }
 
+/// The title must have an A record at `www`.
+pub fn a_conflict_is_shown_beside_the_name(ui: &Ui) {
+    let step = record(ui, "www", "CNAME", json!({ "target": "example.net" }));
+    let error = step["json"]["fields"]["owner"].as_str().unwrap_or_default();
+    assert!(error.contains("cannot coexist") && !error.contains("line 1"), "{step}");
+}
+
 pub fn records_mean_what_was_typed(ui: &Ui) {
     let address = || json!({ "address": " 192.0.2.1 " });
     let mx = |target: &str| json!({ "priority": "10", "target": target });
@@ -72,7 +79,12 @@ pub fn records_mean_what_was_typed(ui: &Ui) {
         let named: Vec<&String> = step["json"]["fields"].as_object().into_iter().flat_map(|it| it.keys()).collect();
         assert_eq!(named, invalid, "{step}");
     }
-    for (owner, text, warning) in [("mail.example.net", "a", "so it stands for"), ("", "\"a\"", "quotation marks")] {
+    for (owner, text, warning) in [
+        ("mail.example.net", "a", "so it stands for"),
+        ("", "\"a\"", "quotation marks"),
+        ("", r#"( "v=DKIM1; " "p=a" )"#, "quotation marks"),
+        ("", r#" "a" ; comment"#, "quotation marks"),
+    ] {
         let step = record(ui, owner, "TXT", json!({ "text": text }));
         assert!(step["warnings"].to_string().contains(warning), "{step}");
     }

@@ -170,7 +170,7 @@ fn the_replica_lists_the_same_access(bed: &Testbed, ui: &Ui, user: &mut User) {
 fn end_access(bed: &Testbed, user: &mut User) {
     assert!(server_writes(bed, &format!("app SSHFP 4 2 {}", "ab".repeat(32))));
     user.activate("Remove Delegated key web server");
-    user.sees(&["Loses access", "laptop", "SSH host key"]);
+    user.sees(&["Loses access", "laptop", "SSH host key", "ssh-keygen -lf"]);
     user.activate("Keep SSH login key laptop");
     user.sees(&["Keeps access"]);
     user.inspect("removal-review");
@@ -188,7 +188,7 @@ fn end_access(bed: &Testbed, user: &mut User) {
     user.review(&["The change waits 3 days", &public_key(bed, "recovery"), "1 of 2 must sign"]);
     user.activate("Close");
     user.activate("Remove Recovery key");
-    user.sees(&["The change waits 3 days"]);
+    user.sees(&["The change waits 3 days", "will lose this access."]);
     user.activate("Sign");
     user.sees(&["Nothing has changed yet."]);
     user.activate("Close");

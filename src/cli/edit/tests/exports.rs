@@ -9,6 +9,7 @@ a.example.\t1\tIN\tA\t192.0.2.1 ; cf_tags=cf-proxied:true
 www.a.example.\t1\tIN\tCNAME\ta.example. ; the shop cf_tags=cf-proxied:true
 a.example.\t1\tIN\tMX\t10 mx.example.
 ";
+const CLOUDFLARE_OTHER: &str = "other.example 3600 IN SOA one.ns.example. dns.example. 1 10000 2400 604800 3600";
 const GODADDY: &str = "; Domain: a.example\r\n$ORIGIN a.example.\r
 @\t3600\t IN \tSOA\tns1.example.\tdns.example. (\r\n\t\t\t2026010100\r\n\t\t\t28800 7200 604800 3600\r\n\t\t\t)\r
 @\t600\t IN \tA\t192.0.2.1\r
@@ -83,6 +84,7 @@ fn what_cannot_be_loaded_names_its_line_and_a_remedy() {
         (ROUTE_53, "@\t60\tAWS\tALIAS\tA lb.example. Z1 false", "use a CNAME record"),
         (AZURE, "pc [AGE:3600000] 1200 A 192.0.2.9", "delete it"),
         (GOOGLE, "www.other.example. 300 IN A 192.0.2.1", "replace that domain with a.example."),
+        ("", CLOUDFLARE_OTHER, "replace that domain with a.example."),
         (GOOGLE, "b.a.example. 300 IN NSEC c A", "omit them"),
         (DIGITALOCEAN, "x.a.example. CNAME one.example.\nx.a.example. CNAME two.example.", "only one record"),
         ("", "{\n  \"ResourceRecordSets\": []\n}", "export in BIND format"),

@@ -27,7 +27,9 @@ NAME is your title or a name below it. Its other keys stay published. An SSH key
 published. A TLS record matches the certificate's key, so it survives a renewal with the same key.
 
 From the output of ssh-keyscan or `torrens key lookup`, the keys listed for NAME are published. From a
-chain, the server's own certificate is; a file with only CA certificates is refused.
+chain, the server's own certificate is. A file with only CA certificates is refused. A self-signed
+certificate without the keyCertSign usage, as `openssl req -x509` creates, counts as a server's even if
+it is marked as a CA. A certificate for another name is published with a warning.
 
 Examples:
   torrens key publish alice.names.example --key alice.key --for ssh-user id_ed25519.pub

@@ -57,7 +57,7 @@ export function addRecovery(target) {
 export function addDelegate(target) {
   const types = field("input", "types", "Record types", "Such as A, AAAA. Leave it empty to allow all.");
   openTask("Delegate part of", target, {
-    fields: [howToGenerate("A delegated key changes only the records that you allow. On the server", "server.key"), keyField(), labelField("Such as “web server”."), el("div.row", null, ownerField(target.name, "At and below"), types)],
+    fields: [howToGenerate("A delegated key changes only the records that you allow. On the server", "server.key"), keyField(), labelField("Such as “web server”."), el("div.row", null, ownerField(target.name, "At and below", undefined, "and every name below it"), types)],
     build: (data) => ({ kind: "delegate", key: data.get("key"), owner: data.get("owner"), types: data.get("types") }),
     intent: () => "The holder of this key will be able to change these records without you.",
     outcome: () => ({ text: "The key is delegated. You can remove it from the access list." }),
@@ -79,7 +79,19 @@ export function publishKey(target) {
   });
 }
 
-function remove(target, { id }) {
+/** Only these kinds of entry can have granted other access. */
+const GRANTORS = ["owner", "delegate", "acme-account"];
+
+function removalIntent({ kind, id }, removed) {
+  const granted = GRANTORS.includes(kind) ? ", with anything that it may have granted and that you do not keep" : "";
+  const canKeepSshKey = removed.some((entry) => entry.id !== id && ["ssh-user", "ssh-host", "signing"].includes(entry.kind));
+  return [
+    isOwn(id) ? "You will lose this access." : `Its holder will lose this access${granted}.`,
+    canKeepSshKey && [" To recognize your own SSH key below, print its fingerprint with ", el("code", null, "ssh-keygen -lf KEY.pub"), "."],
+  ];
+}
+
+function remove(target, { kind, id }) {
   const keep = [];
   const keeper = (entry, restart) => entry.id !== id && actions(button("Keep", () => {
     keep.push(entry.id);
@@ -87,7 +99,7 @@ function remove(target, { id }) {
   }, { "aria-label": `Keep ${role(entry.kind)} ${entry.who ?? entry.id}` }));
   openTask("Remove access to", target, {
     build: () => ({ kind: "remove-access", id, keep }),
-    intent: () => (isOwn(id) ? "You will lose this access." : "Its holder will lose this access, with anything that it may have granted and that you do not keep."),
+    intent: (_, access) => removalIntent({ kind, id }, access?.removed ?? []),
     extra: keeper,
     outcome: ({ access: { removed } }) => ({ text: removed.length > 1 ? `${removed.length} entries were removed from the access list.` : "The entry was removed from the access list." }),
   });

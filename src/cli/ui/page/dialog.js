@@ -42,7 +42,7 @@ export class Dialog {
 /**
  * A task has a `heading`, `fields`, and the index of the `key` that signs by default. Its functions are:
  * - `build(data)`: the request for the form's data;
- * - `intent(request)`: what signing will do;
+ * - `intent(request, access)`: what signing will do, given the change of access;
  * - `outcome(result, request)`: what has happened, as `{ text, next }`, where `next` has the `label` and `action` of a next step;
  * - `extra(entry, restart)`: controls for an entry that loses access.
  * A field named `label` names the keys that gain access.
@@ -113,7 +113,7 @@ export class TaskDialog extends Dialog {
     this.seen = warnings;
     this.labelled = new Set(this.label ? access?.added.map((entry) => entry.id).filter((key) => !isOwn(key)) : []);
     const names = new Map([...keyNames, ...[...this.labelled].map((key) => [key, this.label])]);
-    const intent = this.isSigned ? "The task needs another request." : this.task.intent?.(this.request);
+    const intent = this.isSigned ? "The task needs another request." : this.task.intent?.(this.request, access);
     this.show("Check this before you sign it.",
       intent && el("p.lead", null, intent),
       access && !records && el("p", null, timing(access)),

@@ -1,7 +1,7 @@
 // The parts of a title's view that the owners' local page shares.
 import { el, facts } from "./dom.js";
 import { PAGE, matches } from "./list.js";
-import { event, place, time } from "./words.js";
+import { event, place, shortKey, time } from "./words.js";
 
 /** `decisions` are the sentences of `torrens title access`. */
 export function holder({ since, expiry, hardware }, decisions) {
@@ -43,5 +43,8 @@ export function historyPage({ entries, omitted }, filter) {
   return { items: found.slice(0, PAGE), next: next ? String(next) : undefined };
 }
 
+/** Events that nobody signed, such as expiry, have the zero key. */
+const signedBy = ({ signer }) => !/:A{43}=$/.test(signer) && el("div.about", null, "signed by ", shortKey(signer));
+
 export const timeline = (name, entries) => el("ol.timeline", null, entries.map((entry) =>
-  el("li", null, place(entry.position), el("span.what", null, event(entry.event, name)), el("span.when", null, time(entry.time)))));
+  el("li", null, place(entry.position), el("div", null, el("span.what", null, event(entry.event, name)), signedBy(entry)), el("span.when", null, time(entry.time)))));
