@@ -75,7 +75,7 @@ fn registrations(bed: &Testbed) {
     assert_shows(&at_terminal(bed, &register("sold", "--json --no-sealed"), "").ok(), &["\"sealed\": false"]);
     let without_numbers = |run: Run| run.ok().replace(|c: char| c.is_ascii_digit() || c == '\r', "");
     let sealed = without_numbers(at_terminal(bed, &register("n1", ""), ""));
-    assert_eq!(sealed, without_numbers(bed.run(&register("n2", ""))));
+    assert_eq!(sealed, without_numbers(shell(bed, &format!("\"$TORRENS\" {}", register("n2", "")))));
     assert_shows(&sealed, &["is registered until", "torrens title set"]);
 
     for option in ["", "--sealed"] {

@@ -118,6 +118,12 @@ fn a_member_that_replays_the_lost_history_changes_nothing() {
     world.recover_by_decision(&RESTORED);
     world.assert_immune_to(&lost);
     assert!(world.has_title(1, "kept"));
+    // With an empty database, only the membership tells a replica that the old epoch's checkpoints are lost.
+    world.remove(1);
+    world.lose_database(ReplicaId(1));
+    world.start(1);
+    world.replay(&lost[..2]);
+    world.run_until(|world| world.has_title(1, "after-all"));
 }
 
 #[test]
