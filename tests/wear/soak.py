@@ -190,7 +190,8 @@ def growth(samples: list[dict[Resource, float]]) -> list[str]:
 
 def run(lab: Lab, scale: int, changes_epochs: bool) -> None:
     soak, steps = Soak(lab), 3 * PASS_STEPS * scale + 1
-    samples, gaps, cramped = [], [], probes.metrics(soak.cramped)
+    samples, cramped = [], probes.metrics(soak.cramped)
+    gaps: list[object] = []
     print(*(f"{name:>15}" for name in ("day", "round", *(resource.name for resource in RESOURCES))))
     for step in range(1, steps + 1):
         restart_seconds = soak.advance_clocks()
