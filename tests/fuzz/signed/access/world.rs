@@ -73,10 +73,11 @@ impl World {
             delegates: SCOPES.iter().filter(|(key, _)| *key != THIEF).map(|(key, _)| delegation(*key)).collect(),
         });
         world.execute(&signed(world.operation(Action::Register), &[0])).unwrap();
+        world.execute(&signed(world.operation(Action::Protect { protection }), &[0, 1, LOCK])).unwrap();
+        // The alias comes second, because raising the threshold of owners would delete it.
         let alias = Rrset::new(Rtype::CNAME, 300, vec![name(ALIASED).as_wire().to_vec()]);
         let changes = vec![RecordChange::Put { name: name("_acme-challenge.www.alice"), rrset: alias }];
-        world.execute(&signed(world.operation(Action::Set { changes }), &[0])).unwrap();
-        world.execute(&signed(world.operation(Action::Protect { protection }), &[0, 1, LOCK])).unwrap();
+        world.execute(&signed(world.operation(Action::Set { changes }), owners)).unwrap();
         world.pipeline.clock = world.pipeline.clock.later_by(61);
         world
     }
