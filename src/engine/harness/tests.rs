@@ -361,7 +361,8 @@ fn signer() -> Simulation<Notary> {
 
 #[test]
 fn a_workload_sees_public_keys_and_signatures_despite_false_shares() {
-    let summary = signer().adversary("false-shares").seeds(0..1).run_seeds(false).unwrap();
-    assert!(count(&summary, "fault reported") > 0, "{summary:?}");
+    // A false share is only examined if a signature needs it, which depends on the schedule.
+    let run = |seed| signer().adversary("false-shares").seeds(seed..seed + 1).run_seeds(false).unwrap();
+    assert!((0..8u64).map(run).any(|summary| count(&summary, "fault reported") > 0));
     assert!(VERIFIED.get().iter().all(|&count| count > 0));
 }
