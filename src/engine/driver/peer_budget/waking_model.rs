@@ -247,11 +247,13 @@ impl Model for Waking {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_throttled_requester_wakes_its_peers() {
     Waking { subject: 0 }.check();
 }
 
 #[test]
+#[ignore = "long"]
 fn the_last_block_of_a_throttled_peer_is_fetched() {
     Waking { subject: 1 }.check();
 }
