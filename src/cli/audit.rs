@@ -14,7 +14,6 @@ use super::cluster::{ClusterArgs, title_name};
 use super::output::{Exit, Failure, Report, date, readable};
 use super::signals;
 use crate::limits::{MAX_AUDIT_SAMPLE, MAX_RECEIPT};
-use torrens_client::internal::Proxy;
 use torrens_client::report::receipt::{Receipt, RecordsReceipt};
 use torrens_client::{Cluster, Recovery, input};
 use torrens_replica::signed_state::root_to_text;
@@ -129,15 +128,8 @@ impl Args {
     }
 }
 
-fn has_proxy() -> bool {
-    Proxy::from_variables(|name| std::env::var(name).ok()).is_some()
-}
-
 fn failure(error: anyhow::Error) -> Failure {
-    let mut message = format!("{error:#}");
-    if has_proxy() && message.contains("cannot fetch the genesis") {
-        message += ". A new auditor needs a direct connection: this download does not use the proxy";
-    }
+    let message = format!("{error:#}");
     if error.is::<Unreachable>() { Failure::NotConfirmed(message) } else { Failure::Usage(message) }
 }
 
@@ -206,8 +198,8 @@ fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
                 pass.answers,
                 pass.certificates,
             ));
-            if pass.answers == 0 && has_proxy() {
-                line("Warning: DNS was not audited. The auditor's DNS queries do not use the proxy.".into());
+            if pass.answers == 0 {
+                line("Warning: DNS was not audited.".into());
             }
         }
         (Some(root), false) => {

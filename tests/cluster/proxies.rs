@@ -105,6 +105,11 @@ fn commands_and_the_agent_work_where_only_the_proxy_reaches_the_cluster() {
     expect_status(&bed, "All is well.");
     assert!(through("status").contains("All is well."));
     through("check names.example");
+    let audit = through("audit --dir audit --once");
+    assert!(
+        audit.contains("No violation") && !audit.contains("not all DNS") && !audit.contains("not audited"),
+        "{audit}"
+    );
     run(remote.command(&format!("title set {NAME} --key alice.key")).arg("@ A 192.0.2.1"), &proxy.url).ok();
 
     let fingerprint = Cluster::load(&bed.path("cluster.toml")).unwrap().fingerprint();
@@ -162,6 +167,16 @@ fn a_broken_proxy_is_named_and_never_breaks_a_direct_connection() {
                 let message = failed.err.lines().find(|line| line.contains("not confirmed within")).unwrap_or_default();
                 let expected = format!("through the proxy in HTTPS_PROXY: {error}");
                 assert!(failed.code == 3 && message.contains(&expected), "{error}: {message}");
+
+                // The auditor tries the replicas in turn, so it would wait for four timeouts.
+                if *error == "timed out" {
+                    return;
+                }
+                let remote = Remote::new(bed, [Closed; 4]);
+                let failed =
+                    run(remote.command("audit --once --timeout 1 --dir").arg(remote.home().join("audit")), url);
+                let message = failed.err.lines().find(|line| line.contains("fetch the genesis")).unwrap_or_default();
+                assert!(failed.code == 3 && message.contains(&expected), "{error}: {message}");
             });
         }
     });
@@ -179,6 +194,11 @@ fn a_blocked_route_is_not_blamed_on_the_replica() {
     assert!(check.code == 4 && check.out.contains("403 Forbidden"), "{}", check.out);
     let status = run(&mut remote.command("status"), &forbids).ok();
     assert!(status.contains("403 Forbidden"), "{status}");
+    for (proxy, cause) in [(&forbids, "403 Forbidden"), (&dead, "cannot connect to the proxy")] {
+        let audit = run(&mut remote.command("audit --dir audit --once"), proxy).ok();
+        let notes: Vec<_> = audit.lines().filter(|line| line.contains("not all DNS answers")).collect();
+        assert!(matches!(notes[..], [note] if note.contains("replica-3") && note.contains(cause)), "{audit}");
+    }
     let status = run(&mut remote.command("status"), &dead).ok();
     assert!(status.contains("so it is running") && !status.contains("operator recover"), "{status}");
 

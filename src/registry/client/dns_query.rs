@@ -122,7 +122,7 @@ pub async fn ask(server: SocketAddr, zone: &Name, keys: &[Vec<u8>], name: &Name,
         vec![Box::pin(async move { timeout(2 * TIMEOUT, ask_directly(server, query)).await.ok().flatten().ok_or(()) })];
     if let Some(proxy) = Proxy::for_target(address) {
         routes.push(Box::pin(async move {
-            let answer = async { exchange_over_tcp(proxy.tunnel(address).await.ok()?, query).await.ok() };
+            let answer = async { exchange_over_tcp(&mut proxy.tunnel(address).await.ok()?, query).await.ok() };
             timeout(proxy::TIMEOUT, answer).await.ok().flatten().filter(|answer| is_answer_to(query, answer)).ok_or(())
         }));
     }
@@ -139,7 +139,7 @@ async fn ask_directly(server: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
             return Some(answer);
         }
         // The server limits its rate, or the RRset is large, as a DNSKEY RRset with foreign keys can be.
-        let over_tcp = async { exchange_over_tcp(TcpStream::connect(server).await?, query).await };
+        let over_tcp = async { exchange_over_tcp(&mut TcpStream::connect(server).await?, query).await };
         if let Ok(Ok(answer)) = timeout(TIMEOUT, over_tcp).await {
             return Some(answer);
         }
@@ -147,7 +147,39 @@ async fn ask_directly(server: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
     None
 }
 
-async fn exchange_over_tcp(mut stream: TcpStream, query: &[u8]) -> std::io::Result<Vec<u8>> {
+/// Sends a [`query`] on a new TCP connection, directly or through the proxy. Returns the connection that answers first, with
+/// its response, or else the error of each route.
+pub async fn connect_and_exchange(
+    server: SocketAddr,
+    query: &[u8],
+    within: Duration,
+) -> Result<(TcpStream, Vec<u8>), String> {
+    let address = &server.to_string();
+    let mut routes: Vec<Attempt<'_, (TcpStream, Vec<u8>), String>> = vec![Box::pin(async move {
+        let attempt = async {
+            let mut stream = TcpStream::connect(server).await?;
+            let response = exchange_over_tcp(&mut stream, query).await?;
+            Ok::<_, std::io::Error>((stream, response))
+        };
+        timeout(within, attempt).await.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| error.to_string())
+    })];
+    if let Some(proxy) = Proxy::for_target(address) {
+        routes.push(Box::pin(async move {
+            let mut stream = proxy.tunnel(address).await?;
+            let response = timeout(within, exchange_over_tcp(&mut stream, query)).await;
+            match response {
+                Ok(Ok(response)) if is_answer_to(query, &response) => Ok((stream, response)),
+                Ok(Ok(_)) => Err(proxy.error("the response does not match the query")),
+                Ok(Err(error)) => Err(proxy.error(error)),
+                Err(_) => Err(proxy.error("timed out")),
+            }
+        }));
+    }
+    proxy::race(routes, RETRANSMIT_AFTER).await.map_err(|errors| errors.join("; "))
+}
+
+/// Sends a query and reads one response, without a time limit.
+pub async fn exchange_over_tcp(stream: &mut TcpStream, query: &[u8]) -> std::io::Result<Vec<u8>> {
     stream.write_all(&[&(query.len() as u16).to_be_bytes()[..], query].concat()).await?;
     let mut answer = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut answer).await?;

@@ -21,6 +21,11 @@ pub use torrens_state::decision;
 /// Marks the responses of a replica whose state may lack changes that it has confirmed.
 pub const RESTORED_HEADER: &str = "torrens-restored";
 
+/// DNS queries over TCP, for the auditor.
+pub mod dns {
+    pub use crate::dns_query::{connect_and_exchange, exchange_over_tcp, query};
+}
+
 /// The edit loop's interface for the command line and the agent, and its parts that perform no I/O.
 pub mod edit {
     pub use crate::edit::attempts::{Attempts, backoff};

@@ -74,8 +74,7 @@ impl Directory {
             tell("fetching the genesis");
             // The founders' addresses may be out of date. Any request brings the current ones.
             let _ = client.epoch_report().await;
-            let origin =
-                origin::fetch_for(home, &client.api_addresses(), network, tell).await.map_err(super::Unreachable)?;
+            let origin = origin::fetch_as_client(home, client, network, tell).await.map_err(super::Unreachable)?;
             durable::create_dir_all(home, 0o777).with_context(|| format!("cannot create {}", home.display()))?;
             directory.save()?;
             origin.write(home)?;

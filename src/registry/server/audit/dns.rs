@@ -3,17 +3,15 @@
 use std::io;
 use std::net::SocketAddr;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::limits::AUDIT_QUERY_TIMEOUT;
+use torrens_client::internal::dns::{connect_and_exchange, exchange_over_tcp, query};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
-use torrens_zone::wire::{CLASS_IN, HEADER, Reader, name_at, uncompressed};
+use torrens_zone::wire::{HEADER, Reader, name_at, uncompressed};
 
-/// An OPT record with the DO bit (RFC 3225).
-const OPT: [u8; 11] = [0, 0, 41, 4, 0xd0, 0, 0, 0x80, 0, 0, 0];
 /// QR and AA, in the third byte of the header.
 const AUTHORITATIVE_RESPONSE: u8 = 0x84;
 const NXDOMAIN: u8 = 3;
@@ -37,38 +35,23 @@ impl Connection {
 
     /// Returns `None` for a referral, an error code or a malformed response.
     pub async fn ask(&mut self, name: &Name, rtype: Rtype) -> io::Result<Option<Answer>> {
-        let query = query(name, rtype);
-        // The server may have closed a connection that was used before.
-        let response = match self.stream.is_some() {
-            true => self.exchange(&query).await.ok(),
-            false => None,
-        };
-        let response = match response {
-            Some(response) => response,
-            None => self.exchange(&query).await?,
-        };
-        Ok(read_answer(&response, name, rtype))
+        Ok(read_answer(&self.exchange(&query(0, name, rtype)).await?, name, rtype))
     }
 
     async fn exchange(&mut self, query: &[u8]) -> io::Result<Vec<u8>> {
-        let exchange = async {
-            let mut stream = match self.stream.take() {
-                Some(stream) => stream,
-                None => TcpStream::connect(self.server).await?,
-            };
-            stream.write_all(&[&(query.len() as u16).to_be_bytes(), query].concat()).await?;
-            let mut response = vec![0; stream.read_u16().await?.into()];
-            stream.read_exact(&mut response).await?;
-            self.stream = Some(stream);
-            Ok(response)
-        };
-        timeout(AUDIT_QUERY_TIMEOUT, exchange).await?
+        // The server may have closed a connection that was used before.
+        if let Some(mut stream) = self.stream.take() {
+            let response = timeout(AUDIT_QUERY_TIMEOUT, exchange_over_tcp(&mut stream, query)).await;
+            if let Ok(Ok(response)) = response {
+                self.stream = Some(stream);
+                return Ok(response);
+            }
+        }
+        let (stream, response) =
+            connect_and_exchange(self.server, query, AUDIT_QUERY_TIMEOUT).await.map_err(io::Error::other)?;
+        self.stream = Some(stream);
+        Ok(response)
     }
-}
-
-fn query(name: &Name, rtype: Rtype) -> Vec<u8> {
-    let header = [0u16, 0, 1, 0, 0, 1].map(u16::to_be_bytes).concat();
-    [&header[..], name.as_wire(), &rtype.0.to_be_bytes(), &CLASS_IN.to_be_bytes(), &OPT].concat()
 }
 
 fn read_answer(response: &[u8], name: &Name, rtype: Rtype) -> Option<Answer> {
@@ -110,8 +93,8 @@ mod tests {
             records in vec(vec(any::<u8>(), 1..60), 1..5), at in any::<usize>(), byte in any::<u8>(),
         ) {
             let name = Name::parse("www.example.", None).unwrap();
-            let mut response = query(&name, Rtype::TXT);
-            response.truncate(response.len() - OPT.len());
+            let mut response = query(0, &name, Rtype::TXT);
+            response.truncate(HEADER + name.as_wire().len() + 4);
             (response[2], response[7], response[11]) = (AUTHORITATIVE_RESPONSE, records.len() as u8 + 1, 0);
             let rrsig = vec![0, 16, 15];
             for (rtype, rdata) in records.iter().map(|rdata| (16, rdata)).chain([(46, &rrsig)]) {

@@ -168,7 +168,7 @@ impl Auditor {
         }
         for (seat, asked, answers, certificates) in self.follow_during(tasks.join_all()).await? {
             if let Err(error) = asked {
-                self.pass.notes.push(format!("{seat} did not answer all DNS queries: {error}"));
+                self.pass.notes.push(format!("not all DNS answers of {seat} were checked: {error}"));
             }
             self.pass.answers += answers.len();
             self.pass.certificates += certificates.len();

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail, ensure};
+use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Extension, Query, State};
 use axum::http::StatusCode;
@@ -25,7 +26,9 @@ use crate::http::{Problem, Source, Unreadable};
 use crate::limits::{JOIN_POLL, MAX_GENESIS, ORIGIN_PAGE, ORIGIN_PAGE_TIMEOUT};
 use crate::node::api::Api;
 use crate::node::founding::ceremony::GENESIS_FILE;
+use torrens_client::Client;
 use torrens_client::fetch::get_plain;
+use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_machine::genesis::Genesis;
 use torrens_machine::inheritance::{self, Inheritance};
@@ -131,12 +134,59 @@ pub(crate) async fn fetch_for(
     network: Digest,
     tell: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<Download> {
+    let servers = apis.iter().map(|api| Server { api, member: None }).collect();
+    fetch_from_any(home, servers, network, tell).await
+}
+
+/// Like [`fetch_for`], but over the client's connections, which may go through a proxy.
+pub(crate) async fn fetch_as_client(
+    home: &Path,
+    client: &Client,
+    network: Digest,
+    tell: &(dyn Fn(&str) + Sync),
+) -> anyhow::Result<Download> {
+    let (replicas, mut servers) = (client.cluster().replicas.clone(), Vec::new());
+    for replica in &replicas {
+        servers
+            .extend(client.peer_id(replica.id).map(|peer| Server { api: &replica.api, member: Some((client, peer)) }));
+    }
+    fetch_from_any(home, servers, network, tell).await
+}
+
+#[derive(Clone, Copy)]
+struct Server<'a> {
+    api: &'a str,
+    /// A client, and the server's peer id. Without them, requests use plain HTTP and no proxy.
+    member: Option<(&'a Client, ReplicaId)>,
+}
+
+impl Server<'_> {
+    async fn get(self, path: &str) -> Result<(StatusCode, Bytes), String> {
+        let Some((client, peer)) = self.member else {
+            return get_plain(self.api, path, ORIGIN_PAGE, ORIGIN_PAGE_TIMEOUT).await;
+        };
+        let response = client.across_epochs(|transport| {
+            let (seat, path) = (client.seat_of(peer), path.to_owned());
+            async move { transport.get(seat?, &path, ORIGIN_PAGE, ORIGIN_PAGE_TIMEOUT).await }
+        });
+        response.await.ok_or_else(|| {
+            client.seat_of(peer).and_then(|seat| client.connection_error(seat)).unwrap_or_else(|| "no response".into())
+        })
+    }
+}
+
+async fn fetch_from_any(
+    home: &Path,
+    servers: Vec<Server<'_>>,
+    network: Digest,
+    tell: &(dyn Fn(&str) + Sync),
+) -> anyhow::Result<Download> {
     let scratch = home.ancestors().find(|path| path.is_dir()).unwrap_or(Path::new("."));
     let mut last = anyhow!("no replica's address is known");
-    for api in apis {
-        match fetch_from(api, network, scratch, tell).await {
+    for server in servers {
+        match fetch_from(server, network, scratch, tell).await {
             Ok(origin) => return Ok(origin),
-            Err(error) => last = error.context(api.clone()),
+            Err(error) => last = error.context(server.api.to_owned()),
         }
         tell(&format!("{last:#}"));
     }
@@ -144,25 +194,25 @@ pub(crate) async fn fetch_for(
 }
 
 async fn fetch_from(
-    api: &str,
+    server: Server<'_>,
     network: Digest,
     scratch: &Path,
     tell: &(dyn Fn(&str) + Sync),
 ) -> anyhow::Result<Download> {
     let mut bytes = Vec::new();
-    download(api, "/v1/genesis", MAX_GENESIS as u64, &mut bytes, tell).await?;
+    download(server, "/v1/genesis", MAX_GENESIS as u64, &mut bytes, tell).await?;
     ensure!(Genesis::network_of(&bytes) == network, "its genesis belongs to another cluster");
     let genesis = Genesis::from_bytes(&bytes)?;
     let Some(predecessor) = genesis.predecessor() else { return Ok(Download { genesis, inherited: None }) };
     let mut file = tempfile::tempfile_in(scratch).with_context(|| format!("cannot write in {}", scratch.display()))?;
-    download(api, "/v1/genesis/inherited", predecessor.bytes, &mut file, tell).await?;
+    download(server, "/v1/genesis/inherited", predecessor.bytes, &mut file, tell).await?;
     let digest = row_file::file_digest(Inheritance::DOMAIN, &file)?;
     ensure!(digest == predecessor.inheritance, "its inherited state does not match the genesis");
     Ok(Download { genesis, inherited: Some(file) })
 }
 
 async fn download(
-    api: &str,
+    server: Server<'_>,
     route: &str,
     limit: u64,
     out: &mut (dyn Write + Send),
@@ -171,7 +221,7 @@ async fn download(
     let (mut offset, mut progressed) = (0, Instant::now());
     loop {
         let path = format!("{route}?offset={offset}");
-        match get_plain(api, &path, ORIGIN_PAGE, ORIGIN_PAGE_TIMEOUT).await.map_err(anyhow::Error::msg)? {
+        match server.get(&path).await.map_err(anyhow::Error::msg)? {
             (StatusCode::OK, page) => {
                 offset += page.len() as u64;
                 ensure!(offset <= limit, "{route} exceeds the limit of {limit} bytes");
@@ -179,7 +229,7 @@ async fn download(
                 if page.len() < ORIGIN_PAGE {
                     return Ok(());
                 }
-                tell(&format!("fetched {} MiB of {route} from {api}", offset >> 20));
+                tell(&format!("fetched {} MiB of {route} from {}", offset >> 20, server.api));
                 progressed = Instant::now();
             }
             (StatusCode::TOO_MANY_REQUESTS, _) if progressed.elapsed() < ORIGIN_PAGE_TIMEOUT => sleep(JOIN_POLL).await,
@@ -214,7 +264,8 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = listener.local_addr().unwrap().to_string();
         tokio::spawn(axum::serve(listener, routes).into_future());
-        let error = fetch_from(&api, Digest::ZERO, &std::env::temp_dir(), &|_| {}).await.err().unwrap();
+        let server = Server { api: &api, member: None };
+        let error = fetch_from(server, Digest::ZERO, &std::env::temp_dir(), &|_| {}).await.err().unwrap();
         assert_eq!(error.to_string(), "its genesis belongs to another cluster");
     }
 
