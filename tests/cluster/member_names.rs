@@ -89,6 +89,7 @@ impl Members {
 
     fn assert_reserved(&self, id: u8) {
         self.run(&format!("torrens title register ns{id}.names.example --key plan.registry.key")).refused("reserved");
+        self.run(&format!("torrens title show ns{id}.names.example")).refused("is reserved for a member's host");
     }
 }
 

@@ -18,7 +18,6 @@ use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::WITH_BEACONS;
 use torrens_registry::directory::terms::OpenTo;
 use torrens_registry::directory::work::{paid, paid_by, to_be_paid};
-use torrens_registry::internal::member_names::Control;
 use torrens_zone::name::Name;
 
 /// Work is begun anew so often, at the price of then: nothing is lost by that, since every try is as good as the one
@@ -41,9 +40,9 @@ pub async fn seals_by_default(client: &Client, zone: &Name) -> Result<bool, Fail
 
 /// Why nobody can register `name`, if it is known to be reserved for a member. The request does not reveal the name.
 pub(super) async fn host_reservation(client: &Client, name: &Name) -> Option<String> {
-    let hosts = client.settings().await.ok()??.member_names?.hosts;
-    let is_reserved =
-        hosts.iter().any(|host| host.label == *name && matches!(host.control, Control::Cluster | Control::Lapsed));
+    let (settings, parent) = (client.settings().await.ok()??, name.parent()?);
+    let is_reserved = settings.zones.iter().any(|it| it.zone == parent)
+        && settings.reserved_hosts.iter().any(|host| host.is_within(name));
     is_reserved.then(|| format!("{name} is reserved for a member's host: choose another name"))
 }
 

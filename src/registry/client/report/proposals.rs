@@ -132,6 +132,10 @@ pub struct ConfigurationReport {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member_names: Option<NamesReport>,
+    /// Unstable: the hosts of current, new and former members that prevent a registration. [`Self::new`] omits them.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reserved_hosts: Vec<Name>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -223,6 +227,7 @@ impl ConfigurationReport {
             crl_urls: configuration.crl_urls.clone(),
             registry: configuration.registry,
             member_names: None,
+            reserved_hosts: Vec::new(),
         }
     }
 }

@@ -184,6 +184,8 @@ async fn configuration(State(api): State<Arc<Api>>) -> Json<Answer<Configuration
     Json(api.answer(|snapshot| {
         let mut report = ConfigurationReport::new(snapshot.configuration(), &snapshot.directory);
         report.member_names = snapshot.member_names();
+        let state = snapshot.directory.member_hosts();
+        report.reserved_hosts = state.hosts.keys().filter(|name| state.held(name).is_some()).cloned().collect();
         for member in &mut report.members {
             member.previous_approval_key = snapshot.governance().previous_key(ReplicaId(member.id));
             member.approval_key_signed = snapshot.governance().last_signed(ReplicaId(member.id));
