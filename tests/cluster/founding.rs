@@ -103,6 +103,11 @@ fn operators_found_a_cluster_despite_a_theft_and_interruptions_and_admit_a_fifth
         let settings = owner("proposal settings").ok();
         if settings.contains("Operator 3") { Ok(()) } else { Err(settings) }
     });
+    eventually("the request for a first backup", || {
+        let status = owner("status");
+        assert!(!status.out.contains("All is well"), "{status:?}");
+        if status.code == 0 && status.out.contains("newest backup is missing") { Ok(()) } else { Err(status.out) }
+    });
     let ds = results[0]["ds"][0].as_str().unwrap();
     assert!(ds.contains(" 13 2 ") && owner("ds").ok().contains(ds), "{ds}");
     owner("title set ns.names.example --key usb/plan.registry.key '@ TXT founded'").ok();

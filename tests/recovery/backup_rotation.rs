@@ -50,17 +50,20 @@ fn a_full_disk_costs_old_backups_but_never_the_last_good_one() {
         rotate().wrong("beside the last good one");
         assert_eq!(listing(), "3 4 filler");
     }
+    let has_failed = || bed.text("replica-1/last-backup.json").contains("next_failed");
+    assert!(has_failed());
     bed.run_local("backup --verify disk/backup-000003").ok();
     shell("rm disk/filler");
     rotate().ok();
     assert_eq!(listing(), "3 4 5");
+    assert!(!has_failed());
     shell("umount disk");
 }
 
 #[test]
 fn backups_follow_the_epoch_and_only_replaced_ones_are_erased() {
     let bed = Testbed::start(&[]);
-    let (root, folder) = (bed.folder.path(), bed.folder.path().join("backups"));
+    let (root, folder) = (bed.folder.path(), bed.folder.path().canonicalize().unwrap().join("backups"));
     let run = |line: &str| Run::of(torrens().current_dir(root).args(line.split(' ')));
     let json = |line: &str| serde_json::from_str::<Value>(&run(&format!("{line} --json")).ok()).unwrap();
     let rotate = || json("backup --dir bed/replica-1 --into backups --keep 2");
@@ -91,6 +94,7 @@ fn backups_follow_the_epoch_and_only_replaced_ones_are_erased() {
     for home in ["bed/replica-1", "bed/replica-2"] {
         torrens_server::internal::setup::Answers::of(&root.join(home)).set("backups", &folder).unwrap();
     }
+    assert!(!status_says("Wait for the automatic backup").contains("All is well"));
 
     // Things that are not this replica's backups: another's, a link, a plain directory, and a backup that was started.
     assert_eq!(json("backup --dir bed/replica-2 --into backups")["result"], "copied");
@@ -103,6 +107,11 @@ fn backups_follow_the_epoch_and_only_replaced_ones_are_erased() {
     let first = rotate();
     assert!(first["result"] == "copied" && first["epoch"] == 0, "{first}");
     assert_eq!(rotate()["result"], "current");
+    status_says("All is well");
+    fs::rename(&folder, root.join("unmounted")).unwrap();
+    status_says("its storage is unavailable");
+    fs::rename(root.join("unmounted"), &folder).unwrap();
+    status_says("All is well");
     backdate(&first);
     backdate(&rotate());
     assert_eq!(rotate()["erased"], serde_json::json!([first["directory"]]));

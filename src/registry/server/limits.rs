@@ -419,6 +419,8 @@ pub const BACKUP_INTERVAL: Duration = Duration::from_secs(23 * 3600);
 pub const BACKUP_STALE_AFTER: Duration = Duration::from_secs(48 * 3600);
 /// How long an automatic backup may take to follow a new epoch or key before the replica reports a problem.
 pub(crate) const BACKUP_GRACE: Duration = Duration::from_secs(30 * 60);
+/// How long the storage of scheduled backups may take to answer before the newest backup counts as missing.
+pub(crate) const BACKUP_STORAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often at most a replica compares its shares with those of its newest backup.
 pub const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a replica checks whether to request a backup.

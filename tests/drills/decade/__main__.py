@@ -8,7 +8,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from drills.decade import events
+from drills.decade import audit, events
 from drills.decade.routine import Routine
 from drills.decade.world import World
 from lab import sandbox
@@ -28,6 +28,7 @@ def run(world: World, chance: random.Random) -> Routine:
     schedule = list(zip(days, chance.sample(events.ALL, len(events.ALL)), strict=True))
     events.found(world)
     routine.settle()
+    audit.lost_storage(world)
     while world.day() < DAYS:
         visit = routine.crl_expiry - chance.randint(*NOTICE) * DAY
         world.pass_time(min(max(int(visit - world.now()), DAY), (DAYS - world.day()) * DAY))

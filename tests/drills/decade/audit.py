@@ -1,8 +1,8 @@
-"""What must hold whenever a status says "All is well". Nothing here asks `torrens status`."""
+"""What must hold whenever a status says "All is well". No check relies on `torrens status`."""
 
 import re
 
-from drills.checks import equal, eventually
+from drills.checks import contains, equal, eventually
 from drills.decade.world import BACKUPS, KEY_COPY, UNLOCK, Operator, World
 from drills.host import DIRECTORY, ZONE
 
@@ -55,6 +55,31 @@ def _crl_urls(world: World) -> None:
         owner.run(f"curl -fsS {url} | openssl crl -inform DER >> crls.pem")
     world.members[0].host.send(f"{DIRECTORY}/trust/ca.pem", owner, "ca.pem")
     owner.run("openssl verify -crl_check_all -CRLfile crls.pem -CAfile ca.pem -untrusted chain.pem chain.pem")
+
+
+def _remote_status(world: World) -> str:
+    return world.owner.run("torrens status", check=False).stdout
+
+
+def remote_backups(world: World) -> None:
+    """A status on a machine without a replica vouches for the backups of all members."""
+
+    def check() -> None:
+        if "All is well" in _remote_status(world):
+            for member in world.members:
+                backup(member)
+
+    # A replica can receive a new share between the status and the comparison.
+    eventually(check, _LAG)
+
+
+def lost_storage(world: World) -> None:
+    """That status notices when a member's backups disappear, and when they return."""
+    member = world.members[0]
+    member.run(f"mv {BACKUPS} {BACKUPS}.lost")
+    eventually(lambda: contains(_remote_status(world), "its storage is unavailable", "torrens-backup"))
+    member.run(f"mv {BACKUPS}.lost {BACKUPS}")
+    eventually(lambda: contains(_remote_status(world), "All is well"))
 
 
 def backup(member: Operator) -> None:

@@ -63,6 +63,7 @@ class Routine:
     def settle(self) -> None:
         """Returns when every operator's status says that all is well."""
         started = self.world.day()
+        audit.remote_backups(self.world)
         self._deadline = time.monotonic() + _PATIENCE
         while True:
             if self._day != self.world.day():
@@ -72,6 +73,7 @@ class Routine:
                 self._take_turn(member)
             if not busy:
                 if not any(self._idle.values()):
+                    audit.remote_backups(self.world)
                     return
                 assert self.world.day() - started < 300, "the waiting does not end"
                 self.world.pass_time(max(self._idle.values()) * DAY)

@@ -80,6 +80,7 @@ impl<'a> Machine<'a> {
     /// With the service, returns when the replica is ready and has a backup. The text says what is left to do.
     pub async fn set_up(&self) -> Result<String, Failure> {
         let dir = &self.args.dir;
+        Answers::of(dir).require_backups().map_err(failure)?;
         // A failure of the removable storage must not keep the member out of service.
         if let Some(Err(Failure::Usage(error))) = self.key_copy.as_ref().map(|copy| self.copy_keys(copy)) {
             progress(&format!("warning: {error}"));

@@ -74,6 +74,8 @@ pub(super) struct Host {
     pub service: Option<Service>,
     pub relocation: Relocation,
     keys: KeySource,
+    /// Neither the replica's directory nor a backup has survived.
+    is_blank: bool,
 }
 
 impl Host {
@@ -89,7 +91,7 @@ impl Host {
             None if args.backups.is_some() => return Err(usage("--backups needs root, the package and systemd")),
             None => {}
         }
-        Ok(Self { service, relocation, keys })
+        Ok(Self { service, relocation, keys, is_blank: !found.facts.has_files && found.backup.is_none() })
     }
 
     fn new_backups(&self) -> Option<&Path> {
@@ -133,6 +135,9 @@ impl Host {
     /// Runs once the directory is complete.
     pub fn start(&self, dir: &Path, key_copy: Option<Evidence>) -> Result<()> {
         self.relocation.apply(dir)?;
+        if self.is_blank {
+            Answers::of(dir).require_backups()?;
+        }
         if let Some(Err(error)) = key_copy.map(|evidence| checks::record_new(dir, &evidence)) {
             progress(&format!("warning: this copy of secrets.key does not count as proved: {error:#}"));
         }

@@ -72,7 +72,7 @@ pub struct Diagnosis {
     /// Protocol violations in lower rounds are more than a day old.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recent_round: Option<u64>,
-    /// The newest backup is outdated, and a scheduled one is expected shortly.
+    /// The newest backup is missing or outdated, and a scheduled one is expected shortly.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub backup_pending: bool,
 }

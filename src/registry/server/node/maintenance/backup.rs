@@ -2,6 +2,7 @@
 
 mod freshness;
 pub(super) mod manifest;
+mod presence;
 mod request;
 mod rotation;
 mod verify;

@@ -12,5 +12,5 @@ mod root_history;
 pub use self::evidence::{Evidence, FoundingShares, Proof};
 pub use self::location::Location;
 pub use self::operator::{Operator, Standing, has_passphrase};
-pub(super) use self::records::FILE;
+pub(super) use self::records::{FILE, is_backup_damaged};
 pub use self::records::{Item, forget_backup, is_proved, record_new};

@@ -18,6 +18,8 @@ use torrens_link::internal::durable;
 
 /// Not a part of `replica.toml`, because that is written later, and earlier releases refuse unknown settings.
 pub(crate) const ANSWERS_FILE: &str = "setup.json";
+/// The directory of the packaged backups, or null if the operator schedules the backups.
+pub(crate) const BACKUPS: &str = "backups";
 
 /// The operator's answers, by the name of the option that also gives each. A damaged file counts as empty.
 #[derive(Clone)]
@@ -43,6 +45,11 @@ impl Answers {
         durable::create_dir_all(&self.0, 0o700)
             .and_then(|()| as_owner(&self.0, || durable::replace(&path, &bytes, 0o644)))
             .with_context(|| format!("cannot write {}", path.display()))
+    }
+
+    /// Makes the replica report a missing backup at once, even if the set-up has scheduled none.
+    pub fn require_backups(&self) -> anyhow::Result<()> {
+        self.set(BACKUPS, &self.get::<PathBuf>(BACKUPS))
     }
 
     fn read(&self) -> BTreeMap<String, Value> {

@@ -175,7 +175,7 @@ fn replica(registry: &mut Registry, api: &Api, health: &HealthReport) {
     );
     registry.register(
         "backup_stale",
-        "1 if the newest backup is from an earlier epoch, lacks a key share or is more than two days old",
+        "1 if the newest backup is missing, has failed, lacks the current epoch or keys, or is over two days old",
         Gauges::plain(u64::from(backup.problem.is_some())),
     );
     registry.register("misbehaviour", "Recorded protocol violations by a replica", Gauges::by("replica", violations));

@@ -5,12 +5,19 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use super::manifest::{FILE, LATEST_FILE, Manifest, Shares, read_shares};
+use super::presence::Presence;
 use crate::limits::{BACKUP_CHECK_INTERVAL, BACKUP_GRACE, BACKUP_STALE_AFTER};
 use crate::node::api::Api;
-use crate::node::maintenance::setup::Answers;
+use crate::node::maintenance::checks::is_backup_damaged;
+use crate::node::maintenance::setup::{Answers, BACKUPS};
 use crate::node::process::clock;
 use torrens_client::report::health::Finding;
 use torrens_core::time::Timestamp;
+
+const START_SERVICE: &str = "run `systemctl start torrens-backup` on that replica's host. Without the package, or if \
+                             this recurs, see TorrensBackupStale in the runbook";
+const RUN_BACKUP: &str = "run `torrens backup --dir DIR --into DIR` on that replica's host, and schedule that command";
+const CHECK_AGAIN: &str = "run `torrens operator check --backup DIR` on that replica's host, with an intact backup";
 
 #[derive(Clone, Default)]
 pub struct BackupStatus {
@@ -20,15 +27,14 @@ pub struct BackupStatus {
     pub problem: Option<String>,
     /// Whether an automatic backup is expected to solve the problem shortly.
     pub(crate) is_pending: bool,
+    remedy: &'static str,
 }
 
 impl BackupStatus {
     /// The warning for `torrens status`, if the backup is stale and the next one is late.
     pub fn finding(self) -> Option<Finding> {
-        let remedy = "run `systemctl start torrens-backup`. Without the package, or if this recurs, see \
-                      TorrensBackupStale in the runbook";
         let problem = self.problem.filter(|_| !self.is_pending)?;
-        let mut finding = Finding::new("backup-stale", "newest backup", problem, remedy);
+        let mut finding = Finding::new("backup-stale", "newest backup", problem, self.remedy);
         finding.local = true;
         Some(finding)
     }
@@ -46,12 +52,13 @@ pub struct Freshness {
     /// Anyone can ask for the status, so the files are read at a limited rate.
     cached: Mutex<Option<(Instant, BackupStatus)>>,
     /// When the newest backup was made, and when the replica first found it stale.
-    stale: Mutex<Option<(Timestamp, Timestamp)>>,
+    stale: Mutex<Option<(Option<Timestamp>, Timestamp)>>,
+    presence: Mutex<Presence>,
 }
 
 impl Default for Freshness {
     fn default() -> Self {
-        Self { started: Instant::now(), cached: Mutex::default(), stale: Mutex::default() }
+        Self { started: Instant::now(), cached: Mutex::default(), stale: Mutex::default(), presence: Mutex::default() }
     }
 }
 
@@ -64,27 +71,47 @@ impl Freshness {
     }
 
     fn read(&self, home: &Path, epoch: u64, now: Timestamp) -> BackupStatus {
-        // A restored directory has only the manifest of the backup that it came from.
-        let Some(newest) = [LATEST_FILE, FILE].into_iter().find_map(|name| Manifest::read(&home.join(name))) else {
-            let is_overdue = self.started.elapsed() > BACKUP_STALE_AFTER;
-            return BackupStatus {
-                time: None,
-                problem: is_overdue.then(|| "is missing: none was made in two days".into()),
-                is_pending: false,
-            };
+        // A testbed, or a member that was founded from a plan file, has no such answer.
+        let answer = Answers::of(home).get::<Option<PathBuf>>(BACKUPS);
+        let (is_required, destination) = (answer.is_some(), answer.flatten());
+        let remedy = if is_required && destination.is_none() { RUN_BACKUP } else { START_SERVICE };
+        // A restored directory has the manifest of the backup that it came from, which may no longer exist.
+        let origin = || Manifest::read(&home.join(FILE)).filter(|_| !is_required);
+        let newest = Manifest::read(&home.join(LATEST_FILE)).or_else(origin);
+        let time = newest.as_ref().map(|it| it.time);
+        let problem = match &newest {
+            // The replica reports an unreadable share store separately.
+            Some(newest) => problem(newest, epoch, &read_shares(home).unwrap_or_default(), now),
+            None if is_required => Some("is missing: none was made since the set-up or recovery".into()),
+            None => {
+                (self.started.elapsed() > BACKUP_STALE_AFTER).then(|| "is missing: none was made in two days".into())
+            }
         };
-        // The replica reports an unreadable share store separately.
-        let shares = read_shares(home).unwrap_or_default();
-        let problem = problem(&newest, epoch, &shares, now);
         let mut stale = self.stale.lock().unwrap_or_else(PoisonError::into_inner);
-        stale.take_if(|(made, _)| problem.is_none() || *made != newest.time);
-        let since = problem.is_some().then(|| stale.get_or_insert((newest.time, now)).1);
-        // Only rotation verifies its backups, but an operator can also run it by hand.
-        let is_scheduled = Answers::of(home).get::<PathBuf>("backups").is_some();
-        let is_automatic =
-            is_scheduled && newest.is_verified && now <= newest.time.later_by(BACKUP_STALE_AFTER.as_secs());
-        let is_recent = since.is_some_and(|since| since.seconds().abs_diff(now.seconds()) < BACKUP_GRACE.as_secs());
-        BackupStatus { time: Some(newest.time), problem, is_pending: is_automatic && is_recent }
+        stale.take_if(|(made, _)| problem.is_none() || *made != time);
+        if problem.is_some() {
+            let since = stale.get_or_insert((time, now)).1;
+            // Only rotation verifies its backups, but an operator can also run it by hand.
+            let is_automatic = destination.is_some()
+                && newest.is_none_or(|it| it.is_verified && now <= it.time.later_by(BACKUP_STALE_AFTER.as_secs()));
+            let is_recent = since.seconds().abs_diff(now.seconds()) < BACKUP_GRACE.as_secs();
+            return BackupStatus { time, problem, is_pending: is_automatic && is_recent, remedy };
+        }
+        let (problem, remedy) = match newest {
+            Some(newest) if self.is_missing(&newest, destination.as_deref()) => {
+                (Some("was deleted, or its storage is unavailable"), remedy)
+            }
+            Some(newest) if newest.next_failed => (Some("is overdue: the latest attempt failed"), remedy),
+            _ if is_required && is_backup_damaged(home) => (Some("or its mirror was found damaged"), CHECK_AGAIN),
+            _ => (None, remedy),
+        };
+        BackupStatus { time, problem: problem.map(String::from), is_pending: false, remedy }
+    }
+
+    /// Looks only in the scheduled `destination`. Other backups may be offline, or hidden by the replica's sandbox.
+    fn is_missing(&self, newest: &Manifest, destination: Option<&Path>) -> bool {
+        let path = newest.path.as_deref().filter(|path| path.parent() == destination);
+        path.is_some_and(|path| self.presence.lock().unwrap_or_else(PoisonError::into_inner).is_missing(path))
     }
 }
 
@@ -102,6 +129,43 @@ fn problem(newest: &Manifest, epoch: u64, shares: &Shares, now: Timestamp) -> Op
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::node::maintenance::backup::manifest::record_failure;
+    use crate::node::maintenance::checks;
+
+    #[test]
+    fn a_member_needs_a_backup_from_its_set_up_or_recovery_on() {
+        let (directory, freshness) = (tempfile::tempdir().unwrap(), Freshness::default());
+        let (home, answers) = (directory.path(), Answers::of(directory.path()));
+        let read = |seconds: u64| freshness.read(home, 0, Timestamp(0).later_by(seconds));
+        assert_eq!(read(0).problem, None, "a testbed needs no backup");
+        answers.require_backups().unwrap();
+        assert_eq!(read(0).finding().unwrap().remedy, RUN_BACKUP);
+        Manifest::default().write(&home.join(FILE)).unwrap();
+        assert!(read(0).finding().is_some(), "the source of a restore does not count");
+        answers.set(BACKUPS, &"/mnt/backups").unwrap();
+        answers.require_backups().unwrap();
+        assert!(read(0).is_pending);
+        assert_eq!(read(BACKUP_GRACE.as_secs()).finding().unwrap().remedy, START_SERVICE);
+        Manifest::default().record(home, home);
+        assert_eq!(read(0).problem, None);
+    }
+
+    #[test]
+    fn a_failed_or_damaged_backup_is_reported_at_once() {
+        let [directory, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let home = directory.path();
+        let finding = || Freshness::default().read(home, 0, Timestamp(0)).finding();
+        Answers::of(home).require_backups().unwrap();
+        Manifest::default().record(home, home);
+        record_failure(home, other.path());
+        assert_eq!(finding(), None);
+        record_failure(home, home);
+        assert!(finding().unwrap().detail.contains("attempt failed"));
+        Manifest::default().record(home, home);
+        assert_eq!(finding(), None);
+        std::fs::write(home.join(checks::FILE), r#"{"backup": {"is_damaged": true}}"#).unwrap();
+        assert_eq!(finding().unwrap().remedy, CHECK_AGAIN);
+    }
 
     #[test]
     fn only_a_late_automatic_backup_is_a_problem() {

@@ -48,6 +48,9 @@ pub(crate) struct Manifest {
     /// Whether the backup was verified where it was written. Only the copy in the replica's directory says so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_verified: bool,
+    /// Whether the next backup was due and has failed. Only the copy in the replica's directory says so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub next_failed: bool,
 }
 
 /// A digest of each encrypted entry of a share store and each stored link key, by its relative path.
@@ -68,6 +71,7 @@ impl Manifest {
             secrets: secrets.map(|path| file::read(&path)).transpose()?.map(|text| digest(text.as_bytes())),
             path: None,
             is_verified: false,
+            next_failed: false,
         })
     }
 
@@ -136,6 +140,18 @@ pub(crate) fn find(path: &Path) -> Vec<(PathBuf, Manifest)> {
     let mut found: Vec<_> = below.chain([path.to_owned()]).filter_map(read).collect();
     found.sort_by_key(|(_, manifest)| Reverse(manifest.time));
     found
+}
+
+/// Tells the replica in `home` that a backup into `folder` has failed, if its newest backup is there.
+pub(crate) fn record_failure(home: &Path, folder: &Path) {
+    if let Some(newest) = Manifest::read(&home.join(LATEST_FILE))
+        && folder.canonicalize().is_ok_and(|folder| newest.path.as_ref().is_some_and(|path| path.starts_with(folder)))
+    {
+        let failed = Manifest { next_failed: true, ..newest };
+        if let Err(error) = failed.write(&home.join(LATEST_FILE)) {
+            tracing::warn!("cannot record the failure of the backup: {error:#}");
+        }
+    }
 }
 
 /// Where the replica in `home` was last backed up.

@@ -24,19 +24,20 @@ pub(crate) async fn request_backups(api: Arc<Api>) {
         if api.ready().is_err() {
             continue;
         }
-        let (home, epoch) = (api.membership.home.clone(), *api.signed_epoch.borrow());
-        let unsaved = spawn_blocking(move || unsaved(&home, epoch)).await.ok().flatten();
+        let replica = Arc::clone(&api);
+        let check = move || {
+            // Starts the grace period and probes the storage, even if nobody asks for the status.
+            replica.backup_status();
+            let epoch = *replica.signed_epoch.borrow();
+            unsaved(&replica.membership.home, epoch)
+        };
+        let unsaved = spawn_blocking(check).await.ok().flatten();
         checks = if unsaved == requested { checks + 1 } else { 1 };
         requested = unsaved;
         // systemd ignores a request while a backup runs, so it is repeated at growing intervals.
         if requested.is_some() && checks.is_power_of_two() {
-            let api = Arc::clone(&api);
-            let request = move || {
-                // Starts the grace period, even if nobody asks for the status.
-                api.backup_status();
-                std::fs::write(api.membership.home.join(FILE), "")
-            };
-            if let Ok(Err(error)) = spawn_blocking(request).await {
+            let file = api.membership.home.join(FILE);
+            if let Ok(Err(error)) = spawn_blocking(move || std::fs::write(file, "")).await {
                 tracing::warn!(%error, "cannot request a backup, which now waits for its timer");
             }
         }

@@ -75,7 +75,8 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
             // The replica was restored, or was last backed up elsewhere.
             None if !is_recorded(path) && inspect(path, bar).is_err() => "the newest was unusable",
             None => {
-                if !is_recorded(path) {
+                let has_failed = Manifest::read(&home.join(manifest::LATEST_FILE)).is_some_and(|it| it.next_failed);
+                if has_failed || !is_recorded(path) {
                     Manifest { is_verified: true, ..newest.clone() }.record(home, path);
                 }
                 return Ok(result(path, newest, None));
@@ -111,6 +112,7 @@ pub fn rotate(home: &Path, folder: &Path, keep: NonZeroUsize, bar: &ProgressBar)
     let (manifest, inspection) = match made {
         Ok(made) => made,
         Err(error) => {
+            manifest::record_failure(home, folder);
             let outcome = if erased.is_empty() { "none was erased" } else { "older ones were erased to make room" };
             return erase(&scratch).and(Err(error.context(format!("no backup was made, and {outcome}"))));
         }

@@ -253,6 +253,7 @@ impl Operator {
         let verdict = self.compare(item, evidence, time).with_context(|| format!("the {item} failed its check"));
         let version = self.version(item);
         let record = self.records.entry(item.id()).or_default();
+        record.is_damaged |= matches!(evidence, Evidence::DamagedBackup { .. });
         match &verdict {
             Ok(()) => *record = records::Record::passed(evidence, version, time),
             Err(error) => record.failure = Some(format!("{error:#}")),

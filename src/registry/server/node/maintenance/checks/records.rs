@@ -82,6 +82,8 @@ pub(super) struct Record {
     pub backed_up: Option<Digest>,
     /// Why a later check has failed.
     pub failure: Option<String>,
+    /// Whether a later check has found a backup that does not verify.
+    pub is_damaged: bool,
 }
 
 impl Record {
@@ -89,7 +91,7 @@ impl Record {
         let sharing = if let Evidence::RootShare { sharing, .. } = evidence { Some(*sharing) } else { None };
         let shares = if let Evidence::SecretsCopy { shares, .. } = evidence { Some(*shares) } else { None };
         let backed_up = if let Evidence::Backup { shares, .. } = evidence { Some(*shares) } else { None };
-        Self { proved: Some(time), version, sharing, shares, backed_up, failure: None }
+        Self { proved: Some(time), version, sharing, shares, backed_up, failure: None, is_damaged: false }
     }
 }
 
@@ -113,6 +115,11 @@ pub fn record_new(home: &Path, evidence: &Evidence) -> anyhow::Result<()> {
 /// Whether the item passed its latest check.
 pub fn is_proved(home: &Path, item: Item) -> bool {
     read(home).get(&item.id()).is_some_and(|record| record.proved.is_some() && record.failure.is_none())
+}
+
+/// Whether a check has found the backup damaged, and none has passed since.
+pub(crate) fn is_backup_damaged(home: &Path) -> bool {
+    read(home).get(&Item::Backup.id()).is_some_and(|record| record.is_damaged)
 }
 
 /// The proof of a mirror says nothing about the backups of another host or directory.
