@@ -1,6 +1,8 @@
 //! A delegated key changes the title between the read and the submission of every attempt at an edit.
 
 use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fs, thread};
 
 use torrens_client::edit::{Applied, Edit, EditError};
 use torrens_client::internal::edit::{Editor, Options, Place, Plan, Reading};
@@ -18,6 +20,7 @@ use crate::support::owner::{NAME, Owner};
 struct Overtaken<'a> {
     client: &'a Client,
     keys: &'a [Signer; 2],
+    options: Options,
     edit: Edit,
     before: Records,
     conditions: Option<Vec<Condition>>,
@@ -37,7 +40,7 @@ impl Editor for Overtaken<'_> {
     type Error = EditError;
 
     fn options(&self) -> Options {
-        Options::default()
+        self.options
     }
 
     fn scope(&self) -> Option<Vec<Place>> {
@@ -48,7 +51,8 @@ impl Editor for Overtaken<'_> {
         let read = self.client.title_at(&name(""), &[]).await?;
         let (title, changes) = (read.body.unwrap(), self.edit.changes(&self.before));
         let (sequence, conditions) = (Some(title.sequence), self.conditions.clone());
-        let plan = Plan { conditions, ..Plan::new(title, read.agreed_time, changes, self.before.clone()) };
+        let replaced = self.before.keys().cloned().collect();
+        let plan = Plan { conditions, replaced, ..Plan::new(title, read.agreed_time, changes, self.before.clone()) };
         Ok(Reading { sequence, plan: Ok(Some(plan)) })
     }
 
@@ -79,7 +83,7 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
     let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory()).long_running();
     // 300 of these records exceed one operation.
     for (case, hosts, is_conditional, attempts) in
-        [("small", 1, false, 2), ("staged", 300, false, 2), ("if", 1, true, 17)]
+        [("small", 1, false, 2), ("sealed", 300, false, 2), ("staged", 300, false, 2), ("if", 1, true, 17)]
     {
         let names: Vec<Name> = (0..hosts).map(|host| name(&format!("h{host}.{case}."))).collect();
         let add = names.iter().fold(Edit::default(), |edit, name| edit.add(name.clone(), txt(b'o', 255)));
@@ -92,6 +96,7 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
         let mut editor = Overtaken {
             client: &client,
             keys: &keys,
+            options: Options { is_sealed: case == "sealed", ..Options::default() },
             edit,
             before: names.iter().map(|name| ((name.clone(), Rtype::TXT), txt(b'o', 255))).collect(),
             conditions: is_conditional.then(|| vec![Condition::Present(names[0].clone(), Some(Rtype::TXT))]),
@@ -106,6 +111,90 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
         let count = |text: &str| {
             records.iter().filter(|line| line.contains(&format!(".{case}.")) && line.contains(text)).count()
         };
-        assert_eq!([count("\"o"), count("\"d"), count("\"n")], [0, attempts.into(), is_conditional.into()], "{case}");
+        // The sealed operation has no room to name the records, so it clears their RRsets.
+        let concurrent: usize = if case == "sealed" { 0 } else { attempts.into() };
+        assert_eq!([count("\"o"), count("\"d"), count("\"n")], [0, concurrent, is_conditional.into()], "{case}");
+    }
+}
+
+/// The delegate inflates four RRsets beyond one operation, and writes during each command and between any two.
+#[test]
+#[ignore = "long"]
+fn every_way_to_delete_works_while_a_delegate_floods() {
+    const HOSTS: [&str; 4] = ["a.", "b.", "c.", "d."];
+    let owner = Owner::start(&[], &[]);
+    let bed = &owner.bed;
+    let [server, other] = ["server", "other"].map(|key| bed.key(key));
+    bed.run(&format!("title protect {NAME} --key alice.key --delegate {server}=@:TXT --delegate {other}=@:TXT")).ok();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    let client = Client::new(Cluster::load(&bed.path("cluster.toml")).unwrap(), Seen::in_memory()).long_running();
+    let [alice, server] = ["alice.key", "server.key"].map(|file| bed.file(file));
+    let edit = |key: &str, edit: Edit| {
+        runtime.block_on(client.edit(&name(""), &edit, &[&Signer::load(key.as_ref()).unwrap()])).unwrap();
+    };
+    let at_each = |step: &dyn Fn(Edit, Name) -> Edit| HOSTS.map(name).into_iter().fold(Edit::default(), step);
+    let interfere = |length| edit(&server, Edit::default().add(name("a."), txt(b'd', length)));
+    let junk = (0..75).map(|number| [&[255][..], format!("{number:0255}").as_bytes()].concat());
+    let inflated = Rrset::new(Rtype::TXT, 60, junk.chain([vec![1, b'o']]).collect());
+    let file = bed.file("pruned.zone");
+    fs::write(&file, "@ 60 TXT kept\n").unwrap();
+
+    let run = |command: &str, options: &str| {
+        let (verb, arguments): (_, Vec<&str>) = match command {
+            "remove" => ("remove", vec!["a TXT o", "b TXT o", "c TXT o", "d TXT o"]),
+            "set" => ("set", vec!["a TXT n", "b TXT n", "c TXT n", "d TXT n"]),
+            "prune" => ("set", vec!["--file", &file, "--prune"]),
+            _ => ("set", ["a", "b", "c", "d"].into_iter().flat_map(|host| ["--delete", host, "TXT"]).collect()),
+        };
+        bed.run_with(&format!("title {verb} {NAME} {options}"), &arguments).ok()
+    };
+    let all = ["remove", "delete", "set", "prune"];
+    let table = [
+        ("--key alice.key", &all[..]),
+        ("--key alice.key --sealed", &all[..]),
+        ("--key other.key", &all[..]),
+        ("draft", &all[..]),
+        ("preview", &all[..1]),
+        ("agent", &all[..2]),
+        ("library", &all[..2]),
+    ];
+    for (route, command) in table.into_iter().flat_map(|(route, all)| all.iter().map(move |it| (route, *it))) {
+        edit(&server, at_each(&|edit, name| edit.set(name, inflated.clone())));
+        bed.await_execution(0..4);
+        let is_done = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| (2..20).take_while(|_| !is_done.load(Ordering::Relaxed)).for_each(interfere));
+            match route {
+                "draft" => {
+                    let draft = run(command, &format!("--key alice.key --cosigner {other}"));
+                    let draft = draft.split_whitespace().find(|word| word.starts_with("torrens-operation:")).unwrap();
+                    interfere(1);
+                    bed.run(&format!("title sign {draft} --key other.key --yes")).ok();
+                }
+                // `torrens ui` runs these two commands.
+                "preview" => {
+                    let preview: serde_json::Value =
+                        serde_json::from_str(&run(command, "--key alice.key --dry-run --json")).unwrap();
+                    interfere(1);
+                    run(command, &format!("--key alice.key --only-if {}", preview["fingerprint"].as_str().unwrap()));
+                }
+                "agent" => {
+                    let data = if command == "remove" { "o" } else { "" };
+                    let lines = HOSTS.map(|host| format!("update delete {} TXT {data}", name(host)));
+                    owner.update("nsupdate", "-v", &lines.join("\n")).ok();
+                }
+                "library" if command == "remove" => {
+                    edit(&alice, at_each(&|edit, name| edit.remove(name, txt(b'o', 1))))
+                }
+                "library" => edit(&alice, at_each(&|edit, name| edit.delete(name, Rtype::TXT))),
+                options => drop(run(command, options)),
+            }
+            is_done.store(true, Ordering::Relaxed);
+        });
+        bed.await_execution(0..4);
+        let records = owner.records();
+        let counts = ["\"o", "\"0"].map(|text| records.iter().filter(|line| line.contains(text)).count());
+        assert_eq!(counts, [0, if command == "remove" { 300 } else { 0 }], "{route} {command}");
     }
 }

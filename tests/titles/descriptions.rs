@@ -100,6 +100,7 @@ fn actions(bytes: [u8; 32], number: u64, hosts: usize) -> Vec<Action> {
         accounts: BTreeSet::from(["a\nb".into()]),
         added: vec![(name("b.example."), Rrset::new(Rtype::A, 60, vec![bytes[..4].into()]))],
         replaced_ttls: vec![(name("b.example."), Rtype::A, 300)],
+        cleared: vec![(name("d.example."), Rtype::A, vec![bytes[..4].into()])],
         conditions: vec![
             Condition::Present(name("c.example."), None),
             Condition::Absent(name("c.example."), Some(Rtype::A)),

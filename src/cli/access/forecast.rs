@@ -137,14 +137,18 @@ impl AccessList {
     }
 
     fn remove(&mut self, removal: &Removal, signers: &[PublicKey]) -> Timing {
-        let Removal { records, delegates, kept, certificates, added, .. } = removal;
-        let mut deletions = records.iter().map(|it| RecordChange::Delete { name: it.name.clone(), rtype: it.rtype });
+        let Removal { records, delegates, kept, certificates, added, cleared, .. } = removal;
+        let places = records.iter().map(|it| (&it.name, it.rtype)).chain(cleared.iter().map(|it| (&it.0, it.1)));
+        let mut deletions = places.map(|(name, rtype)| RecordChange::Delete { name: name.clone(), rtype });
         let is_delegated =
             delegates.is_empty() && certificates.is_empty() && deletions.all(|it| self.is_delegated(signers, &it));
         let access = self.access();
         let reached = delegates.iter().flat_map(|key| access.within_reach(Titles::Prefixes, key));
         let removed: BTreeSet<&Record> = reached.filter(|it| !kept.contains(&it.id())).chain(records).collect();
         self.records.retain(|(_, record)| !removed.contains(record));
+        for (name, rtype, retained) in cleared {
+            self.records.retain(|(_, it)| it.name != *name || it.rtype != *rtype || retained.contains(&it.rdata));
+        }
         for (name, rrset) in added {
             let Some(kind) = RecordKind::of(name, rrset.rtype) else { continue };
             let record = |rdata: &Vec<u8>| Record { name: name.clone(), rtype: rrset.rtype, rdata: rdata.clone() };

@@ -33,7 +33,18 @@ pub(super) fn compose(effects: &mut Effects, later: Effects) {
 
 /// Identifies a change, with the RRsets that it replaces.
 pub(super) fn fingerprint(effects: &Effects) -> String {
-    HEXLOWER.encode(&hash("torrens record preview", &[&codec::encode(effects)]).0[..16])
+    // A deletion counts only by its records, so that a delegate cannot outdate it by changing the rest of the RRset.
+    let mut effects = effects.clone();
+    for Effect { before, after } in effects.values_mut() {
+        if let Some(old) = before
+            && after.as_ref().is_none_or(|new| new.ttl == old.ttl && new.data.iter().all(|it| old.data.contains(it)))
+        {
+            let remaining = after.take().map(|new| new.data).unwrap_or_default();
+            old.data.retain(|data| !remaining.contains(data));
+            old.ttl = 0;
+        }
+    }
+    HEXLOWER.encode(&hash("torrens record preview", &[&codec::encode(&effects)]).0[..16])
 }
 
 /// Shortens a list that would scroll the warnings off a terminal.

@@ -24,7 +24,7 @@ mod targets;
 mod tests;
 pub mod undo;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use self::apply::{Applied, Outcome, apply, plan};
@@ -103,6 +103,17 @@ impl Edit {
     pub fn warn(mut self, warnings: Vec<Notice>) -> Self {
         self.warnings.extend(warnings);
         self
+    }
+
+    /// The RRsets that the edit deletes or replaces whatever they contain, given the `changes` that it makes.
+    fn replaced(&self, changes: &[RecordChange]) -> BTreeSet<records::Place> {
+        if self.fingerprint.is_some() || self.reversal.is_some() {
+            return BTreeSet::new();
+        }
+        let is_deletion = |change: &RecordChange| matches!(change, RecordChange::Delete { .. });
+        let named = self.items.iter().filter(|(verb, change)| *verb == Verb::Replace || is_deletion(change));
+        let pruned = changes.iter().filter(|change| self.prune.is_some() && is_deletion(change));
+        named.map(|(_, change)| change).chain(pruned).map(RecordChange::place).collect()
     }
 
     /// The line of this RRset, or else the first line with its owner name.

@@ -32,7 +32,7 @@ use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 use torrens_zone::records::{RecordsError, bytes_of, check_relations, check_spelling};
 use torrens_zone::rrset::{Rrset, Rtype};
-use torrens_zone::update::{Prerequisite, Refusal, Update};
+use torrens_zone::update::{Change, Prerequisite, Refusal, Update};
 use torrens_zone::wire::Rcode;
 
 /// The result of one update.
@@ -186,6 +186,17 @@ fn measure_of(code: &str) -> Option<fn(Growth) -> isize> {
 }
 
 impl Batch {
+    /// The changed RRsets that an update deletes whatever they contain. `updates` are those that the batch was made from.
+    pub fn replaced(&self, updates: &[&Update]) -> BTreeSet<(Name, Rtype)> {
+        let changes = self.writers.iter().flat_map(|&index| &updates[index].changes);
+        let ranges = changes.filter_map(|change| match change {
+            Change::DeleteRrset { name, rtype } => Some((name.clone(), *rtype)..=(name.clone(), *rtype)),
+            Change::DeleteName { name } => Some((name.clone(), Rtype(0))..=(name.clone(), Rtype(u16::MAX))),
+            Change::Add { .. } | Change::DeleteRecord { .. } => None,
+        });
+        ranges.flat_map(|range| self.changes.range(range)).map(|(place, _)| place.clone()).collect()
+    }
+
     /// Empty if no update changes anything.
     pub fn changes(&self) -> Vec<RecordChange> {
         self.changes.values().cloned().collect()

@@ -163,10 +163,15 @@ impl Description {
                 added,
                 replaced_ttls,
                 conditions,
+                cleared,
             }) => {
                 self.list("Only if", conditions.iter().map(condition));
                 let record = |it: &Record| format!("{} {} {}", it.name, it.rtype, exact_rdata(it.rtype, &it.rdata));
                 self.list("Delete record", records.iter().map(record));
+                for (name, rtype, retained) in cleared {
+                    self.field("Clear RRset", format_args!("{name} {rtype}, including what delegates add meanwhile"));
+                    self.list("Except", retained.iter().map(|rdata| exact_rdata(*rtype, rdata)));
+                }
                 for (name, rrset) in added {
                     let values = rrset.rdatas().iter().map(|rdata| exact_rdata(rrset.rtype, rdata));
                     let values = values.chain(rrset.rdatas().is_empty().then(|| "(only the TTL)".into()));

@@ -123,7 +123,8 @@ impl Editor for Direct<'_> {
         };
         let before = records::records_of(&title)?;
         let (sequence, changes) = (Some(title.sequence), self.edit.changes(&before));
-        Ok(Reading { sequence, plan: Ok(Some(Plan::new(title, agreed_time, changes, before))) })
+        let plan = Plan { replaced: self.edit.replaced().collect(), ..Plan::new(title, agreed_time, changes, before) };
+        Ok(Reading { sequence, plan: Ok(Some(plan)) })
     }
 
     fn sign(&self, operation: Operation) -> Result<SignedOperation, EditError> {

@@ -396,9 +396,10 @@ fn access_asked_for(request: &AccessRequest) -> String {
         AccessRequest::Remove(removal) => {
             let keys = removal.delegates.iter().map(|key| format!("the delegated key {key}"));
             let records = removal.records.iter().map(|record| format!("a record of {} {}", record.name, record.rtype));
+            let cleared = removal.cleared.iter().map(|(name, rtype, _)| format!("records of {name} {rtype}"));
             let certificates = removal.certificates.iter().map(|serial| format!("certificate {}", serial_text(serial)));
             let accounts = removal.accounts.iter().map(|account| format!("account {}", account.escape_default()));
-            let items: Vec<String> = keys.chain(accounts).chain(records).chain(certificates).collect();
+            let items: Vec<String> = keys.chain(accounts).chain(records).chain(cleared).chain(certificates).collect();
             let added = if removal.added.is_empty() { "" } else { ", and to add records" };
             format!("to remove {}{added}", some_of(&items, items.len()))
         }

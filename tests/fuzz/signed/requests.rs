@@ -165,6 +165,7 @@ fn access_request(it: &mut Builder<'_>) -> Option<Requests> {
             accounts: it.generate()?,
             added: it.generate()?,
             replaced_ttls: it.generate()?,
+            cleared: if it.input.below(2) == 0 { Vec::new() } else { it.generate()? },
             conditions: if it.input.below(2) == 0 { Vec::new() } else { it.generate()? },
         }),
         _ => it.generate()?,

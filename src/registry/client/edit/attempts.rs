@@ -8,13 +8,18 @@
 //! | 18 | Replicas refuse an outdated RRset | The operation names the records and its prerequisites, and cannot become outdated |
 //! | 17 | The operation forbids overtaking, unless it is a draft | The guard is dropped |
 //! | Earlier | None | |
+//!
+//! A delegated key can also inflate an RRset. A removal of single records names only those, and a replacement can name
+//! only the records that stay, so the size of neither depends on what the key wrote.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::batches::ONE_OPERATION;
+use super::records::Place;
 use crate::came_too_late;
 use crate::limits::{CONFLICT_BACKOFF, MAX_STRICT_TRIES, MAX_UPDATE_TRIES};
+use torrens_core::codec;
 use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_STRICT_SUCCESSION};
 use torrens_registry::directory::staged;
@@ -31,6 +36,8 @@ pub struct Attempts {
     pub(super) version: u16,
     /// See [`super::editor::Plan::conditions`].
     pub(super) conditions: Option<Vec<Condition>>,
+    /// See [`super::editor::Plan::replaced`].
+    pub(super) replaced: BTreeSet<Place>,
     /// The size up to which the changes can be restated as single records.
     pub(super) max_bytes: usize,
     /// The number of attempts that came too late.
@@ -50,6 +57,7 @@ impl Attempts {
         Self {
             version,
             conditions: None,
+            replaced: BTreeSet::new(),
             max_bytes: ONE_OPERATION,
             conflicts: 0,
             has_delegates: true,
@@ -78,7 +86,13 @@ impl Attempts {
             }
             return is_strict;
         }
+        let is_inflated = self.has_delegates
+            && staged::size(changes) > self.max_bytes
+            && changes.iter().any(|change| !removed(change, before).is_empty());
         let removal = match self.conditions.clone().or_else(|| self.is_obstructed.then(Vec::new)) {
+            conditions if is_inflated => {
+                Some(Removal { conditions: conditions.unwrap_or_default(), ..restate(changes, before) })
+            }
             Some(conditions) => (is_starved || self.is_obstructed).then(|| {
                 let mut removal = Removal { conditions, ..restate(changes, before) };
                 // So far, any change of the title was a conflict. Now only those of the same RRsets are.
@@ -94,15 +108,35 @@ impl Attempts {
                 .then(|| restate(changes, before))
                 .filter(|it| !it.records.is_empty() && (it.added.is_empty() || self.is_draft || is_starved)),
         };
-        let fits =
-            |action: &Action| matches!(action, Action::Set { changes } if staged::size(changes) <= self.max_bytes);
+        let encode = |removal: Removal| {
+            let action = AccessRequest::Remove(removal).to_action();
+            matches!(&action, Action::Set { changes } if staged::size(changes) <= self.max_bytes).then_some(action)
+        };
+        let fit = |removal: Removal| encode(removal.clone()).or_else(|| encode(self.compact(removal, changes, before)));
         // Replicas refuse a `Set` that adds an orphaned DS record, but would accept a removal and discard that record.
-        match removal.filter(|_| !adds_orphan).map(|removal| AccessRequest::Remove(removal).to_action()).filter(fits) {
+        let action = removal.filter(|_| !adds_orphan).and_then(fit);
+        match action {
             Some(action) => operation.action = action,
             None if self.conditions.is_some() => operation.previous = strictly_after(operation.previous),
             None => {}
         }
         true
+    }
+
+    /// Names the remaining records of each replaced RRset instead of the deleted ones, where that is shorter.
+    fn compact(&self, mut removal: Removal, changes: &[RecordChange], before: &Records) -> Removal {
+        removal.records.clear();
+        for change in changes {
+            let (place, records) = (change.place(), removed(change, before));
+            let old = before.get(&place).into_iter().flat_map(Rrset::rdatas);
+            let retained: Vec<_> = old.filter(|rdata| records.iter().all(|it| it.rdata != **rdata)).cloned().collect();
+            if self.replaced.contains(&place) && codec::encode(&retained).len() < codec::encode(&records).len() {
+                removal.cleared.push((place.0, place.1, retained));
+            } else {
+                removal.records.extend(records);
+            }
+        }
+        removal
     }
 
     /// Takes the code of a refusal. Returns whether to read the title and try again.

@@ -66,6 +66,10 @@ impl Edit {
         self.0.iter().map(|(_, name, rrset)| (name.clone(), rrset.rtype))
     }
 
+    pub(super) fn replaced(&self) -> impl Iterator<Item = Place> {
+        self.0.iter().filter(|(verb, ..)| matches!(verb, Verb::Set)).map(|(_, name, rrset)| (name.clone(), rrset.rtype))
+    }
+
     pub(super) fn rrsets_mut(&mut self) -> Vec<&mut Rrset> {
         self.0.iter_mut().map(|(_, _, rrset)| rrset).collect()
     }

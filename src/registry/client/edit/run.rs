@@ -21,6 +21,7 @@ use torrens_registry::directory::operation::{Action, Operation, RecordChange, Si
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_LARGE_UPDATES, WITH_STRICT_SUCCESSION};
 use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
+use torrens_registry::internal::access::AccessRequest;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 
@@ -60,15 +61,7 @@ impl Client {
     pub async fn run_edit<E: Editor>(&self, title: &Name, editor: &mut E) -> Result<Ended, E::Error> {
         let options = editor.options();
         let attempts = Attempts::new(0, options.is_draft);
-        let mut run = Run {
-            client: self,
-            editor,
-            options,
-            attempts,
-            parts: Parts::default(),
-            is_delegated: false,
-            last: Ended::Unchanged,
-        };
+        let mut run = Run { client: self, editor, options, attempts, parts: Parts::default(), last: Ended::Unchanged };
         while let Some(plan) = self.plan_edit(title, run.editor).await? {
             if run.carry_out(plan).await? == Next::Stop {
                 break;
@@ -84,8 +77,6 @@ struct Run<'a, E> {
     options: Options,
     attempts: Attempts,
     parts: Parts,
-    /// Whether the signers turned out to be delegated keys, which cannot stage a request that names single records.
-    is_delegated: bool,
     last: Ended,
 }
 
@@ -97,7 +88,7 @@ enum Next {
 
 impl<E: Editor> Run<'_, E> {
     async fn carry_out(&mut self, mut plan: Plan) -> Result<Next, E::Error> {
-        let batches = self.divide(&plan.changes).await?;
+        let batches = self.divide(&plan).await?;
         self.editor.begin(batches.len()).await?;
         let (mut remaining, mut unserved) = (&batches[..], None::<Digest>);
         while let [changes, later @ ..] = remaining {
@@ -109,9 +100,6 @@ impl<E: Editor> Run<'_, E> {
             let (request, submission) = self.submit(operation, later.is_empty()).await?;
             let verdict = submission.accepted().cloned();
             match &verdict {
-                Err(refused) if refused.code == "not-delegated" && self.attempts.max_bytes > ONE_OPERATION => {
-                    self.is_delegated = true;
-                }
                 Err(refused) if self.attempts.retry(&refused.code) => {
                     self.parts.note_refusal(&refused.code);
                     self.pause(&plan.title.name).await;
@@ -142,10 +130,12 @@ impl<E: Editor> Run<'_, E> {
     }
 
     /// The changes of each operation.
-    async fn divide(&self, changes: &[RecordChange]) -> Result<Vec<Vec<RecordChange>>, EditError> {
+    async fn divide(&mut self, plan: &Plan) -> Result<Vec<Vec<RecordChange>>, EditError> {
+        let changes = plan.changes.as_slice();
         let bytes = staged::size(changes);
         let limit = if bytes > ONE_OPERATION && self.can_stage().await? { MAX_STAGED_UPDATE } else { ONE_OPERATION };
-        if bytes <= limit {
+        // A removal can fit although the RRsets that it leaves do not.
+        if bytes <= limit || AccessRequest::from_action(&self.operation(plan, changes).await?.0.action).is_some() {
             Ok(vec![changes.to_vec()])
         } else if self.options.may_split && !self.options.is_draft {
             Ok(batches::divide(changes.to_vec()))
@@ -166,11 +156,14 @@ impl<E: Editor> Run<'_, E> {
             ((title.sequence.saturating_add(1), title.head), Action::Set { changes: changes.to_vec() });
         let mut operation = self.client.operation(&title.zone, &title.name, next, *agreed_time, action);
         let Some(protection) = &title.protection else { return Ok((operation, true)) };
-        // The older guard works in every later version, so a long-running client looks for an upgrade only on a conflict.
-        let wanted = if self.attempts.conflicts == 0 { WITH_STRICT_SUCCESSION } else { WITH_ACCESS_CONTROL };
+        let is_routine = self.attempts.conflicts == 0 && fits_one_operation(changes);
+        // The older guard works in every later version, so a routine edit does not look for an upgrade.
+        let wanted = if is_routine { WITH_STRICT_SUCCESSION } else { WITH_ACCESS_CONTROL };
         self.attempts.version = self.client.protocol_version(wanted).await?;
         self.attempts.conditions.clone_from(&plan.conditions);
-        let can_stage = self.attempts.conflicts > 0 && !self.is_delegated && self.can_stage().await?;
+        self.attempts.replaced =
+            changes.iter().map(RecordChange::place).filter(|it| plan.replaced.contains(it)).collect();
+        let can_stage = !is_routine && self.can_stage().await?;
         self.attempts.max_bytes = if can_stage { MAX_STAGED_UPDATE } else { ONE_OPERATION };
         let delegates = protection.meant().map(|protection| protection.delegates).unwrap_or_default();
         self.attempts.has_delegates = !delegates.is_empty();

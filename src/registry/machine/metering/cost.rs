@@ -112,7 +112,7 @@ impl Demand {
             && let Ok(signed) = SignedOperation::from_bytes(bytes)
             && let Some(AccessRequest::Remove(removal)) = AccessRequest::from_action(&signed.operation.action)
         {
-            demand.changes = demand.changes.max(removal.records.len() + removal.added.len());
+            demand.changes = demand.changes.max(removal.change_count());
         }
         demand
     }

@@ -110,7 +110,7 @@ impl Machine {
             Request::Note(note) => self.check_note(note),
             Request::Statement(statement) => self.check_statement(statement, now),
             // A replica that is behind may lack the parts of a commit that the others accept.
-            Request::Staged(staged) => staged.authorize(&self.directory, now),
+            Request::Staged(staged) => self.authorize_staged(staged, now),
             Request::LostCertificate(lost) => self.check_lost(lost, now).map(drop),
         }
     }

@@ -161,9 +161,18 @@ impl Staging {
 }
 
 impl Machine {
+    pub(crate) fn authorize_staged(&self, staged: &Staged, now: Timestamp) -> Result<(), Refusal> {
+        let has_removals = self.rules.in_force() >= WITH_ACCESS_CONTROL;
+        match staged.authorize(&self.directory, now) {
+            // A delegate's removal is encoded at the root name. Its RRsets are authorized once it is assembled.
+            Err(Refusal::NotDelegated { name, .. }) if has_removals && name.is_root() => Ok(()),
+            result => result,
+        }
+    }
+
     /// The operation that a commit stands for, or `None` for an acceptable part.
     fn assemble(&self, staged: &Staged, now: Timestamp) -> Result<Option<VerifiedOperation>, Refusal> {
-        staged.authorize(&self.directory, now)?;
+        self.authorize_staged(staged, now)?;
         (!staged.parts().is_empty()).then(|| staged.assemble(|digest| self.staging.changes(digest))).transpose()
     }
 
@@ -200,7 +209,7 @@ impl Machine {
         let accepted = self.judge(&whole, proposer, &CoinValue::UNKNOWN, executed)?;
         // The parts of a removal have paid for only one RRset each.
         if let Some(AccessRequest::Remove(removal)) = AccessRequest::from_action(&whole.operation().action) {
-            self.changed_names = self.changed_names.wrapping_add(removal.records.len() + removal.added.len());
+            self.changed_names = self.changed_names.wrapping_add(removal.change_count());
         }
         staged.parts().iter().for_each(|digest| self.staging.remove(digest, &mut executed.rows));
         Ok(accepted)

@@ -7,6 +7,7 @@ use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::rules::{NEWEST, WITH_ACCESS_CONTROL};
 use torrens_registry::directory::staged::split;
 use torrens_registry::directory::update::testing::name;
+use torrens_registry::internal::access::{AccessRequest, Record, Removal};
 use torrens_registry::limits::MAX_STAGED_BYTES;
 use torrens_zone::rrset::{Rrset, Rtype};
 
@@ -91,5 +92,45 @@ fn a_delegates_staged_parts_evict_only_its_own() {
             world.execute(&flood.unwrap()[0]).unwrap();
         }
         assert_eq!(world.execute(&deletion[1]), expected);
+    }
+}
+
+#[test]
+fn clearing_an_rrset_overrides_only_other_delegates_and_cannot_be_replayed() {
+    const OTHER: u8 = 8;
+    let write = |world: &mut World, text: &str, signer| {
+        let changes = Edit::default().add(name(CHALLENGES), rrset(text)).changes(&world.title().records.to_map());
+        world.execute(&signed(world.operation(Action::Set { changes }), &[signer])).unwrap();
+    };
+    let texts = |world: &World| world.state().records.into_iter().map(|(_, text)| text).collect::<String>();
+    for (signer, rival, expected) in
+        [(0, AGENT, "a"), (OTHER, AGENT, "a"), (0, 0, "abc"), (OTHER, 0, "abc"), (6, AGENT, "abc")]
+    {
+        let world = &mut World::new(NEWEST, &[0], false);
+        write(world, "a", 0);
+        write(world, "b", 0);
+        let cleared = vec![(name(CHALLENGES), Rtype::TXT, vec![vec![1, b'a'], vec![1, b'z']])];
+        let mut draft = world.operation(AccessRequest::Remove(Removal { cleared, ..Removal::default() }).to_action());
+        write(world, "c", rival);
+        let is_accepted = world.execute(&signed(draft.clone(), &[signer])).is_ok();
+        assert_eq!((is_accepted, texts(world).as_str()), (expected == "a", expected), "{signer} {rival}");
+        draft.valid_until.0 += 1;
+        assert!(world.execute(&signed(draft, &[signer])).is_err());
+    }
+}
+
+#[test]
+fn a_delegate_stages_a_removal_only_within_its_delegation() {
+    let refused = Err("not-delegated");
+    for (version, at, expected) in [
+        (NEWEST, CHALLENGES, [Ok(()), Ok(())]),
+        (NEWEST, LOGINS, [Ok(()), refused]),
+        (WITH_ACCESS_CONTROL - 1, CHALLENGES, [refused, refused]),
+    ] {
+        let mut world = World::new(version, &[0], false);
+        let records = (0..8).map(|it| Record { name: name(at), rtype: Rtype::TXT, rdata: vec![it; 10_000] }).collect();
+        let operation = world.operation(AccessRequest::Remove(Removal { records, ..Removal::default() }).to_action());
+        let requests = split(operation, |it| Some(it.sign(&key(AGENT)))).unwrap();
+        assert_eq!([0, 1].map(|index| world.execute(&requests[index])), expected, "{version} {at}");
     }
 }

@@ -67,6 +67,16 @@ pub struct Removal {
     pub replaced_ttls: Vec<(Name, Rtype, u32)>,
     /// The request is refused unless the title's current records meet all of these.
     pub conditions: Vec<Condition>,
+    /// These RRsets lose every record except those with the listed RDATA, including records that other delegated keys
+    /// have added meanwhile. Unlike `records`, an entry does not grow with the number of deleted records.
+    pub cleared: Vec<(Name, Rtype, Vec<Vec<u8>>)>,
+}
+
+impl Removal {
+    /// An upper bound on the number of RRsets that the request names.
+    pub fn change_count(&self) -> usize {
+        self.records.len() + self.added.len() + self.cleared.len()
+    }
 }
 
 /// A prerequisite of a change, as in RFC 2136 §2.4. Without a type, it concerns all RRsets at the name.

@@ -158,6 +158,8 @@ fn access_changed(title: &Title) -> Event {
 #[derive(Default)]
 struct Difference<'a> {
     removed: BTreeSet<&'a [u8]>,
+    /// If set, all other records are removed too.
+    retained: Option<BTreeSet<&'a [u8]>>,
     added: Vec<&'a Rrset>,
     replaced_ttls: Vec<u32>,
 }
@@ -166,6 +168,10 @@ fn by_place(removal: &Removal) -> BTreeMap<Place, Difference<'_>> {
     let mut places = BTreeMap::<_, Difference<'_>>::new();
     for Record { name, rtype, rdata } in &removal.records {
         places.entry((name.clone(), *rtype)).or_default().removed.insert(rdata);
+    }
+    for (name, rtype, rdatas) in &removal.cleared {
+        let difference = places.entry((name.clone(), *rtype)).or_default();
+        difference.retained.get_or_insert_default().extend(rdatas.iter().map(Vec::as_slice));
     }
     for (name, rrset) in &removal.added {
         places.entry((name.clone(), rrset.rtype)).or_default().added.push(rrset);
@@ -180,7 +186,9 @@ impl Difference<'_> {
     fn apply(&self, records: &Rrsets, (name, rtype): Place) -> RecordChange {
         let current = records.get(&name, rtype);
         let kept_ttl = current.map(|rrset| rrset.ttl).filter(|ttl| !self.replaced_ttls.contains(ttl));
-        let rest = current.and_then(|rrset| filtered(rrset, |rdata| !self.removed.contains(rdata)));
+        let stays =
+            |rdata: &[u8]| !self.removed.contains(rdata) && self.retained.as_ref().is_none_or(|it| it.contains(rdata));
+        let rest = current.and_then(|rrset| filtered(rrset, stays));
         let parts = || rest.iter().chain(self.added.iter().copied());
         let rdatas: Vec<_> = parts().flat_map(Rrset::rdatas).cloned().collect();
         match parts().next_back().filter(|_| !rdatas.is_empty()) {
