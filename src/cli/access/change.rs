@@ -33,8 +33,8 @@ pub struct Change {
     pub(super) ended_requests: Vec<WaitingReport>,
     /// What stays in force although a removed key can have granted it.
     pub surviving: Vec<Entry>,
-    /// Whether a removed delegation could answer challenges through aliases that the title does not show.
-    may_miss_certificates: bool,
+    /// The ended delegations that could answer the challenges of any other title with an alias into them.
+    possible_alias_targets: BTreeSet<Name>,
     /// After a revocation, the serial numbers of the title's revoked certificates that do not fit into the CRL.
     pub(super) missing_from_crl: Vec<String>,
     /// `lock` or `recovery`, if the request named such keys and the title now has none.
@@ -73,7 +73,7 @@ impl Change {
             settings: Setting::all(&after.protection).into_iter().filter(|it| !unchanged.contains(it)).collect(),
             ended_requests: before.pending.iter().filter(|it| !stays(it)).cloned().collect(),
             surviving: after.entries(&survivors(before, after, signers)),
-            may_miss_certificates: drops_challenge_writer(before, after),
+            possible_alias_targets: possible_alias_targets(before, after),
             ..Self::default()
         }
     }
@@ -96,7 +96,11 @@ impl Change {
             let after = AccessList { protection: request.protection.meant()?, ..before.clone() };
             Some((
                 request.by,
-                Self { surviving: Vec::new(), may_miss_certificates: false, ..Self::between(&before, &after, &[]) },
+                Self {
+                    surviving: Vec::new(),
+                    possible_alias_targets: BTreeSet::new(),
+                    ..Self::between(&before, &after, &[])
+                },
             ))
         };
         Ok(requests.filter_map(change).collect())
@@ -136,9 +140,13 @@ impl Change {
             text += "This access remains. End any that you do not recognize with `torrens title access --remove`:\n";
             text += &lines(&self.surviving, "");
         }
-        if self.may_miss_certificates {
-            text += "A delegate may also have obtained certificates through a deleted challenge alias, or another title's alias.\n\
-                     Check the remaining certificates of those titles, and revoke with `torrens title access NAME --remove SERIAL`.\n";
+        if !self.possible_alias_targets.is_empty() {
+            let names: Vec<String> = self.possible_alias_targets.iter().map(Name::to_string).collect();
+            text += &format!(
+                "If another title has had a challenge alias into {}, check the TXT and CNAME records there, and tell that \
+                 title's owners to review its certificates with `torrens title access`. This request cannot revoke them.\n",
+                names.join(" or ")
+            );
         }
         text
     }
@@ -181,10 +189,12 @@ fn lines(entries: &[Entry], marker: &str) -> String {
     text
 }
 
-/// Whether a delegation ends that could answer or redirect the challenge of any name with an alias into it.
-fn drops_challenge_writer(before: &AccessList, after: &AccessList) -> bool {
-    let mut dropped = before.protection.delegates.iter().filter(|it| !after.protection.delegates.contains(it));
-    dropped.any(|it| it.types.is_empty() || it.types.contains(&Rtype::TXT) || it.types.contains(&Rtype::CNAME))
+/// The names of the ended delegations for TXT or CNAME records.
+fn possible_alias_targets(before: &AccessList, after: &AccessList) -> BTreeSet<Name> {
+    let dropped = before.protection.delegates.iter().filter(|it| !after.protection.delegates.contains(it));
+    let writers =
+        dropped.filter(|it| it.types.is_empty() || it.types.contains(&Rtype::TXT) || it.types.contains(&Rtype::CNAME));
+    writers.map(|it| it.name.clone()).collect()
 }
 
 fn survivors(before: &AccessList, after: &AccessList, signers: &[PublicKey]) -> BTreeSet<Grant> {
@@ -196,13 +206,16 @@ fn survivors(before: &AccessList, after: &AccessList, signers: &[PublicKey]) -> 
     let mut dropped = after.clone();
     dropped.protection.delegates.clone_from(&before.protection.delegates);
     dropped.protection.delegates.retain(|delegate| !after.protection.delegates.contains(delegate));
-    let (delegates, could_answer) = (&dropped.protection.delegates, drops_challenge_writer(before, after));
+    let (delegates, could_answer) = (&dropped.protection.delegates, !possible_alias_targets(before, after).is_empty());
     grants.retain(|grant| match grant {
         Grant::Record(RecordKind::Referral, record) => delegates
             .iter()
             .any(|delegate| delegate.reaches(after.version, Titles::Prefixes, &record.name, record.rtype)),
-        // Replicas do not record which aliases a validation followed.
-        Grant::Certificate(serial) => could_answer && after.certificates[serial].line.account.is_some(),
+        // Validations before protocol version 18 can have followed an alias to any name.
+        Grant::Certificate(serial) => {
+            let line = &after.certificates[serial].line;
+            could_answer && line.account.is_some() && !after.alias_targets.contains_key(&line.serial)
+        }
         _ => false,
     });
     grants.extend(delegates.iter().flat_map(|delegate| dropped.reach_of_delegate(&delegate.key)));

@@ -18,7 +18,7 @@ use torrens_registry::ca::acme::consent::Consents;
 use torrens_registry::ca::crl::{Serial, serial_from_text};
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
-use torrens_registry::internal::access::{Access, ChallengeAliases, Grant, Record, RecordKind};
+use torrens_registry::internal::access::{Access, AliasTargets, ChallengeAliases, Grant, Record, RecordKind};
 use torrens_zone::case::Case;
 use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
@@ -38,6 +38,8 @@ pub struct AccessList {
     pub(super) records: BTreeSet<(RecordKind, Record)>,
     /// Those that are neither expired nor revoked.
     pub certificates: BTreeMap<Serial, ListedCertificate>,
+    /// Where aliases led each ACME certificate's challenges, by serial number, if the replicas recorded it.
+    pub(super) alias_targets: BTreeMap<String, AliasTargets>,
     /// No certificate up to this position is missing from the list.
     pub(super) reviewed: u64,
     /// Whether the records and certificates have been read. That takes many requests for a large title.
@@ -66,6 +68,7 @@ impl AccessList {
             now: answer.agreed_time.max(local_time()),
             records: BTreeSet::new(),
             certificates: BTreeMap::new(),
+            alias_targets: BTreeMap::new(),
             reviewed: 0,
             is_complete: false,
         }))
@@ -78,19 +81,21 @@ impl AccessList {
         }
         let (name, progress) = (&self.title.name, spinner());
         progress.set_message(format!("reading the records and certificates of {name}"));
-        let (title, mut certificates) = tokio::try_join!(client.title(name), client.certificates_with_names(name))?;
+        let (title, (mut certificates, mut targets)) =
+            tokio::try_join!(client.title(name), client.certificates_with_targets(name))?;
         if title.body.as_ref().is_some_and(|title| title.omitted > 0) {
             return Err(Failure::Usage(format!("the replicas are too old to list all records of {name}")));
         }
         self.reviewed = certificates.iter().map(|it| it.line.position).max().unwrap_or(0);
         // Pages are ordered by expiry, so a certificate that was ordered between two of them can be missing.
         if certificates.len() >= MAX_CERTIFICATE_PAGE {
-            certificates = client.certificates_with_names(name).await?;
+            (certificates, targets) = client.certificates_with_targets(name).await?;
             certificates.retain(|it| it.line.position <= self.reviewed);
         }
         self.records = title.body.iter().flat_map(granting_records).collect();
         let valid = certificates.into_iter().filter(|it| it.line.revoked.is_none());
         self.certificates = valid.filter_map(|it| Some((serial_from_text(&it.line.serial)?, it))).collect();
+        self.alias_targets = targets;
         self.is_complete = true;
         Ok(())
     }
@@ -146,11 +151,13 @@ impl AccessList {
         let certificates = self.certificates.iter().filter(|(_, certificate)| {
             let Some(account) = &certificate.line.account else { return false };
             let authorized = consents.of_thumbprint(account, (&self.title.zone, &self.title.name), self.now);
+            let is_aliased = scope.includes_target(self.alias_targets.get(&certificate.line.serial));
             let Some(names) = &certificate.names else {
-                return !authorized.include(&self.title.name) && scope.includes_any_host();
+                return !authorized.include(&self.title.name) && (is_aliased || scope.includes_any_host());
             };
             let names: Vec<Name> = names.iter().filter_map(|it| subject_name(it)).collect();
-            !names.iter().all(|name| authorized.include(name)) && names.iter().any(|name| scope.includes(name))
+            !names.iter().all(|name| authorized.include(name))
+                && (is_aliased || names.iter().any(|name| scope.includes(name)))
         });
         let records = inside.into_iter().map(|(kind, record)| Grant::Record(*kind, record.clone()));
         records.chain(certificates.map(|(serial, _)| Grant::Certificate(*serial))).collect()

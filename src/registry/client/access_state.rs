@@ -1,12 +1,25 @@
 //! Reads the state of a title's access that its report does not contain.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::read::escaped;
+use crate::report::pages::CertificatePage;
 use crate::report::protection::ProtectionReport;
 use crate::{Client, NotConfirmed};
-use torrens_registry::internal::access::GrantId;
+use torrens_registry::internal::access::{AliasTargets, GrantId};
 use torrens_zone::name::Name;
+
+/// The body of `GET /v1/titles/{name}/certificates/page`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct PageWithTargets {
+    #[serde(flatten)]
+    pub page: CertificatePage,
+    /// By serial number, if the client asked for names. Validations before protocol version 18 have no entry.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub alias_targets: BTreeMap<String, AliasTargets>,
+}
 
 /// The body of `GET /v1/titles/{name}/access`.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]

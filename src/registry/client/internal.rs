@@ -3,7 +3,7 @@
 pub mod public_key;
 pub mod sheet;
 
-pub use crate::access_state::{AccessState, BlockedKeyLine, PendingProtection};
+pub use crate::access_state::{AccessState, BlockedKeyLine, PageWithTargets, PendingProtection};
 pub use crate::authorities::root_usage::{DependentCertificate, RootUsage};
 pub use crate::description::{Description, describe, new_owner};
 pub use crate::health::condition::{Condition, Outage};

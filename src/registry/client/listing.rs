@@ -4,19 +4,24 @@
 //! does not split the vote. If the title changes between pages, the client starts again once. The second pass runs to
 //! the end, so a busy title can still be listed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use super::read::escaped;
 use super::{Agreed, Client, NotConfirmed};
+use crate::access_state::PageWithTargets;
 use crate::limits::{MAX_LISTING_PASSES, MAX_OWNER_QUERY, MAX_OWNERS_PER_READ};
-use crate::report::pages::{CertificateCursor, CertificatePage, ListedCertificate, RecordPage, TitleSlice, owner_of};
+use crate::report::pages::{CertificateCursor, ListedCertificate, RecordPage, TitleSlice, owner_of};
 use crate::report::{CertificateLine, TitleReport};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::crl::{Serial, serial_text};
+use torrens_registry::internal::access::AliasTargets;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
+
+/// Certificates, and their recorded alias targets by serial number.
+type WithTargets = (Vec<ListedCertificate>, BTreeMap<String, AliasTargets>);
 
 /// A title that was read in one or more parts.
 #[doc(hidden)]
@@ -180,13 +185,19 @@ impl Client {
     /// All unexpired and pending certificates of a title, in order of expiry. A certificate that is issued or expires
     /// during a long listing may be missing; every other one is listed once.
     pub async fn certificates(&self, title: &Name) -> Result<Agreed<Vec<CertificateLine>>, NotConfirmed> {
-        let Agreed { height, agreed_time, body } = self.read_certificates(title, "").await?;
+        let Agreed { height, agreed_time, body: (body, _) } = self.read_certificates(title, "").await?;
         Ok(Agreed { height, agreed_time, body: body.into_iter().map(|listed| listed.line).collect() })
     }
 
     /// Like [`Self::certificates`], with each certificate's host names unless the replicas are too old to list them.
     #[doc(hidden)]
     pub async fn certificates_with_names(&self, title: &Name) -> Result<Vec<ListedCertificate>, NotConfirmed> {
+        Ok(self.certificates_with_targets(title).await?.0)
+    }
+
+    /// Unstable: like [`Self::certificates_with_names`], with the recorded alias targets by serial number.
+    #[doc(hidden)]
+    pub async fn certificates_with_targets(&self, title: &Name) -> Result<WithTargets, NotConfirmed> {
         Ok(self.read_certificates(title, "&names=true").await?.body)
     }
 
@@ -198,30 +209,30 @@ impl Client {
         serial: &Serial,
     ) -> Result<Option<CertificateLine>, NotConfirmed> {
         let serial = serial_text(serial);
-        let listed = self.read_certificates(title, &format!("&serial={serial}")).await?.body;
+        let (listed, _) = self.read_certificates(title, &format!("&serial={serial}")).await?.body;
         Ok(listed.into_iter().map(|listed| listed.line).find(|line| line.serial == serial))
     }
 
     /// Reads all pages for these query parameters. Replicas of earlier releases return the whole list instead.
-    async fn read_certificates(
-        &self,
-        title: &Name,
-        parameters: &str,
-    ) -> Result<Agreed<Vec<ListedCertificate>>, NotConfirmed> {
+    async fn read_certificates(&self, title: &Name, parameters: &str) -> Result<Agreed<WithTargets>, NotConfirmed> {
         let route = format!("/v1/titles/{}/certificates", escaped(title));
-        let (mut from, mut all) = (CertificateCursor::default(), Vec::new());
+        let (mut from, mut all, mut targets) = (CertificateCursor::default(), Vec::new(), BTreeMap::new());
         loop {
             let path = format!("{route}/page?from={from}{parameters}");
-            let page: Option<Agreed<CertificatePage>> = self.read_if_supported(path, Some).await?;
-            let Some(Agreed { height, agreed_time, body: page }) = page else { break };
-            all.extend(page.certificates);
-            match page.next {
+            let page: Option<Agreed<PageWithTargets>> = self.read_if_supported(path, Some).await?;
+            let Some(Agreed { height, agreed_time, body }) = page else { break };
+            all.extend(body.page.certificates);
+            targets.extend(body.alias_targets);
+            match body.page.next {
                 Some(next) => from = next,
-                None => return Ok(Agreed { height, agreed_time, body: all }),
+                None => return Ok(Agreed { height, agreed_time, body: (all, targets) }),
             }
         }
         let unnamed = |line| ListedCertificate { line, names: None };
-        self.read(route, |lines: Vec<CertificateLine>| Some(lines.into_iter().map(unnamed).collect())).await
+        self.read(route, |lines: Vec<CertificateLine>| {
+            Some((lines.into_iter().map(unnamed).collect(), BTreeMap::new()))
+        })
+        .await
     }
 }
 

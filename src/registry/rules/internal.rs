@@ -29,6 +29,7 @@ pub use crate::governance::state::key_use::KeyUse;
 
 /// Who has access to a title, and the requests that remove it.
 pub mod access {
+    pub use crate::directory::access::alias_targets::AliasTargets;
     pub use crate::directory::access::blocked::{BlockedKey, KeyDigest};
     pub use crate::directory::access::challenges::{AcmeScope, ChallengeAliases};
     pub use crate::directory::access::grant::{Access, Difference, Grant, GrantId, Record, RecordKind};

@@ -163,6 +163,8 @@ pub const MAX_REMOVED_CONSENTS: usize = 256;
 pub const MAX_REMOVED_CONSENT: usize = 512;
 /// CNAME records followed from the name of a challenge record.
 pub const MAX_CHALLENGE_ALIASES: usize = 8;
+/// Targets of challenge aliases that are stored with a certificate. More are stored as one subtree.
+pub const MAX_ALIAS_TARGETS: usize = 32;
 /// Seconds after the cancellation of an offer by the lock or recovery keys in which neither can make another alone.
 pub const OFFER_PAUSE_S: u64 = 3600;
 /// Compromised keys that a title remembers.

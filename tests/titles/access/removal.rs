@@ -209,7 +209,7 @@ fn the_list_and_a_removal_follow_challenge_aliases() {
     for option in [" --dry-run", ""] {
         let report = title.json(&format!("title access NAME --key a.key --remove d.key{option}"));
         assert_eq!(scene.summary(&report["access"]["removed"]), "acme-challenge delegate:d");
-        assert_eq!(report["access"]["may_miss_certificates"], true);
+        assert_eq!(report["access"]["possible_alias_targets"], serde_json::json!([format!("_auth.{}.", title.name)]));
     }
     assert_eq!(title.access(), "challenge-alias challenge-alias owner:a");
 }

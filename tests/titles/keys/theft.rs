@@ -124,18 +124,18 @@ fn challenges_end_too(bed: &Testbed) {
         assert!(run(bed, &script).ok().contains("- certificate"), "{holder}");
         is_locked_out(bed, "contractor");
     }
-    // The removal cannot follow a deleted alias, so it must name the certificate.
+    // After the alias is deleted, the certificate still goes with the key that answered, and with no other.
     fs::write(bed.file("hook"), hook.replace("_acme-challenge", "_auth")).unwrap();
-    let script = "torrens title protect $N --key alice.key --delegate server.pub=_auth:TXT
+    let script = "torrens title protect $N --key alice.key --delegate server.pub=_auth:TXT --delegate thief.pub=lab
         torrens title add $N --key alice.key '_acme-challenge CNAME _auth'
         certbot contractor certonly -d $N --force-renewal --manual --preferred-challenges dns \
             --manual-auth-hook 'sh hook add' --manual-cleanup-hook 'sh hook remove'
         torrens title remove $N --key alice.key '_acme-challenge CNAME _auth'";
     run(bed, script).ok();
     let remove = |id: &str| run(bed, &format!("torrens title access $N --key alice.key --remove {id}")).ok();
-    let (warning, revoked) = (remove("server.pub"), remove("contractor/live/$N/cert.pem"));
-    let serial = revoked.split_once("- certificate ").unwrap().1.split_whitespace().next().unwrap();
-    assert!(warning.contains(serial) && warning.contains("deleted challenge alias"), "{warning}");
+    let (unrelated, answering) = (remove("thief.pub"), remove("server.pub"));
+    assert!(!unrelated.contains("- certificate"), "{unrelated}");
+    assert!(answering.contains("- certificate") && answering.contains("tell that title's owners"), "{answering}");
     is_locked_out(bed, "contractor");
 }
 

@@ -1,6 +1,5 @@
 //! Listings against mock replicas that hold a real [`Title`].
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -16,6 +15,7 @@ use super::*;
 use crate::cluster::tests::cluster_of;
 use crate::limits::MAX_CERTIFICATE_PAGE;
 use crate::report::lines;
+use crate::report::pages::CertificatePage;
 use crate::seen::Seen;
 use crate::tests::Listener;
 use torrens_core::crypto::ed25519::SecretKey;

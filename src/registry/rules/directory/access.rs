@@ -10,6 +10,7 @@
 //! | `consents` | removed ACME consents |
 //! | `store` | how that state is stored |
 
+pub(crate) mod alias_targets;
 pub(crate) mod blocked;
 pub(crate) mod challenges;
 pub(super) mod consents;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! GET /v1/titles/{name}/records?from=              Answer<RecordPage>; also ?limit=
-//! GET /v1/titles/{name}/certificates/page?from=    Answer<CertificatePage>; also ?names=true and ?serial=
+//! GET /v1/titles/{name}/certificates/page?from=    Answer<PageWithTargets>; also ?names=true and ?serial=
 //! GET /v1/titles/{name}/quota                      Answer<TitleQuotaReport>
 //! GET /v1/titles/{name}/access                     Answer<AccessState>
 //! GET /v1/keys/{key}/titles?from=                  Answer<KeyPage>
@@ -22,9 +22,9 @@ use serde::Deserialize;
 
 use super::problem::Problem;
 use super::{Backend, Rates, found, parse_name, state_routes};
-use torrens_client::internal::{AccessState, KeyPage};
+use torrens_client::internal::{AccessState, KeyPage, PageWithTargets};
 use torrens_client::report::Answer;
-use torrens_client::report::pages::{CertificateCursor, CertificatePage, RecordPage};
+use torrens_client::report::pages::{CertificateCursor, RecordPage};
 use torrens_client::report::quota::{TitleQuotaReport, ZoneQuotaReport};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::ca::crl::{Serial, serial_from_text};
@@ -34,8 +34,8 @@ use torrens_zone::name::Name;
 pub(crate) trait Listings: Backend {
     fn records(&self, title: &Name, from: &Name, limit: Option<NonZeroUsize>) -> Answer<Option<RecordPage>>;
 
-    /// A page of the title's certificates, with their host names if `with_names` is set.
-    fn certificate_page(&self, title: &Name, selection: Selection, with_names: bool) -> Answer<CertificatePage>;
+    /// A page of the title's certificates, with their host names and alias targets if `with_names` is set.
+    fn certificate_page(&self, title: &Name, selection: Selection, with_names: bool) -> Answer<PageWithTargets>;
 
     fn key_page(&self, key: &PublicKey, from: &Name) -> Answer<KeyPage>;
 

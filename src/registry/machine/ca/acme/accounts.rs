@@ -17,8 +17,11 @@ use torrens_registry::ca::acme::{Account, Authorization, ChallengeResponse, KeyC
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rrsets::Entry;
-use torrens_registry::directory::rules::{WITH_ACME_ACCOUNTS, WITH_CHALLENGE_ALIASES, WITH_CHALLENGES};
+use torrens_registry::directory::rules::{
+    WITH_ACCESS_CONTROL, WITH_ACME_ACCOUNTS, WITH_CHALLENGE_ALIASES, WITH_CHALLENGES,
+};
 use torrens_registry::directory::title::Title;
+use torrens_registry::internal::access::AliasTargets;
 use torrens_registry::protocol::outcome::Outcome;
 use torrens_state::Moment;
 use torrens_zone::name::Name;
@@ -38,9 +41,19 @@ impl Machine {
             let holder = machine.check_response(response, machine.core.progress.agreed_time)?;
             let place = (holder.name().clone(), response.authorization.name.clone(), response.account.thumbprint());
             let time = (machine.rules.in_force() >= WITH_ACME_ACCOUNTS).then_some(machine.core.progress.agreed_time);
-            executed.rows.push(machine.authorizations.add(place, (until, response.challenge), time));
+            let is_recorded = machine.rules.in_force() >= WITH_ACCESS_CONTROL;
+            let targets = is_recorded.then(|| machine.alias_targets(&holder, &response.record));
+            executed.rows.push(machine.authorizations.add(place, (until, response.challenge), time, targets));
             Ok(machine.accept(holder.name()))
         })
+    }
+
+    /// The holder's own names that the challenge is redirected to, even by way of other titles.
+    fn alias_targets(&self, holder: &validation::Holder, record: &ChallengeRecord) -> AliasTargets {
+        let validation::Holder::Title(title) = holder else { return AliasTargets::default() };
+        let chain = alias_chain((&self.directory, self.zone_set()), title, &record.name);
+        let targets = chain.skip(1).take(MAX_CHALLENGE_ALIASES).map(|(name, _)| name);
+        AliasTargets::new(targets.filter(|name| name.is_within(&title.name)))
     }
 
     /// The holder of the challenge's name, if its records meet the challenge.
@@ -136,25 +149,28 @@ pub(super) fn check_challenge_under<'d>(
     let title = title_of(directory, name).ok_or_else(|| Refusal::NoSuchTitle { name: name.clone() })?;
     title.check_published()?;
     let aliases = if rules >= WITH_CHALLENGE_ALIASES { MAX_CHALLENGE_ALIASES } else { 0 };
-    let is_trusted = |zone: &Name| *zone == title.zone || !zone_set.added.contains_key(zone);
-    let follow = |entries: &&'d [Entry]| follow_alias(directory, entries, is_trusted);
-    let chain = std::iter::successors(Some(title.records.at(&record.name)), follow);
-    if chain.take(1 + aliases).flat_map(texts).any(|text| text == record.text.as_bytes()) {
+    let chain = alias_chain((directory, zone_set), title, &record.name);
+    if chain.take(1 + aliases).flat_map(|(_, entries)| texts(entries)).any(|text| text == record.text.as_bytes()) {
         return Ok(title);
     }
     let ChallengeRecord { name: at, text } = record.clone();
     Err(Refusal::ChallengeNotMet { at, text, title: title.name.clone(), account: account.uri(&title.zone) })
 }
 
-/// The RRsets at the target of the CNAME among `entries`, if the target is in a published title of a trusted zone.
-fn follow_alias<'d>(
-    directory: &'d Directory,
-    entries: &[Entry],
-    is_trusted: impl Fn(&Name) -> bool,
-) -> Option<&'d [Entry]> {
-    let (_, alias) = entries.iter().find(|((_, rtype), _)| *rtype == Rtype::CNAME)?;
-    let target = Name::from_wire(alias.rdatas().first()?).ok()?;
-    let title =
-        title_of(directory, &target).filter(|title| is_trusted(&title.zone) && title.check_published().is_ok())?;
-    Some(title.records.at(&target))
+/// `start` and each name that CNAME records lead to from there, with its RRsets, as long as they are in published
+/// titles of trusted zones. A loop of aliases never ends.
+fn alias_chain<'d>(
+    (directory, zone_set): (&'d Directory, &'d ZoneSet),
+    title: &'d Title,
+    start: &Name,
+) -> impl Iterator<Item = (Name, &'d [Entry])> {
+    let follow = move |(_, entries): &(Name, &'d [Entry])| {
+        let (_, alias) = entries.iter().find(|((_, rtype), _)| *rtype == Rtype::CNAME)?;
+        let target = Name::from_wire(alias.rdatas().first()?).ok()?;
+        let is_trusted = |zone: &Name| *zone == title.zone || !zone_set.added.contains_key(zone);
+        let holder = title_of(directory, &target).filter(|it| is_trusted(&it.zone) && it.check_published().is_ok())?;
+        let entries = holder.records.at(&target);
+        Some((target, entries))
+    };
+    std::iter::successors(Some((start.clone(), title.records.at(start))), follow)
 }

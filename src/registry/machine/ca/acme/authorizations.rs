@@ -20,6 +20,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::authorization::{Authorization, Challenge};
 use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::internal::access::AliasTargets;
 use torrens_registry::protocol::outcome::last_time;
 use torrens_zone::name::Name;
 
@@ -29,12 +30,14 @@ type Place = (Name, Name, String);
 /// The key prefix of a marker's row. Other rows have a bare digest as their key.
 const DEACTIVATED_ROW: &[u8] = b"deactivated/";
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Validation {
     until: Timestamp,
     challenge: Challenge,
     /// Stored from protocol version 15 on.
     time: Option<Timestamp>,
+    /// Stored from protocol version 18 on.
+    targets: Option<AliasTargets>,
 }
 
 /// The current authorizations and deactivation markers. Cheap to clone.
@@ -75,6 +78,16 @@ impl Authorizations {
         self.valid.get(&(title.clone(), name.clone(), account.to_owned()))?.time
     }
 
+    /// The alias targets of the account's validations for `names`, or `None` if one predates protocol version 18.
+    pub(crate) fn alias_targets(&self, title: &Name, names: &[Name], account: &str) -> Option<AliasTargets> {
+        let mut targets = Vec::new();
+        for valid in names.iter().filter_map(|name| self.valid.get(&(title.clone(), name.clone(), account.to_owned())))
+        {
+            targets.extend(valid.targets.as_ref()?.names().cloned());
+        }
+        Some(AliasTargets::new(targets))
+    }
+
     /// Whether the account with this thumbprint has deactivated the authorization.
     #[doc(hidden)]
     pub fn is_deactivated(&self, authorization: &Authorization, account: &str) -> bool {
@@ -102,11 +115,13 @@ impl Authorizations {
         place: Place,
         (until, challenge): (Timestamp, Challenge),
         time: Option<Timestamp>,
+        targets: Option<AliasTargets>,
     ) -> Row {
-        let later = self.valid.get(&place).copied().filter(|before| until <= before.until);
-        let valid = later.unwrap_or(Validation { until, challenge, time });
+        let later = self.valid.get(&place).filter(|before| until <= before.until).cloned();
+        let valid = later.unwrap_or(Validation { until, challenge, time, targets });
         let mut value = codec::encode(&(&place, valid.until, valid.challenge));
         value.extend(valid.time.iter().flat_map(codec::encode));
+        value.extend(valid.targets.iter().flat_map(codec::encode));
         let row = Row::put(Table::Authorization, key(&place).0, value);
         self.insert(place, valid);
         row
@@ -197,10 +212,12 @@ impl Authorizations {
                 let (marker, title) = codec::decode(value, usize::MAX).ok()?;
                 authorizations.insert_marker(marker, title);
             } else if let Ok((place, until, challenge)) = codec::decode(value, usize::MAX) {
-                authorizations.insert(place, Validation { until, challenge, time: None });
+                authorizations.insert(place, Validation { until, challenge, time: None, targets: None });
+            } else if let Ok((place, until, challenge, time)) = codec::decode(value, usize::MAX) {
+                authorizations.insert(place, Validation { until, challenge, time: Some(time), targets: None });
             } else {
-                let (place, until, challenge, time) = codec::decode(value, usize::MAX).ok()?;
-                authorizations.insert(place, Validation { until, challenge, time: Some(time) });
+                let (place, until, challenge, time, targets) = codec::decode(value, usize::MAX).ok()?;
+                authorizations.insert(place, Validation { until, challenge, time: Some(time), targets: Some(targets) });
             }
         }
         Some(authorizations)
@@ -226,7 +243,7 @@ mod tests {
         let (alice, bob) = (name("alice.example."), name("bob.example."));
         let mut all = Authorizations::default();
         let mut add = |title: &Name, until: u64| {
-            all.add((title.clone(), title.clone(), "one".into()), (Timestamp(until), Challenge::Dns), None)
+            all.add((title.clone(), title.clone(), "one".into()), (Timestamp(until), Challenge::Dns), None, None)
         };
         let rows = [add(&alice, 5), add(&bob, 9), add(&alice, 7), add(&alice, 6)];
         let stored = [1, 3]
@@ -252,7 +269,12 @@ mod tests {
         let (alice, mut all) = (name("alice.example."), Authorizations::default());
         for at in 0..MAX_AUTHORIZATIONS_PER_TITLE as u64 {
             assert_eq!(all.check_capacity(&alice, Quota::MINIMUM), Ok(()));
-            let _ = all.add((alice.clone(), alice.clone(), at.to_string()), (Timestamp(7 + at), Challenge::Dns), None);
+            let _ = all.add(
+                (alice.clone(), alice.clone(), at.to_string()),
+                (Timestamp(7 + at), Challenge::Dns),
+                None,
+                None,
+            );
         }
         let refusal = Refusal::TooManyAuthorizations { title: alice.clone(), until: Timestamp(7) };
         assert_eq!(all.check_capacity(&alice, Quota::MINIMUM), Err(refusal));
@@ -261,12 +283,29 @@ mod tests {
     }
 
     #[test]
+    fn alias_targets_survive_a_restart_and_are_unknown_if_one_validation_lacks_them() {
+        let (alice, mut all) = (name("alice.example."), Authorizations::default());
+        let hosts = ["consented.alice.example.", "new.alice.example.", "old.alice.example."].map(name);
+        let targets = Some(AliasTargets::new([name("auth.alice.example.")]));
+        let rows = [(&hosts[1], targets.clone()), (&hosts[2], None)].map(|(host, targets)| {
+            let place = (alice.clone(), host.clone(), "one".into());
+            all.add(place, (Timestamp(7), Challenge::Dns), Some(Timestamp(3)), targets)
+        });
+        let rows = rows.into_iter().map(|row| (row.key, row.value.unwrap())).collect();
+        for all in [all, Authorizations::load(&rows).unwrap()] {
+            let found = [1, 2, 3].map(|count| all.alias_targets(&alice, &hosts[..count], "one"));
+            assert_eq!(found, [Some(AliasTargets::default()), targets.clone(), None]);
+        }
+    }
+
+    #[test]
     fn validation_times_and_deactivations_survive_a_restart() {
         let (alice, mut all) = (name("alice.example."), Authorizations::default());
         let (authorization, time) = (authorization("alice.example."), Some(Timestamp(3)));
         let until = authorization.until;
-        let [_, kept] = ["one", "other"]
-            .map(|account| all.add((alice.clone(), alice.clone(), account.into()), (until, Challenge::Dns), time));
+        let [_, kept] = ["one", "other"].map(|account| {
+            all.add((alice.clone(), alice.clone(), account.into()), (until, Challenge::Dns), time, None)
+        });
         let marker = all.deactivate(&alice, &authorization, "one".into()).remove(0);
         let rows = [kept, marker].into_iter().map(|row| (row.key, row.value.unwrap())).collect();
         for mut all in [all, Authorizations::load(&rows).unwrap()] {

@@ -143,7 +143,8 @@ impl Machine {
         self.queue_certificate(issuable, holder.name().clone(), executed);
         let account = finalization.account().thumbprint();
         let (position, rules) = (self.core.progress.position + 1, self.rules.in_force());
-        executed.rows.push(self.certificates.note_order(finalization.order(), account, position, rules));
+        let targets = self.authorizations.alias_targets(holder.name(), &finalization.order().names, &account);
+        executed.rows.push(self.certificates.note_order(finalization.order(), account, targets, position, rules));
         Ok(Accepted { certificate: true, ..self.accept(holder.name()) })
     }
 }

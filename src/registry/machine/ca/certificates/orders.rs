@@ -16,7 +16,8 @@ use torrens_registry::ca::Uses;
 use torrens_registry::ca::acme::Order;
 use torrens_registry::ca::certificate::subject_in;
 use torrens_registry::ca::crl::Serial;
-use torrens_registry::directory::rules::WITH_ACME_ACCOUNTS;
+use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_ACME_ACCOUNTS};
+use torrens_registry::internal::access::AliasTargets;
 use torrens_zone::name::Name;
 
 /// Follows the thumbprint of an account that a previous owner of the title authorized. This is consensus state.
@@ -37,6 +38,8 @@ struct Finalized {
     account: Arc<str>,
     /// Stored from [`WITH_ACME_ACCOUNTS`] on.
     details: Option<Details>,
+    /// Stored from [`WITH_ACCESS_CONTROL`] on.
+    targets: Option<AliasTargets>,
 }
 
 #[derive(Clone, Default)]
@@ -50,6 +53,7 @@ impl Orders {
     fn put(&mut self, position: u64, finalized: Finalized) -> Row {
         let mut value = codec::encode(&(position, &*finalized.account));
         value.extend(finalized.details.iter().flat_map(codec::encode));
+        value.extend(finalized.targets.iter().flat_map(codec::encode));
         let row = Row::put(Table::Certificate, finalized.order.0, value);
         self.insert(position, finalized);
         row
@@ -82,14 +86,18 @@ impl Orders {
     }
 
     pub fn load(&mut self, order: Digest, value: &[u8]) -> Option<()> {
-        let (position, account, details) = match codec::decode::<(u64, String)>(value, usize::MAX) {
-            Ok((position, account)) => (position, account, None),
-            Err(_) => {
-                let (position, account, details) = codec::decode(value, usize::MAX).ok()?;
-                (position, account, Some(details))
-            }
-        };
-        self.insert(position, Finalized { order, account: account.into(), details });
+        let (position, account, details, targets) = codec::decode::<(u64, String)>(value, usize::MAX)
+            .map(|(position, account)| (position, account, None, None))
+            .or_else(|_| {
+                codec::decode(value, usize::MAX)
+                    .map(|(position, account, details)| (position, account, Some(details), None))
+            })
+            .or_else(|_| {
+                codec::decode(value, usize::MAX)
+                    .map(|(position, account, details, targets)| (position, account, Some(details), Some(targets)))
+            })
+            .ok()?;
+        self.insert(position, Finalized { order, account: account.into(), details, targets });
         Some(())
     }
 
@@ -109,6 +117,12 @@ impl Certificates {
     /// The thumbprint of the ACME account that ordered the certificate at `position`, or `None` if the owner did.
     pub fn account(&self, position: u64) -> Option<&str> {
         self.orders.by_position.get(&position).map(|finalized| &*finalized.account)
+    }
+
+    /// Unstable: where aliases led the challenges of the ACME certificate at `position`, if that was recorded.
+    #[doc(hidden)]
+    pub fn alias_targets(&self, position: u64) -> Option<&AliasTargets> {
+        self.orders.by_position.get(&position)?.targets.as_ref()
     }
 
     /// Whether any stored certificate was ordered by the account with this thumbprint.
@@ -131,11 +145,19 @@ impl Certificates {
     }
 
     /// Records that `account` finalized `order` at `position`.
-    pub(crate) fn note_order(&mut self, order: &Order, account: String, position: u64, rules: u16) -> Row {
+    pub(crate) fn note_order(
+        &mut self,
+        order: &Order,
+        account: String,
+        targets: Option<AliasTargets>,
+        position: u64,
+        rules: u16,
+    ) -> Row {
         let &Order { until, number, days, uses, .. } = order;
         let details = Details { until, number, days, uses: uses.map(|uses| uses as u8) };
         let details = (rules >= WITH_ACME_ACCOUNTS).then_some(details);
-        self.orders.put(position, Finalized { order: order.digest(), account: account.into(), details })
+        let targets = targets.filter(|_| rules >= WITH_ACCESS_CONTROL);
+        self.orders.put(position, Finalized { order: order.digest(), account: account.into(), details, targets })
     }
 
     /// The title of the newest unrevoked certificate that the account ordered.
@@ -160,5 +182,24 @@ impl Certificates {
     pub(crate) fn detach_account(&mut self, serial: &Serial) -> Option<Row> {
         let (position, ..) = self.find(serial)?;
         self.orders.detach_if(position, |account| !account.ends_with(FORMER))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alias_targets_are_stored_from_version_18_and_survive_a_restart() {
+        let names = vec![Name::parse("auth.alice.example.", None).unwrap()];
+        let order = Order { names: names.clone(), until: Timestamp(7), number: [1; 16], days: None, uses: None };
+        for targets in [AliasTargets::default(), AliasTargets::new(names)] {
+            for rules in [WITH_ACME_ACCOUNTS - 1, WITH_ACCESS_CONTROL - 1, WITH_ACCESS_CONTROL] {
+                let row = Certificates::default().note_order(&order, "one".into(), Some(targets.clone()), 1, rules);
+                let mut loaded = Certificates::default();
+                loaded.orders.load(order.digest(), &row.value.unwrap()).unwrap();
+                assert_eq!(loaded.alias_targets(1), (rules == WITH_ACCESS_CONTROL).then_some(&targets));
+            }
+        }
     }
 }

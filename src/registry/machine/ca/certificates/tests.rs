@@ -413,6 +413,6 @@ fn an_order_is_listed_before_its_certificate_is_signed() {
     let to_be_signed = torrens_registry::ca::testing::issued_for(&title, &names, None).unwrap().into_tbs();
     let order = torrens_registry::ca::acme::Order { names, until, number: [1; 16], days: None, uses: None };
     let _ = certificates.enqueue(1, title, until, to_be_signed);
-    let _ = certificates.note_order(&order, "account".into(), 1, WITH_QUOTAS);
+    let _ = certificates.note_order(&order, "account".into(), None, 1, WITH_QUOTAS);
     assert_eq!(Vec::from_iter(certificates.orders_of("account", u64::MAX)), [(1, Some(order))]);
 }

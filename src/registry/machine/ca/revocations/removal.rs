@@ -66,7 +66,8 @@ impl Machine {
         for (account, certificates) in ordered {
             let places = consents.of_thumbprint(account, (&held.zone, title), now);
             for (position, names) in certificates {
-                let is_reached = names.iter().any(|name| removed.delegations.includes(name));
+                let is_reached = names.iter().any(|name| removed.delegations.includes(name))
+                    || removed.delegations.includes_target(self.certificates.alias_targets(position));
                 if !names.iter().all(|name| places.include(name)) && (is_reached || accounts.contains(account)) {
                     serials.extend(self.certificates.serial(position));
                 }

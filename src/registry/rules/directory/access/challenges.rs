@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
+use super::alias_targets::AliasTargets;
 use super::grant::{GrantId, Record, RecordKind};
 use crate::directory::protection::Delegate;
 use crate::directory::rrsets::{Rrsets, is_consent};
@@ -132,6 +133,17 @@ impl AcmeScope {
             challenge.as_ref().is_some_and(|at| Titles::Prefixes.covers(delegated, at) || delegated.is_within(at))
         };
         self.aliased.contains(&host) || self.delegated.iter().any(authorizes)
+    }
+
+    /// Whether the delegations could answer or redirect a certificate's challenge behind an alias.
+    ///
+    /// Validations before protocol version 18 have no `targets`. Any delegated name then counts as one, unless its
+    /// label reserves it for one host's challenges, consents or keys.
+    pub fn includes_target(&self, targets: Option<&AliasTargets>) -> bool {
+        self.delegated.iter().any(|delegated| match targets {
+            Some(targets) => targets.any_within(delegated),
+            None => !RecordKind::of(delegated, Rtype::TXT).is_some_and(RecordKind::is_grant),
+        })
     }
 
     pub fn includes_any_host(&self) -> bool {

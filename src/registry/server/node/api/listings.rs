@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use super::Api;
 use crate::http::listings::{Listings, Selection};
 use crate::limits::MAX_UNLISTED_SHOWN;
-use torrens_client::internal::{AccessState, BlockedKeyLine, KeyPage, PendingProtection};
+use torrens_client::internal::{AccessState, BlockedKeyLine, KeyPage, PageWithTargets, PendingProtection};
 use torrens_client::report::pages::{CertificatePage, RecordPage, host_names};
 use torrens_client::report::protection::of_party;
 use torrens_client::report::quota::{AnnouncedQuota, TitleQuotaReport, Usage, ZoneQuotaReport};
@@ -27,13 +27,13 @@ impl Listings for Api {
         self.answer(|snapshot| snapshot.directory.title(title).map(|title| RecordPage::new(title, from, limit)))
     }
 
-    fn certificate_page(&self, title: &Name, selection: Selection, with_names: bool) -> Answer<CertificatePage> {
+    fn certificate_page(&self, title: &Name, selection: Selection, with_names: bool) -> Answer<PageWithTargets> {
         self.answer(|snapshot| {
             let certificates = &snapshot.certificates;
             let line = |entry| certificate_line(snapshot, entry);
             let names =
                 |line: &CertificateLine| certificates.issued(line.position).filter(|_| with_names).and_then(host_names);
-            match selection {
+            let page = match selection {
                 Selection::From(from) => CertificatePage::new(
                     certificates.of_title_from(title, from.expires, from.position).map(line),
                     names,
@@ -43,7 +43,12 @@ impl Listings for Api {
                     let entry = found.map(|(at, _, expires)| (at, expires, certificates.issued(at).is_some()));
                     CertificatePage::new(entry.into_iter().map(line), names)
                 }
-            }
+            };
+            let lines = page.certificates.iter().filter(|_| with_names).map(|listed| &listed.line);
+            let alias_targets = lines
+                .filter_map(|it| Some((it.serial.clone(), certificates.alias_targets(it.position)?.clone())))
+                .collect();
+            PageWithTargets { page, alias_targets }
         })
     }
 

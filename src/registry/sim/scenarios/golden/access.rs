@@ -15,7 +15,7 @@ use torrens_registry::ca::acme::{ChallengeResponse, Order, Revocation, consent};
 use torrens_registry::ca::certificate::subject;
 use torrens_registry::ca::crl::{Reason, serial_of};
 use torrens_registry::ca::testing::P384_KEY;
-use torrens_registry::directory::operation::{Action, Operation};
+use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::directory::protection::{Delegate, Protection};
 use torrens_registry::directory::update::testing::name;
 use torrens_registry::internal::access::{AccessRequest, GrantId, KeyDigest, Record, Removal};
@@ -248,6 +248,47 @@ fn a_delegate_behind_a_challenge_alias_keeps_no_certificate_or_prepared_order() 
         act(log, "alice", request.to_action(), &[OWNER, LOCK, NEW_OWNER], "accepted");
         assert_eq!(reason(log, &der), Some(Reason::CessationOfOperation));
         assert_eq!(results(log, [prepared]), ["challenge-not-met"]);
+    }
+}
+
+#[test]
+fn a_removal_revokes_the_certificates_that_were_validated_through_the_delegation() {
+    let title_of = |host: &'static str| host.rsplit('.').next().unwrap();
+    // The names that the challenge is redirected to, the removed delegation, and whether the certificate is revoked.
+    let cases: [(&[&'static str], &'static str, bool); 7] = [
+        (&["www.auth.alice"], "auth.alice", true),
+        (&["hop.bob", "www.auth.alice"], "auth.alice", true),
+        (&["hop.auth.alice", "auth.bob"], "auth.alice", true),
+        (&["_acme-challenge.mail.alice"], "_acme-challenge.mail.alice", true),
+        (&["www.auth.alice"], "mail.auth.alice", false),
+        (&[], "auth.alice", false),
+        (&["auth.bob"], "auth.bob", false),
+    ];
+    for (targets, delegated, is_revoked) in cases {
+        let (log, client, title) = (&mut with_title(), Client::new(20), title_of(delegated));
+        act(log, title, Action::Protect { protection: locked(delegated, OWNER) }, &[OWNER, LOCK], "accepted");
+        let order = order_for(log, "www.alice");
+        let response = ChallengeResponse::to_bytes(&response(log, &client, &order, "dns-01"));
+        let answer = format!("TXT {}", ChallengeResponse::read(&response).unwrap().record.text);
+        let chain = [&["_acme-challenge.www.alice"][..], targets].concat();
+        let values = targets.iter().map(|target| format!("CNAME {}", name(target))).chain([answer]);
+        for (&host, value) in chain.iter().zip(values) {
+            let set = records(title_of(host), &[&format!("{} {value}", name(host))]);
+            act(log, title_of(host), set, &[OWNER], "accepted");
+        }
+        assert_eq!(results(log, [response]), ["accepted"]);
+        // The aliases are gone even before the order is finalized.
+        for &host in &chain[..targets.len()] {
+            let changes = vec![RecordChange::Delete { name: name(host), rtype: Rtype::CNAME }];
+            act(log, title_of(host), Action::Set { changes }, &[OWNER], "accepted");
+        }
+        assert_eq!(results(log, [finalize(&client, &order)]), ["accepted"]);
+        let der = newest(log, "alice");
+        let removal = Removal { delegates: vec![key(SERVER).public()], reviewed: Some(0), ..Removal::default() };
+        act(log, title, AccessRequest::Remove(removal).to_action(), &[OWNER], "accepted");
+        assert_eq!(reason(log, &der).is_some(), is_revoked, "{delegated}: {targets:?}");
+        let next = Order { number: [9; 16], ..order };
+        assert_eq!(may_finalize(log, &client, &next), title == "bob", "{delegated}: {targets:?}");
     }
 }
 

@@ -63,7 +63,7 @@ impl Scene {
 
     fn authorize(&mut self, host: &str) {
         let place = (self.zone().holder(&name(host)).unwrap(), name(host), self.account.thumbprint());
-        let _ = self.authorizations.add(place, (TIMES.1, Challenge::Dns), None);
+        let _ = self.authorizations.add(place, (TIMES.1, Challenge::Dns), None, None);
     }
 
     /// The registrable name that the certificate counts against.
