@@ -25,7 +25,7 @@ struct Overtaken<'a> {
     before: Records,
     conditions: Option<Vec<Condition>>,
     attempts: Cell<u8>,
-    is_applied: bool,
+    is_guarded: Option<bool>,
 }
 
 fn name(label: &str) -> Name {
@@ -68,7 +68,7 @@ impl Editor for Overtaken<'_> {
     }
 
     async fn committed(&mut self, _: &Plan, applied: Applied) {
-        self.is_applied = applied.is_guarded;
+        self.is_guarded = Some(applied.is_guarded);
     }
 }
 
@@ -83,7 +83,7 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
     let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory()).long_running();
     // 300 of these records exceed one operation.
     for (case, hosts, is_conditional, attempts) in
-        [("small", 1, false, 2), ("sealed", 300, false, 2), ("staged", 300, false, 2), ("if", 1, true, 17)]
+        [("small", 1, false, 2), ("sealed", 300, false, 9), ("staged", 300, false, 2), ("if", 1, true, 17)]
     {
         let names: Vec<Name> = (0..hosts).map(|host| name(&format!("h{host}.{case}."))).collect();
         let add = names.iter().fold(Edit::default(), |edit, name| edit.add(name.clone(), txt(b'o', 255)));
@@ -101,10 +101,10 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
             before: names.iter().map(|name| ((name.clone(), Rtype::TXT), txt(b'o', 255))).collect(),
             conditions: is_conditional.then(|| vec![Condition::Present(names[0].clone(), Some(Rtype::TXT))]),
             attempts: Cell::new(0),
-            is_applied: false,
+            is_guarded: None,
         };
         runtime.block_on(client.run_edit(&name(""), &mut editor)).unwrap();
-        assert_eq!((editor.is_applied, editor.attempts.get()), (true, attempts), "{case}");
+        assert_eq!((editor.is_guarded, editor.attempts.get()), (Some(case != "sealed"), attempts), "{case}");
 
         owner.bed.await_execution(0..4);
         let records = owner.records();

@@ -211,7 +211,8 @@ impl Editor for Run<'_> {
         let library::Applied { changes, confirmed, is_guarded, .. } = applied;
         let sequence = *self.sequence.insert(base.title.sequence.saturating_add(1));
         if !is_guarded && self.overtaken.is_none() {
-            self.overtaken = overtaken::warning(&self.owner.client, &self.owner.name, sequence, &confirmed).await;
+            self.overtaken =
+                overtaken::unguarded_warning(&self.owner.client, &self.owner.name, sequence, &confirmed).await;
         }
         (self.operations, self.pending_operations) = (self.operations + 1, self.pending_operations - 1);
         let effects = match self.pending_operations {

@@ -287,11 +287,7 @@ impl Editor for Group<'_> {
     }
 
     async fn committed(&mut self, _: &Plan, applied: Applied) {
-        let caveat = if applied.is_guarded {
-            ""
-        } else {
-            "; before protocol version 18, this can overwrite a concurrent change"
-        };
+        let caveat = if applied.is_guarded { "" } else { "; this can overwrite a concurrent change" };
         tracing::info!("updated {}{caveat}", self.title);
         *self.latest = Some(Arc::new(Accepted { digest: applied.confirmed.digest, served: OnceCell::new() }));
     }

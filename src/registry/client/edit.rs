@@ -52,7 +52,8 @@ pub enum Edited {
 pub struct Applied {
     pub changes: Vec<RecordChange>,
     pub confirmed: Confirmed,
-    /// Whether the replicas ensured that it overwrote no concurrent change. Always true from protocol version 18.
+    /// Whether the replicas ensured that it overwrote no concurrent change. From protocol version 18, it is false
+    /// only if the edit replaced or deleted contested RRsets whose records were too many to name.
     pub is_guarded: bool,
 }
 

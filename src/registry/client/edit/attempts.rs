@@ -112,15 +112,19 @@ impl Attempts {
             let action = AccessRequest::Remove(removal).to_action();
             matches!(&action, Action::Set { changes } if staged::size(changes) <= self.max_bytes).then_some(action)
         };
-        let fit = |removal: Removal| encode(removal.clone()).or_else(|| encode(self.compact(removal, changes, before)));
         // Replicas refuse a `Set` that adds an orphaned DS record, but would accept a removal and discard that record.
-        let action = removal.filter(|_| !adds_orphan).and_then(fit);
-        match action {
+        let removal = removal.filter(|_| !adds_orphan);
+        let exact = removal.clone().and_then(encode);
+        // Clearing can delete a concurrent record, so it waits until another `Set` is unlikely to succeed.
+        let may_clear = exact.is_none() && (is_starved || is_inflated || self.is_draft || self.is_obstructed);
+        let clearing = removal.filter(|_| may_clear).and_then(|it| encode(self.compact(it, changes, before)));
+        let is_guarded = clearing.is_none();
+        match exact.or(clearing) {
             Some(action) => operation.action = action,
             None if self.conditions.is_some() => operation.previous = strictly_after(operation.previous),
             None => {}
         }
-        true
+        is_guarded
     }
 
     /// Names the remaining records of each replaced RRset instead of the deleted ones, where that is shorter.
