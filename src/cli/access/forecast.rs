@@ -11,7 +11,7 @@ use torrens_client::report::protection::{Keys, WaitingReport, of_party};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::protection::{Consent, KeySet, Party, Protection};
-use torrens_registry::internal::access::{AccessRequest, GrantId, Record, RecordKind, Removal};
+use torrens_registry::internal::access::{AccessRequest, ChallengeAliases, GrantId, Record, RecordKind, Removal};
 use torrens_zone::prefix::Titles;
 
 impl AccessList {
@@ -120,7 +120,9 @@ impl AccessList {
 
     fn protect(&mut self, protection: &Protection, action: &Action) {
         if !protection.owners.keeps(&self.protection.owners) {
-            self.records.retain(|(kind, _)| !kind.is_acme());
+            let delegates = &self.protection.delegates;
+            self.records
+                .retain(|(kind, it)| !kind.is_acme() || ChallengeAliases::is_delegated(delegates, &it.name, it.rtype));
             self.certificates.retain(|_, _| action.keeps_certificates());
         }
         self.decide(protection);

@@ -16,7 +16,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::consent::Consents;
 use torrens_registry::ca::crl::{Serial, serial_from_text};
-use torrens_registry::directory::protection::Protection;
+use torrens_registry::directory::protection::{Delegate, Protection};
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_registry::internal::access::{Access, AliasTargets, ChallengeAliases, Grant, Record, RecordKind};
 use torrens_zone::case::Case;
@@ -76,6 +76,11 @@ impl AccessList {
 
     /// Adds the records and certificates.
     pub async fn complete(&mut self, client: &Client) -> Result<(), Failure> {
+        let delegates = self.protection.delegates.clone();
+        self.complete_for(client, &delegates).await
+    }
+
+    async fn complete_for(&mut self, client: &Client, delegates: &[Delegate]) -> Result<(), Failure> {
         if self.is_complete {
             return Ok(());
         }
@@ -93,6 +98,11 @@ impl AccessList {
             certificates.retain(|it| it.line.position <= self.reviewed);
         }
         self.records = title.body.iter().flat_map(granting_records).collect();
+        let aliases = self.aliases();
+        let is_delegated = |name: &Name, rtype: Rtype| ChallengeAliases::is_delegated(delegates, name, rtype);
+        self.records.retain(|(_, it)| !is_delegated(&it.name, it.rtype));
+        let delegated = title.body.iter().flat_map(|it| &it.records).filter_map(|line| parse_if(line, is_delegated));
+        self.records.extend(delegated.filter_map(|it| Some((aliases.delegated_kind(&it)?, it))));
         let valid = certificates.into_iter().filter(|it| it.line.revoked.is_none());
         self.certificates = valid.filter_map(|it| Some((serial_from_text(&it.line.serial)?, it))).collect();
         self.alias_targets = targets;
@@ -106,7 +116,8 @@ impl AccessList {
             return Ok(self.released());
         };
         if self.is_complete {
-            list.complete(client).await?;
+            // What a removed delegate left must not be reported as deleted.
+            list.complete_for(client, &self.protection.delegates).await?;
         }
         Ok(list)
     }

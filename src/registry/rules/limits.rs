@@ -165,6 +165,8 @@ pub const MAX_REMOVED_CONSENT: usize = 512;
 pub const MAX_CHALLENGE_ALIASES: usize = 8;
 /// Targets of challenge aliases that are stored with a certificate. More are stored as one subtree.
 pub const MAX_ALIAS_TARGETS: usize = 32;
+/// Their total size in wire format. JSON takes up to five times as much, and clients must be able to read a full page.
+pub const MAX_ALIAS_TARGET_BYTES: usize = 1024;
 /// Seconds after the cancellation of an offer by the lock or recovery keys in which neither can make another alone.
 pub const OFFER_PAUSE_S: u64 = 3600;
 /// Compromised keys that a title remembers.

@@ -215,6 +215,26 @@ fn the_list_and_a_removal_follow_challenge_aliases() {
 }
 
 #[test]
+fn a_removal_deletes_answers_and_lists_cnames_without_a_local_alias() {
+    let (scene, answer) = (Scene::start(""), "a".repeat(43));
+    let title = scene.title(
+        "target",
+        &[
+            "title protect NAME --key a.key --delegate d.key=auth",
+            &format!("title add NAME --key a.key 'outside TXT {answer}'"),
+            &format!("title add NAME --key d.key 'auth TXT {answer}' 'auth TXT ordinary' 'hop.auth CNAME outside'"),
+        ],
+    );
+    for option in [" --dry-run", ""] {
+        let report = title.json(&format!("title access NAME --key a.key --remove d.key{option}"));
+        assert_eq!(scene.summary(&report["access"]["removed"]), "acme-challenge delegate:d");
+        assert!(report["access"]["surviving"].to_string().contains("hop.auth"), "{report}");
+    }
+    let shown = title.run("title show NAME").ok();
+    assert!(shown.contains("ordinary") && shown.matches(&answer).count() == 1, "{shown}");
+}
+
+#[test]
 fn a_delegates_records_do_not_block_the_deletion_of_ns_records() {
     let scene = Scene::start("");
     let ds = format!("title add NAME --key d.key 'sub DS 1 15 2 {}'", "0".repeat(64));

@@ -13,6 +13,7 @@ use imbl::{OrdMap, OrdSet};
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::access::challenges::is_answer;
 use super::access::grant::RecordKind;
 use super::rules::WITH_LARGE_TITLES;
 use crate::limits::{MAX_INLINE_BYTES, MAX_INLINE_RRSETS};
@@ -124,7 +125,7 @@ impl Rrsets {
         self.inline().iter().chain(indexed).filter(|entry| is_unportable(entry))
     }
 
-    /// The RRsets that grant access. A large title is not scanned.
+    /// The RRsets that grant access, or could answer a challenge behind an alias. A large title is not scanned.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Entry> {
         let indexed = if let Form::Split(split) = &self.0 { Some(&split.grant_names) } else { None };
         let indexed = indexed.into_iter().flatten().flat_map(|name| self.at(name));
@@ -355,8 +356,9 @@ impl Split {
     }
 }
 
-fn is_grant(((name, rtype), _): &Entry) -> bool {
+fn is_grant(((name, rtype), rrset): &Entry) -> bool {
     RecordKind::of(name, *rtype).is_some_and(RecordKind::is_grant)
+        || *rtype == Rtype::TXT && rrset.rdatas().iter().any(|rdata| is_answer(rdata))
 }
 
 fn is_unportable(((name, _), rrset): &Entry) -> bool {

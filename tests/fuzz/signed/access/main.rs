@@ -114,6 +114,7 @@ impl Run {
         let is_delegated = self.model.state.delegates.contains(&delegate);
         Some(match self.rng.below(32) {
             0..10 if name == CONSENTS => (Intent::Add(consent_of(account)), writer),
+            0..5 if name == TITLE => (Intent::Add((name, self.rng.below(1 << 40).to_string())), writer),
             // The text has the form of an answer to a challenge.
             0..10 => (Intent::Add((name, format!("{:043}", self.rng.below(1 << 40)))), writer),
             10..17 => (Intent::Remove(self.model.state.records.iter().find(|it| it.0 == name)?.clone()), writer),

@@ -94,6 +94,11 @@ pub fn scope(key: Key) -> &'static str {
     SCOPES.iter().find(|(other, _)| *other == key).expect("a delegated key").1
 }
 
+/// Whether the record grants nothing, even if another title's alias leads to it.
+fn is_ordinary((name, text): &Text) -> bool {
+    *name == TITLE && text.len() != 43
+}
+
 impl Model {
     fn is_by_owners(&self, signers: &[Key]) -> bool {
         self.state.owners.iter().all(|owner| signers.contains(owner))
@@ -147,8 +152,8 @@ impl Model {
                 self.undelegated.insert(*key, self.version);
                 if self.state.delegates.remove(key) && *ends_grants {
                     let reach: &[&str] =
-                        if scope(*key) == TITLE { &[LOGINS, CHALLENGES, ALIASED] } else { &[scope(*key)] };
-                    self.state.records.retain(|(name, _)| !reach.contains(name));
+                        if scope(*key) == TITLE { &[LOGINS, CHALLENGES, ALIASED, TITLE] } else { &[scope(*key)] };
+                    self.state.records.retain(|text| is_ordinary(text) || !reach.contains(&text.0));
                 }
             }
             Intent::Offer(to) => {
@@ -165,8 +170,11 @@ impl Model {
             Intent::Unblock => self.is_blocked = false,
             Intent::Rescue { delegates, kept } => {
                 (self.state.owners, self.state.certificates) = (vec![NEW_OWNER], 0);
+                let is_apex_delegated = self.state.delegates.iter().any(|key| scope(*key) == TITLE);
                 self.state.delegates.retain(|key| delegates.contains(key));
-                self.state.records.retain(|text| text.0 == TITLE || kept.contains(text));
+                self.state
+                    .records
+                    .retain(|text| is_ordinary(text) || text.0 == TITLE && !is_apex_delegated || kept.contains(text));
             }
             Intent::Flood(_) | Intent::Delegate(_) | Intent::VoidDrafts => {}
         }

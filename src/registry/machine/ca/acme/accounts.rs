@@ -25,6 +25,7 @@ use torrens_registry::internal::access::AliasTargets;
 use torrens_registry::protocol::outcome::Outcome;
 use torrens_state::Moment;
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Titles;
 use torrens_zone::rrset::Rtype;
 
 impl Machine {
@@ -53,7 +54,7 @@ impl Machine {
         let validation::Holder::Title(title) = holder else { return AliasTargets::default() };
         let chain = alias_chain((&self.directory, self.zone_set()), title, &record.name);
         let targets = chain.skip(1).take(MAX_CHALLENGE_ALIASES).map(|(name, _)| name);
-        AliasTargets::new(targets.filter(|name| name.is_within(&title.name)))
+        AliasTargets::new(targets.filter(|name| Titles::Prefixes.covers(&title.name, name)))
     }
 
     /// The holder of the challenge's name, if its records meet the challenge.

@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::MAX_ALIAS_TARGETS;
+use crate::limits::{MAX_ALIAS_TARGET_BYTES, MAX_ALIAS_TARGETS};
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Titles;
 
 /// The names in a title that validation reached through CNAME records. A wildcard stands for its parent's subtree.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct AliasTargets(BTreeSet<Name>);
 
 impl AliasTargets {
-    /// Replaces more than [`MAX_ALIAS_TARGETS`] names with the smallest subtree that contains them all.
+    /// Replaces names that exceed the limits with the smallest subtree that contains them all.
     pub fn new(names: impl IntoIterator<Item = Name>) -> Self {
         let names: BTreeSet<Name> = names.into_iter().collect();
-        if names.len() <= MAX_ALIAS_TARGETS {
+        let bytes: usize = names.iter().map(|name| name.as_wire().len()).sum();
+        if names.len() <= MAX_ALIAS_TARGETS && bytes <= MAX_ALIAS_TARGET_BYTES {
             return Self(names);
         }
         let mut ancestors = std::iter::successors(names.first().cloned(), Name::parent);
@@ -30,7 +32,7 @@ impl AliasTargets {
     /// Whether a target can be at or below `delegated`.
     pub(super) fn any_within(&self, delegated: &Name) -> bool {
         self.names().any(|target| {
-            target.is_within(delegated)
+            Titles::Prefixes.covers(delegated, target)
                 || target.is_wildcard() && target.parent().is_some_and(|subtree| delegated.is_within(&subtree))
         })
     }
@@ -44,6 +46,12 @@ mod tests {
     use crate::directory::update::testing::name;
     use torrens_core::crypto::ed25519::PublicKey;
     use torrens_zone::rrset::Rtype;
+
+    #[test]
+    fn long_targets_are_summarized() {
+        let targets = AliasTargets::new((0..MAX_ALIAS_TARGETS).map(|host| name(&format!("{host:063}.auth.alice"))));
+        assert_eq!(Vec::from_iter(targets.names()), [&name("*.auth.alice")]);
+    }
 
     #[test]
     fn a_delegation_reaches_recorded_summarized_and_unrecorded_targets() {

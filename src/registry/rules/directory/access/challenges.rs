@@ -48,6 +48,33 @@ impl ChallengeAliases {
             Name::from_wire(rdata).is_ok_and(|target| writers.all(|it| covers(it, &target)))
                 || kept.contains(&GrantId::of_record(name, Rtype::CNAME, rdata))
         })
+        .with_delegated_answers(records, delegates)
+    }
+
+    /// Adds the names at which `delegates` can have left an answer, because another title's alias may lead there.
+    /// Tokens are predictable, so such an answer can be meant for an order at any later time.
+    pub(in crate::directory) fn with_delegated_answers(mut self, records: &Rrsets, delegates: &[Delegate]) -> Self {
+        for ((name, rtype), _) in records.grants() {
+            if *rtype == Rtype::TXT && Self::is_delegated(delegates, name, *rtype) {
+                self.0.entry(name.clone()).or_default();
+            }
+        }
+        self
+    }
+
+    /// Whether one of `delegates` can use this RRset to answer or redirect the challenge of any alias that leads to it.
+    pub fn is_delegated(delegates: &[Delegate], name: &Name, rtype: Rtype) -> bool {
+        [Rtype::TXT, Rtype::CNAME].contains(&rtype)
+            && !RecordKind::of(name, rtype).is_some_and(RecordKind::is_grant)
+            && delegates.iter().any(|it| it.may_have_written(Titles::Prefixes, name, rtype))
+    }
+
+    /// Like [`Self::kind`], for a record that [is delegated](Self::is_delegated).
+    pub fn delegated_kind(&self, Record { name, rtype, rdata }: &Record) -> Option<RecordKind> {
+        if *rtype == Rtype::TXT && is_answer(rdata) {
+            return Some(RecordKind::Challenge);
+        }
+        self.kind(name, *rtype, rdata).or((*rtype == Rtype::CNAME).then_some(RecordKind::Referral))
     }
 
     /// The aliases that remain after a report of a theft. Its signers have seen each of them.
@@ -160,7 +187,7 @@ fn challenged_host(name: &Name) -> Option<Name> {
 }
 
 /// Whether the joined strings of this TXT RDATA have the form of an answer to a challenge.
-fn is_answer(mut rdata: &[u8]) -> bool {
+pub(in crate::directory) fn is_answer(mut rdata: &[u8]) -> bool {
     let mut length = 0;
     while let Some((string, rest)) = rdata.split_first().and_then(|(&size, rest)| rest.split_at_checked(size.into())) {
         (length, rdata) = (length + string.len(), rest);

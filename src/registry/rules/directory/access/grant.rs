@@ -165,7 +165,14 @@ impl Access {
         });
         let records: Vec<Record> = records.collect();
         let aliases = ChallengeAliases::new(&records);
-        let grant = |it: Record| Some(Grant::Record(aliases.kind(&it.name, it.rtype, &it.rdata)?, it));
+        let grant = |it: Record| {
+            let kind = if ChallengeAliases::is_delegated(&protection.delegates, &it.name, it.rtype) {
+                aliases.delegated_kind(&it)
+            } else {
+                aliases.kind(&it.name, it.rtype, &it.rdata)
+            };
+            Some(Grant::Record(kind?, it))
+        };
         grants.extend(records.into_iter().filter_map(grant));
         Self { grants }
     }

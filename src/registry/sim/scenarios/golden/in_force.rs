@@ -157,7 +157,7 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_safeguards = values![HISTORY_ENTRY_OVERHEAD MAX_RDATA_FIELDS];
     let of_safeguards = of_safeguards.iter().filter(|_| rules >= WITH_ZONE_SAFEGUARDS);
     let of_access = values![
-        MAX_KEPT_GRANTS MAX_RECENT_CHANGES MAX_RECENT_VERSIONS MAX_BLOCKED_KEYS MAX_ALIAS_TARGETS
+        MAX_KEPT_GRANTS MAX_RECENT_CHANGES MAX_RECENT_VERSIONS MAX_BLOCKED_KEYS MAX_ALIAS_TARGETS MAX_ALIAS_TARGET_BYTES
         MAX_REMOVED_CONSENTS MAX_REMOVED_CONSENT CERTIFICATE_SCAN_US OFFER_PAUSE_S MAX_STAGED_BYTES_PER_WRITER
     ];
     let of_access = of_access.iter().filter(|_| rules >= WITH_ACCESS_CONTROL);

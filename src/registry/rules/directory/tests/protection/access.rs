@@ -408,6 +408,7 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
         ["_x._acme-challenge CNAME H1.auth", "_acme-challenge.www CNAME loop", "loop CNAME loop"].map(String::from),
     );
     lines.extend([format!("h{last}.auth TXT {answer}"), format!("h{last}.auth TXT a"), format!("auth TXT {answer}")]);
+    lines.push(format!("outside TXT {answer}"));
     for others in [1, MAX_INLINE_RRSETS] {
         for (removal, cnames) in [(remove(&[], &[SERVER]), 3), (stolen(&protected(), &[]), last)] {
             let delegates = vec![Delegate { types: Vec::new(), ..delegate(SERVER, "auth") }];
@@ -415,10 +416,11 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
             for action in [many(others), set(&Vec::from_iter(lines.iter().map(String::as_str)))] {
                 case.act(action, &[OWNER]).unwrap();
             }
-            assert_eq!(access(&case).within_reach(Titles::Names, &public(SERVER)).len(), last);
+            assert_eq!(access(&case).within_reach(Titles::Names, &public(SERVER)).len(), last + 1);
             case.act(removal, &[OWNER, LOCK, NEW_OWNER]).unwrap();
             let records = &title(&case).records;
             assert_eq!(records.get(&below(&format!("h{last}.auth")), Rtype::TXT).unwrap().rdatas(), [vec![1, b'a']]);
+            assert!(records.at(&below("auth")).is_empty());
             assert_eq!(records.len(), others + cnames + 2);
         }
     }
