@@ -16,7 +16,7 @@ use torrens_harness::stream::Stream;
 use torrens_registry::directory::rules::{NEWEST, WITH_ACCESS_CONTROL};
 
 use self::model::{AGENT, CHALLENGES, CONSENTS, Fault, Intent, Key, LOCK, LOGINS, Model, NAMES};
-use self::model::{NEW_OWNER, RECOVERY, SCOPES, THIEF};
+use self::model::{NEW_OWNER, RECOVERY, SCOPES, THIEF, TITLE};
 use self::world::{World, consent_of};
 
 const SEEDS: u64 = 24;
