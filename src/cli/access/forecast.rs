@@ -104,7 +104,8 @@ impl AccessList {
 
     pub(super) fn released(&self) -> Self {
         let mut next = self.clone();
-        next.rescue(&Protection::of_nobody(), &BTreeSet::new());
+        next.decide(&Protection::of_nobody());
+        next.certificates.clear();
         next.records.clear();
         next
     }
@@ -129,6 +130,7 @@ impl AccessList {
     }
 
     fn rescue(&mut self, protection: &Protection, kept: &BTreeSet<GrantId>) {
+        self.list_answers_if(true);
         self.records.retain(|(kind, record)| !kind.is_grant() || kept.contains(&record.id()));
         self.certificates.retain(|serial, _| kept.contains(&GrantId::of_certificate(serial)));
         self.decide(protection);

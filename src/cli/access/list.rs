@@ -36,6 +36,10 @@ pub struct AccessList {
     pub version: u16,
     pub(super) now: Timestamp,
     pub(super) records: BTreeSet<(RecordKind, Record)>,
+    /// The TXT records that could answer a challenge behind an alias. Most are unrelated tokens.
+    pub(super) answers: Vec<Record>,
+    /// Whether all `answers` count as grants, as they do after a theft.
+    pub(super) lists_answers: bool,
     /// Those that are neither expired nor revoked.
     pub certificates: BTreeMap<Serial, ListedCertificate>,
     /// Where aliases led each ACME certificate's challenges, by serial number, if the replicas recorded it.
@@ -67,6 +71,8 @@ impl AccessList {
             version,
             now: answer.agreed_time.max(local_time()),
             records: BTreeSet::new(),
+            answers: Vec::new(),
+            lists_answers: false,
             certificates: BTreeMap::new(),
             alias_targets: BTreeMap::new(),
             reviewed: 0,
@@ -103,11 +109,26 @@ impl AccessList {
         self.records.retain(|(_, it)| !is_delegated(&it.name, it.rtype));
         let delegated = title.body.iter().flat_map(|it| &it.records).filter_map(|line| parse_if(line, is_delegated));
         self.records.extend(delegated.filter_map(|it| Some((aliases.delegated_kind(&it)?, it))));
+        let texts =
+            title.body.iter().flat_map(|it| &it.records).filter_map(|line| parse_if(line, |_, it| it == Rtype::TXT));
+        self.answers = texts.filter(ChallengeAliases::is_possible_answer).collect();
+        self.list_answers_if(self.lists_answers);
         let valid = certificates.into_iter().filter(|it| it.line.revoked.is_none());
         self.certificates = valid.filter_map(|it| Some((serial_from_text(&it.line.serial)?, it))).collect();
         self.alias_targets = targets;
         self.is_complete = true;
         Ok(())
+    }
+
+    /// After a theft, every possible answer is a grant, because the thief could write at any name.
+    pub(super) fn list_answers_if(&mut self, is_theft: bool) {
+        self.lists_answers |= is_theft;
+        if is_theft {
+            for answer in std::mem::take(&mut self.answers) {
+                self.records.remove(&(RecordKind::Referral, answer.clone()));
+                self.records.insert((RecordKind::Challenge, answer));
+            }
+        }
     }
 
     /// Reads the same parts again.
@@ -119,6 +140,7 @@ impl AccessList {
             // What a removed delegate left must not be reported as deleted.
             list.complete_for(client, &self.protection.delegates).await?;
         }
+        list.list_answers_if(self.lists_answers);
         Ok(list)
     }
 

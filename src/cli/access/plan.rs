@@ -58,6 +58,7 @@ impl Preview {
             Ok(forecast) => forecast,
             Err(failure) => tolerate(failure).map(|()| (before.clone(), Timing::Immediate))?,
         };
+        before.list_answers_if(after.lists_answers);
         let mut conflict = None;
         if matches!(timing, Timing::Delayed { .. }) {
             let replaced = before.replaced_by(action, &signers);

@@ -42,6 +42,7 @@ impl SweepArgs {
         sweep: &Sweep,
         preview: Preview,
     ) -> Result<(Done, Change), Failure> {
+        list.list_answers_if(matches!(sweep, Sweep::Owner(_)));
         let asks = !self.yes && !preview.dry_run && is_interactive();
         // Unless something is to be kept, a failed read must not stop a rescue. The plan warns of it.
         if asks || !self.keep.is_empty() {

@@ -235,6 +235,27 @@ fn a_removal_deletes_answers_and_lists_cnames_without_a_local_alias() {
 }
 
 #[test]
+fn only_a_theft_lists_and_deletes_answers_outside_delegations() {
+    let (scene, token, answer) = (Scene::start(""), "t".repeat(43), "a".repeat(43));
+    let title = scene.title("tokens", &[&format!("title add NAME --key a.key 'site TXT {token}'")]);
+    assert_eq!(title.access(), "owner:a");
+    let report = title.json("title rekey NAME --key a.key --new-key b.key");
+    assert_eq!(scene.summary(&report["access"]["removed"]), "owner:a");
+    let rescue = "title rekey NAME --stolen --key b.key --new-key new.key";
+    let preview = title.json(&format!("{rescue} --dry-run"));
+    let listed = preview["access"]["removed"].as_array().unwrap().iter().find(|it| it["kind"] == "acme-challenge");
+    let id = listed.unwrap()["id"].as_str().unwrap();
+    title.all(&[&format!("title add NAME --key b.key 'auth TXT {answer}' '*.any TXT {answer}' 'auth TXT ordinary'")]);
+    for option in [" --dry-run", ""] {
+        let report = title.json(&format!("{rescue} --keep '{id}'{option}"));
+        assert_eq!(scene.summary(&report["access"]["removed"]), "acme-challenge acme-challenge owner:b");
+        assert_eq!(scene.summary(&report["access"]["added"]), "owner:new");
+    }
+    let shown = title.run("title show NAME").ok();
+    assert!(shown.contains("ordinary") && shown.contains(&token) && !shown.contains(&answer), "{shown}");
+}
+
+#[test]
 fn a_delegates_records_do_not_block_the_deletion_of_ns_records() {
     let scene = Scene::start("");
     let ds = format!("title add NAME --key d.key 'sub DS 1 15 2 {}'", "0".repeat(64));

@@ -435,12 +435,10 @@ fn rekeyed(
     rules: u16,
 ) -> Option<Revocation> {
     if let Some(kept) = theft {
-        let aliases = ChallengeAliases::after_theft(&title.records, &title.protected().protection.delegates, kept);
         // Deleting a chain's first link that is not kept ends the grant. That link may be the thief's, and lead anywhere.
-        let remaining = ChallengeAliases::kept(&title.records, kept);
-        let is_selected = |name: &Name, rtype| !remaining.is_ordinary_cname(name, rtype);
-        *examined = sweep_cost(&title.records, &aliases) + remaining.hops();
-        *edited = edited_names(&delete_grants(next, &aliases, is_selected, kept, rules));
+        let aliases = ChallengeAliases::kept(&title.records, kept).with_answers(&title.records, |_| true);
+        *examined = sweep_cost(&title.records, &aliases);
+        *edited = edited_names(&delete_grants(next, &aliases, |_, _| true, kept, rules));
         return Some(Revocation::OfAccounts);
     }
     let has_same = next.protected().protection.owners.keeps(&title.protected().protection.owners);

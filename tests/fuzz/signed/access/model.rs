@@ -170,11 +170,8 @@ impl Model {
             Intent::Unblock => self.is_blocked = false,
             Intent::Rescue { delegates, kept } => {
                 (self.state.owners, self.state.certificates) = (vec![NEW_OWNER], 0);
-                let is_apex_delegated = self.state.delegates.iter().any(|key| scope(*key) == TITLE);
                 self.state.delegates.retain(|key| delegates.contains(key));
-                self.state
-                    .records
-                    .retain(|text| is_ordinary(text) || text.0 == TITLE && !is_apex_delegated || kept.contains(text));
+                self.state.records.retain(|text| is_ordinary(text) || kept.contains(text));
             }
             Intent::Flood(_) | Intent::Delegate(_) | Intent::VoidDrafts => {}
         }

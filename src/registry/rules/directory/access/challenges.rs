@@ -35,31 +35,20 @@ impl ChallengeAliases {
         Self::of_selected(records, |_, _| true)
     }
 
-    /// The aliases at whose targets a report of a theft deletes answers. A delegate could point an alias at any name.
-    /// An alias that leaves its delegation is therefore followed only if it is kept.
-    pub(in crate::directory) fn after_theft(
-        records: &Rrsets,
-        delegates: &[Delegate],
-        kept: &BTreeSet<GrantId>,
-    ) -> Self {
-        Self::of_selected(records, |name, rdata| {
-            let covers = |delegate: &Delegate, name: &Name| Titles::Prefixes.covers(&delegate.name, name);
-            let mut writers = delegates.iter().filter(|it| it.has_type(Rtype::CNAME) && covers(it, name));
-            Name::from_wire(rdata).is_ok_and(|target| writers.all(|it| covers(it, &target)))
-                || kept.contains(&GrantId::of_record(name, Rtype::CNAME, rdata))
-        })
-        .with_delegated_answers(records, delegates)
-    }
-
-    /// Adds the names at which `delegates` can have left an answer, because another title's alias may lead there.
+    /// Adds the selected names that hold an answer, because another title's alias may lead there.
     /// Tokens are predictable, so such an answer can be meant for an order at any later time.
-    pub(in crate::directory) fn with_delegated_answers(mut self, records: &Rrsets, delegates: &[Delegate]) -> Self {
+    pub(in crate::directory) fn with_answers(mut self, records: &Rrsets, is_selected: impl Fn(&Name) -> bool) -> Self {
         for ((name, rtype), _) in records.grants() {
-            if *rtype == Rtype::TXT && Self::is_delegated(delegates, name, *rtype) {
+            if !RecordKind::of(name, *rtype).is_some_and(RecordKind::is_grant) && is_selected(name) {
                 self.0.entry(name.clone()).or_default();
             }
         }
         self
+    }
+
+    /// Whether this record grants nothing by its name, but can answer a challenge if an alias leads to it.
+    pub fn is_possible_answer(Record { name, rtype, rdata }: &Record) -> bool {
+        *rtype == Rtype::TXT && is_answer(rdata) && !RecordKind::of(name, *rtype).is_some_and(RecordKind::is_grant)
     }
 
     /// Whether one of `delegates` can use this RRset to answer or redirect the challenge of any alias that leads to it.

@@ -66,7 +66,8 @@ impl Step<'_> {
         let removed = protected.undelegate(|delegate| keys.contains(&delegate.key));
         let (mut aliases, mut examined) = (ChallengeAliases::default(), 0);
         if protected != title.protected() {
-            aliases = ChallengeAliases::of_title(&title.records).with_delegated_answers(&title.records, &removed);
+            let is_delegated = |name: &Name| ChallengeAliases::is_delegated(&removed, name, Rtype::TXT);
+            aliases = ChallengeAliases::of_title(&title.records).with_answers(&title.records, is_delegated);
             examined = sweep_cost(&title.records, &aliases);
             let reaches = |name: &Name, rtype| removed.iter().any(|it| it.may_have_written(titles, name, rtype));
             let swept = delete_grants(&mut next, &aliases, reaches, kept, context.rules);

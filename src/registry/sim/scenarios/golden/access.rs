@@ -253,25 +253,32 @@ fn a_delegate_behind_a_challenge_alias_keeps_no_certificate_or_prepared_order() 
 
 #[test]
 fn a_prepared_answer_behind_another_titles_alias_goes_with_the_delegate() {
-    for (title, case) in ["alice", "bob"].into_iter().flat_map(|it| [(it, "removed"), (it, "kept"), (it, "stolen")]) {
+    let cases = ["removed", "kept", "stolen", "stolen, kept"];
+    for (title, case) in ["alice", "bob"].into_iter().flat_map(|title| cases.map(|case| (title, case))) {
         let (log, client, target) = (&mut with_title(), Client::new(20), format!("auth.{title}"));
-        act(log, title, Action::Protect { protection: locked(&target, OWNER) }, &[OWNER, LOCK], "accepted");
+        // A thief of the owner key needs no delegation for the target.
+        let (scope, writer) =
+            if case.starts_with("stolen") { (format!("other.{title}"), OWNER) } else { (target.clone(), SERVER) };
+        act(log, title, Action::Protect { protection: locked(&scope, OWNER) }, &[OWNER, LOCK], "accepted");
         for (title, from, to) in [("alice", "_acme-challenge.www", "hop.bob"), ("bob", "hop", target.as_str())] {
             act(log, title, records(title, &[&format!("{from} CNAME {}", name(to))]), &[OWNER], "accepted");
         }
         let order = order_for(log, "www.alice");
         let prepared = ChallengeResponse::to_bytes(&response(log, &client, &order, "dns-01"));
         let text = ChallengeResponse::read(&prepared).unwrap().record.text;
-        act(log, title, records(title, &[&format!("auth TXT {text}")]), &[SERVER], "accepted");
+        act(log, title, records(title, &[&format!("auth TXT {text}")]), &[writer], "accepted");
         let rdata = [&[text.len() as u8], text.as_bytes()].concat();
-        let kept =
-            (case == "kept").then(|| GrantId::of_record(&name(&target), Rtype::TXT, &rdata)).into_iter().collect();
+        let kept = case
+            .ends_with("kept")
+            .then(|| GrantId::of_record(&name(&target), Rtype::TXT, &rdata))
+            .into_iter()
+            .collect();
         let request = match case {
-            "stolen" => AccessRequest::Stolen { protection: locked(title, NEW_OWNER), kept },
+            "stolen" | "stolen, kept" => AccessRequest::Stolen { protection: locked(title, NEW_OWNER), kept },
             _ => AccessRequest::Remove(Removal { delegates: vec![key(SERVER).public()], kept, ..Removal::default() }),
         };
         act(log, title, request.to_action(), &[OWNER, LOCK, NEW_OWNER], "accepted");
-        let expected = if case == "kept" { "accepted" } else { "challenge-not-met" };
+        let expected = if case.ends_with("kept") { "accepted" } else { "challenge-not-met" };
         assert_eq!(results(log, [prepared]), [expected], "{title}: {case}");
     }
 }

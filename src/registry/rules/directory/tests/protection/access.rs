@@ -410,7 +410,7 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
     lines.extend([format!("h{last}.auth TXT {answer}"), format!("h{last}.auth TXT a"), format!("auth TXT {answer}")]);
     lines.push(format!("outside TXT {answer}"));
     for others in [1, MAX_INLINE_RRSETS] {
-        for (removal, cnames) in [(remove(&[], &[SERVER]), 3), (stolen(&protected(), &[]), last)] {
+        for (removal, cnames, outside) in [(remove(&[], &[SERVER]), 3, 1), (stolen(&protected(), &[]), last, 0)] {
             let delegates = vec![Delegate { types: Vec::new(), ..delegate(SERVER, "auth") }];
             let mut case = Case::new(Protection { delegates, ..protected() });
             for action in [many(others), set(&Vec::from_iter(lines.iter().map(String::as_str)))] {
@@ -421,7 +421,8 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
             let records = &title(&case).records;
             assert_eq!(records.get(&below(&format!("h{last}.auth")), Rtype::TXT).unwrap().rdatas(), [vec![1, b'a']]);
             assert!(records.at(&below("auth")).is_empty());
-            assert_eq!(records.len(), others + cnames + 2);
+            assert_eq!(records.at(&below("outside")).len(), outside);
+            assert_eq!(records.len(), others + cnames + outside + 1);
         }
     }
 }
