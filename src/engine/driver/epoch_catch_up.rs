@@ -4,7 +4,7 @@
 //! closed the epoch proposes nothing there. It sends a notice instead: at the close, at every tick until the new epoch has
 //! signed a head, and with every answer to a head query, which each new link begins with.
 //!
-//! A replica asks the sender of a notice for the rest of its graph, at once and at every tick. The answer has the next rounds
+//! A replica asks the sender of a notice for the rest of its graph, at once and after each answer. The answer has the next rounds
 //! and the sender's [closing blocks](torrens_order::Order::closing_blocks), whose history is fetched by digest as usual. No later
 //! block references a closing block, so the bounds on twins could keep it out forever. They are therefore waived for such a
 //! sender if it is a member, except for its own blocks. Each member gets [`MAX_WAIVED_BLOCKS`] and [`MAX_WAIVED_BYTES`] for a
@@ -62,23 +62,25 @@ impl<H: Host> Replica<H> {
     pub(super) fn receive_epoch_notice(&mut self, from: ReplicaId, epoch: u64) -> Effects<H> {
         self.note_epoch_of(from, epoch);
         let is_new = epoch > self.machine.epoch() && self.catch_up.ahead.insert(from, (epoch, 0)).is_none();
-        if is_new && self.sync.is_none() { vec![self.fetch_rest(from)] } else { Vec::new() }
+        let is_due = is_new && self.sync.is_none() && self.pacer.fetches_closed_epoch(from);
+        if is_due { vec![self.fetch_rest(from)] } else { Vec::new() }
     }
 
     fn fetch_rest(&self, to: ReplicaId) -> Effect<H::Notice> {
         Effect::Send { to, message: PeerMessage::Fetch { refs: Vec::new(), above: self.order.quorum_round() } }
     }
 
-    /// Asks the peers that were ahead for their blocks and heads.
-    fn ask_those_ahead(&self) -> Effects<H> {
-        let ask = |&peer: &ReplicaId| [self.fetch_rest(peer)].into_iter().chain(self.heads.offer_head(peer));
-        self.catch_up.ahead.keys().flat_map(ask).collect()
+    /// Asks the peers that are ahead for their blocks. Call it at each tick.
+    pub(super) fn fetch_from_those_ahead(&mut self) -> Effects<H> {
+        let due: Vec<_> = self.catch_up.ahead.keys().filter(|peer| self.pacer.fetches_closed_epoch(**peer)).collect();
+        due.into_iter().map(|peer| self.fetch_rest(*peer)).collect()
     }
 
     /// Queries the peers that were ahead, after this replica has closed an epoch. Until now it dropped their messages
     /// of the next epoch.
     pub(super) fn catch_up_on_close(&mut self) -> Effects<H> {
-        let (effects, own) = (self.ask_those_ahead(), self.machine.epoch());
+        let ask = |&peer: &ReplicaId| [self.fetch_rest(peer)].into_iter().chain(self.heads.offer_head(peer));
+        let (effects, own) = (self.catch_up.ahead.keys().flat_map(ask).collect(), self.machine.epoch());
         self.catch_up.ahead.retain(|_, (epoch, _)| *epoch > own);
         effects
     }
@@ -88,7 +90,7 @@ impl<H: Host> Replica<H> {
             *age += 1;
             *age <= CROSSING_PATIENCE
         });
-        let mut effects = self.ask_those_ahead();
+        let mut effects: Effects<H> = self.catch_up.ahead.keys().flat_map(|&it| self.heads.offer_head(it)).collect();
         if self.heads.newest().map_or(0, |newest| newest.head.epoch) < self.machine.epoch() && !self.is_unproven() {
             effects.push(Effect::Broadcast(self.epoch_notice()));
         }

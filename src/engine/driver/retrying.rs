@@ -59,6 +59,7 @@ impl<H: Host> Replica<H> {
                 effects.extend(self.repeat_block());
             }
             effects.extend(self.retry_fetches(dropped));
+            effects.extend(self.fetch_from_those_ahead());
             effects.extend(self.retry_queries());
         }
         effects.extend(self.pacer.take_probes().map(|(to, message)| Effect::Send { to, message }));

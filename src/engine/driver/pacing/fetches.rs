@@ -45,6 +45,8 @@ pub(super) struct Fetches {
     deferred: BTreeMap<Wanted, Deferred>,
     /// The ticks for which requests wait, and the tick at which that ends.
     patience: Option<(u64, u64)>,
+    /// A mark behind the answers to the last request for a closed epoch. Their number varies, so they are not counted.
+    closed_epoch: Mark,
 }
 
 struct Request {
@@ -71,6 +73,7 @@ impl Fetches {
     pub fn reset(&mut self) {
         self.unanswered.clear();
         self.patience = None;
+        self.closed_epoch = Mark::default();
     }
 
     /// Forgets the requests that the peer has ignored or never received.
@@ -80,6 +83,11 @@ impl Fetches {
 }
 
 impl Link {
+    /// Another thread of the peer serves blocks, so the echo of the very next probe can overtake the answer.
+    fn behind_answer(&self) -> Mark {
+        Mark(self.probes.position().0 + 1)
+    }
+
     fn request(&mut self, wanted: Vec<Wanted>, above: u64, tick: u64) -> PeerMessage {
         let mut refs = Vec::new();
         for wanted in &wanted {
@@ -88,8 +96,7 @@ impl Link {
                 refs.push(*reference);
             }
         }
-        // Another thread of the peer serves blocks, so the echo of the very next probe can overtake the answer.
-        let mark = Mark(self.probes.position().0 + 1);
+        let mark = self.behind_answer();
         if self.fetches.unanswered.len() < MAX_FETCH_COST as usize {
             self.fetches.unanswered.push_back(Request { wanted, tick, mark });
         }
@@ -147,6 +154,18 @@ impl Pacer {
                 above;
         }
         None
+    }
+
+    /// Whether to ask `peer` for the rest of an epoch that it has closed. The caller retries at each tick. Such a request
+    /// never waits for another peer or delays one, because anyone can claim to be ahead.
+    pub fn fetches_closed_epoch(&mut self, peer: ReplicaId) -> bool {
+        let link = self.link(peer);
+        link.probes.request();
+        let is_due = link.probes.has_passed(link.fetches.closed_epoch) && link.asked_at(Wanted::Range).is_none();
+        if is_due {
+            link.fetches.closed_epoch = link.behind_answer();
+        }
+        is_due
     }
 
     /// Whether a request to `peer` that has waited `since` that tick should still wait for the answer to an equal one.

@@ -93,3 +93,16 @@ fn pipelined_requests_do_not_overlap() {
     assert_eq!(fetch(&[BLOCK, next]), Some(PeerMessage::Fetch { refs: vec![next], above: BLOCK.round }));
     assert_eq!(fetch(&[BLOCK, next]), None);
 }
+
+#[test]
+fn a_closed_epoch_is_requested_again_only_after_its_answers_have_arrived() {
+    let (pacer, is_sent) = (&mut Pacer::default(), |it: &mut Pacer| it.fetches_closed_epoch(SLOW));
+    assert!(is_sent(pacer));
+    assert!(pacer.fetch(FAST, &[], 0, Urgency::First).is_some(), "a false notice delays no other request");
+    assert!(!pacer.fetches_closed_epoch(FAST), "the same blocks are in flight");
+    pacer.answered(SLOW, 0, true);
+    assert_eq!(ticks_until(pacer, FAST, is_sent), None, "the closing blocks follow in a second answer");
+    assert_eq!(ticks_until(pacer, SLOW, is_sent), Some(1));
+    pacer.connected(SLOW);
+    assert!(is_sent(pacer));
+}
