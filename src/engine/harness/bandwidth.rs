@@ -38,7 +38,7 @@ impl Bandwidth {
     }
 
     /// The links whose queues need more than a second to drain.
-    pub(crate) fn backlogged(&self, now: Micros) -> Vec<(usize, usize)> {
+    pub fn backlogged(&self, now: Micros) -> Vec<(usize, usize)> {
         self.queues.iter().filter(|(_, queue)| queue.busy_until > now + 1000 * MS).map(|(link, _)| *link).collect()
     }
 
