@@ -369,6 +369,8 @@ impl Store for RocksStore {
         let checkpoint = Checkpoint::new(&self.reader.database);
         let made = checkpoint.and_then(|checkpoint| checkpoint.create_checkpoint(copy_path(&self.home, height)));
         made.map_err(|error| database_error(&self.home, &error))?;
+        // The checkpoint has flushed and freed the write buffers.
+        heap::trim();
         let overlapped = self.reader.overlap_newest_blocks();
         self.failed = overlapped.is_err();
         overlapped

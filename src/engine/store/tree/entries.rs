@@ -43,6 +43,10 @@ impl Slots {
         while self.len() > length {
             self.pop_if(|_| true);
         }
+        // Short-lived rows visit every bucket, so the capacities of small buckets would creep up to a whole chunk.
+        if self.full.is_empty() {
+            self.last.shrink_to_fit();
+        }
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Entry> {
@@ -149,6 +153,7 @@ mod tests {
                 (Err(_), false) => entries = Entries::new(entries.slots),
             }
             assert!(entries.iter().map(|entry| (&entry.place, &entry.bytes)).eq(&model));
+            assert!(entries.len() > CHUNK || entries.slots.last.capacity() == entries.len());
         }
     }
 }
