@@ -268,11 +268,9 @@ fn a_prepared_answer_behind_another_titles_alias_goes_with_the_delegate() {
         let text = ChallengeResponse::read(&prepared).unwrap().record.text;
         act(log, title, records(title, &[&format!("auth TXT {text}")]), &[writer], "accepted");
         let rdata = [&[text.len() as u8], text.as_bytes()].concat();
-        let kept = case
-            .ends_with("kept")
-            .then(|| GrantId::of_record(&name(&target), Rtype::TXT, &rdata))
-            .into_iter()
-            .collect();
+        let alias = GrantId::of_record(&name("_acme-challenge.www.alice"), Rtype::CNAME, name("hop.bob").as_wire());
+        let answer = case.ends_with("kept").then(|| GrantId::of_record(&name(&target), Rtype::TXT, &rdata));
+        let kept = answer.into_iter().chain([alias]).collect();
         let request = match case {
             "stolen" | "stolen, kept" => AccessRequest::Stolen { protection: locked(title, NEW_OWNER), kept },
             _ => AccessRequest::Remove(Removal { delegates: vec![key(SERVER).public()], kept, ..Removal::default() }),
