@@ -447,6 +447,9 @@ impl Backend for Api {
             (Standing::Joining(_), _) => {
                 "this replica is joining and is copying the state: query another replica".into()
             }
+            _ if self.jobs.divergence.must_hide_zones() => {
+                "this replica's history conflicts with that of other members: query another replica".into()
+            }
             _ => "this replica lost its state and is restoring it by state sync: query another replica".into(),
         })
     }

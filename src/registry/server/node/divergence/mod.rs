@@ -13,6 +13,7 @@ use crate::config::file;
 use torrens_client::report::health::Finding;
 use torrens_link::internal::durable;
 pub(crate) use torrens_machine::internal::divergence::{Committees, History, Verdict};
+use torrens_order::epoch_of;
 
 /// Present in the data directory while the verdict is [`Verdict::Diverged`].
 const MARKER_FILE: &str = "diverged";
@@ -32,6 +33,25 @@ struct State {
     is_reloaded: bool,
     /// Whether a recovery decision has given up part of the history. The members' answers cannot change that.
     is_superseded: bool,
+    /// Whether the verified configuration has a recovery decision that the database has not reached.
+    has_missed_decision: bool,
+}
+
+impl State {
+    /// Compares the round of the last stored commit with the epoch of the latest verified decision.
+    fn note_progress(&mut self, round: u64, recovery_epoch: u64) {
+        self.has_missed_decision = epoch_of(round) < recovery_epoch;
+    }
+
+    fn must_hide_zones(&self) -> bool {
+        match self.verdict {
+            // The core thread's fence decides, because it also detects a decision that was itself lost.
+            Verdict::Consistent => false,
+            // The core thread has paused, possibly before it learned of the decision.
+            Verdict::Disputed => self.has_missed_decision,
+            Verdict::Diverged => true,
+        }
+    }
 }
 
 impl Divergence {
@@ -52,6 +72,10 @@ impl Divergence {
 
     pub fn has_diverged(&self) -> bool {
         self.verdict() == Verdict::Diverged
+    }
+
+    pub fn must_hide_zones(&self) -> bool {
+        self.state().must_hide_zones()
     }
 
     /// Records that f + 1 members have sent the core thread a conflicting state root. They may run a release that does
@@ -81,8 +105,13 @@ impl Divergence {
             Verdict::Disputed => {
                 let others =
                     if state.dissenters.is_empty() { "other members".into() } else { state.dissenters.join(", ") };
+                let service = if state.must_hide_zones() {
+                    "and, because it missed a recovery decision, has stopped answering DNS queries"
+                } else {
+                    "but still answers queries"
+                };
                 (
-                    format!("conflicts with that of {others}, so the replica has paused but still answers queries"),
+                    format!("conflicts with that of {others}, so the replica has paused {service}"),
                     "start all members. If no history has a quorum, agree on the one to keep, and start the other \
                      replicas once with --lost-disk; see TorrensHistoryConflict in the runbook",
                 )
@@ -120,5 +149,36 @@ fn save(data: &Path, verdict: Verdict) -> anyhow::Result<()> {
     match durable::remove_file(&marker(data)) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error.into()),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Divergence;
+    use torrens_order::base_round;
+
+    #[test]
+    fn a_conflict_and_a_missed_decision_hide_the_zones_in_either_order() {
+        let conflict: fn(&Divergence) = Divergence::report_conflict;
+        let decision: fn(&Divergence) = |divergence| divergence.state().note_progress(900, 7);
+        for [first, second] in [[conflict, decision], [decision, conflict]] {
+            let divergence = Divergence::default();
+            first(&divergence);
+            assert!(!divergence.must_hide_zones());
+            second(&divergence);
+            assert!(divergence.must_hide_zones() && !divergence.has_diverged());
+            assert!(divergence.why_not_ready().unwrap().contains("stopped answering"));
+        }
+    }
+
+    #[test]
+    fn a_disputed_replica_that_missed_no_decision_keeps_answering() {
+        for (round, recovery_epoch) in [(900, 0), (base_round(7), 7), (base_round(8) + 1, 7)] {
+            let divergence = Divergence::default();
+            divergence.report_conflict();
+            divergence.state().note_progress(round, recovery_epoch);
+            assert!(!divergence.must_hide_zones());
+            assert!(divergence.why_not_ready().unwrap().contains("still answers"));
+        }
     }
 }

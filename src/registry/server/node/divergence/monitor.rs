@@ -19,6 +19,7 @@ use torrens_core::committee::{Committee, ReplicaId};
 use torrens_dns::ViewHandle;
 use torrens_link::peer::{MeshHandle, PeerEvent, Sink, Slot};
 use torrens_machine::internal::divergence::{Committees, Gate, Members, Monitor, PROBE, Reaction, is_comparison};
+use torrens_machine::storage::recovery::stored_progress;
 use torrens_runtime::core_thread::fresh_randomness;
 use torrens_runtime::internal::catch_panic;
 use torrens_state::message::PeerMessage;
@@ -94,7 +95,7 @@ impl Inbox {
         let Self { sender, events, gate, core } = self;
         let mut worker = Worker {
             saved: parts.jobs.divergence.verdict(),
-            logged: Verdict::Consistent,
+            logged: (Verdict::Consistent, false),
             parts,
             reader,
             mesh,
@@ -130,7 +131,8 @@ struct Worker {
     core: Sink,
     gate: SharedGate,
     monitor: Monitor,
-    logged: Verdict,
+    /// The last logged verdict, and whether the zones were hidden.
+    logged: (Verdict, bool),
     saved: Verdict,
 }
 
@@ -188,7 +190,12 @@ impl Worker {
     /// Updates the verdict, and applies it.
     fn judge(&mut self) {
         let (members, mesh, Parts { jobs, view, data, .. }) = (self.members(), &self.mesh, &self.parts);
+        let recovery_epoch = self.parts.configurations.borrow().configuration.recovery_epoch();
+        let progress = stored_progress(&**self.reader.load());
         let mut state = jobs.divergence.state();
+        if let Ok(progress) = progress {
+            state.note_progress(progress.round, recovery_epoch);
+        }
         if take(&mut state.is_reloaded) {
             self.monitor = Monitor::new(fresh_randomness());
         }
@@ -205,21 +212,22 @@ impl Worker {
             .iter()
             .map(|seat| mesh.label(members.peers[seat.index()]))
             .collect();
+        let must_hide = state.must_hide_zones();
         drop(state);
 
-        if verdict == Verdict::Diverged && !view.load().withheld {
+        if must_hide && !view.load().withheld {
             view.store(Arc::new(View::withheld()));
         }
         if verdict != self.saved {
             match save(data, verdict) {
                 Ok(()) => self.saved = verdict,
-                Err(error) if verdict != self.logged => {
+                Err(error) if verdict != self.logged.0 => {
                     tracing::warn!(%error, "cannot record the divergence; retrying")
                 }
                 Err(_) => {}
             }
         }
-        if std::mem::replace(&mut self.logged, verdict) != verdict {
+        if std::mem::replace(&mut self.logged, (verdict, must_hide)) != (verdict, must_hide) {
             match jobs.divergence.why_not_ready() {
                 Some(why) => tracing::error!("{why}"),
                 None => tracing::info!("a quorum shares this replica's commit history again"),

@@ -246,7 +246,7 @@ impl Process for RegistryProcess {
 
 impl RegistryProcess {
     fn is_cut_off(&self) -> bool {
-        self.configurations.borrow().is_cut_off() || self.published.jobs.divergence.has_diverged()
+        self.configurations.borrow().is_cut_off() || self.published.jobs.divergence.must_hide_zones()
     }
 
     /// Lets a replica that missed epochs verify the current state roots.

@@ -161,7 +161,7 @@ impl Unloaded<'_> {
     }
 
     fn must_hide_zones(&self) -> bool {
-        self.membership.active().is_cut_off() || self.comparison.jobs.divergence.has_diverged()
+        self.membership.active().is_cut_off() || self.comparison.jobs.divergence.must_hide_zones()
     }
 
     async fn serve_zones(&self, store: &RocksStore) {

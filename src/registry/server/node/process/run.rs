@@ -316,7 +316,7 @@ async fn serve(
     });
     let mut catalog = secondaries::Catalog::new(&config.dns_secondaries, &genesis);
     let prepublication = Prepublication::load(home, &replica.view());
-    if !jobs.divergence.has_diverged() {
+    if !jobs.divergence.must_hide_zones() {
         loading.store(Arc::new(prepublication.apply(catalog.extend(replica.view(), replica.machine()))));
     }
     let (snapshot, readers) = watch::channel(Arc::new(replica.snapshot()));
