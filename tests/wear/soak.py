@@ -7,8 +7,8 @@ every step. The fourth never does, so that it shows leaks.
 Consensus needs the last 40,000 rounds, or else the previous epoch. There are thus two ways to let blocks expire: one
 long epoch, or a refresh of the key shares in every step, which is much cheaper.
 
-Serving a checkpoint fills a cache, whose memory the allocator keeps for reuse. The fourth member serves one in every
-pass, so that only a leak raises its memory again.
+A replica returns its write buffers and free heap to the system at each checkpoint, so every sample follows one. The
+fourth member also serves a checkpoint in every pass, which fills a further cache.
 """
 
 import math
@@ -118,6 +118,16 @@ class Soak:
         self.bench("cert", 2, "certificates_issued", self.metric("certificates_issued") + 2 * 16)
         self.bench("update", 1, "abcast_round", until_round)
 
+    def await_checkpoint(self) -> None:
+        height, copies = self.metric("abcast_height"), self.veteran.directory / "data/copies"
+
+        def is_made() -> bool:
+            # An idle cluster makes no checkpoint.
+            self.bench("update", 1, "operations_executed", self.metric("operations_executed") + 1)
+            return any(copy.name.isdigit() and int(copy.name) > height for copy in copies.iterdir())
+
+        wait.until("the next checkpoint", is_made, 180, interval=5)
+
     def refresh(self) -> None:
         epoch = self.metric("epoch")
         self.cluster.pass_proposal("refresh")
@@ -213,6 +223,9 @@ def run(lab: Lab, scale: int, changes_epochs: bool, samples_file: Path) -> None:
         if changes_epochs:
             soak.refresh()
         soak.work(EPOCH_ROUNDS if changes_epochs else step * STEP_ROUNDS)
+        # An epoch change includes a checkpoint.
+        if not changes_epochs:
+            soak.await_checkpoint()
         sample = soak.sample(restart_seconds)
         print(growth.format_row(sample), flush=True)
         if step == steps - 3:
