@@ -270,24 +270,24 @@ fn a_recovered_name_is_restored_and_a_stale_preview_is_refused() {
     user.sees(&["changed-by-others"]);
     user.activate("Include changes");
     user.review(&["192.0.2.66"]);
-    bed.run_with(&format!("title add {NAME} --key new.key --state other"), &["www A 192.0.2.67"]).ok();
-    user.activate("Sign");
-    user.sees(&["preview-outdated"]);
-    user.activate("Close");
-    assert_eq!(title(&bed)["records"].as_array().unwrap().len(), 2);
-    user.activate("Undo");
-    user.activate("Review");
-    user.sees(&["changed-by-others"]);
-    user.activate("Include changes");
-    user.review(&["192.0.2.67"]);
     user.sign();
     assert_eq!(title(&bed)["records"], json!([format!("www.{NAME}. 3600 IN A 192.0.2.1")]));
 
+    // A deletion does not depend on the other records of its RRset, but a replacement does.
     user.activate("Remove www");
     user.sees(&["1 removed"]);
     bed.run_with(&format!("title add {NAME} --key new.key"), &["www A 192.0.2.2"]).ok();
     user.sign();
     assert_eq!(title(&bed)["records"], json!([format!("www.{NAME}. 3600 IN A 192.0.2.2")]));
+    user.sees(&["www\tA\t3600\t192.0.2.2"]);
+    user.activate("Edit www A");
+    user.fill("IPv4 address", "192.0.2.3");
+    user.review(&["1 removed, 1 added"]);
+    bed.run_with(&format!("title add {NAME} --key new.key"), &["www A 192.0.2.4"]).ok();
+    user.activate("Sign");
+    user.sees(&["preview-outdated"]);
+    user.activate("Close");
+    assert_eq!(title(&bed)["records"].as_array().unwrap().len(), 2);
 
     let csr = openssl(&bed, "req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj / -keyout tls.key");
     user.activate("Get a certificate");
