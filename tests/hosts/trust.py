@@ -227,7 +227,9 @@ class Scenario:
                 host.output(f"{AS_USER} {lookup}")
 
     def planned_rollovers(self) -> None:
-        hosts, first_root = [*self.hosts, self.upgraded], self.cluster.members[0].directory / "trust/ca.pem"
+        hosts, first_root = [*self.hosts, self.upgraded], self.lab.directory / "first-root.pem"
+        # The replica updates its own copy.
+        first_root.write_text((self.cluster.members[0].directory / "trust/ca.pem").read_text())
 
         def update() -> None:
             equal(concurrently(Workstation.update, hosts), ["0"] * len(hosts), "the services' exit statuses")
