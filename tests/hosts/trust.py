@@ -134,6 +134,8 @@ class Scenario:
         # update-ca-certificates runs openssl just before it replaces the bundle.
         host.write("/usr/local/bin/openssl", "#!/bin/sh\nsystemctl kill --signal=KILL installer\n", 0o755)
         host.fails(f"systemd-run --wait --collect --unit=installer {self.command} --yes", "KILL")
+        # A kill during a write leaves such a file.
+        host.write("/etc/systemd/system/.torrens-trust.service.0123456789abcdef.part", "[Unit]")
         host.run("rm /usr/local/bin/openssl; torrens trust uninstall")
         self.check_restored(host)
 

@@ -103,6 +103,7 @@ impl Installation {
 
         system::stop_removed_units(&self.pending, wanted)?;
         for path in &self.pending {
+            remove_partial_copies(path);
             match wanted.get(path) {
                 Some(text) => write(path, text.as_bytes(), 0o644)?,
                 None if path.exists() => durable::remove_file(path).with_context(|| path.display().to_string())?,
@@ -123,6 +124,16 @@ impl Installation {
             let _ = fs::remove_dir(directory);
         }
         durable::remove_dir_all(Path::new(DIRECTORY)).context(DIRECTORY)
+    }
+}
+
+/// Removes the temporary files of interrupted writes to `path`. Nothing reads them, so a failure is ignored.
+fn remove_partial_copies(path: &Path) {
+    let prefix = format!(".{}.", path.file_name().unwrap_or_default().display());
+    for entry in fs::read_dir(durable::parent(path)).into_iter().flatten().flatten() {
+        if entry.file_name().to_str().is_some_and(|name| name.starts_with(&prefix) && name.ends_with(".part")) {
+            let _ = fs::remove_file(entry.path());
+        }
     }
 }
 
