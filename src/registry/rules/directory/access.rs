@@ -7,6 +7,7 @@
 //! | `request` | the requests that remove access |
 //! | `recent` | which overtaken operations still apply |
 //! | `blocked` | compromised TLS keys |
+//! | `alias_targets` | where aliases led the challenges of a certificate |
 //! | `consents` | removed ACME consents |
 //! | `store` | how that state is stored |
 
