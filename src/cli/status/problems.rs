@@ -72,10 +72,12 @@ pub(in crate::cli) fn list(troubles: &[Trouble], names: &MemberNames) -> String 
     if entries.is_empty() { entries } else { format!("\nProblems:\n{entries}") }
 }
 
-/// With a capital letter and a full stop.
+/// Adds a full stop, and capitalises an ordinary first word. A DNS name, path, key or other identifier keeps its case.
 pub(in crate::cli) fn sentence(text: &str) -> String {
     let mut characters = text.trim_end_matches('.').chars();
-    let first = characters.next().map(|first| first.to_ascii_uppercase());
+    let word = text.split_whitespace().next().unwrap_or_default().trim_end_matches([',', ':', ';']);
+    let is_ordinary = word.chars().all(|it| matches!(it, 'a'..='z' | '\'' | '-'));
+    let first = characters.next().map(|first| if is_ordinary { first.to_ascii_uppercase() } else { first });
     first.into_iter().chain(characters).chain(['.']).collect()
 }
 
@@ -85,4 +87,18 @@ pub(in crate::cli) fn to_json(troubles: &[Trouble], names: &MemberNames) -> Valu
         json!({ "replica": replica.map(|seat| seat.0), "name": name, "what": names.annotate(what), "remedy": remedy })
     };
     troubles.iter().map(object).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::sentence;
+
+    #[test]
+    fn a_sentence_keeps_the_case_of_a_leading_identifier() {
+        for word in ["www.alice.example", "example.", "secrets.key:", "keys/root", "ed25519:ab", "log_days"] {
+            assert_eq!(sentence(&format!("{word} has changed")), format!("{word} has changed."));
+        }
+        assert_eq!(sentence("otherwise, wait."), "Otherwise, wait.");
+        assert_eq!(sentence("off-site backups fail"), "Off-site backups fail.");
+    }
 }

@@ -8,7 +8,9 @@ const day = new Intl.DateTimeFormat(undefined, { dateStyle: "medium" });
 
 export const count = (number) => NUMBERS[number] ?? whole.format(number);
 export const digits = (number) => whole.format(number);
-export const upper = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** Capitalises an ordinary first word. A DNS name, path, key or other identifier keeps its case. */
+export const upper = (text) => text.replace(/^[a-z](?=[a-z'’-]*[,:;]*(\s|$))/, (first) => first.toUpperCase());
 
 /** Without the root's dot: people write names so. */
 export const plain = (name) => (name.length > 1 && name.endsWith(".") ? name.slice(0, -1) : name);
