@@ -90,6 +90,10 @@ impl Members {
     fn assert_reserved(&self, id: u8) {
         self.run(&format!("torrens title register ns{id}.names.example --key plan.registry.key")).refused("reserved");
         self.run(&format!("torrens title show ns{id}.names.example")).refused("is reserved for a member's host");
+        for (label, expected) in [(format!("ns{id}"), true), (format!("www.ns{id}"), true), ("free".into(), false)] {
+            let lookup = format!("curl -sSf http://{ADDRESS}:5314/v1/lookup/{label}.names.example");
+            self.await_output(&lookup, |out| out.contains(&format!("\"reserved_for_host\":{expected}")));
+        }
     }
 }
 

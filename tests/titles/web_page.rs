@@ -19,6 +19,16 @@ use crate::support::{Steps, eventually};
 /// A name and a text that are markup to whoever takes them for it.
 const HOSTILE_NAME: &str = "<img/src=x>";
 const HOSTILE_TEXT: &str = "<script>alert(1)</script><img src=x onerror=alert(1)>";
+/// Rewrites lookups, because a testbed reserves no host. `cluster::member_names` checks that replicas set the field.
+const RESERVE_ALL: &str = r#"{
+    const original = fetch;
+    globalThis.fetch = async (url, options) => {
+        const response = await original(url, options);
+        if (!url.startsWith('/v1/lookup/')) return response;
+        return new Response((await response.text()).replace('"reserved_for_host":false', '"reserved_for_host":true'), response);
+    };
+    true
+}"#;
 
 #[test]
 #[ignore = "long"]
@@ -43,6 +53,14 @@ fn the_page_shows_live_changes_to_the_cluster_and_to_a_name() {
     browser.shows(&["records set: TXT, <img/src=x> A"]);
     nothing_is_inaccessible(&mut browser);
     browser.eval("globalThis.neverLeft = true");
+
+    steps.next("a message keeps the case of a leading identifier");
+    let mut upper = |text: &str| browser.eval(&format!("import('/page/words.js').then((it) => it.upper({text:?}))"));
+    for text in ["www.alice.example. A has just changed", "example. is full", "alice.key: no file", "ed25519:ab signs"]
+    {
+        assert_eq!(upper(text), text);
+    }
+    assert_eq!(upper("line 2: no type"), "Line 2: no type");
 
     steps.next("a name, by the keyboard alone");
     browser.types("/ali");
@@ -88,6 +106,11 @@ fn the_page_shows_live_changes_to_the_cluster_and_to_a_name() {
     signal(bed.pid(3), "CONT");
     browser.shows(&["Three of four replicas are online."]);
     assert_eq!(browser.eval("neverLeft"), true, "without a reload");
+
+    steps.next("a name that is reserved for a member's host");
+    browser.eval(RESERVE_ALL);
+    look_up(&mut browser, "ns9.names.example", &["This name is reserved for a member’s host."]);
+    look_up(&mut browser, "www.ns9.names.example", &["ns9.names.example is reserved for a member’s host."]);
 
     steps.next("what the browser noted");
     assert!(browser.requests.iter().all(|url| url.starts_with(&format!("\"{page}"))), "{:?}", browser.requests);

@@ -12,6 +12,7 @@ import { plain } from "./words.js";
  * @property {string} zone
  * @property {string | null} title
  * @property {"anyone" | "invited" | "registry" | null} open_to
+ * @property {boolean} reserved_for_host
  * @property {{name: string, type: string} | null} source
  */
 

@@ -121,11 +121,13 @@ function outside(name, cluster) {
 
 const OPEN_TO = { anyone: "Registration is first come, first served.", invited: "Registration needs an invitation.", registry: "Registration needs the registry’s signature." };
 
-function standing({ name, zone, title, open_to: openTo }, isRegistered, exists) {
+function standing({ name, zone, title, open_to: openTo, reserved_for_host: isReserved }, isRegistered, exists) {
   if (!title) return ["A zone served by this cluster. Each name registered under it has its own page."];
   if (isRegistered) return name === title ? [] : ["Part of ", nameLink(title), "."];
   if (exists) return ["The operators of ", nameLink(zone), " manage this name."];
-  return [name === title ? "This name" : nameLink(title), " is not registered. ", OPEN_TO[openTo] ?? "It is not available for registration."];
+  const subject = name === title ? "This name" : nameLink(title);
+  if (isReserved) return [subject, " is reserved for a member’s host."];
+  return [subject, " is not registered. ", OPEN_TO[openTo] ?? "It is not available for registration."];
 }
 
 function redirection({ name, source }) {

@@ -62,6 +62,8 @@ struct Lookup {
     title: Option<Name>,
     /// Who may register `title`, if anyone can.
     open_to: Option<OpenTo>,
+    /// Whether the host of a current, new or former member prevents the registration of `title`.
+    reserved_for_host: bool,
     /// The first RRset at the name, or the delegation, DNAME or wildcard that answers for it.
     source: Option<Source>,
     /// When key changes and transfers of `title` take effect, as sentences. Empty unless it is registered.
@@ -82,8 +84,12 @@ async fn lookup(
     Ok(Json(api.answer(|snapshot| {
         let zone = zone_of(&snapshot.directory, &name)?;
         let title = snapshot.directory.title_name(&zone.apex, &name);
+        let hosts = snapshot.directory.member_hosts();
+        let reserved_for_host =
+            title.as_ref().is_some_and(|title| hosts.within(title).any(|(host, _)| hosts.held(host).is_some()));
         Some(Lookup {
             open_to: title.as_ref().and_then(|title| open_to(snapshot, zone, title)),
+            reserved_for_host,
             source: source(&snapshot.directory, zone, &name),
             decisions: title.as_ref().and_then(|title| access::decisions(snapshot, title)).unwrap_or_default(),
             zone: zone.apex.clone(),
