@@ -5,15 +5,19 @@ use rand_core::SeedableRng;
 
 use super::fixture::Owner;
 use super::world::World;
+use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Row;
 use torrens_driver::FarBehind;
 use torrens_harness::world::{Backup, Decisions, Lifecycle};
 use torrens_machine::host::RegistryReplica;
+use torrens_machine::machine::Machine as RegistryMachine;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::protection::{KeySet, Protection};
 use torrens_registry::governance::Change;
 use torrens_state::Machine;
-use torrens_state::decision::{Refusal, Submission};
+use torrens_state::decision::{self, Refusal, Submission};
 use torrens_state::envelope::seal;
 use torrens_state::message::PeerMessage;
 
@@ -333,4 +337,43 @@ fn a_recovery_from_busy_backups_keeps_what_they_have() {
 #[ignore = "long"]
 fn many_recoveries_from_busy_backups_keep_what_they_have() {
     (2..40).for_each(random_recovery);
+}
+
+/// The number of sharings for which `rows` record this origin.
+fn sharings_from(origin: Digest, rows: &[Row]) -> usize {
+    let value = Some(codec::encode(&origin));
+    rows.iter().filter(|row| row.key.starts_with(b"generated-key/") && row.value == value).count()
+}
+
+#[test]
+fn set_origin_marks_only_new_sharings_and_only_once() {
+    let world = World::new(1, &[0, 1, 2, 3]);
+    let (mut machine, _) = RegistryMachine::genesis(&world.fixture().genesis).unwrap();
+    let keys = &mut machine.core_mut().keys;
+    keys.request_blind();
+    assert!(!keys.take_rows().is_empty(), "the earlier sharing is stored");
+    let origins = [1, 2].map(|byte| Digest([byte; 32]));
+    for origin in origins {
+        keys.request_blind();
+        keys.set_origin(origin);
+    }
+    let rows = keys.take_rows();
+    assert_eq!(origins.map(|origin| sharings_from(origin, &rows)), [1, 1]);
+}
+
+#[test]
+fn a_sharing_that_starts_in_a_recovery_has_the_decision_as_its_origin() {
+    let mut world = founded(1);
+    world.register_title("kept");
+    world.restore_all(world.backups());
+    let mut terms = world.collect_approvals().decision.terms;
+    let digests = [1, 2].map(|nonce| {
+        terms.members[1].nonce = Some([nonce; 32]);
+        let (mut machine, _) = RegistryMachine::genesis(&world.fixture().genesis).unwrap();
+        // The request is not stored yet, so it belongs to the decision's commit.
+        machine.core_mut().keys.request_blind();
+        assert_eq!(sharings_from(terms.digest(), &decision::apply(&mut machine, &terms).rows), 1);
+        terms.digest()
+    });
+    assert_ne!(digests[0], digests[1], "two recoveries from one cut");
 }
