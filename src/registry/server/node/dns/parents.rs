@@ -22,6 +22,7 @@ use crate::limits::{PARENT_RETRY, PARENT_TIMEOUT};
 use crate::node::api::Api;
 use crate::node::process::core::Request;
 use torrens_client::input::durations;
+use torrens_core::internal::Backoff;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::governance::Statement;
@@ -71,7 +72,7 @@ async fn watch(parent: Parent, api: Arc<Api>) {
             });
             delay = match (&set, &latest) {
                 (Ok(_), _) => interval,
-                (Err(_), Some((_, _, None))) => interval.min(delay * 2),
+                (Err(_), Some((_, _, None))) => Backoff::new(PARENT_RETRY, interval).after(delay),
                 (Err(_), _) => PARENT_RETRY,
             };
             latest = Some((request, Instant::now(), set.ok()));
