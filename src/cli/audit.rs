@@ -199,7 +199,7 @@ fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
                 pass.certificates,
             ));
             if pass.answers == 0 {
-                line("Warning: DNS was not audited.".into());
+                line("warning: DNS was not audited".into());
             }
         }
         (Some(root), false) => {
