@@ -6,7 +6,7 @@ from pathlib import Path
 
 from drills import terminal
 from drills.checks import concurrently, contains, equal, eventually
-from hosts import operators
+from hosts import operators, restart
 from hosts.container import Container
 from hosts.traffic import uninterrupted
 from hosts.upgrade import UpgradedWorkstation
@@ -43,6 +43,7 @@ class Scenario:
             self.failed_test_rolls_back,
             self.killed_installation,
             self.install,
+            self.restart_during_query,
             self.key_lookup,
             self.search_domains,
             self.upgrade,
@@ -154,6 +155,9 @@ class Scenario:
             equal(host.output(f"find {DIRECTORY} -name '*.lock' -perm /044"), "", "files that users can lock")
             equal(host.output(f"find {DIRECTORY} ! -name '*.lock' ! -perm -044"), "", "files that users cannot read")
         equal(self.lab.log("upstream").count(NAME), leaked, "queries that reached the network's resolver")
+
+    def restart_during_query(self) -> None:
+        restart.check_pending_query(self.hosts[0], NAME, self.server.address, self.cluster.members)
 
     def key_lookup(self) -> None:
         key = self.hosts[0].path("/root/.ssh/id_ed25519.pub")

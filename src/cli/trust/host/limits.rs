@@ -7,7 +7,9 @@ pub(super) const SELF_TEST_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const SELF_TEST_PAUSE: Duration = Duration::from_millis(250);
 /// How long to wait for one DNS response.
 pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Datagrams, and as many connections, that the relay serves at once.
+/// How long a restarted resolver may take to answer a held query. This is glibc's default timeout.
+pub(super) const HELD_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Datagrams, and as many connections, that the relay serves at once. Also the queries held during a restart.
 pub(super) const MAX_RELAYED: usize = 256;
 /// How often the relay asks while a zone changes so fast that no two replicas agree.
 pub(super) const RELAY_ATTEMPTS: usize = 3;

@@ -11,6 +11,7 @@ mod command;
 mod consent;
 mod exchange;
 mod files;
+mod held_queries;
 mod install;
 mod installation;
 mod limits;

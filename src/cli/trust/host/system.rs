@@ -8,13 +8,13 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use socket2::{Domain, Socket, Type};
 
 use super::command::{filter, has_program, output, run};
 use super::files::{
     Files, INTERFACE, RELAY, RELAY_ADDRESS, RELAY_SETTINGS, RESOLVED_ANCHORS, ROOTS, ROUTE, Resolver, SERVICE,
     STUB_ADDRESS, Settings, TIMER, UNBOUND_SETTINGS, UNITS, VALIDATOR, VALIDATOR_SETTINGS, unit_path,
 };
+use super::held_queries::HeldQueries;
 use super::{packages, route};
 use torrens_client::shell::shell_word;
 
@@ -170,17 +170,25 @@ pub(super) fn restart_outdated(files: &Files) -> Result<()> {
 fn reload_unbound() -> Result<()> {
     run("unbound-checkconf", &[])?;
     let is_confined = !output("unbound-checkconf", &["-o", "chroot"])?.is_empty();
-    control_unless_stopped(if is_confined { "restart" } else { "reload-or-restart" }, "unbound")
+    if is_stopped("unbound")? {
+        return Ok(());
+    }
+    control(if is_confined { "restart" } else { "reload-or-restart" }, "unbound")
 }
 
-/// systemd-resolved reads trust anchors only when it starts. A query to its closed port would fail at once, so a second
-/// socket holds the port meanwhile, and clients retry after their timeout.
+/// systemd-resolved 252 reads trust anchors only when it starts.
 fn restart_resolved() -> Result<()> {
-    let _placeholder = Socket::new(Domain::IPV4, Type::DGRAM, None).and_then(|socket| {
-        socket.set_reuse_address(true)?;
-        socket.bind(&SocketAddr::from((STUB_ADDRESS, 53)).into()).map(|()| socket)
-    });
-    control_unless_stopped("restart", "systemd-resolved")
+    const UNIT: &str = "systemd-resolved";
+    if is_stopped(UNIT)? {
+        return Ok(());
+    }
+    let held = HeldQueries::at(SocketAddr::from((STUB_ADDRESS, 53)));
+    control("restart", UNIT)?;
+    // Another program may own the port, which must not keep a withdrawn key in use.
+    if let Ok(held) = held {
+        held.forward();
+    }
+    Ok(())
 }
 
 fn update_root_store(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> {
@@ -207,8 +215,8 @@ fn update_root_store(changes: &BTreeSet<PathBuf>, wanted: &Files) -> Result<()> 
     Ok(())
 }
 
-fn control_unless_stopped(verb: &str, unit: &str) -> Result<()> {
-    if property(unit, "ActiveState")? == "inactive" { Ok(()) } else { control(verb, unit) }
+fn is_stopped(unit: &str) -> Result<bool> {
+    Ok(property(unit, "ActiveState")? == "inactive")
 }
 
 fn control(verb: &str, unit: &str) -> Result<()> {
