@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use rand_core::{OsRng, RngCore};
 use tokio::io::{AsyncRead, AsyncWrite, split};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_rustls::client::TlsStream;
 
 use super::about::About;
@@ -245,13 +246,19 @@ async fn send_queued(
     state: &Peer,
     about: &Mutex<About>,
 ) -> Result<Infallible, LinkError> {
-    let mut next_ping = Instant::now();
+    // One timer serves all messages until the next ping.
+    let mut next_ping = pin!(sleep_until(Instant::now()));
     let mut bytes = Vec::new();
     loop {
         bytes.clear();
         bytes.shrink_to(2 * WRITE_BATCH);
         let mut messages = 0;
-        if let Ok(message) = timeout_at(next_ping, state.outbox.pop()).await {
+        let first = tokio::select! {
+            biased;
+            message = state.outbox.pop() => Some(message),
+            () = &mut next_ping => None,
+        };
+        if let Some(message) = first {
             if message.due > Instant::now() {
                 sleep_until(message.due).await;
             }
@@ -264,9 +271,9 @@ async fn send_queued(
                 messages += 1;
             }
         }
-        if Instant::now() >= next_ping {
+        if Instant::now() >= next_ping.deadline() {
             Frame::Ping(about.lock().expect("no panic while it is locked").clone()).write(&mut bytes);
-            next_ping = Instant::now() + Duration::from_millis(PING_INTERVAL_MS);
+            next_ping.as_mut().reset(Instant::now() + Duration::from_millis(PING_INTERVAL_MS));
         }
         write_all(&mut link, &bytes).await?;
         state.counts.sent.add(messages);

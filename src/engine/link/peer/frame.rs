@@ -116,9 +116,10 @@ impl PartialFrame {
             return Err(FrameError::TooLong(length));
         }
         let length = length.checked_sub(1).ok_or(FrameError::Empty)?;
-        let mut frame = Self { kind: link.read_u8().await?, length, body: Vec::new() };
-        frame.read_more(link).await?;
-        Ok(frame)
+        let kind = link.read_u8().await?;
+        let mut body = vec![0; length.min(LINK_STEP)];
+        link.read_exact(&mut body).await?;
+        Ok(Self { kind, length, body })
     }
 
     pub async fn read_more(&mut self, link: &mut (impl AsyncRead + Unpin)) -> Result<(), FrameError> {

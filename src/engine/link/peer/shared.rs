@@ -89,7 +89,7 @@ impl Shared {
 
     pub fn current_peers(&self) -> impl Iterator<Item = (ReplicaId, &Peer)> {
         let ids: ReplicaSet = self.routes.borrow().peers.keys().copied().collect();
-        (0..).map(ReplicaId).zip(&self.peers).filter(move |(id, _)| ids.contains(*id))
+        ids.iter().filter_map(move |id| Some((id, self.peers.get(id.index())?)))
     }
 
     /// The set of peers that can be sent to.
