@@ -56,8 +56,7 @@ impl<H: Host> Replica<H> {
         self.answer_assignments();
         self.take_part_in_ecdsa(fresh, jobs);
         self.compare_clocks();
-        let due = self.is_due(now);
-        let Some(round) = self.order.next_round().filter(|_| due) else { return effects };
+        let Some(round) = self.order.next_round().filter(|_| self.is_due(now)) else { return effects };
         self.held_back = !self.held_back && self.is_previous_round_stale(now);
         let payload = if self.held_back { PayloadOf::<H>::default() } else { self.payload(round, fresh) };
         let proposed = self.order.propose(now, &payload.to_bytes()).into_iter().collect();
@@ -116,7 +115,7 @@ impl<H: Host> Replica<H> {
 
     /// Whether the next round is due.
     pub fn is_due(&self, now: Timestamp) -> bool {
-        self.is_voting() && (self.machine.has_work(self.likely(now)) || self.has_something_to_say(now))
+        self.is_voting() && (self.has_something_to_say(now) || self.machine.has_work(self.likely(now)))
     }
 
     /// The consensus time that a commit would probably have at the local time `now`.
@@ -126,14 +125,14 @@ impl<H: Host> Replica<H> {
 
     /// Whether this replica needs a round for its own requests, shares or blocks, apart from the work of the machine.
     pub fn has_something_to_say(&self, now: Timestamp) -> bool {
-        self.pool.wants_round(self.likely(now))
+        self.order.unfinished()
+            || self.pool.wants_round(self.likely(now))
             || !self.outbox.is_empty()
             || self.unrecorded_approvals().is_some()
             || !self.asked.is_empty()
             || self.machine.core().scheduler.ecdsa().is_some_and(|state| self.is_voting() && self.signer.enrols(state))
             || self.heads.wants_round(now)
             || self.seat.is_some_and(|me| self.host.wants_round(&self.machine, me))
-            || self.order.unfinished()
     }
 
     /// Fills a block. Requests have a fixed part of it, and shares take what is left.

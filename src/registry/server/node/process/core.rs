@@ -232,10 +232,12 @@ impl Process for RegistryProcess {
     }
 
     fn load(replica: &Replica) -> Load {
+        // This runs several times per turn, and both certificate queries can scan all timers of the state.
+        let has_certificates = torrens_state::Machine::core(replica.machine()).scheduler.pending_certificates() > 0;
         Load {
             unordered_bytes: replica.unordered_bytes(),
-            certificates: replica.awaited_certificates(),
-            nothing_else: replica.only_awaits_certificates(),
+            certificates: if has_certificates { replica.awaited_certificates() } else { 0 },
+            nothing_else: has_certificates && replica.only_awaits_certificates(),
         }
     }
 
