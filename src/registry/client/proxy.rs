@@ -1,6 +1,6 @@
 //! Reaches servers through the HTTP proxy in `HTTPS_PROXY`, with CONNECT (RFC 9110 §9.3.6).
 //!
-//! The proxy is an additional route. Callers [`race`] it against the direct one, so a broken proxy cannot break a
+//! The proxy is an additional route. Callers [`race()`] it against the direct one, so a broken proxy cannot break a
 //! connection that works without it. It is as untrusted as the rest of the network: TLS runs inside the tunnel, with the
 //! same pinned key. Links between replicas do not use this crate, and never use a proxy.
 
