@@ -2,6 +2,7 @@
 
 mod command_line;
 mod documented_commands;
+mod guides;
 mod migration;
 mod operators;
 mod owners;
