@@ -72,7 +72,8 @@ impl<H: Host> Replica<H> {
         let names: BTreeSet<&BlockRef> = refs.iter().collect();
         let (mut recent, _) = self.order.serve(refs, above, FETCH_ANSWER);
         recent.retain(|block| !names.contains(&block.reference()));
-        let chain = self.order.names_below(refs, above).take(MAX_ANSWERED_BLOCKS).collect();
+        let chain = self.order.names_below(refs, above).filter(|ancestor| !names.contains(ancestor));
+        let chain = chain.take(MAX_ANSWERED_BLOCKS).collect();
         BlocksAnswer::Named { chain, recent, named: refs.iter().map(found).collect() }
     }
 

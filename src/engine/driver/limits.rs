@@ -162,9 +162,9 @@ pub(crate) const MAX_BLOCK_REPEAT_TICKS: usize = 20;
 pub(crate) const MAX_TRACKED_RETRIES: usize = 1024;
 /// Ticks after which an answer counts as slow. The first can come at once, so two prove a whole interval.
 pub(crate) const SLOW_ANSWER_TICKS: u64 = 2;
-/// Bytes from which a slow answer without a new block delays later requests. A smaller one shows only distance.
-pub(crate) const MIN_WASTED_ANSWER: usize = 16 * 1024;
-/// The multiple of that delay for which it stays in force.
+/// The bytes that explain one tick of a link's delay: 256 kbit/s.
+pub(crate) const SLOWEST_BYTES_PER_TICK: u64 = 8 * 1024;
+/// How long a link counts as slow, as a multiple of the wait that its delay causes.
 pub(crate) const FETCH_PATIENCE_SPAN: u64 = 8;
 /// Ticks for which one peer's answer is awaited before a second peer is asked: for named blocks, and for a range of
 /// rounds, which can take a megabyte.
@@ -174,3 +174,9 @@ pub(crate) const RANGE_HEDGE_TICKS: u64 = 8;
 pub(crate) const MAX_FETCH_WAIT_TICKS: u64 = 20;
 /// Ticks after which a deferred request leaves without an echo. A link that is silent for so long is closed.
 pub(crate) const MAX_ECHO_TICKS: u64 = 120;
+/// Ticks after which a request counts as lost without an echo. The slowest usable link carries a full answer sooner.
+pub(crate) const MAX_ANSWER_TICKS: u64 = 480;
+/// Consecutive small answers after which a link no longer counts as slow.
+pub(crate) const MAX_SMALL_ANSWERS: u32 = 8;
+/// Ticks of a link's delay that distance can explain.
+pub(crate) const MAX_DISTANCE_TICKS: u64 = 4;

@@ -10,6 +10,7 @@
 //! | A request for blocks | The peer's earlier messages have arrived, and the blocks are still missing: [`fetches`] |
 //! | Any other message | The previous copy has arrived |
 
+mod backlog;
 mod fetches;
 pub(crate) mod probe;
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use self::backlog::Backlog;
 use self::fetches::Fetches;
 pub(crate) use self::fetches::Urgency;
 use self::probe::{Mark, Probes};
@@ -38,6 +40,7 @@ pub(crate) struct Pacer {
 #[derive(Default)]
 struct Link {
     probes: Probes,
+    backlog: Backlog,
     block: BlockRepeat,
     fetches: Fetches,
     /// The retries in flight, by digest. They get their mark at the next tick, when any answer is ahead of the echo.
@@ -77,9 +80,9 @@ impl Pacer {
 
     pub fn tick(&mut self) {
         self.tick += 1;
-        for Link { probes, retries, fetches, .. } in self.links.values_mut() {
+        self.probe_for_fetches();
+        for Link { probes, retries, .. } in self.links.values_mut() {
             retries.values_mut().filter(|mark| mark.is_none()).for_each(|mark| *mark = Some(probes.mark()));
-            fetches.tick(self.tick, probes);
         }
     }
 
@@ -87,18 +90,26 @@ impl Pacer {
     pub fn connected(&mut self, peer: ReplicaId) {
         let link = self.link(peer);
         link.probes.pass_all();
+        link.backlog = Backlog::default();
         link.block = BlockRepeat::default();
         link.retries.clear();
         link.fetches.reset();
     }
 
+    /// Records a message of `size` bytes, before it is handled.
+    pub fn received(&mut self, peer: ReplicaId, size: usize) {
+        let tick = self.tick;
+        self.link(peer).backlog.received(size, tick);
+    }
+
     /// Records an echo, and returns whether it is new.
     pub fn echoed(&mut self, peer: ReplicaId, mark: Mark) -> bool {
-        let Link { probes, retries, fetches, .. } = self.link(peer);
+        let Link { probes, backlog, retries, fetches, .. } = self.link(peer);
         if !probes.echoed(mark) {
             return false;
         }
         retries.retain(|_, mark| !mark.is_some_and(|mark| probes.has_passed(mark)));
+        backlog.echoed(probes);
         fetches.forget_unanswered(probes);
         true
     }
@@ -128,6 +139,10 @@ impl Pacer {
 
     /// The probes to send, after all other messages.
     pub fn take_probes(&mut self) -> impl Iterator<Item = (ReplicaId, PeerMessage)> {
-        self.links.iter_mut().filter_map(|(peer, link)| Some((*peer, link.probes.take()?.query())))
+        self.links.iter_mut().filter_map(|(peer, link)| {
+            let mark = link.probes.take()?;
+            link.backlog.probed(mark, self.tick);
+            Some((*peer, mark.query()))
+        })
     }
 }

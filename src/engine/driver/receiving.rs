@@ -24,6 +24,7 @@ impl<H: Host> Replica<H> {
         }
         self.linked.insert(from);
         let (size, before) = (message.size(), held(&self.order));
+        self.pacer.received(from, size);
         let effects = self.take(from, message);
         if held(&self.order) == before && self.sync.is_none() {
             self.peer_budgets.charge_useless(from, size);
@@ -44,7 +45,9 @@ impl<H: Host> Replica<H> {
             PeerMessage::Blocks(blocks) => {
                 let before = held(&self.order);
                 let mut effects: Effects<H> = blocks.iter().flat_map(|bytes| self.receive_block(from, bytes)).collect();
-                self.pacer.answered(from, blocks.iter().map(Vec::len).sum(), held(&self.order) != before);
+                if self.pacer.answered(from, blocks.iter().map(Vec::len).sum(), held(&self.order) != before) {
+                    effects.extend(self.release_fetches());
+                }
                 let more = self.seat_of(from).map_or_else(Vec::new, |seat| self.order.fetched(seat));
                 effects.extend(self.perform(more));
                 effects

@@ -85,9 +85,14 @@ impl<H: Host> Replica<H> {
             let rest = self.order.ask_for_rest(seat);
             effects.extend(self.request_blocks(rest, Urgency::Dropped));
         }
-        let released = self.pacer.release(self.order.quorum_round(), |block| self.order.is_missing(block));
-        effects.extend(released.into_iter().map(|(to, message)| Effect::Send { to, message }));
+        effects.extend(self.release_fetches());
         effects
+    }
+
+    pub(crate) fn release_fetches(&mut self) -> Effects<H> {
+        let released =
+            self.pacer.release(self.order.quorum_round(), |block, is_slow| self.order.missing_above(block, is_slow));
+        released.into_iter().map(|(to, message)| Effect::Send { to, message }).collect()
     }
 
     /// Sends or defers the fetches among these effects, and ignores the others.
@@ -96,11 +101,14 @@ impl<H: Host> Replica<H> {
         effects: impl IntoIterator<Item = order::Effect>,
         urgency: Urgency,
     ) -> Effects<H> {
+        // A signed head or a dropped block can show that there is more to fetch than the peer's blocks have shown.
+        let follows_blocks = urgency == Urgency::Retry || urgency == Urgency::First && self.order.is_behind();
         let urgency = if self.is_unproven() { Urgency::Speculative } else { urgency };
         let request = |effect| {
             let order::Effect::Fetch { from, refs, above } = effect else { return None };
             let to = self.peer_at(from)?;
-            Some(Effect::Send { to, message: self.pacer.fetch(to, &refs, above, urgency)? })
+            let goal = Some(self.order.seen(from)).filter(|seen| follows_blocks && *seen > above);
+            Some(Effect::Send { to, message: self.pacer.fetch(to, &refs, above, goal, urgency)? })
         };
         effects.into_iter().filter_map(request).collect()
     }
@@ -135,7 +143,6 @@ impl<H: Host> Replica<H> {
         if let Some(sync) = &mut self.sync {
             sync.link_drained(from);
         }
-        let released = self.pacer.release_to(from, self.order.quorum_round(), |block| self.order.is_missing(block));
-        released.into_iter().map(|message| Effect::Send { to: from, message }).collect()
+        self.release_fetches()
     }
 }

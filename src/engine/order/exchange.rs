@@ -35,13 +35,19 @@ impl Order {
     /// If the graph has another chain of that author, the fork is at an unknown round, so the request goes deeper the
     /// more of the author's blocks are suspended.
     pub(super) fn fetch(&self, from: ReplicaId, refs: Vec<BlockRef>) -> Effect {
-        let held = |missing: &BlockRef| {
-            let has_forked = self.dag.highest_of(missing.author, self.dag.top()) >= missing.round;
-            let deeper = if has_forked { 4 * self.suspended.len_of(missing.author) as u64 } else { 0 };
-            self.dag.highest_of(missing.author, missing.round - 1).saturating_sub(deeper)
-        };
-        let above = refs.iter().map(held).min().unwrap_or(0).max(self.dag.floor());
+        let above = refs.iter().map(|missing| self.held_below(missing)).min().unwrap_or(self.dag.floor());
         Effect::Fetch { from, refs, above }
+    }
+
+    fn held_below(&self, missing: &BlockRef) -> u64 {
+        let latest = self.latest[missing.author.index()].as_ref().map(|block| block.reference());
+        // If that block is not an ancestor, the next missing one is below the latest, so this costs one round trip.
+        if let Some(latest) = latest.filter(|latest| latest.round < missing.round && self.suspended.contains(latest)) {
+            return latest.round;
+        }
+        let has_forked = self.dag.highest_of(missing.author, self.dag.top()) >= missing.round;
+        let deeper = if has_forked { 4 * self.suspended.len_of(missing.author) as u64 } else { 0 };
+        self.dag.highest_of(missing.author, missing.round - 1).saturating_sub(deeper).max(self.dag.floor())
     }
 
     /// Handles the end of `from`'s reply to a fetch. If blocks were inserted since the request, asks for those that are
@@ -114,10 +120,14 @@ impl Order {
         block.map(|block| Effect::Send { to: peer, block }).into_iter().collect()
     }
 
-    /// Unstable: whether a suspended block has this parent, which has not arrived.
+    /// Unstable: if a suspended block still lacks this parent, the round above which to request its author's chain.
+    /// `skips_suspended` saves bytes, but costs a round trip for each suspended block that the author has fabricated.
     #[doc(hidden)]
-    pub fn is_missing(&self, reference: &BlockRef) -> bool {
-        self.suspended.is_parent(reference) && !self.knows(reference)
+    pub fn missing_above(&self, reference: &BlockRef, skips_suspended: bool) -> Option<u64> {
+        (self.suspended.is_parent(reference) && !self.knows(reference)).then(|| {
+            let skipped = self.suspended.round_below(reference).filter(|_| skips_suspended);
+            self.held_below(reference).max(skipped.unwrap_or(0))
+        })
     }
 
     /// This replica's latest durable block.

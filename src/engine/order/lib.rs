@@ -437,8 +437,9 @@ impl Order {
         }
     }
 
-    /// Highest round of a valid block of `author` that was received.
-    fn seen(&self, author: ReplicaId) -> u64 {
+    /// Unstable: the highest round of a valid block of `author` that was received.
+    #[doc(hidden)]
+    pub fn seen(&self, author: ReplicaId) -> u64 {
         self.latest.get(author.index()).and_then(Option::as_ref).map_or(0, |block| block.round())
     }
 

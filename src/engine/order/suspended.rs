@@ -126,6 +126,12 @@ impl Suspended {
         blocks.find(|block| block.round() == round)
     }
 
+    /// The highest round below this block's in which its author has a suspended block.
+    pub fn round_below(&self, reference: &BlockRef) -> Option<u64> {
+        let lower = self.by_author[reference.author.index()].range(..reference);
+        lower.map(|(block, _)| block.round).rfind(|round| *round < reference.round)
+    }
+
     pub fn len(&self) -> usize {
         self.by_author.iter().map(BTreeMap::len).sum()
     }

@@ -1,19 +1,22 @@
 //! Defers requests for blocks that are probably on their way.
 //!
 //! A first request normally leaves at once. A retry, or a request to a peer whose answer is overdue, waits for an echo. It
-//! also waits for the other peers that were asked for the same blocks, twice as long for each of them.
+//! also waits for the other peers that were asked for the same blocks, twice as long for each of them. A range overlaps
+//! every other request, so it has its link to itself.
 //!
-//! On a slow link, a small block often overtakes a large parent, and a copy of that parent only competes with the original.
-//! After a slow answer without a new block, requests to that peer therefore wait for twice the time that the answer took.
-//! The wait depends on the link to the peer that is asked, so a Byzantine author cannot lengthen it by trickling its blocks.
+//! On slow links, a small block often overtakes a large parent, and a copy of that parent only competes with the original.
+//! A request on a [slow](super::backlog) link therefore also waits for what the other links are delivering. It covers one
+//! gap in one author's chain, so that the links fetch different blocks, and slow links take turns with ranges.
+//! Each wait is bounded by the delay of the link to the peer that is asked, so a Byzantine peer cannot lengthen it by
+//! trickling its data.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::probe::{Mark, Probes};
 use super::{Link, Pacer};
 use crate::limits::{
-    FETCH_HEDGE_TICKS, FETCH_PATIENCE_SPAN, MAX_ECHO_TICKS, MAX_FETCH, MAX_FETCH_COST, MAX_FETCH_WAIT_TICKS,
-    MIN_WASTED_ANSWER, RANGE_HEDGE_TICKS, SLOW_ANSWER_TICKS,
+    FETCH_HEDGE_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH, MAX_FETCH_COST, MAX_FETCH_WAIT_TICKS,
+    MAX_SMALL_ANSWERS, RANGE_HEDGE_TICKS, SLOW_ANSWER_TICKS, SLOWEST_BYTES_PER_TICK,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_core::internal::FixedBug;
@@ -43,8 +46,14 @@ pub(super) struct Fetches {
     /// Oldest first.
     unanswered: VecDeque<Request>,
     deferred: BTreeMap<Wanted, Deferred>,
-    /// The ticks for which requests wait, and the tick at which that ends.
-    patience: Option<(u64, u64)>,
+    /// The tick at which deferred requests last left.
+    last_turn: u64,
+    /// The tick at which a slow link that had waited longer was last asked for a range.
+    yielded: u64,
+    /// Whether the last turn began only after the whole wait for other links.
+    is_hedge: bool,
+    /// Consecutive small answers since the link became slow.
+    small_answers: u32,
     /// A mark behind the answers to the last request for a closed epoch. Their number varies, so they are not counted.
     closed_epoch: Mark,
 }
@@ -56,23 +65,28 @@ struct Request {
 }
 
 struct Deferred {
-    above: u64,
+    /// The quorum round that makes a range unnecessary, if it is known.
+    goal: Option<u64>,
     since: u64,
+    /// When another peer was first asked for the same block. Asking it again does not prolong the wait.
+    rival: Option<u64>,
     not_before: u64,
     mark: Mark,
 }
 
 impl Fetches {
-    pub fn tick(&mut self, tick: u64, probes: &mut Probes) {
-        self.patience.take_if(|(_, until)| *until <= tick);
-        if self.deferred.values().any(|deferred| tick <= deferred.since + MAX_FETCH_WAIT_TICKS) {
-            probes.request();
-        }
+    /// The link's place in the order of turns, if it has deferred requests.
+    fn waits_since(&self) -> Option<u64> {
+        self.deferred.values().map(|deferred| deferred.since.max(self.last_turn)).min()
+    }
+
+    /// Whether a request for a named block has been deferred at this tick or earlier.
+    fn has_name_from(&self, tick: u64) -> bool {
+        self.deferred.range(..Wanted::Range).any(|(_, deferred)| deferred.since <= tick)
     }
 
     pub fn reset(&mut self) {
         self.unanswered.clear();
-        self.patience = None;
         self.closed_epoch = Mark::default();
     }
 
@@ -124,36 +138,69 @@ impl Link {
         Some(self.request(wanted, above, tick))
     }
 
+    /// Whether a request must wait for this link's unanswered ones. Only named requests on a fast link are pipelined.
+    fn is_occupied(&self, is_range: bool, tick: u64) -> bool {
+        self.fetches.unanswered.front().is_some_and(|oldest| {
+            is_range
+                || oldest.tick + SLOW_ANSWER_TICKS <= tick
+                || self.backlog.patience(tick) > 0
+                || self.asked_at(Wanted::Range).is_some()
+                || self.fetches.deferred.contains_key(&Wanted::Range)
+        })
+    }
+
     fn asked_at(&self, wanted: Wanted) -> Option<u64> {
         self.fetches.unanswered.iter().rfind(|request| request.wanted.contains(&wanted)).map(|request| request.tick)
     }
 }
 
 impl Pacer {
-    /// Returns the request if it may leave now. Otherwise [`Self::release`] returns it later.
-    pub fn fetch(&mut self, peer: ReplicaId, refs: &[BlockRef], above: u64, urgency: Urgency) -> Option<PeerMessage> {
+    /// Returns the request if it may leave now. Otherwise [`Self::release`] returns it later. A deferred range is
+    /// dropped when the quorum round reaches its `goal`.
+    pub fn fetch(
+        &mut self,
+        peer: ReplicaId,
+        refs: &[BlockRef],
+        above: u64,
+        goal: Option<u64>,
+        urgency: Urgency,
+    ) -> Option<PeerMessage> {
         let wanted =
             if refs.is_empty() { vec![Wanted::Range] } else { refs.iter().copied().map(Wanted::Block).collect() };
         let tick = self.tick;
         let is_redundant = refs.is_empty() && self.awaits_answer(peer, Wanted::Range, tick);
         let link = self.link(peer);
-        let is_overdue =
-            link.fetches.unanswered.front().is_some_and(|request| request.tick + SLOW_ANSWER_TICKS <= tick);
-        let is_clear = !is_redundant && !is_overdue && link.fetches.patience.is_none();
-        if urgency == Urgency::Dropped || FixedBug::RetriesUnpaced.is_planted() {
+        let would_starve_names = link.asked_at(Wanted::Range).is_some() && link.fetches.has_name_from(tick);
+        if urgency == Urgency::Dropped && !would_starve_names || FixedBug::RetriesUnpaced.is_planted() {
             return Some(link.request(wanted, above, tick));
         }
-        if urgency == Urgency::First && is_clear {
+        let is_prompt = urgency == Urgency::First && !is_redundant && link.backlog.patience(tick) == 0;
+        if is_prompt && !link.is_occupied(refs.is_empty(), tick) {
             return link.request_remainder(wanted, above, tick);
         }
         let not_before = tick + if urgency == Urgency::Speculative { SLOW_ANSWER_TICKS } else { 0 };
-        // First requests are too frequent for a probe each. The next tick sends one.
-        let mark = if urgency == Urgency::First { link.probes.position() } else { link.probes.mark() };
+        let mark = if is_prompt { Mark::default() } else { link.probes.mark() };
         for wanted in wanted {
-            link.fetches.deferred.entry(wanted).or_insert(Deferred { above, since: tick, not_before, mark }).above =
-                above;
+            let new = Deferred { goal, since: tick, rival: None, not_before, mark };
+            link.fetches.deferred.entry(wanted).and_modify(|old| old.goal = goal.and(old.goal)).or_insert(new);
         }
         None
+    }
+
+    /// Requests the probes that time answers, and those that deferred requests wait for.
+    pub(super) fn probe_for_fetches(&mut self) {
+        let tick = self.tick;
+        let is_recent = |since: u64| tick <= since + MAX_FETCH_WAIT_TICKS;
+        let waits = |link: &Link| link.fetches.deferred.values().any(|deferred| is_recent(deferred.since));
+        let awaits_all = self.links.values().any(|link| link.backlog.patience(tick) > 0 && waits(link));
+        for link in self.links.values_mut() {
+            link.fetches.unanswered.retain(|request| tick < request.tick + MAX_ANSWER_TICKS);
+            let rechecks = !link.fetches.deferred.is_empty() && tick.is_multiple_of(MAX_FETCH_WAIT_TICKS);
+            let awaits_answer = link.fetches.unanswered.back().is_some_and(|it| is_recent(it.tick) || rechecks);
+            if awaits_all || waits(link) || awaits_answer || link.backlog.is_growing(tick) {
+                link.probes.request();
+            }
+        }
     }
 
     /// Whether to ask `peer` for the rest of an epoch that it has closed. The caller retries at each tick. Such a request
@@ -183,17 +230,43 @@ impl Pacer {
         asked.iter().max().is_some_and(|latest| self.tick < since.min(*latest) + wait)
     }
 
-    /// Records an answer of `size` bytes.
-    pub fn answered(&mut self, peer: ReplicaId, size: usize, has_new_block: bool) {
-        let (tick, fetches) = (self.tick, &mut self.link(peer).fetches);
-        let took = fetches.unanswered.pop_front().map_or(0, |request| tick - request.tick);
+    /// Whether a request on a slow link should still wait for an overlapping answer on another link, or for the blocks that
+    /// another peer had queued when the request was deferred.
+    fn awaits_other_links(&self, peer: ReplicaId, wanted: Wanted, deferred: &Deferred) -> bool {
+        let own = &self.links[&peer];
+        let patience = own.backlog.patience(self.tick);
+        let is_recent = |tick: u64| self.tick < tick + patience;
+        let is_delivering = |link: &Link| {
+            let overlaps = |request: &&Request| wanted == Wanted::Range || request.wanted == [Wanted::Range];
+            link.fetches.unanswered.iter().filter(overlaps).any(|request| is_recent(request.tick))
+                || link.backlog.heard_while_delivering(deferred.since).is_some_and(is_recent)
+        };
+        let others = || self.links.iter().filter(|(other, _)| **other != peer).map(|(_, link)| link);
+        let since = if wanted == Wanted::Range { deferred.since.max(own.fetches.yielded) } else { deferred.since };
+        deferred.rival.is_some_and(is_recent) && others().any(|link| link.asked_at(wanted).is_some())
+            || is_recent(since) && others().any(is_delivering)
+    }
+
+    /// Records an answer of `size` bytes, and returns whether a request was waiting for it.
+    pub fn answered(&mut self, peer: ReplicaId, size: usize, has_new_block: bool) -> bool {
         if has_new_block {
-            fetches.patience = None;
             self.supplier = Some(peer);
-        } else if took >= SLOW_ANSWER_TICKS && size >= MIN_WASTED_ANSWER {
-            let wait = (2 * took).min(MAX_FETCH_WAIT_TICKS);
-            fetches.patience = Some((wait, tick + FETCH_PATIENCE_SPAN * wait));
         }
+        let (tick, Link { fetches, backlog, .. }) = (self.tick, self.link(peer));
+        let Some(request) = fetches.unanswered.pop_front() else { return false };
+        let (is_slow, is_small) = (backlog.patience(tick) > 0, (size as u64) < SLOWEST_BYTES_PER_TICK);
+        fetches.small_answers = if is_slow && is_small { fetches.small_answers.saturating_add(1) } else { 0 };
+        // Another peer may be withholding blocks or making up gaps. It must not profit from earlier delays again.
+        if std::mem::take(&mut fetches.is_hedge) && has_new_block || fetches.small_answers >= MAX_SMALL_ANSWERS {
+            backlog.forget_delays(tick);
+        }
+        // Named requests are more precise, so a range waits while they keep a slow link busy.
+        let is_busy = is_slow && !is_small && has_new_block && request.wanted != [Wanted::Range];
+        let range = fetches.deferred.get_mut(&Wanted::Range);
+        if let Some(range) = range.filter(|range| is_busy && tick < range.not_before + MAX_ANSWER_TICKS) {
+            range.since = tick;
+        }
+        true
     }
 
     /// Drops the deferred requests, when a state sync makes them unnecessary.
@@ -206,38 +279,77 @@ impl Pacer {
     pub fn release(
         &mut self,
         quorum_round: u64,
-        is_missing: impl Fn(&BlockRef) -> bool,
+        missing_above: impl Fn(&BlockRef, bool) -> Option<u64>,
     ) -> Vec<(ReplicaId, PeerMessage)> {
-        let peers: Vec<ReplicaId> = self.links.keys().copied().collect();
-        let release = |peer| self.release_to(peer, quorum_round, &is_missing).into_iter().map(move |it| (peer, it));
-        peers.into_iter().flat_map(release).collect()
+        let (tick, mut queue, mut released) = (self.tick, Vec::new(), Vec::new());
+        for (peer, Link { fetches, .. }) in &mut self.links {
+            fetches.deferred.retain(|wanted, it| match wanted {
+                Wanted::Block(block) => missing_above(block, false).is_some(),
+                Wanted::Range => it.goal.is_none_or(|goal| quorum_round < goal),
+            });
+            queue.extend(fetches.waits_since().map(|since| (since, *peer)));
+        }
+        queue.sort_unstable_by(|a, b| b.cmp(a));
+        while let Some((_, peer)) = queue.pop() {
+            let patience = self.link(peer).backlog.patience(tick);
+            let is_slow = patience > 0;
+            if is_slow {
+                self.note_rivals(peer);
+            }
+            let due = self.due(peer);
+            let rank = |(since, wanted): &&(u64, Wanted)| {
+                let is_copy = is_slow && self.links.values().any(|link| link.asked_at(*wanted).is_some());
+                since + if is_copy { MAX_FETCH_WAIT_TICKS } else { 0 }
+            };
+            let Some(&(since, oldest)) = due.iter().min_by_key(rank) else { continue };
+            let above = |wanted: &Wanted| match wanted {
+                Wanted::Block(block) => missing_above(block, is_slow),
+                Wanted::Range => Some(quorum_round),
+            };
+            let joins_oldest = |wanted: &Wanted| match (oldest, *wanted) {
+                (Wanted::Block(a), Wanted::Block(b)) => {
+                    !is_slow || a.author == b.author && above(&oldest) == above(wanted)
+                }
+                (a, b) => a == b,
+            };
+            let due: Vec<Wanted> = due.into_iter().map(|(_, wanted)| wanted).filter(joins_oldest).collect();
+            if is_slow && oldest == Wanted::Range {
+                queue.iter().for_each(|(_, later)| self.link(*later).fetches.yielded = tick);
+            }
+            let link = self.link(peer);
+            link.fetches.is_hedge = is_slow && tick >= since.max(link.fetches.last_turn) + patience;
+            link.fetches.last_turn = tick;
+            for wanted in due.chunks(MAX_FETCH) {
+                let above = wanted.iter().filter_map(above).min().unwrap_or(quorum_round);
+                released.extend(link.request_remainder(wanted.to_vec(), above, tick).map(|request| (peer, request)));
+            }
+        }
+        released
     }
 
-    /// Like [`Self::release`], for one peer.
-    pub fn release_to(
-        &mut self,
-        peer: ReplicaId,
-        quorum_round: u64,
-        is_missing: impl Fn(&BlockRef) -> bool,
-    ) -> Vec<PeerMessage> {
-        self.link(peer)
-            .fetches
-            .deferred
-            .retain(|wanted, _| !matches!(wanted, Wanted::Block(block) if !is_missing(block)));
-        let (tick, Link { probes, fetches, .. }) = (self.tick, &self.links[&peer]);
-        let patience = fetches.patience.map_or(0, |(wait, _)| wait);
+    fn note_rivals(&mut self, peer: ReplicaId) {
+        let mut deferred = std::mem::take(&mut self.link(peer).fetches.deferred);
+        for request in self.links.values().flat_map(|link| &link.fetches.unanswered) {
+            for wanted in &request.wanted {
+                deferred.entry(*wanted).and_modify(|it| it.rival = it.rival.or(Some(request.tick)));
+            }
+        }
+        self.link(peer).fetches.deferred = deferred;
+    }
+
+    /// What `peer` may be asked for now, and since when each has waited.
+    fn due(&self, peer: ReplicaId) -> Vec<(u64, Wanted)> {
+        let (tick, link) = (self.tick, &self.links[&peer]);
         let is_due = |(wanted, it): &(&Wanted, &Deferred)| {
-            let has_waited = probes.has_passed(it.mark) && tick >= it.not_before + patience;
-            has_waited && !self.awaits_answer(peer, **wanted, it.since + patience) || tick >= it.since + MAX_ECHO_TICKS
+            (link.probes.has_passed(it.mark) || tick >= it.since + MAX_ECHO_TICKS)
+                && tick >= it.not_before
+                && !link.is_occupied(**wanted == Wanted::Range, tick)
+                && !self.awaits_answer(peer, **wanted, it.since)
+                && !(**wanted == Wanted::Range
+                    && link.backlog.patience(tick) > 0
+                    && link.fetches.has_name_from(it.since))
+                && !self.awaits_other_links(peer, **wanted, it)
         };
-        let mut due: Vec<(Wanted, u64)> =
-            fetches.deferred.iter().filter(is_due).map(|(wanted, it)| (*wanted, it.above)).collect();
-        let range = due.pop_if(|(wanted, _)| *wanted == Wanted::Range).map(|_| [(Wanted::Range, quorum_round)]);
-        let link = self.link(peer);
-        let request = |due: &[(Wanted, u64)]| {
-            let above = due.iter().map(|(_, above)| *above).min().unwrap_or(quorum_round);
-            link.request(due.iter().map(|(wanted, _)| *wanted).collect(), above, tick)
-        };
-        due.chunks(MAX_FETCH).chain(range.as_ref().map(|range| &range[..])).map(request).collect()
+        link.fetches.deferred.iter().filter(is_due).map(|(wanted, it)| (it.since, *wanted)).collect()
     }
 }

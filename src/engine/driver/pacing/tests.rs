@@ -1,7 +1,9 @@
 //! Tests of the pacing rules. The simulator measures their effect on whole replicas.
 
 use super::*;
-use crate::limits::{FETCH_HEDGE_TICKS, MAX_ECHO_TICKS, MIN_WASTED_ANSWER, RANGE_HEDGE_TICKS};
+use crate::limits::{
+    FETCH_HEDGE_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH_WAIT_TICKS, MAX_SMALL_ANSWERS, RANGE_HEDGE_TICKS,
+};
 use torrens_order::BlockRef;
 
 const SLOW: ReplicaId = ReplicaId(1);
@@ -25,7 +27,7 @@ fn ticks_until(pacer: &mut Pacer, echoing: ReplicaId, mut is_sent: impl FnMut(&m
 }
 
 fn is_released(pacer: &mut Pacer) -> bool {
-    !pacer.release(0, |_| true).is_empty()
+    !pacer.release(0, |_, _| Some(0)).is_empty()
 }
 
 #[test]
@@ -54,10 +56,10 @@ fn a_block_is_repeated_after_it_has_arrived_and_later_if_it_is_large() {
 fn a_peer_that_withholds_its_answer_delays_the_next_request_briefly() {
     for (refs, ticks) in [(&[BLOCK][..], FETCH_HEDGE_TICKS), (&[], RANGE_HEDGE_TICKS)] {
         let pacer = &mut Pacer::default();
-        assert!(pacer.fetch(SLOW, refs, 0, Urgency::First).is_some());
-        assert!(pacer.fetch(FAST, refs, 0, Urgency::Retry).is_none());
+        assert!(pacer.fetch(SLOW, refs, 0, None, Urgency::First).is_some());
+        assert!(pacer.fetch(FAST, refs, 0, None, Urgency::Retry).is_none());
         // It cannot prolong the wait by having itself asked again.
-        let is_released = |it: &mut Pacer| it.fetch(SLOW, refs, 0, Urgency::Dropped).is_some() && is_released(it);
+        let is_released = |it: &mut Pacer| it.fetch(SLOW, refs, 0, None, Urgency::Dropped).is_some() && is_released(it);
         assert_eq!(ticks_until(pacer, FAST, is_released), Some(ticks));
     }
 }
@@ -66,29 +68,91 @@ fn a_peer_that_withholds_its_answer_delays_the_next_request_briefly() {
 fn a_deferred_request_leaves_in_the_end_unless_its_block_arrives() {
     for (is_missing, ticks) in [(true, Some(MAX_ECHO_TICKS)), (false, None)] {
         let pacer = &mut Pacer::default();
-        assert!(pacer.fetch(SLOW, &[BLOCK], 0, Urgency::Retry).is_none());
-        assert_eq!(ticks_until(pacer, FAST, |it| !it.release(0, |_| is_missing).is_empty()), ticks);
+        assert!(pacer.fetch(SLOW, &[BLOCK], 0, None, Urgency::Retry).is_none());
+        assert_eq!(ticks_until(pacer, FAST, |it| !it.release(0, |_, _| is_missing.then_some(0)).is_empty()), ticks);
+        // Probes time the answer for a while, and then end.
+        (0..MAX_FETCH_WAIT_TICKS).for_each(|_| tick(pacer, FAST));
         assert_eq!(ticks_until(pacer, FAST, |it| it.take_probes().count() > 0), None);
     }
 }
 
+/// Delivers `bytes` from `peer` ahead of an echo that takes `ticks`.
+fn delay(pacer: &mut Pacer, peer: ReplicaId, ticks: u64, bytes: usize) {
+    pacer.probe(peer);
+    assert_eq!(pacer.take_probes().count(), 1);
+    (0..ticks).for_each(|_| pacer.tick());
+    pacer.received(peer, bytes);
+    pacer.probe(peer);
+    tick(pacer, peer);
+}
+
 #[test]
-fn a_wasted_answer_delays_only_its_sender_until_it_sends_a_new_block() {
-    let pacer = &mut Pacer::default();
-    let is_sent = |pacer: &mut Pacer, peer| pacer.fetch(peer, &[BLOCK], 0, Urgency::First).is_some();
-    assert!(is_sent(pacer, SLOW));
-    (0..3).for_each(|_| pacer.tick());
-    pacer.answered(SLOW, MIN_WASTED_ANSWER, false);
-    assert!(!is_sent(pacer, SLOW) && is_sent(pacer, FAST));
-    assert_eq!(ticks_until(pacer, SLOW, is_released), Some(6));
-    pacer.answered(SLOW, MIN_WASTED_ANSWER, true);
-    assert!(is_sent(pacer, SLOW));
+fn a_trickling_peer_delays_a_request_by_twice_the_delay_of_its_link() {
+    for (refs, is_asked) in [(&[BLOCK][..], false), (&[BLOCK], true), (&[], false), (&[], true)] {
+        let pacer = &mut Pacer::default();
+        delay(pacer, BLOCK.author, 100, 1 << 20);
+        delay(pacer, SLOW, 6, 1 << 20);
+        let trickle = |pacer: &mut Pacer| {
+            pacer.received(BLOCK.author, 1 << 20);
+            assert!(!is_asked || pacer.fetch(BLOCK.author, refs, 0, None, Urgency::Dropped).is_some());
+            is_released(pacer)
+        };
+        assert!(pacer.fetch(SLOW, refs, 0, None, Urgency::First).is_none() && !trickle(pacer));
+        assert_eq!(ticks_until(pacer, SLOW, trickle), Some(12));
+        pacer.answered(SLOW, 0, true);
+        assert!(pacer.fetch(SLOW, refs, 0, None, Urgency::First).is_some());
+    }
+}
+
+#[test]
+fn only_data_makes_a_link_slow() {
+    for (distance, ticks, bytes, is_slow) in [(0, 3, 1 << 20, true), (3, 3, 1 << 20, false), (0, 100, 1000, false)] {
+        let pacer = &mut Pacer::default();
+        delay(pacer, SLOW, distance, 0);
+        delay(pacer, SLOW, ticks, bytes);
+        assert_eq!(pacer.fetch(SLOW, &[BLOCK], 0, None, Urgency::First).is_none(), is_slow);
+    }
+}
+
+#[test]
+fn made_up_gaps_take_few_turns_of_a_slow_link() {
+    let (pacer, refs) = (&mut Pacer::default(), Vec::from_iter((1..60).map(|round| BlockRef { round, ..BLOCK })));
+    delay(pacer, SLOW, 50, 1 << 20);
+    assert!(pacer.fetch(SLOW, &refs, 0, None, Urgency::First).is_none());
+    tick(pacer, SLOW);
+    let turn =
+        |_: &u32| !pacer.release(0, |block, _| Some(block.round - 1)).is_empty() && pacer.answered(SLOW, 0, false);
+    assert_eq!((0..).take_while(turn).last(), Some(MAX_SMALL_ANSWERS));
+}
+
+#[test]
+fn a_deferred_range_is_dropped_only_if_every_request_for_it_had_a_goal() {
+    for (goals, is_sent) in [([Some(5), Some(9)], false), ([Some(5), None], true), ([None, Some(5)], true)] {
+        let pacer = &mut Pacer::default();
+        assert!(goals.into_iter().all(|goal| pacer.fetch(SLOW, &[], 0, goal, Urgency::Retry).is_none()));
+        tick(pacer, SLOW);
+        assert_eq!(!pacer.release(5, |_, _| None).is_empty(), is_sent);
+    }
+}
+
+#[test]
+fn a_range_never_shares_a_link_with_another_request() {
+    for (first, second) in [(&[BLOCK][..], &[][..]), (&[], &[BLOCK]), (&[], &[])] {
+        let pacer = &mut Pacer::default();
+        assert!(pacer.fetch(SLOW, first, 0, None, Urgency::First).is_some());
+        assert!(pacer.fetch(SLOW, second, 0, None, Urgency::First).is_none());
+        assert_eq!(ticks_until(pacer, FAST, is_released), Some(MAX_ANSWER_TICKS), "the first request is lost");
+        assert!(pacer.fetch(SLOW, first, 0, None, Urgency::First).is_none());
+        tick(pacer, SLOW);
+        assert!(!is_released(pacer) && pacer.answered(SLOW, 0, true));
+        assert!(is_released(pacer));
+    }
 }
 
 #[test]
 fn pipelined_requests_do_not_overlap() {
     let (mut pacer, next) = (Pacer::default(), BlockRef { round: BLOCK.round + 1, ..BLOCK });
-    let mut fetch = |refs: &[BlockRef]| pacer.fetch(SLOW, refs, 0, Urgency::First);
+    let mut fetch = |refs: &[BlockRef]| pacer.fetch(SLOW, refs, 0, None, Urgency::First);
     assert_eq!(fetch(&[BLOCK]), Some(PeerMessage::Fetch { refs: vec![BLOCK], above: 0 }));
     assert_eq!(fetch(&[BLOCK, next]), Some(PeerMessage::Fetch { refs: vec![next], above: BLOCK.round }));
     assert_eq!(fetch(&[BLOCK, next]), None);
@@ -98,7 +162,7 @@ fn pipelined_requests_do_not_overlap() {
 fn a_closed_epoch_is_requested_again_only_after_its_answers_have_arrived() {
     let (pacer, is_sent) = (&mut Pacer::default(), |it: &mut Pacer| it.fetches_closed_epoch(SLOW));
     assert!(is_sent(pacer));
-    assert!(pacer.fetch(FAST, &[], 0, Urgency::First).is_some(), "a false notice delays no other request");
+    assert!(pacer.fetch(FAST, &[], 0, None, Urgency::First).is_some(), "a false notice delays no other request");
     assert!(!pacer.fetches_closed_epoch(FAST), "the same blocks are in flight");
     pacer.answered(SLOW, 0, true);
     assert_eq!(ticks_until(pacer, FAST, is_sent), None, "the closing blocks follow in a second answer");

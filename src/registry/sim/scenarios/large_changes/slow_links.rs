@@ -1,9 +1,14 @@
 //! Counts the bytes that a replica is sent over slow links. Run with `--nocapture` to see the figures.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
 use super::*;
 use torrens_harness::delays::Scheduler;
 use torrens_harness::network::Net;
 use torrens_harness::world::{Lifecycle, NodeId};
+use torrens_state::message::PeerMessage;
 use torrens_store::serve::StateServer;
 
 const SLOW: u8 = 3;
@@ -19,6 +24,25 @@ impl Cluster {
         }
         net.bandwidth.limit(NodeId::from(ReplicaId(SLOW)).index(), kbit_per_second);
         self.world.net = net;
+    }
+
+    /// Returns a function for the bytes of blocks that [`SLOW`] is sent from now on, in percent of one copy of each.
+    fn count_copies(&mut self) -> impl Fn() -> usize + use<> {
+        let sent = Rc::new(RefCell::new(Vec::new()));
+        let record = Rc::clone(&sent);
+        self.world.filter = Some(Box::new(move |_, to, message| {
+            match message {
+                PeerMessage::Block(block) if to.0 == SLOW => record.borrow_mut().push(block.clone()),
+                PeerMessage::Blocks(blocks) if to.0 == SLOW => record.borrow_mut().extend_from_slice(blocks),
+                _ => {}
+            }
+            true
+        }));
+        move || {
+            let sent = sent.borrow();
+            let distinct: usize = sent.iter().collect::<BTreeSet<_>>().into_iter().map(Vec::len).sum();
+            100 * sent.iter().map(Vec::len).sum::<usize>() / distinct
+        }
     }
 
     fn bytes_received(&self) -> u64 {
@@ -65,6 +89,38 @@ fn a_slow_link_carries_little_more_than_a_fast_one() {
 fn a_slow_replica_that_falls_behind_is_not_flooded() {
     let [(fast, _), (slow, wait)] = [UNLIMITED, 500].map(|rate| add_hosts(200, None, rate));
     assert!(slow <= 2 * fast && wait <= 2000, "{slow} against {fast} bytes, {wait} ms");
+}
+
+#[test]
+#[ignore = "long"]
+fn a_slow_replica_receives_few_blocks_twice() {
+    // A short catch-up ends before the replica has measured its links, so it asks several peers for more of its blocks.
+    for (missed, added, rate, percent) in
+        [(0, 200, 500, 115), (0, 200, 2000, 115), (600, 100, 700, 130), (1200, 0, 700, 130), (200, 0, 5000, 200)]
+    {
+        let mut cluster = Cluster::new(EcdsaP256Sha256);
+        let mut client = cluster.register(1).remove(0);
+        if missed > 0 {
+            cluster.world.remove(SLOW);
+            cluster.import(&mut client, missed);
+        }
+        cluster.limit_links(rate);
+        let (copies, start) = (cluster.count_copies(), cluster.world.now());
+        if missed > 0 {
+            cluster.world.start(SLOW);
+        }
+        cluster.set(&mut client, 0..added + 1);
+        while !client.is_served(&cluster.world.replica(SLOW).snapshot()) {
+            assert!(cluster.world.now() < start.later_by(200), "the replica does not catch up");
+            cluster.world.run_for(250);
+        }
+        println!(
+            "{missed} hosts missed, {added} added, {rate} kbit/s: {} %, {} bytes",
+            copies(),
+            cluster.bytes_received()
+        );
+        assert!(copies() <= percent);
+    }
 }
 
 #[test]
