@@ -1,4 +1,4 @@
-"""Follows the guides on one cluster: python3 -m drills.guides DIRECTORY BINARY"""
+"""Follows the guides in lifecycle.py and in TABLE: python3 -m drills.guides DIRECTORY BINARY"""
 
 import base64
 import contextlib
@@ -6,6 +6,7 @@ import os
 import re
 import select
 import socket
+import subprocess
 import sys
 import threading
 from collections.abc import Callable
@@ -227,6 +228,8 @@ def perform(reader: Reader, row: Row) -> None:
 
 
 def main(directory: str, binary: str) -> None:
+    if not sandbox.is_inside():
+        subprocess.run([sys.executable, "-B", "-m", "drills.lifecycle", f"{directory}/lifecycle", binary], check=True)
     sandbox.enter()
     with Lab(Path(directory), Path(binary)) as lab:
         cluster = Cluster(lab)

@@ -65,7 +65,7 @@ class Reader:
             return printed
         if line.startswith(QUERIES):
             return eventually(lambda: compare(self.run(exports + line, on=on)))
-        if command.as_root and line.startswith("torrens "):
+        if command.as_root and line.startswith("torrens ") and not line.startswith("torrens cert crl "):
             line += f" --dir {self.member.directory}"
         printed = self.run(exports + line, stdin, on)
         if line.startswith("torrens proposal new ") and re.search(r"(?m)^status +open", printed):
