@@ -174,9 +174,7 @@ pub(crate) const RANGE_HEDGE_TICKS: u64 = 8;
 pub(crate) const MAX_FETCH_WAIT_TICKS: u64 = 20;
 /// Ticks after which a deferred request leaves without an echo. A link that is silent for so long is closed.
 pub(crate) const MAX_ECHO_TICKS: u64 = 120;
-/// Ticks after which a request counts as lost without an echo. The slowest usable link carries a full answer sooner.
+/// Ticks after which a request counts as lost without an echo. At 70 kbit/s, a megabyte arrives sooner.
 pub(crate) const MAX_ANSWER_TICKS: u64 = 480;
-/// Consecutive small answers after which a link no longer counts as slow.
-pub(crate) const MAX_SMALL_ANSWERS: u32 = 8;
 /// Ticks of a link's delay that distance can explain.
 pub(crate) const MAX_DISTANCE_TICKS: u64 = 4;

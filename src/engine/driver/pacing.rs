@@ -90,7 +90,7 @@ impl Pacer {
     pub fn connected(&mut self, peer: ReplicaId) {
         let link = self.link(peer);
         link.probes.pass_all();
-        link.backlog = Backlog::default();
+        link.backlog.reset();
         link.block = BlockRepeat::default();
         link.retries.clear();
         link.fetches.reset();

@@ -45,7 +45,7 @@ impl<H: Host> Replica<H> {
             PeerMessage::Blocks(blocks) => {
                 let before = held(&self.order);
                 let mut effects: Effects<H> = blocks.iter().flat_map(|bytes| self.receive_block(from, bytes)).collect();
-                if self.pacer.answered(from, blocks.iter().map(Vec::len).sum(), held(&self.order) != before) {
+                if self.pacer.answered(from, held(&self.order) != before) {
                     effects.extend(self.release_fetches());
                 }
                 let more = self.seat_of(from).map_or_else(Vec::new, |seat| self.order.fetched(seat));

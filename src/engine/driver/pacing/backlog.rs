@@ -26,6 +26,10 @@ struct Sample {
 }
 
 impl Backlog {
+    pub fn reset(&mut self) {
+        *self = Self { distance: self.distance, ..Self::default() };
+    }
+
     pub fn probed(&mut self, mark: Mark, tick: u64) {
         self.sample.get_or_insert(Sample { mark, tick, bytes: 0 });
     }
@@ -40,7 +44,7 @@ impl Backlog {
         }
     }
 
-    /// A delay counts only as far as data explains it, so distance or a pause does not make a link slow.
+    /// A delay counts only as far as data explains it.
     pub fn received(&mut self, size: usize, tick: u64) {
         self.heard = tick;
         let Some(sample) = &mut self.sample else { return };
@@ -48,8 +52,8 @@ impl Backlog {
         let queued = (tick - sample.tick).saturating_sub(self.distance.unwrap_or(0));
         let delay = queued.min(sample.bytes / SLOWEST_BYTES_PER_TICK);
         let patience = (2 * delay).min(MAX_ECHO_TICKS);
-        if delay >= SLOW_ANSWER_TICKS && 2 * patience >= self.patience(tick) {
-            self.patience = (patience.max(self.patience(tick)), tick + FETCH_PATIENCE_SPAN * patience);
+        if delay >= SLOW_ANSWER_TICKS && patience >= self.patience(tick) {
+            self.patience = (patience, tick + FETCH_PATIENCE_SPAN * patience);
         }
     }
 
@@ -58,9 +62,11 @@ impl Backlog {
         tick <= self.heard + 1 && self.sample.as_ref().is_some_and(|sample| sample.bytes >= SLOWEST_BYTES_PER_TICK)
     }
 
-    /// Keeps only the delay that is being measured now.
-    pub fn forget_delays(&mut self, tick: u64) {
-        self.patience = (0, 0);
+    /// Halves the weight of earlier delays, so that a Byzantine peer cannot exploit them for request after request.
+    pub fn answered(&mut self, tick: u64) {
+        let (patience, until) = self.patience;
+        let patience = (patience / 2).max(2 * SLOW_ANSWER_TICKS);
+        self.patience = (patience, until.min(tick + FETCH_PATIENCE_SPAN * patience));
         self.received(0, tick);
     }
 

@@ -7,8 +7,7 @@
 //! On slow links, a small block often overtakes a large parent, and a copy of that parent only competes with the original.
 //! A request on a [slow](super::backlog) link therefore also waits for what the other links are delivering. It covers one
 //! gap in one author's chain, so that the links fetch different blocks, and slow links take turns with ranges.
-//! Each wait is bounded by the delay of the link to the peer that is asked, so a Byzantine peer cannot lengthen it by
-//! trickling its data.
+//! Each wait is bounded by the delay of the link to the peer that is asked, however slowly a Byzantine peer sends.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -16,9 +15,9 @@ use super::probe::{Mark, Probes};
 use super::{Link, Pacer};
 use crate::limits::{
     FETCH_HEDGE_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH, MAX_FETCH_COST, MAX_FETCH_WAIT_TICKS,
-    MAX_SMALL_ANSWERS, RANGE_HEDGE_TICKS, SLOW_ANSWER_TICKS, SLOWEST_BYTES_PER_TICK,
+    RANGE_HEDGE_TICKS, SLOW_ANSWER_TICKS,
 };
-use torrens_core::committee::ReplicaId;
+use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::internal::FixedBug;
 use torrens_order::BlockRef;
 use torrens_state::message::PeerMessage;
@@ -48,12 +47,6 @@ pub(super) struct Fetches {
     deferred: BTreeMap<Wanted, Deferred>,
     /// The tick at which deferred requests last left.
     last_turn: u64,
-    /// The tick at which a slow link that had waited longer was last asked for a range.
-    yielded: u64,
-    /// Whether the last turn began only after the whole wait for other links.
-    is_hedge: bool,
-    /// Consecutive small answers since the link became slow.
-    small_answers: u32,
     /// A mark behind the answers to the last request for a closed epoch. Their number varies, so they are not counted.
     closed_epoch: Mark,
 }
@@ -70,6 +63,8 @@ struct Deferred {
     since: u64,
     /// When another peer was first asked for the same block. Asking it again does not prolong the wait.
     rival: Option<u64>,
+    /// The slow links whose turn a range has waited for, each only once, and when the last of those turns began.
+    yielded: (ReplicaSet, u64),
     not_before: u64,
     mark: Mark,
 }
@@ -83,6 +78,15 @@ impl Fetches {
     /// Whether a request for a named block has been deferred at this tick or earlier.
     fn has_name_from(&self, tick: u64) -> bool {
         self.deferred.range(..Wanted::Range).any(|(_, deferred)| deferred.since <= tick)
+    }
+
+    fn yield_range(&mut self, to: ReplicaId, tick: u64) {
+        if let Some(Deferred { yielded: (peers, at), .. }) = self.deferred.get_mut(&Wanted::Range)
+            && !peers.contains(to)
+        {
+            peers.insert(to);
+            *at = tick;
+        }
     }
 
     pub fn reset(&mut self) {
@@ -181,7 +185,7 @@ impl Pacer {
         let not_before = tick + if urgency == Urgency::Speculative { SLOW_ANSWER_TICKS } else { 0 };
         let mark = if is_prompt { Mark::default() } else { link.probes.mark() };
         for wanted in wanted {
-            let new = Deferred { goal, since: tick, rival: None, not_before, mark };
+            let new = Deferred { goal, since: tick, rival: None, yielded: (ReplicaSet::EMPTY, tick), not_before, mark };
             link.fetches.deferred.entry(wanted).and_modify(|old| old.goal = goal.and(old.goal)).or_insert(new);
         }
         None
@@ -233,8 +237,7 @@ impl Pacer {
     /// Whether a request on a slow link should still wait for an overlapping answer on another link, or for the blocks that
     /// another peer had queued when the request was deferred.
     fn awaits_other_links(&self, peer: ReplicaId, wanted: Wanted, deferred: &Deferred) -> bool {
-        let own = &self.links[&peer];
-        let patience = own.backlog.patience(self.tick);
+        let patience = self.links[&peer].backlog.patience(self.tick);
         let is_recent = |tick: u64| self.tick < tick + patience;
         let is_delivering = |link: &Link| {
             let overlaps = |request: &&Request| wanted == Wanted::Range || request.wanted == [Wanted::Range];
@@ -242,26 +245,22 @@ impl Pacer {
                 || link.backlog.heard_while_delivering(deferred.since).is_some_and(is_recent)
         };
         let others = || self.links.iter().filter(|(other, _)| **other != peer).map(|(_, link)| link);
-        let since = if wanted == Wanted::Range { deferred.since.max(own.fetches.yielded) } else { deferred.since };
+        let since = deferred.since.max(deferred.yielded.1);
         deferred.rival.is_some_and(is_recent) && others().any(|link| link.asked_at(wanted).is_some())
             || is_recent(since) && others().any(is_delivering)
     }
 
-    /// Records an answer of `size` bytes, and returns whether a request was waiting for it.
-    pub fn answered(&mut self, peer: ReplicaId, size: usize, has_new_block: bool) -> bool {
+    /// Records an answer, and returns whether a request was waiting for it.
+    pub fn answered(&mut self, peer: ReplicaId, has_new_block: bool) -> bool {
         if has_new_block {
             self.supplier = Some(peer);
         }
         let (tick, Link { fetches, backlog, .. }) = (self.tick, self.link(peer));
         let Some(request) = fetches.unanswered.pop_front() else { return false };
-        let (is_slow, is_small) = (backlog.patience(tick) > 0, (size as u64) < SLOWEST_BYTES_PER_TICK);
-        fetches.small_answers = if is_slow && is_small { fetches.small_answers.saturating_add(1) } else { 0 };
-        // Another peer may be withholding blocks or making up gaps. It must not profit from earlier delays again.
-        if std::mem::take(&mut fetches.is_hedge) && has_new_block || fetches.small_answers >= MAX_SMALL_ANSWERS {
-            backlog.forget_delays(tick);
-        }
+        backlog.answered(tick);
+        let is_slow = backlog.patience(tick) > 0 && request.tick + SLOW_ANSWER_TICKS <= tick;
         // Named requests are more precise, so a range waits while they keep a slow link busy.
-        let is_busy = is_slow && !is_small && has_new_block && request.wanted != [Wanted::Range];
+        let is_busy = is_slow && has_new_block && request.wanted != [Wanted::Range];
         let range = fetches.deferred.get_mut(&Wanted::Range);
         if let Some(range) = range.filter(|range| is_busy && tick < range.not_before + MAX_ANSWER_TICKS) {
             range.since = tick;
@@ -291,8 +290,7 @@ impl Pacer {
         }
         queue.sort_unstable_by(|a, b| b.cmp(a));
         while let Some((_, peer)) = queue.pop() {
-            let patience = self.link(peer).backlog.patience(tick);
-            let is_slow = patience > 0;
+            let is_slow = self.link(peer).backlog.patience(tick) > 0;
             if is_slow {
                 self.note_rivals(peer);
             }
@@ -301,7 +299,7 @@ impl Pacer {
                 let is_copy = is_slow && self.links.values().any(|link| link.asked_at(*wanted).is_some());
                 since + if is_copy { MAX_FETCH_WAIT_TICKS } else { 0 }
             };
-            let Some(&(since, oldest)) = due.iter().min_by_key(rank) else { continue };
+            let Some(&(_, oldest)) = due.iter().min_by_key(rank) else { continue };
             let above = |wanted: &Wanted| match wanted {
                 Wanted::Block(block) => missing_above(block, is_slow),
                 Wanted::Range => Some(quorum_round),
@@ -314,10 +312,9 @@ impl Pacer {
             };
             let due: Vec<Wanted> = due.into_iter().map(|(_, wanted)| wanted).filter(joins_oldest).collect();
             if is_slow && oldest == Wanted::Range {
-                queue.iter().for_each(|(_, later)| self.link(*later).fetches.yielded = tick);
+                queue.iter().for_each(|(_, later)| self.link(*later).fetches.yield_range(peer, tick));
             }
             let link = self.link(peer);
-            link.fetches.is_hedge = is_slow && tick >= since.max(link.fetches.last_turn) + patience;
             link.fetches.last_turn = tick;
             for wanted in due.chunks(MAX_FETCH) {
                 let above = wanted.iter().filter_map(above).min().unwrap_or(quorum_round);

@@ -1,9 +1,7 @@
 //! Tests of the pacing rules. The simulator measures their effect on whole replicas.
 
 use super::*;
-use crate::limits::{
-    FETCH_HEDGE_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH_WAIT_TICKS, MAX_SMALL_ANSWERS, RANGE_HEDGE_TICKS,
-};
+use crate::limits::{FETCH_HEDGE_TICKS, MAX_ANSWER_TICKS, MAX_ECHO_TICKS, MAX_FETCH_WAIT_TICKS, RANGE_HEDGE_TICKS};
 use torrens_order::BlockRef;
 
 const SLOW: ReplicaId = ReplicaId(1);
@@ -97,10 +95,11 @@ fn a_trickling_peer_delays_a_request_by_twice_the_delay_of_its_link() {
             assert!(!is_asked || pacer.fetch(BLOCK.author, refs, 0, None, Urgency::Dropped).is_some());
             is_released(pacer)
         };
-        assert!(pacer.fetch(SLOW, refs, 0, None, Urgency::First).is_none() && !trickle(pacer));
-        assert_eq!(ticks_until(pacer, SLOW, trickle), Some(12));
-        pacer.answered(SLOW, 0, true);
-        assert!(pacer.fetch(SLOW, refs, 0, None, Urgency::First).is_some());
+        for wait in [12, 6, 4] {
+            assert!(pacer.fetch(SLOW, refs, 0, None, Urgency::First).is_none() && !trickle(pacer));
+            assert_eq!(ticks_until(pacer, SLOW, trickle), Some(wait));
+            pacer.answered(SLOW, true);
+        }
     }
 }
 
@@ -115,14 +114,13 @@ fn only_data_makes_a_link_slow() {
 }
 
 #[test]
-fn made_up_gaps_take_few_turns_of_a_slow_link() {
+fn made_up_gaps_occupy_a_slow_link_only_briefly() {
     let (pacer, refs) = (&mut Pacer::default(), Vec::from_iter((1..60).map(|round| BlockRef { round, ..BLOCK })));
     delay(pacer, SLOW, 50, 1 << 20);
     assert!(pacer.fetch(SLOW, &refs, 0, None, Urgency::First).is_none());
-    tick(pacer, SLOW);
-    let turn =
-        |_: &u32| !pacer.release(0, |block, _| Some(block.round - 1)).is_empty() && pacer.answered(SLOW, 0, false);
-    assert_eq!((0..).take_while(turn).last(), Some(MAX_SMALL_ANSWERS));
+    let is_done =
+        |it: &mut Pacer| it.release(0, |block, _| Some(block.round - 1)).is_empty() || !it.answered(SLOW, false);
+    assert_eq!(ticks_until(pacer, SLOW, is_done), Some(38), "five answers, the shortest span, and the rest at once");
 }
 
 #[test]
@@ -144,8 +142,20 @@ fn a_range_never_shares_a_link_with_another_request() {
         assert_eq!(ticks_until(pacer, FAST, is_released), Some(MAX_ANSWER_TICKS), "the first request is lost");
         assert!(pacer.fetch(SLOW, first, 0, None, Urgency::First).is_none());
         tick(pacer, SLOW);
-        assert!(!is_released(pacer) && pacer.answered(SLOW, 0, true));
+        assert!(!is_released(pacer) && pacer.answered(SLOW, true));
         assert!(is_released(pacer));
+    }
+}
+
+#[test]
+fn requests_for_dropped_blocks_and_for_named_ones_take_turns() {
+    let (pacer, dropped) = (&mut Pacer::default(), |it: &mut Pacer| it.fetch(SLOW, &[], 0, None, Urgency::Dropped));
+    assert!(dropped(pacer).is_some() && pacer.fetch(SLOW, &[BLOCK], 0, None, Urgency::First).is_none());
+    assert!(dropped(pacer).is_none());
+    tick(pacer, SLOW);
+    for refs in [vec![BLOCK], vec![]] {
+        assert!(pacer.answered(SLOW, true));
+        assert_eq!(pacer.release(0, |_, _| Some(0)), [(SLOW, PeerMessage::Fetch { refs, above: 0 })]);
     }
 }
 
@@ -164,7 +174,7 @@ fn a_closed_epoch_is_requested_again_only_after_its_answers_have_arrived() {
     assert!(is_sent(pacer));
     assert!(pacer.fetch(FAST, &[], 0, None, Urgency::First).is_some(), "a false notice delays no other request");
     assert!(!pacer.fetches_closed_epoch(FAST), "the same blocks are in flight");
-    pacer.answered(SLOW, 0, true);
+    pacer.answered(SLOW, true);
     assert_eq!(ticks_until(pacer, FAST, is_sent), None, "the closing blocks follow in a second answer");
     assert_eq!(ticks_until(pacer, SLOW, is_sent), Some(1));
     pacer.connected(SLOW);
