@@ -135,6 +135,7 @@ demo: setup
 	@echo 'In a second terminal, run: export PATH="$(abspath $(TARGET_DIR))/bin:$$PATH"'
 	$(TARGET_DIR)/bin/torrens testbed --dir $(DEMO_DIR) $(if $(PORT_BASE),--port-base $(PORT_BASE)) $(foreach zone,$(ZONES),--zone $(zone))
 
+build check test test-all test-rest test-long: export RUSTC_WRAPPER ?= $(CURDIR)/tests/runner/rustc.sh
 build: setup
 	cargo test --no-run
 
