@@ -173,6 +173,7 @@ impl Client {
             tasks.spawn(async move {
                 let diagnosis = api.diagnosis().await;
                 let standby = diagnosis.as_ref().ok().and_then(|it| it.standby_port).map(dnssec::standby);
+                let tls_pending = diagnosis.as_ref().is_ok_and(|it| it.tls_pending);
                 let health = diagnosis.map(|it| it.health);
                 let zones = async {
                     match standby {
@@ -181,7 +182,7 @@ impl Client {
                     }
                 };
                 let (zones, served) = tokio::join!(zones, pki::served(&api, set.as_ref(), health.as_ref()));
-                let reported = reported::replica(health.as_ref(), &cluster, local_time());
+                let reported = reported::replica(health.as_ref(), tls_pending, &cluster, local_time());
                 ((id, [served, zones, reported].concat()), health)
             });
         }
@@ -203,9 +204,11 @@ impl Client {
         for id in replicas.iter() {
             let (api, set) = (self.endpoint(id), authorities.as_ref().ok().cloned());
             tasks.spawn(async move {
-                let health = api.diagnosis().await.map(|it| it.health);
+                let diagnosis = api.diagnosis().await;
+                let tls_pending = diagnosis.as_ref().is_ok_and(|it| it.tls_pending);
+                let health = diagnosis.map(|it| it.health);
                 let mut checks = pki::served(&api, set.as_ref(), health.as_ref()).await;
-                checks.extend(health.ok().map(|health| reported::tls(&health, local_time())));
+                checks.extend(health.ok().map(|health| reported::tls(&health, tls_pending, local_time())));
                 (id, checks)
             });
         }

@@ -37,7 +37,12 @@ pub(super) fn clocks(status: &Status, now: Timestamp) -> Vec<Check> {
     vec![consensus, local]
 }
 
-pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Cluster, now: Timestamp) -> Vec<Check> {
+pub(super) fn replica(
+    health: Result<&HealthReport, &Unavailable>,
+    tls_pending: bool,
+    cluster: &Cluster,
+    now: Timestamp,
+) -> Vec<Check> {
     let remedy = if health.is_ok_and(|health| health.not_ready.as_deref().is_some_and(is_halt)) {
         Condition::Halted.remedy()
     } else {
@@ -70,7 +75,7 @@ pub(super) fn replica(health: Result<&HealthReport, &Unavailable>, cluster: &Clu
         },
         stall("ordering of operations", health.ordering_stalled_seconds, ORDERING_STALL_S),
         stall("signing queue", health.signing_stalled_seconds, SIGNING_STALL_S),
-        tls(health, now),
+        tls(health, tls_pending, now),
         system_clock(health),
     ];
     if health.unerased_shares {
@@ -92,7 +97,7 @@ fn system_clock(health: &HealthReport) -> Check {
     }
 }
 
-pub(super) fn tls(health: &HealthReport, now: Timestamp) -> Check {
+pub(super) fn tls(health: &HealthReport, is_pending: bool, now: Timestamp) -> Check {
     let subject = Subject::new("TLS certificate", "see TorrensTlsRenewalFailing in the runbook, and the replica's log");
     let problem = health.tls_problem.as_deref().map(sanitized);
     // Only a replica that is ready orders certificates.
@@ -112,6 +117,11 @@ pub(super) fn tls(health: &HealthReport, now: Timestamp) -> Check {
         (None, Some(problem)) => {
             let level = if health.tls_configured { Level::Failed } else { Level::Skipped };
             subject.result(level, format!("cannot be obtained: {problem}"))
+        }
+        (None, None) if health.tls_configured && is_pending => {
+            let remedy =
+                "wait for the replica to obtain it from the cluster's CA; if this persists, see the replica's log";
+            Subject { remedy: remedy.into(), ..subject }.result(Level::Warning, "has not been issued yet")
         }
         (None, None) if health.tls_configured => {
             let remedy = "correct the `certificate` and `key` files of replica.toml, whose error is in the replica's log; \

@@ -18,7 +18,7 @@ fn report(change: fn(&mut HealthReport)) -> HealthReport {
 }
 
 fn problems(health: Result<&HealthReport, &Unavailable>) -> Vec<String> {
-    reported::replica(health, &cluster(), NOW).iter().filter_map(|check| Some(check.trouble()?.what)).collect()
+    reported::replica(health, false, &cluster(), NOW).iter().filter_map(|check| Some(check.trouble()?.what)).collect()
 }
 
 #[test]
@@ -46,6 +46,20 @@ fn each_reported_fault_is_one_problem() {
         let found = problems(Ok(&report(change)));
         assert!(found.len() == 1 && found[0].contains(expected), "{expected}: {found:?}");
     }
+}
+
+#[test]
+fn a_pending_tls_certificate_is_a_warning_until_its_order_fails() {
+    let check = |health: &HealthReport, is_pending| {
+        let check = reported::tls(health, is_pending, NOW);
+        (check.level, check.detail)
+    };
+    assert_eq!(check(&report(|_| {}), true).0, Level::Skipped);
+    let mut health = report(|it| it.tls_configured = true);
+    assert_eq!(check(&health, true), (Level::Warning, "has not been issued yet".to_owned()));
+    assert_eq!(check(&health, false), (Level::Failed, "could not be loaded".to_owned()));
+    health.tls_problem = Some("refused".into());
+    assert_eq!(check(&health, true), (Level::Failed, "cannot be obtained: refused".to_owned()));
 }
 
 #[test]
@@ -157,7 +171,7 @@ fn stalls_of_a_halted_replica_point_to_the_runbook() {
     for (reason, remedy) in [("halted: see TorrensHalted", "TorrensHalted"), ("starting", "its disk and its load")] {
         let mut health = report(|it| it.ordering_stalled_seconds = 5);
         health.not_ready = Some(reason.into());
-        let stall = reported::replica(Ok(&health), &cluster(), NOW)[1].trouble().unwrap();
+        let stall = reported::replica(Ok(&health), false, &cluster(), NOW)[1].trouble().unwrap();
         assert!(stall.what.contains("stalled") && stall.remedy.contains(remedy), "{}", stall.remedy);
     }
 }

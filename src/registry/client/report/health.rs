@@ -75,6 +75,9 @@ pub struct Diagnosis {
     /// The newest backup is missing or outdated, and a scheduled one is expected shortly.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub backup_pending: bool,
+    /// The replica orders its TLS certificate from the cluster's CA, and has none yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub tls_pending: bool,
 }
 
 /// A problem that a replica has found in its state. Correct replicas of one release word it identically.

@@ -75,6 +75,8 @@ impl Api {
 
     fn diagnosis(&self) -> Diagnosis {
         let mut diagnosis = Diagnosis::default();
+        // Read this first, or a certificate that arrives in between would appear neither pending nor loaded.
+        diagnosis.tls_pending = self.tls.status().is_pending;
         diagnosis.health = self.health();
         let names = self.membership.names.all(&self.membership.active().configuration, &self.mesh);
         diagnosis.names = names.into_iter().map(|(id, name)| (id.0, name)).collect();

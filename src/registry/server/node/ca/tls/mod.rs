@@ -81,6 +81,8 @@ pub(crate) struct Status {
     /// The certificate that expires first.
     pub certificate: Option<Lifetime>,
     pub problem: Option<String>,
+    /// Whether the replica orders its certificate, and has none yet.
+    pub is_pending: bool,
 }
 
 /// A certificate chain with its private key.
@@ -207,6 +209,7 @@ impl Tls {
         let problem = slots.iter().find_map(|slot| slot.problem.clone()).or_else(|| self.ineligible().first().cloned());
         Status {
             configured: self.required || certificate.is_some() || slots.iter().any(|slot| slot.authorized),
+            is_pending: certificate.is_none() && !slots.is_empty(),
             certificate,
             problem,
         }
