@@ -99,7 +99,8 @@ impl Diagnosis<'_> {
                 Rank::Quorum,
                 None,
                 what,
-                "restore the links listed below; consensus then resumes automatically",
+                "restore the links listed below; consensus then resumes automatically. If an epoch has just started, \
+                 first run `torrens status` again: the replicas reconnect with their new link keys by themselves",
             );
         }
     }
