@@ -54,6 +54,7 @@ impl Links {
         let link = self.link(a, b);
         link.is_up = false;
         link.epoch += 1;
+        link.last = [0; 2];
     }
 
     /// Delays messages from `from` to `to` until `until`, without losing any.
@@ -87,5 +88,18 @@ impl Links {
             link.last[side] = at;
         }
         at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_does_not_queue_behind_those_that_a_disconnection_lost() {
+        let mut links = Links::new(false);
+        assert_eq!([links.arrival(0, 1, 100), links.arrival(0, 1, 5)], [100, 100]);
+        links.down(0, 1);
+        assert_eq!(links.arrival(0, 1, 5), 5);
     }
 }
