@@ -126,8 +126,12 @@ impl Suspended {
         blocks.find(|block| block.round() == round)
     }
 
-    /// The highest round below this block's in which its author has a suspended block.
+    /// The highest round below this block's in which its author has a suspended block. It is `None` if the author's budget
+    /// is half full: higher blocks may be evicted, so the chain must arrive from the bottom.
     pub fn round_below(&self, reference: &BlockRef) -> Option<u64> {
+        if self.bytes[reference.author.index()] > MAX_SUSPENDED_BYTES / 2 {
+            return None;
+        }
         let lower = self.by_author[reference.author.index()].range(..reference);
         lower.map(|(block, _)| block.round).rfind(|round| *round < reference.round)
     }

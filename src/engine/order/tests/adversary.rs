@@ -86,6 +86,19 @@ fn missing_parents_are_requested_from_the_author_then_round_robin() {
     assert_eq!(asked, [r(1), r(2), r(3), r(1)], "never of itself");
 }
 
+#[test]
+fn a_request_skips_suspended_blocks_only_while_higher_ones_fit() {
+    let (keys, payload) = (keys(), vec![0; crate::limits::MAX_SUSPENDED_BYTES / 16]);
+    let (mut order, parents) = (keys.fresh(r(0)), invented(49, 0));
+    let missing = *parents.last().unwrap();
+    let _ = order.receive(missing.author, keys.block(50, missing.author, &parents, b""));
+    for round in 2..=9 {
+        let _ = order.receive(missing.author, keys.block(round, missing.author, &invented(round - 1, 0), &payload));
+        assert_eq!(order.missing_above(&missing, true), Some(if round < 9 { round } else { 0 }));
+        assert_eq!(order.missing_above(&missing, false), Some(0));
+    }
+}
+
 /// The missing block's author may have lost it with its disk, and may be silent.
 #[test]
 fn requests_for_a_lost_block_back_off_until_a_block_arrives() {
