@@ -1,6 +1,6 @@
 //! Defers requests for blocks that are probably on their way.
 //!
-//! A first request normally leaves at once. A retry, or a request to a peer whose answer is overdue, waits for an echo. It
+//! A first request normally leaves at once. A retry waits for an echo, and for an overdue answer of that peer. It
 //! also waits for the other peers that were asked for the same blocks, twice as long for each of them. A range overlaps
 //! every other request, so it has its link to itself.
 //!
