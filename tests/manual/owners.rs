@@ -156,9 +156,10 @@ fn agent(reader: &Reader) {
         let (_agent, directory) = reader.start_agent(&section("agent", heading).command("torrens agent"));
         reader.run(&format!("cd {directory}; ls tsig.key acme/ca.pem acme/clients/{client}/eab.json"));
     }
-    let [generate, delegate, start, retire]: [String; 4] =
-        section("agent", "Choose its key").commands().try_into().unwrap();
-    reader.run(&format!("{generate}; {delegate}"));
+    let guide = section("agent", "Choose its key");
+    let [generate, delegate, start, retire]: [String; 4] = guide.commands().try_into().unwrap();
+    reader.run(&generate);
+    guide.assert_output("torrens title protect", &reader.run(&delegate));
     let (_agent, directory) = reader.start_agent(&start);
     let order = section("acme", "lego").commands().pop().unwrap();
     reader.run(&order.replace("CLIENT", &format!("{directory}/acme/clients/default")));
