@@ -103,7 +103,10 @@ fn check_and_proposal_list_the_titles(bed: &Testbed) {
     let id = proposed.ok();
     let shown = bed.run(&format!("proposal show {}", id.trim())).ok();
     assert!(TITLES.iter().all(|title| shown.contains(&format!("title {title}"))), "{shown}");
-    assert!(shown.contains("no aliases into it for 192.0.2.64/29"), "{shown}");
+    let warning = shown.lines().find(|line| line.contains("no aliases into it for 192.0.2.64/29"));
+    assert!(warning.is_some_and(|line| line.starts_with("  warning: ")), "{shown}");
+    let report = bed.json(&format!("proposal show {}", id.trim()), &[]);
+    assert!(report["preview"]["consequences"].to_string().contains("Warning: "), "{report}");
     assert!(shown.contains("can transfer it immediately"), "{shown}");
     for member in [1, 2] {
         bed.as_operator(member, &format!("approve {} --yes", id.trim()), &[]).ok();

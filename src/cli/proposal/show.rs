@@ -144,7 +144,8 @@ impl Found {
             text += "\nDiff:\n";
             text += &if preview.diff.is_empty() { "  (none)\n".into() } else { indented(&preview.diff) };
             if !preview.consequences.is_empty() {
-                text += &format!("\nConsequences:\n{}", indented(&preview.consequences));
+                let lines: Vec<String> = preview.consequences.iter().map(|it| normalize_warning(it)).collect();
+                text += &format!("\nConsequences:\n{}", indented(&lines));
             }
         }
         text += &warning_section(&self.warnings);
@@ -185,6 +186,11 @@ impl Found {
 /// Everything that an approval covers, and the warnings that need no network.
 pub(super) fn content(draft: &Draft) -> String {
     signed_fields(draft) + &warning_section(&zones::warnings(&draft.proposal.change))
+}
+
+/// Gives a warning the CLI's prefix. Replicas cannot change theirs, because clients compare previews across releases.
+fn normalize_warning(line: &str) -> String {
+    line.strip_prefix("Warning: ").map_or_else(|| line.to_owned(), |warning| format!("warning: {warning}"))
 }
 
 fn warning_section(warnings: &[String]) -> String {
