@@ -48,6 +48,14 @@ struct Sparing<F> {
     kinds: Mutex<HashMap<(Identifier, u64), LineBudget>>,
 }
 
+impl<F> Sparing<F> {
+    fn write_timestamp(&self, writer: &mut Writer<'_>) -> fmt::Result {
+        let Some(clock) = self.clock else { return Ok(()) };
+        clock.format_time(writer)?;
+        writer.write_char(' ')
+    }
+}
+
 impl<S, N, F> FormatEvent<S, N> for Sparing<F>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
@@ -66,12 +74,12 @@ where
         match dropped {
             None => return Ok(()),
             Some(0) => {}
-            Some(count) => writeln!(writer, "{:>5} suppressed {count} messages like the following:", metadata.level())?,
+            Some(count) => {
+                self.write_timestamp(&mut writer)?;
+                writeln!(writer, "{:>5} suppressed {count} messages like the following:", metadata.level())?;
+            }
         }
-        if let Some(clock) = self.clock {
-            clock.format_time(&mut writer)?;
-            writer.write_char(' ')?;
-        }
+        self.write_timestamp(&mut writer)?;
         self.format.format_event(context, writer, event)
     }
 }

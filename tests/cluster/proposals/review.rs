@@ -28,6 +28,11 @@ fn an_operator_reviews_what_awaits_it_and_survives_a_mistyped_key() {
         let log = bed.text("replica-0/log");
         log.lines().any(|line| line.contains("awaits your approval") && line.contains(&quota)).then_some(()).ok_or(log)
     });
+    // The replica may still be writing the last line.
+    for line in bed.text("replica-0/log").split_inclusive('\n').filter(|line| line.ends_with('\n')) {
+        let shape = line.replace(|c: char| c.is_ascii_digit(), "0");
+        assert!(shape.starts_with("0000-00-00T00:00:00.000000Z "), "no timestamp: {line}");
+    }
     assert!(bed.as_operator(1, "review", &[]).ok().starts_with("No proposal awaits"));
 
     steps.next("the reason cannot pass for the program's text");
