@@ -134,3 +134,17 @@ async fn authenticate(stream: TcpStream, address: &str, tls: &TlsConnector) -> R
         },
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::tests::cluster_of;
+
+    /// An attacker on the path could replay early data.
+    #[test]
+    fn tls_early_data_is_disabled() {
+        let apis = [5304, 5324, 5344, 5364].map(|port| format!("127.0.0.1:{port}"));
+        let target = Target::new(cluster_of(&apis).replicas[0].clone(), None, Arc::default());
+        assert!(!target.tls.config().enable_early_data);
+    }
+}
