@@ -40,9 +40,10 @@ use torrens_zone::rrset::{Rrset, Rtype};
 Four replicas run in one process, with RocksDB and real keys, connected over loopback. One operation in
 ten changes the zone, so that signing does not dominate. After the replica rejoins, the benchmark
 recomputes its state root for 1,000 commits and compares it with that of a replica that stayed up.
+After a short outage, the replica executes the missed blocks. After a long one, it uses state sync.
 
 Example:
-  torrens bench recovery --operations 20000 --json")]
+  torrens bench recovery --operations 100000 --json")]
 pub struct Args {
     /// Number of operations that the replica misses
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
@@ -54,7 +55,7 @@ pub struct Args {
 
 /// Commits after which roots are compared.
 const COMMITS: u64 = 1000;
-/// Time between operations while the replica copies the state.
+/// Time between operations while the replica rejoins.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Time between questions meanwhile.
 const QUESTIONS: Duration = Duration::from_millis(1);
@@ -88,14 +89,12 @@ struct World {
 
 struct Outcome {
     missed: Duration,
-    /// When state sync had the manifest, had all rows, and had loaded them.
-    listed: Duration,
-    copied: Duration,
-    joined: Duration,
+    /// When state sync had the manifest, had all rows, and had loaded them; and its bytes. `None` if the replica
+    /// executed the missed blocks instead.
+    sync: Option<([Duration; 3], u64)>,
     caught_up: Duration,
-    bytes: u64,
     rows: u64,
-    /// The queries between its start and the end of state sync, and those of them that it answered without data.
+    /// The queries between its start and its rejoining, and those of them that it answered without data.
     answered: (u64, u64),
     commits: usize,
     equal: bool,
@@ -152,18 +151,17 @@ impl Args {
         let back = Instant::now();
         world.start(AWAY)?;
         let away = Arc::clone(&world.observed[AWAY.index()]);
+        let missed_position = world.submitted;
         let asker = std::thread::spawn({
             let away = Arc::clone(&away);
-            move || ask(&away)
+            move || ask(&away, missed_position)
         });
-        while !away.joined.load(Ordering::Relaxed) {
-            anyhow::ensure!(back.elapsed() < PATIENCE, "the replica did not finish state sync within {PATIENCE:?}");
+        while !asker.is_finished() {
+            anyhow::ensure!(back.elapsed() < PATIENCE, "the replica did not rejoin within {PATIENCE:?}");
             world.round(10, 10)?;
             std::thread::sleep(PAUSE);
         }
         let answered = asker.join().expect("answering does not panic");
-        let (times, copied) = away.join.lock().expect("no panic while it is held").expect("it joined by a copy");
-        let [listed, whole, joined] = times.map(|time| time - back);
         let target = world.submitted;
         world.wait(|world| world.position(AWAY) >= target)?;
         let caught_up = back.elapsed();
@@ -185,30 +183,36 @@ impl Args {
         for id in 0..4 {
             world.stop(ReplicaId(id))?;
         }
-        let bytes = copied.total;
-        Ok(Outcome { missed, listed, copied: whole, joined, caught_up, bytes, rows, answered, commits, equal })
+        let join = *away.join.lock().expect("no panic while it is held");
+        let sync = join.map(|(times, progress)| (times.map(|time| time - back), progress.total));
+        Ok(Outcome { missed, sync, caught_up, rows, answered, commits, equal })
     }
 
     fn report(&self, outcome: &Outcome) -> Report {
-        let Outcome { missed, listed, copied, joined, caught_up, bytes, rows, answered, commits, equal } = outcome;
+        let Outcome { missed, sync, caught_up, rows, answered, commits, equal } = outcome;
         let seconds = |time: &Duration| round(time.as_secs_f64(), 100.0);
+        let (times, bytes) = sync.unwrap_or_default();
+        let [listed, copied, joined] = times.each_ref().map(seconds);
         let json = json!({
-            "operations": self.operations, "missed_seconds": seconds(missed), "listed_seconds": seconds(listed),
-            "copied_seconds": seconds(copied), "joined_seconds": seconds(joined), "caught_up_seconds": seconds(caught_up),
+            "operations": self.operations, "missed_seconds": seconds(missed), "state_sync": sync.is_some(),
+            "listed_seconds": listed, "copied_seconds": copied, "joined_seconds": joined, "caught_up_seconds": seconds(caught_up),
             "copied_bytes": bytes, "rows": rows, "commits_compared": commits,
             "answered_meanwhile": answered.0, "without_data": answered.1, "equal": equal,
         });
         let verdict = if *equal { "equal" } else { "DIFFERENT" };
+        let method = match sync {
+            Some(_) => format!(
+                "received the manifest after {listed} s, downloaded {:.1} MiB after {copied} s, loaded it and joined \
+                 after {joined} s",
+                bytes as f64 / 1048576.0
+            ),
+            None => "executed the missed blocks, without state sync".into(),
+        };
         let text = format!(
-            "missed {} operations in {} s\nreceived the manifest after {} s, downloaded {:.1} MiB after {} s, loaded it and joined \
-             after {} s ({rows} rows)\nanswered {} of {} queries from its old state meanwhile\n\
+            "missed {} operations in {} s\n{method} ({rows} rows)\nanswered {} of {} queries meanwhile\n\
              caught up after {} s\nstate roots over {commits} further commits: {verdict}\n",
             self.operations,
             seconds(missed),
-            seconds(listed),
-            *bytes as f64 / 1048576.0,
-            seconds(copied),
-            seconds(joined),
             answered.0 - answered.1,
             answered.0,
             seconds(caught_up),
@@ -217,10 +221,10 @@ impl Args {
     }
 }
 
-/// Queries a replica until it has synced. Returns the number of queries, and of answers without data.
-fn ask(observed: &Observed) -> (u64, u64) {
+/// Queries a replica until it reaches `position`. Returns the number of queries, and of answers without data.
+fn ask(observed: &Observed, position: u64) -> (u64, u64) {
     let mut answered = (0, 0);
-    while !observed.joined.load(Ordering::Relaxed) {
+    while observed.position.load(Ordering::Relaxed) < position {
         answered.0 += 1;
         answered.1 += u64::from(!still_serves(observed));
         std::thread::sleep(QUESTIONS);

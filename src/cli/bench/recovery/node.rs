@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -47,7 +47,6 @@ pub struct Observed {
     pub position: AtomicU64,
     /// Rows under its newest signed state root.
     pub rows: AtomicU64,
-    pub joined: AtomicBool,
     /// What it would answer queries from.
     pub view: ArcSwap<View>,
     /// When state sync had the manifest, had all rows, and had replaced the replica; and its final progress.
@@ -212,7 +211,6 @@ impl Process for Observer {
         if let Some(downloaded) = observer.downloaded.take_if(|_| replica.sync_progress().is_none()) {
             let times = [observer.listed.unwrap_or(downloaded), downloaded, Instant::now()];
             *observed.join.lock().expect("no panic while it is held") = observer.synced.map(|synced| (times, synced));
-            observed.joined.store(true, Ordering::Relaxed);
         }
         observer.failure.take().map_or(Ok(()), |failure| Err(CoreError::Process(LoadError(failure))))
     }
