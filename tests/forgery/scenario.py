@@ -124,6 +124,14 @@ class Scenario:
         assert not self.proxy.errors, self.proxy.errors
 
     def _rounds(self, host: Workstation, configuration: Configuration) -> None:
+        def fail(fault: str) -> None:
+            self.faults.append(f"{host.name}, {fault}")
+            print(f"FAILED {self.faults[-1]}")
+
+        def require_delivered(*forgeries: str) -> None:
+            for forgery in set(forgeries) - self.proxy.delivered:
+                fail(f"the resolver never received the forgery {forgery}")
+
         def judge(position: str, cells: list[Cell], *allowed: str, first: str = "true") -> None:
             started = time.monotonic()
             host.clear_caches()
@@ -133,8 +141,7 @@ class Scenario:
             verdicts = [cell.verdict(outcome, configuration) for cell, outcome in zip(cells, outcomes, strict=True)]
             for cell, verdict, outcome in zip(cells, verdicts, outcomes, strict=True):
                 if verdict not in allowed:
-                    self.faults.append(f"{host.name}, {position}: {verdict}: {cell.name} {outcome}")
-                    print(f"FAILED {self.faults[-1]}")
+                    fail(f"{position}: {verdict}: {cell.name} {outcome}")
             totals = ", ".join(f"{verdicts.count(it)} {it}" for it in ("genuine", "failure", "forged"))
             print(f"{host.name}, {position}: {totals} ({time.monotonic() - started:.0f} s)", flush=True)
 
@@ -146,8 +153,12 @@ class Scenario:
         judge("after a typo", control, "genuine", first="getent ahostsv4 example. typo.example. host.ew.")
 
         self.proxy.forgers = range(4)
+        # A resolver can stop asking once it has timed out on a dead end, so each of them also runs after a restart.
         judge("path", signed, "genuine", "failure")
-        equal(set(FORGERIES) - self.proxy.delivered, {"genuine"}, "forgeries that the resolver never received")
+        require_delivered(*set(FORGERIES) - {"genuine", *table.DEAD_ENDS})
+        for forgery in table.DEAD_ENDS:
+            judge(f"path, only {forgery}", [cell for cell in signed if cell.forgery == forgery], "genuine", "failure")
+            require_delivered(forgery)
         judge("path, only expired", [cell for cell in signed if cell.forgery == "expire"], "failure")
         for forgery in table.OF_KEYS:
             self.proxy.key_forgery = forgery
