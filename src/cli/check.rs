@@ -15,7 +15,7 @@ use super::status::{checks, problems};
 use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::Cluster;
 use torrens_client::check::{Finding, Server, Verdict, replicas};
-use torrens_client::health::{Check, Level, exposed_keys, no_dns_answer};
+use torrens_client::health::{Check, Level, dns_refusal, exposed_keys, no_dns_answer};
 use torrens_core::committee::ReplicaSet;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
@@ -95,7 +95,7 @@ impl Args {
         let invalid = checks.iter().any(|check| check.level == Level::Failed).then_some(Verdict::Lagging);
         let verdict = findings.iter().map(|finding| finding.verdict).chain(invalid).max().unwrap_or(Verdict::Silent);
         let is_dns_blocked = findings.iter().all(|finding| finding.verdict == Verdict::Silent);
-        let dns = || no_dns_answer().trouble().filter(|_| is_dns_blocked);
+        let dns = || dns_refusal(&findings).unwrap_or_else(no_dns_answer).trouble().filter(|_| is_dns_blocked);
         let local = survey.isolation().map(|problem| problem.trouble).or_else(dns);
         let troubles: Vec<_> = local.into_iter().chain(checks.iter().filter_map(Check::trouble)).collect();
         let names = client.names_in(&survey);

@@ -30,6 +30,8 @@ enum Behaviour {
     Refuses,
     /// Works, except for this port of the testbed.
     Forbids(u16),
+    /// Works only for the replicas' API ports.
+    OnlyApis,
     Hangs,
     /// Confirms the tunnel, and then forwards nothing.
     Stalls,
@@ -49,6 +51,7 @@ impl TestProxy {
     fn start(bed: &Testbed, behaviour: Behaviour) -> Self {
         let (base, requests) = (bed.ports.base, Arc::<Mutex<Vec<String>>>::default());
         let log = Arc::clone(&requests);
+        let apis = [0, 1, 2, 3].map(|replica| bed.http(replica));
         let handle = move |mut stream: TcpStream| {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
@@ -64,6 +67,7 @@ impl TestProxy {
             let offset = match (behaviour, offset) {
                 (Behaviour::Works, Some(offset)) => offset,
                 (Behaviour::Forbids(port), Some(offset)) if base + offset != port => offset,
+                (Behaviour::OnlyApis, Some(offset)) if apis.contains(&(base + offset)) => offset,
                 (Behaviour::Misdirects, Some(offset)) => (offset + 20) % 80,
                 (Behaviour::Hangs, _) => return io::copy(&mut stream, &mut io::sink()).map(drop),
                 (Behaviour::Stalls, _) => return reply("200 OK").and(io::copy(&mut stream, &mut io::sink())).map(drop),
@@ -208,6 +212,17 @@ fn a_blocked_route_is_not_blamed_on_the_replica() {
     let show = run(&mut remote.command(&format!("title show {NAME} --timeout 2")), &dead).err;
     let message = show.lines().find(|line| line.contains("not confirmed within")).unwrap_or_default();
     assert!(message.matches("cannot connect to the proxy").count() == 1 && !message.contains("matched"), "{message}");
+
+    let only_apis = TestProxy::start(&bed, Behaviour::OnlyApis).url;
+    let check = run(&mut remote.command("check names.example"), &only_apis);
+    assert!(check.code == 4 && check.out.contains("CONNECT to the DNS port"), "{}", check.out);
+    assert!(!check.out.contains("local network"), "{}", check.out);
+
+    let status = run(&mut remote.command("status"), &only_apis.replace("%40t", "et"));
+    let status = status.out.clone() + &status.err;
+    let headline = status.lines().find(|line| line.contains("API answers this host")).unwrap_or_default();
+    assert!(headline.contains("the proxy in HTTPS_PROXY: missing or wrong credentials (407)"), "{status}");
+    assert!(!status.contains("firewall rejects"), "{status}");
 }
 
 fn settings(variables: &[(&str, &str)]) -> Option<Proxy> {

@@ -26,6 +26,8 @@ use crate::limits::{MAX_HTTP_HEAD, PROXY_TIMEOUT_MS};
 use torrens_link::connect;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(PROXY_TIMEOUT_MS);
+const BAD_CREDENTIALS: &str = "missing or wrong credentials (407)";
+const FORBIDDEN: &str = "the proxy answered 403 Forbidden";
 
 static CONFIGURED: LazyLock<Option<Proxy>> = LazyLock::new(|| Proxy::from_variables(|name| std::env::var(name).ok()));
 
@@ -45,7 +47,16 @@ impl Proxy {
     pub(crate) async fn refusal(target: SocketAddr) -> Option<String> {
         let target = target.to_string();
         let error = Self::for_target(&target)?.tunnel(&target).await.err()?;
-        error.ends_with(&StatusCode::FORBIDDEN.to_string()).then_some(error)
+        error.ends_with(FORBIDDEN).then_some(error)
+    }
+
+    /// The proxy's 403 or 407 error, if `message` quotes one. Neither says anything about the target's health.
+    pub(crate) fn refusal_in(message: &str) -> Option<String> {
+        let proxy = CONFIGURED.as_ref()?;
+        [BAD_CREDENTIALS, FORBIDDEN]
+            .into_iter()
+            .map(|cause| proxy.error(cause))
+            .find(|it| message.contains(it.as_str()))
     }
 
     /// Names the variable instead of its value, which may contain a password.
@@ -77,7 +88,8 @@ impl Proxy {
         let response = sender.send_request(request).await.map_err(failed)?;
         match response.status() {
             status if status.is_success() => {}
-            StatusCode::PROXY_AUTHENTICATION_REQUIRED => return Err("missing or wrong credentials (407)".into()),
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => return Err(BAD_CREDENTIALS.into()),
+            StatusCode::FORBIDDEN => return Err(FORBIDDEN.into()),
             status => return Err(format!("the proxy answered {status}")),
         }
         match hyper::upgrade::on(response).await.map_err(failed)?.downcast::<TokioIo<TcpStream>>() {

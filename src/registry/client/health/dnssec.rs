@@ -1,7 +1,7 @@
 //! Validates each zone's SOA, DNSKEY and heartbeat RRsets as a resolver would (RFC 4035 §5.3).
 
 use super::{Check, Level, Rank, Subject};
-use crate::check::{overdue, proven_heartbeat};
+use crate::check::{Finding, overdue, proven_heartbeat};
 use crate::configuration::current::Current;
 use crate::dns_query::{Proven, Reply, ask};
 use crate::local_time;
@@ -57,6 +57,14 @@ fn forbidden(refusal: &str) -> Check {
     let remedy = "allow CONNECT to the DNS port in the proxy (docs/proxies.md), or check from another network";
     let subject = Subject::new("DNS service", remedy).ranked(Rank::Symptom);
     subject.result(Level::Failed, format!("is unreachable from this host, both directly and {refusal}"))
+}
+
+/// Unstable: the result if the proxy refused the DNS port of any server in `findings`.
+#[doc(hidden)]
+pub fn dns_refusal(findings: &[Finding]) -> Option<Check> {
+    // If a replica's API is silent too, its finding quotes the error for the API port.
+    let mut probed = findings.iter().filter(|it| it.word.is_some() || it.server.api.is_none());
+    probed.find_map(|it| Proxy::refusal_in(&it.why)).as_deref().map(forbidden)
 }
 
 /// Replaces the checks that blame each replica with one about the local network, if all `asked` replicas were silent.

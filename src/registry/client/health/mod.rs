@@ -28,7 +28,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use tokio::task::JoinSet;
 
-pub use self::dnssec::no_dns_answer;
+pub use self::dnssec::{dns_refusal, no_dns_answer};
 pub use self::exposure::exposed_keys;
 pub use self::names::MemberNames;
 use self::problem::{Problem, Rank};

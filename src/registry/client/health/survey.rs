@@ -189,6 +189,8 @@ impl Survey {
     pub fn isolation(&self) -> Option<Problem> {
         const LOCAL: &str = "check the local network first: the connection, the firewall, and HTTPS_PROXY if this host \
                              needs a proxy (docs/proxies.md)";
+        const PROXY: &str = "check the proxy first: it must accept the user name and password in that variable, and \
+                             allow CONNECT to the API port (docs/proxies.md)";
         if self.committee.ids().any(|id| self.condition(id) != Condition::Unreachable) {
             return None;
         }
@@ -206,7 +208,14 @@ impl Survey {
                     .into(),
             ),
         };
-        let (what, remedy) = (format!("no replica's API answers this host: {what}"), format!("{LOCAL}. {otherwise}"));
+        let refusals: Option<Vec<String>> =
+            self.committee.ids().map(|id| Proxy::refusal_in(&self.trouble_of(id)?.what)).collect();
+        let (what, remedy) = match refusals.unwrap_or_default().first() {
+            Some(refusal) => {
+                (format!("no replica's API answers this host, directly or {refusal}"), format!("{PROXY}. {otherwise}"))
+            }
+            None => (format!("no replica's API answers this host: {what}"), format!("{LOCAL}. {otherwise}")),
+        };
         Some(Problem { replicas: self.committee.everybody(), ..Problem::new(Rank::Quorum, None, what, remedy) })
     }
 
