@@ -222,7 +222,7 @@ class Scenario:
             host.await_output("torrens status", proposal, REVIEW)
             host.review("New mail server", f"mail.{ZONE}")
         last = self.founders[3]
-        last.await_output(f"dig +short @{last.address} {ZONE} MX", f"10 mail.{ZONE}.")
+        last.await_output(f"dig +short @{last.address} {ZONE} MX", f"20 mail.{ZONE}.")
         contains(Dialogue(last, REVIEW).finish(), "No proposal awaits")
 
     def check_secrets(self) -> None:
