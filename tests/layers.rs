@@ -25,7 +25,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("engine/link/net", &[]),
     ("engine/link/listen", &["net"]),
     ("engine/link/connect", &["internal"]),
-    ("engine/link/peer", &["tls", "net", "listen", "connect"]),
+    ("engine/link/peer", &["tls", "net", "listen", "connect", "internal"]),
     ("registry/server/config", &[]),
     ("registry/server/http", &[]),
 ];

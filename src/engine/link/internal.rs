@@ -1,4 +1,5 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub mod batched_write;
 pub mod client_state;
 pub mod durable;

@@ -24,6 +24,8 @@ pub const INBOUND_BYTES: usize = 2 * MAX_FRAME;
 pub const PENDING_HANDSHAKES: usize = 128;
 /// Announced configurations per second from one prefix. Verifying one takes about 2 ms, and one correct sender suffices.
 pub const ANNOUNCEMENT_RATE: u32 = 4;
+/// Bytes of an announced configuration that add a millisecond to its time limit: 15 senders can share 2 Mbit/s.
+pub(crate) const ANNOUNCEMENT_BYTES_PER_MS: u64 = 16;
 /// Bytes above which an announced configuration is large. Only [`PENDING_HANDSHAKES`] limits the number of others.
 pub const LARGE_ANNOUNCEMENT: usize = 256 * 1024;
 /// Large configurations being received at a time. When there are more, the oldest is dropped.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 use tokio_rustls::server::TlsStream;
 
 use super::announce;
@@ -77,13 +77,8 @@ impl Acceptor {
     ) -> impl Future<Output = Option<(ReplicaId, LinkKeys, Link)>> + Send + 'static {
         let shared = self.shared.clone();
         async move {
-            let link = async {
-                socket.set_nodelay(true).map_err(LinkError::Tls)?;
-                let mut first = [0];
-                socket.peek(&mut first).await.map_err(LinkError::Tls)?;
-                if first[0] == announce::MAGIC[0] {
-                    return announce::receive(&shared, socket, from.ip()).await.map(|()| None).map_err(LinkError::Tls);
-                }
+            let deadline = Instant::now() + Duration::from_millis(HANDSHAKE_TIMEOUT_MS);
+            let authenticate = |socket: TcpStream| async {
                 let routes = shared.routes.borrow().clone();
                 let link = routes.acceptor.accept(socket).await;
                 let mut link = link.map_err(|error| handshake_error(error, LinkError::UnknownKey))?;
@@ -91,7 +86,17 @@ impl Acceptor {
                 exchange_hello(&mut link, shared.hello()).await?;
                 Ok(routes.keys(peer).map(|keys| (peer, keys, link)))
             };
-            match timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), link).await.unwrap_or(Err(LinkError::Slow)) {
+            let link = async {
+                socket.set_nodelay(true).map_err(LinkError::Tls)?;
+                let mut first = [0];
+                let peeked = timeout_at(deadline, socket.peek(&mut first)).await;
+                peeked.map_err(|_| LinkError::Slow)?.map_err(LinkError::Tls)?;
+                if first[0] == announce::MAGIC[0] {
+                    return announce::receive(&shared, socket, from.ip()).await.map(|()| None).map_err(LinkError::Tls);
+                }
+                timeout_at(deadline, authenticate(socket)).await.unwrap_or(Err(LinkError::Slow))
+            };
+            match link.await {
                 Ok(made) => made,
                 Err(error) => {
                     if shared.refused.add_one_should_log() {

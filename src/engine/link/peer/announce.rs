@@ -31,7 +31,8 @@ use tokio::time::{sleep, timeout};
 
 use super::shared::Shared;
 use crate::limits::{
-    HANDSHAKE_TIMEOUT_MS, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS, MAX_CONFIGURATION_PROOF, RECONNECT,
+    ANNOUNCEMENT_BYTES_PER_MS, HANDSHAKE_TIMEOUT_MS, LARGE_ANNOUNCEMENT, LARGE_ANNOUNCEMENT_READS,
+    MAX_CONFIGURATION_PROOF, RECONNECT,
 };
 use torrens_core::crypto::digest::Digest;
 
@@ -80,12 +81,11 @@ pub(super) async fn keep_informed(shared: &Shared, mut reached: watch::Receiver<
     loop {
         let address = *reached.borrow_and_update();
         let announcement = announcements.borrow_and_update().clone();
-        if let Some((address, announcement)) = address.zip(announcement) {
-            let offered = offer(address, shared.network, &announcement);
-            if !matches!(timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), offered).await, Ok(Ok(KNOWN))) {
-                sleep(backoff.next_jittered(OsRng.next_u32())).await;
-                continue;
-            }
+        if let Some((address, announcement)) = address.zip(announcement)
+            && !matches!(offer(address, shared.network, &announcement).await, Ok(KNOWN))
+        {
+            sleep(backoff.next_jittered(OsRng.next_u32())).await;
+            continue;
         }
         backoff = RECONNECT;
         let changed = tokio::select! {
@@ -108,28 +108,44 @@ pub(super) async fn inform_departed(shared: &Shared, address: SocketAddr) {
             sleep(backoff.next_jittered(OsRng.next_u32())).await;
         }
     };
-    // The replica may have shut down permanently.
-    let _ = timeout(Duration::from_millis(HANDSHAKE_TIMEOUT_MS), offers).await;
+    // The replica may have shut down permanently, and a newcomer may be waiting for its peer id.
+    let _ = timeout(time_for(0), offers).await;
 }
 
 /// Offers an announcement, and returns the receiver's reply.
-async fn offer(address: SocketAddr, network: Digest, announcement: &Announcement) -> io::Result<u8> {
+pub(super) async fn offer(address: SocketAddr, network: Digest, announcement: &Announcement) -> io::Result<u8> {
     let length = u32::try_from(announcement.proof.len()).map_err(io::Error::other)?;
     let header = [&MAGIC[..], &network.0, &announcement.revision.to_be_bytes(), &length.to_be_bytes()].concat();
-    let mut socket = TcpStream::connect(address).await?;
-    socket.write_all(&header).await?;
-    let reply = socket.read_u8().await?;
+    let handshake = async {
+        let mut socket = TcpStream::connect(address).await?;
+        socket.write_all(&header).await?;
+        io::Result::Ok((socket.read_u8().await?, socket))
+    };
+    let (reply, mut socket) = timeout(time_for(0), handshake).await??;
     if reply == SEND {
-        socket.write_all(&announcement.proof).await?;
+        let delivered = async {
+            socket.write_all(&announcement.proof).await?;
+            // Until the receiver closes the connection, another offer would repeat data that is still in flight.
+            socket.read(&mut [0]).await
+        };
+        timeout(time_for(announcement.proof.len()), delivered).await??;
     }
     Ok(reply)
 }
 
-/// Handles one offer. The caller limits the time.
+/// The time limit of a step that carries this many bytes of a proof.
+fn time_for(bytes: usize) -> Duration {
+    Duration::from_millis(HANDSHAKE_TIMEOUT_MS + bytes as u64 / ANNOUNCEMENT_BYTES_PER_MS)
+}
+
+/// Handles one offer.
 pub(super) async fn receive(shared: &Shared, mut socket: TcpStream, sender: IpAddr) -> io::Result<()> {
     let mut prefix = [0; 40];
-    socket.read_exact(&mut prefix).await?;
-    let (revision, length) = (socket.read_u64().await?, socket.read_u32().await? as usize);
+    let header = async {
+        socket.read_exact(&mut prefix).await?;
+        io::Result::Ok((socket.read_u64().await?, socket.read_u32().await? as usize))
+    };
+    let (revision, length) = timeout(time_for(0), header).await??;
     if prefix[..8] != MAGIC || prefix[8..] != shared.network.0 || length > MAX_CONFIGURATION_PROOF {
         return Err(io::Error::other("not a configuration announcement for this cluster"));
     }
@@ -144,7 +160,7 @@ pub(super) async fn receive(shared: &Shared, mut socket: TcpStream, sender: IpAd
     socket.write_u8(SEND).await?;
     let (mut socket, mut proof) = (socket.take(length as u64), Vec::new());
     let received = tokio::select! {
-        received = socket.read_to_end(&mut proof) => received?,
+        received = timeout(time_for(length), socket.read_to_end(&mut proof)) => received??,
         Some(_) = async { Some(evicted?.await) } => return Err(io::Error::other("too many configuration announcements are being received")),
     };
     if received < length {

@@ -9,7 +9,8 @@ use tokio::time::timeout;
 
 use super::frame::{Frame, FrameError, Hello};
 use crate::connect::LookupError;
-use crate::limits::{HANDSHAKE_TIMEOUT_MS, LINK_IDLE_MS, MAX_QUICK_PINGS, WRITE_BATCH, WRITE_TIMEOUT_MS};
+use crate::internal::batched_write;
+use crate::limits::{HANDSHAKE_TIMEOUT_MS, LINK_IDLE_MS, MAX_QUICK_PINGS};
 use torrens_core::crypto::digest::Digest;
 use torrens_state::message::MessageError;
 
@@ -43,8 +44,6 @@ pub enum LinkError {
     NoHello,
     #[error("no data received for {LINK_IDLE_MS} ms")]
     Silent,
-    #[error("write timed out after {WRITE_TIMEOUT_MS} ms")]
-    Stuck,
     #[error("unexpected frame")]
     Unexpected,
     #[error("more than {MAX_QUICK_PINGS} consecutive pings above the rate limit")]
@@ -108,15 +107,6 @@ pub async fn in_time<T>(read: impl Future<Output = Result<T, FrameError>>) -> Re
     Ok(timeout(Duration::from_millis(LINK_IDLE_MS), read).await.map_err(|_| LinkError::Silent)??)
 }
 
-/// Writes and flushes all bytes, with a timeout for each batch.
 pub async fn write_all(link: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> Result<(), LinkError> {
-    for batch in bytes.chunks(WRITE_BATCH) {
-        let written = async {
-            link.write_all(batch).await?;
-            link.flush().await
-        };
-        let written = timeout(Duration::from_millis(WRITE_TIMEOUT_MS), written).await;
-        written.map_err(|_| LinkError::Stuck)?.map_err(FrameError::from)?;
-    }
-    Ok(())
+    Ok(batched_write::write_all(link, bytes).await.map_err(FrameError::from)?)
 }

@@ -580,6 +580,28 @@ async fn a_peer_that_refuses_the_new_key_is_sent_the_configuration() {
 }
 
 #[tokio::test]
+async fn a_large_announcement_may_take_longer_than_a_handshake() {
+    let (mesh, _events, _listeners) = one_of_four().await;
+    let (proofs, mut received) = mpsc::unbounded_channel();
+    mesh.accept_announcements(Arc::new(Collector { offers: AtomicUsize::new(1), proofs }));
+    let (relay, receiver) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mesh.address());
+    let address = relay.local_addr().unwrap();
+    tokio::spawn(async move {
+        let (mut near, mut far) = (relay.accept().await?.0, TcpStream::connect(receiver).await?);
+        let mut header = [0; 52];
+        near.read_exact(&mut header).await?;
+        far.write_all(&header).await?;
+        near.write_u8(far.read_u8().await?).await?;
+        tokio::time::sleep(Duration::from_millis(crate::limits::HANDSHAKE_TIMEOUT_MS + 500)).await;
+        tokio::io::copy_bidirectional(&mut near, &mut far).await
+    });
+    let announcement = Announcement { revision: 5, proof: vec![7; 1_000_000].into() };
+    assert_eq!(soon(announce::offer(address, NETWORK, &announcement)).await.unwrap(), 1);
+    let proof = received.try_recv().expect("the offer must last until the proof has arrived");
+    assert!(proof == *announcement.proof);
+}
+
+#[tokio::test]
 async fn stalled_announcements_do_not_keep_a_peer_out() {
     let (mesh, _events, _listeners) = one_of_four().await;
     let (proofs, mut received) = mpsc::unbounded_channel();
