@@ -15,7 +15,7 @@ pub const MAX_WAIT_MS: u64 = 10_000;
 pub const MAX_CALLS_PER_CONNECTION: usize = 4096;
 /// The default time limit of a client's operations.
 pub const CLIENT_TIMEOUT_MS: u64 = 30_000;
-/// How long a client waits for a connection to a replica, or for a proof of the membership.
+/// How long a client waits for a connection to a replica.
 pub const CLIENT_CONNECT_MS: u64 = 5_000;
 /// How long a client waits for the first replicas before it asks all of them.
 pub const CLIENT_WIDEN_MS: u64 = 1_000;
@@ -39,7 +39,7 @@ pub const MAX_MEMBER_FILE: u64 = 16 * 1024 * 1024;
 pub const MAX_CLIENT_CONNECTIONS: usize = 4096;
 /// Client prefixes whose use a node remembers. It must exceed twice [`MAX_CLIENT_CONNECTIONS`].
 pub const MAX_CLIENT_PREFIXES: usize = 4 * MAX_CLIENT_CONNECTIONS;
-/// How long a node keeps a client connection on which no complete call arrives.
+/// How long a node keeps a client connection on which no complete call arrives and no response leaves.
 pub const CLIENT_IDLE_MS: u64 = 60_000;
 /// One client prefix may spend this reciprocal fraction of a core on handshakes, envelopes, rejected or repeated requests,
 /// receipts, and calls that wait without a result.

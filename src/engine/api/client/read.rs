@@ -73,7 +73,9 @@ impl Client {
     ///
     /// This is necessary only if all the members that the client knows have left.
     pub async fn refresh_from(&self, address: &str) -> Result<(), Error> {
-        self.shared.follow_unpinned(address).await.map_err(|error| Error::Unavailable(format!("{address}: {error}")))
+        let diagnosis = Diagnosis::new(format!("{address} has sent no proof of the membership"));
+        let followed = self.in_time(&diagnosis, self.shared.follow_unpinned(address)).await?;
+        followed.map_err(|error| Error::Unavailable(format!("{address}: {error}")))
     }
 
     /// A verified proof of a row's value or absence, which anyone can check with the genesis alone.

@@ -3,14 +3,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::internal::Backoff;
 use torrens_link::tls::{self, Pinned};
 use torrens_state::membership::Member;
 
-use super::connection::{Connection, Failure};
+use super::connection::{Connection, Failure, MAX_SILENCE};
 use super::lock;
 use crate::limits::{CLIENT_AVOID_MS, CLIENT_REDIAL_MS, CLIENT_RETRY_MS, CLIENT_SHUN_MS, CLIENT_WIDEN_MS};
 use crate::wire::{Answer, Query};
@@ -26,8 +26,14 @@ pub(super) struct Replica {
     dialled: tokio::sync::Mutex<Option<Dialled>>,
     /// If it is avoided, when the next probe is due.
     avoided: Mutex<Option<Instant>>,
-    /// When it was last asked for the membership.
-    followed: Mutex<Option<Instant>>,
+    followed: tokio::sync::Mutex<Followed>,
+}
+
+/// When a fetch of the membership last started, and when one last ended without being cancelled.
+#[derive(Default)]
+struct Followed {
+    started: Option<Instant>,
+    ended: Option<Instant>,
 }
 
 struct Dialled {
@@ -43,7 +49,7 @@ impl Replica {
             link_key: member.link_key,
             dialled: tokio::sync::Mutex::default(),
             avoided: Mutex::default(),
-            followed: Mutex::default(),
+            followed: tokio::sync::Mutex::default(),
         }
     }
 
@@ -94,7 +100,8 @@ impl Replica {
     async fn probe(self: Arc<Self>, height: u64) {
         let Ok(connection) = self.connection().await else { return };
         let sent = Instant::now();
-        if let Ok(response) = connection.call(Query::Status).await
+        // The probe outlasts the limit on silence, so that it closes a dead connection.
+        if let Ok(Ok(response)) = timeout(2 * MAX_SILENCE, connection.call(Query::Status)).await
             && matches!(response.answer, Answer::Status(_))
             && response.height >= height
             && sent.elapsed() < Duration::from_millis(CLIENT_WIDEN_MS)
@@ -103,14 +110,19 @@ impl Replica {
         }
     }
 
-    /// Limits how often a replica can make the client fetch and verify the membership.
-    pub fn may_follow(&self) -> bool {
-        let mut followed = lock(&self.followed);
-        let is_due = followed.is_none_or(|at| at.elapsed() >= REDIAL);
-        if is_due {
-            *followed = Some(Instant::now());
+    /// Runs a fetch of the membership, unless another has ended since this call began. Fetches are rate-limited.
+    pub async fn follow(&self, fetch: impl Future<Output = Result<(), String>>) {
+        let began = Instant::now();
+        let mut followed = self.followed.lock().await;
+        if followed.ended.is_some_and(|ended| ended > began) {
+            return;
         }
-        is_due
+        pause(followed.started.map_or(Duration::ZERO, |started| REDIAL.saturating_sub(started.elapsed()))).await;
+        followed.started = Some(Instant::now());
+        if let Err(error) = fetch.await {
+            tracing::debug!(replica = %self.peer_id, "cannot fetch the membership: {error}");
+        }
+        followed.ended = Some(Instant::now());
     }
 }
 
@@ -123,5 +135,27 @@ pub(super) fn longer(pause: Duration) -> Duration {
 pub(super) async fn pause(duration: Duration) {
     if !duration.is_zero() {
         tokio::time::sleep(duration).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_membership_is_not_requested_while_it_is_arriving() {
+        let replica = Replica::new(&Member::new(PublicKey([1; 32]), PublicKey([2; 32])));
+        let fetched = Mutex::new(Vec::new());
+        let follow_at = async |second| {
+            pause(Duration::from_secs(second)).await;
+            let fetch = async {
+                pause(Duration::from_secs(10)).await;
+                lock(&fetched).push(second);
+                Ok(())
+            };
+            replica.follow(fetch).await;
+        };
+        tokio::join!(follow_at(0), follow_at(5), follow_at(11));
+        assert_eq!(*lock(&fetched), [0, 11]);
     }
 }

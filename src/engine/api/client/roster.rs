@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::timeout;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::sealing::SealingKey;
 use torrens_core::crypto::digest::Digest;
@@ -20,7 +18,6 @@ use super::connection::{Connection, Failure};
 use super::lock;
 use super::replica::Replica;
 use super::survey::Survey;
-use crate::limits::CLIENT_CONNECT_MS;
 use crate::wire::{Answer, Query, Response, Subject};
 
 pub(super) struct Shared {
@@ -162,11 +159,8 @@ impl Shared {
             Ok(connection) => connection,
             Err(failure) => {
                 replica.avoid();
-                if matches!(failure, Failure::WrongKey)
-                    && replica.may_follow()
-                    && let Err(error) = self.follow_unpinned(&replica.address).await
-                {
-                    tracing::debug!(replica = %replica.peer_id, "cannot fetch the membership: {error}");
+                if matches!(failure, Failure::WrongKey) {
+                    replica.follow(Box::pin(self.follow_unpinned(&replica.address))).await;
                 }
                 return Err(failure);
             }
@@ -174,12 +168,13 @@ impl Shared {
         sending();
         let response = connection.call(query).await.inspect_err(|_| replica.avoid())?;
         // A replica that claims a newer revision delays only its own response.
-        let is_newer = response.revision > self.roster.borrow().membership.revision;
-        if is_newer
-            && replica.may_follow()
-            && let Err(error) = self.follow(&connection).await
-        {
-            tracing::debug!(replica = %replica.peer_id, "cannot fetch the membership: {error}");
+        let is_unproven = || response.revision > self.roster.borrow().membership.revision;
+        if is_unproven() {
+            replica.follow(Box::pin(self.follow(&connection))).await;
+        }
+        // That revision may have removed the replica, whose state is then stale.
+        if is_unproven() {
+            return Err(Failure::UnprovenMembership);
         }
         if response.revision / REVISIONS_PER_EPOCH < self.roster.borrow().membership.recovery_epoch() {
             return Err(Failure::BeforeRecovery);
@@ -194,9 +189,8 @@ impl Shared {
     }
 
     async fn follow(&self, connection: &Connection) -> Result<(), String> {
-        let response = connection.call(Query::Prove(Subject::Membership));
-        let response = timeout(Duration::from_millis(CLIENT_CONNECT_MS), response).await;
-        match response.unwrap_or(Err(Failure::TimedOut)).map_err(|failure| failure.to_string())?.answer {
+        let response = connection.call(Query::Prove(Subject::Membership)).await;
+        match response.map_err(|failure| failure.to_string())?.answer {
             Answer::Receipt(receipt) => self.adopt(&receipt),
             _ => Err("it has no proof of the membership yet".into()),
         }

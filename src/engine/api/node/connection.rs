@@ -3,27 +3,27 @@
 //! The core does nothing for a call that waits. The connection looks up its own calls whenever a snapshot is published, and
 //! sends all answers in one write.
 
-use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::gate::Pass;
 use super::process::Request;
 use super::server::Server;
 use crate::limits::{
     CLIENT_FIXED_COST_US, CLIENT_IDLE_MS, CORE_BATCH, MAX_CALLS_PER_CONNECTION, MAX_RECEIPTS_PER_CONNECTION,
-    MAX_WAIT_MS, MIN_QUEUED_REQUEST_BYTES, WAIT_COST_US, WRITE_BATCH, WRITE_TIMEOUT_MS,
+    MAX_WAIT_MS, MIN_QUEUED_REQUEST_BYTES, WAIT_COST_US, WRITE_BATCH,
 };
 use crate::wire::{self, Answer, Call, FrameError, Query, Response, Subject};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
 use torrens_ledger::{Rejection, Snapshot, Status, Submission, request_id};
+use torrens_link::internal::batched_write::write_all;
 use torrens_state::envelope;
 use torrens_state::membership::CONFIGURATION_ROW;
 
@@ -91,21 +91,21 @@ pub(super) async fn serve(server: &Server, stream: impl AsyncRead + AsyncWrite, 
     let (answers, mut answered) = mpsc::unbounded_channel();
     let mut connection =
         Connection { server, pass, waiting: Vec::new(), answers, out: Vec::new(), cost: Duration::ZERO };
-    let (mut published, mut ticks, mut last_call) = (server.published.clone(), interval(TICK), Instant::now());
+    let (mut published, mut ticks, mut last_active) = (server.published.clone(), interval(TICK), Instant::now());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             Some(call) = calls.next() => {
-                last_call = Instant::now();
-                connection.call(call?, last_call);
+                last_active = Instant::now();
+                connection.call(call?, last_active);
                 for _ in 1..CORE_BATCH {
                     // `Service::admit` can be slow, and must not hold up the other tasks.
-                    if connection.out.len() >= WRITE_BATCH || last_call.elapsed() > Duration::from_millis(1) {
+                    if connection.out.len() >= WRITE_BATCH || last_active.elapsed() > Duration::from_millis(1) {
                         tokio::task::yield_now().await;
                         break;
                     }
                     let Some(Some(call)) = calls.next().now_or_never() else { break };
-                    connection.call(call?, last_call);
+                    connection.call(call?, last_active);
                 }
             }
             Some(message) = answered.recv() => connection.answered(message),
@@ -115,20 +115,15 @@ pub(super) async fn serve(server: &Server, stream: impl AsyncRead + AsyncWrite, 
                 }
             }
             now = ticks.tick() => {
-                if now - last_call > Duration::from_millis(CLIENT_IDLE_MS) {
+                if now - last_active > Duration::from_millis(CLIENT_IDLE_MS) {
                     return Ok(());
                 }
                 connection.expire(now);
             }
         }
         if !connection.out.is_empty() {
-            let written = async {
-                writer.write_all(&connection.out).await?;
-                writer.flush().await
-            };
-            timeout(Duration::from_millis(WRITE_TIMEOUT_MS), written)
-                .await
-                .unwrap_or(Err(ErrorKind::TimedOut.into()))?;
+            write_all(&mut writer, &connection.out).await?;
+            last_active = Instant::now();
             connection.out.clear();
             connection.out.shrink_to(WRITE_BATCH);
         }
@@ -295,6 +290,7 @@ mod tests {
     use std::sync::mpsc::sync_channel;
 
     use rand_core::OsRng;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::watch;
 
     use super::*;
@@ -306,6 +302,38 @@ mod tests {
     use torrens_core::crypto::ed25519::SecretKey;
     use torrens_link::tls::PresentedKey;
     use torrens_runtime::clock::Clock;
+
+    #[tokio::test]
+    async fn a_slow_client_gets_a_large_response_and_a_blocked_one_is_dropped() {
+        const BYTES_PER_SECOND: usize = 10_000;
+        let cluster = Cluster::start().await;
+        let mut receipt = cluster.connect(0).await.receipt(Subject::Membership).await;
+        drop(cluster);
+        receipt.value = Some(vec![7; 100 * BYTES_PER_SECOND]);
+        let (_publisher, published) =
+            watch::channel(Published { snapshot: None, membership: Some((0, receipt.into())) });
+        let (inputs, _core) = sync_channel(8);
+        let key = Arc::new(PresentedKey::new(&SecretKey::generate(&mut OsRng)));
+        let server = Server::new(Snapshot::check::<Store>, Arc::new(Clock::unguarded()), published, inputs, key);
+        let pass = Gate::new(8).enter([10, 0, 0, 1].into()).unwrap();
+        let mut call = Vec::new();
+        Call { id: 1, query: Query::Prove(Subject::Membership) }.write(&mut call);
+        tokio::time::pause();
+        for (seconds_read, is_delivered, seconds_open) in [(0, false, 30..32), (100, true, 160..163)] {
+            let (near, mut far) = tokio::io::duplex(BYTES_PER_SECOND);
+            let client = async {
+                far.write_all(&call).await.unwrap();
+                for _ in 0..seconds_read {
+                    sleep(Duration::from_secs(1)).await;
+                    far.read_exact(&mut [0; BYTES_PER_SECOND]).await.expect("the node must keep writing");
+                }
+            };
+            let started = Instant::now();
+            let (result, ()) = tokio::join!(serve(&server, near, &pass), client);
+            assert_eq!(result.is_ok(), is_delivered, "{result:?}");
+            assert!(seconds_open.contains(&started.elapsed().as_secs()), "{:?}", started.elapsed());
+        }
+    }
 
     /// The test plays the core, on the state of a cluster that has generated its keys.
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! A replica that answers from a script.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -15,6 +15,8 @@ use crate::{Outcome, Timestamp};
 
 pub struct Mock {
     submissions: Arc<AtomicUsize>,
+    /// The revision of the membership that responses claim.
+    pub revision: Arc<AtomicU64>,
     server: JoinSet<()>,
 }
 
@@ -27,11 +29,13 @@ impl Mock {
     ) -> Self {
         let acceptor = TlsAcceptor::from(Arc::new(tls::server_config_for_owners(link_key)));
         let (script, submissions, mut server) = (Arc::new(script), Arc::new(AtomicUsize::new(0)), JoinSet::new());
-        let counter = Arc::clone(&submissions);
+        let revision = Arc::new(AtomicU64::new(0));
+        let (counter, claimed) = (Arc::clone(&submissions), Arc::clone(&revision));
         server.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let (handshake, script, counter) = (acceptor.accept(stream), Arc::clone(&script), Arc::clone(&counter));
+                let claimed = Arc::clone(&claimed);
                 connections.spawn(async move {
                     let mut stream = BufReader::new(handshake.await?);
                     while let Ok(Call { id, query }) = Call::read(&mut stream).await {
@@ -39,8 +43,8 @@ impl Mock {
                             counter.fetch_add(1, Ordering::Relaxed);
                         }
                         let Some(answer) = script(&query) else { continue };
-                        let mut frame = Vec::new();
-                        Response { id, height: 1 << 40, time: Timestamp(1), revision: 0, answer }.write(&mut frame);
+                        let (mut frame, revision) = (Vec::new(), claimed.load(Ordering::Relaxed));
+                        Response { id, height: 1 << 40, time: Timestamp(1), revision, answer }.write(&mut frame);
                         stream.write_all(&frame).await?;
                         stream.flush().await?;
                     }
@@ -48,7 +52,7 @@ impl Mock {
                 });
             }
         });
-        Self { submissions, server }
+        Self { submissions, revision, server }
     }
 
     pub fn submissions(&self) -> usize {

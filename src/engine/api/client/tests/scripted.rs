@@ -99,6 +99,26 @@ async fn one_replica_is_never_believed() {
     stage.play_as(|_| 0, everywhere, reaches_only_the_liar).await;
 }
 
+/// Replica 0 learns of its removal, and replica 1 is Byzantine. The proof is either still arriving or unavailable.
+#[tokio::test]
+async fn a_replica_with_an_unproven_membership_has_no_vote() {
+    let stage = Stage::new();
+    for proof in [None, Some(Answer::Unavailable)] {
+        let script = move |seat, query: &Query| match query {
+            Query::Prove(_) => proof.clone(),
+            _ => (seat < 2).then(|| Answer::Value(Some(b"old".to_vec()))),
+        };
+        let check = async |client: Client, mocks: &[Mock]| {
+            assert_eq!(client.get(b"key").await.unwrap().unwrap(), b"old");
+            mocks[0].revision.store(1, Ordering::Relaxed);
+            let client = client.with_timeout(4 * BRIEFLY);
+            let reads = tokio::join!(client.get(b"key"), client.get(b"key"));
+            assert!(matches!(reads, (Err(Error::Unavailable(_)), Err(Error::Unavailable(_)))), "{reads:?}");
+        };
+        stage.play(script, check).await;
+    }
+}
+
 #[tokio::test]
 async fn a_rejection_is_reported_only_if_no_replica_holds_the_request() {
     let stage = Stage::new();
