@@ -241,7 +241,7 @@ impl Client {
 
 /// Retries until the replica returns a valid proof that is not stale, or `None` if its release lacks the route.
 async fn ask(transport: Transport, id: ReplicaId, min_height: u64) -> (ReplicaId, Option<Proven>) {
-    let mut backoff = RETRY;
+    let (transport, mut backoff) = (transport.accepting_slow_bodies(), RETRY);
     loop {
         match transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, Duration::from_millis(REQUEST_TIMEOUT_MS)).await {
             Some((StatusCode::NOT_FOUND, _)) => return (id, None),

@@ -243,6 +243,7 @@ impl Client {
 
 /// Retries until the replica proves a decision that started `epoch`. The epoch's first state roots lack the approvals.
 async fn ask(transport: Transport, id: ReplicaId, epoch: u64) -> (ReplicaId, Proven) {
+    let transport = transport.accepting_slow_bodies();
     let (cluster, within, mut backoff) = (transport.cluster(), Duration::from_millis(REQUEST_TIMEOUT_MS), RETRY);
     loop {
         if let Some((StatusCode::OK, bytes)) = transport.get(id, PROOF_PATH, MAX_CONFIGURATION_PROOF, within).await

@@ -228,7 +228,9 @@ impl Transport {
                 Ok(response) => response.revision() > self.cluster.revision(),
                 Err(failure) => matches!(failure, Failure::WrongKey(_)),
             };
-            if is_outdated {
+            if is_outdated && self.accepts_slow_bodies {
+                self.follow(&pool, &result, deadline).await;
+            } else if is_outdated {
                 let _ = timeout_at(deadline.at, self.follow(&pool, &result, deadline)).await;
             }
             let (used, current) = (&pool.target.replica, self.members().replicas.get(id.index())?);

@@ -185,7 +185,7 @@ pub const MAX_HTTP_WAIT_MS: u64 = 30_000;
 pub const HTTP_LOOK_PAUSE_MS: u64 = 4;
 /// Waiting requests whose outcomes are looked up per millisecond, at most. That takes a few percent of a core.
 pub(crate) const WAITERS_PER_MS: usize = 128;
-/// Seconds in which a request's body must have come: 72 KiB in 10 s is slower than any modem.
+/// Seconds in which a request's body must arrive. The largest, of 72 KiB, needs 60 kbit/s.
 pub const HTTP_BODY_TIMEOUT_S: u64 = 10;
 /// Seconds that a client may leave an answer unread before it is cut off.
 pub const HTTP_WRITE_TIMEOUT_S: u64 = 10;

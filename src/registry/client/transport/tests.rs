@@ -12,6 +12,7 @@ use crate::seen::Seen;
 use crate::tests::Listener;
 
 const BODY: &[u8] = b"twenty bytes of data";
+const SLOW_BYTE: Duration = Duration::from_millis(150);
 const PATIENT: Duration = Duration::from_secs(60);
 
 /// A command's transport to one server, and the number of connections that the server has accepted.
@@ -29,12 +30,16 @@ async fn start() -> (Transport, Arc<AtomicUsize>) {
                     let Some(path) = line.strip_prefix("GET ").and_then(|rest| rest.split(' ').next()) else {
                         continue;
                     };
-                    let close = if path == "/close" { "connection: close\r\n" } else { "" };
-                    let head = format!("HTTP/1.1 200 OK\r\n{close}content-length: {}\r\n\r\n", BODY.len());
+                    let header = match path {
+                        "/close" => "connection: close\r\n".into(),
+                        "/newer" => format!("{REVISION_HEADER}: 9\r\n"),
+                        _ => String::new(),
+                    };
+                    let head = format!("HTTP/1.1 200 OK\r\n{header}content-length: {}\r\n\r\n", BODY.len());
                     lines.get_mut().write_all(head.as_bytes()).await?;
                     for byte in BODY.iter().filter(|_| path != "/stall") {
-                        if path == "/slow" {
-                            tokio::time::sleep(Duration::from_millis(150)).await;
+                        if path == "/slow" || path == PROOF_PATH {
+                            tokio::time::sleep(SLOW_BYTE).await;
                         }
                         lines.get_mut().write_u8(*byte).await?;
                     }
@@ -79,4 +84,11 @@ async fn only_a_voted_read_waits_for_a_response_that_is_still_arriving() {
         get(&strict, 1, "/slow", BODY.len(), within),
     );
     assert_eq!(successes, (1, 0, 0));
+}
+
+#[tokio::test]
+async fn a_voted_read_waits_for_a_configuration_that_is_still_arriving() {
+    let (voting, started) = (start().await.0.accepting_slow_bodies(), Instant::now());
+    assert_eq!(get(&voting, 1, "/newer", BODY.len(), Duration::from_secs(2)).await, 1);
+    assert!(started.elapsed() >= SLOW_BYTE * BODY.len() as u32);
 }
