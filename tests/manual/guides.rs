@@ -5,7 +5,6 @@ use std::process::Command;
 use crate::support::process::Run;
 
 #[test]
-#[ignore = "long"]
 fn the_guides_print_the_output_that_they_show() {
     let folder = tempfile::tempdir().unwrap();
     let mut python = Command::new("python3");

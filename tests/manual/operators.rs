@@ -252,7 +252,6 @@ fn approve(network: &Network, command: &str) {
 }
 
 #[test]
-#[ignore = "long"]
 fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     let _addresses = exclusive();
     let mut network = Network::installed(env!("CARGO_BIN_EXE_torrens"), "");

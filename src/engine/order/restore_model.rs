@@ -8,12 +8,13 @@
 //! follows from the commit rule. The model does not cover signatures, epochs, state sync, forced recovery, or how a
 //! backup is recognized on the disk.
 
+use std::borrow::Cow;
+
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::startup::{Fence, Outcome, own_record};
 use torrens_core::committee::{Committee, ReplicaId};
-#[cfg(feature = "mutants")]
-use torrens_core::mutants::{Mutant, plant};
+use torrens_core::mutants::Mutant;
 
 const MEMBERS: usize = 4;
 const ROUNDS: u64 = 3;
@@ -88,7 +89,6 @@ struct Restores {
     /// They strike in this order, at any time.
     faults: &'static [Fault],
     last: Last,
-    #[cfg(feature = "mutants")]
     mutant: Option<Mutant>,
 }
 
@@ -103,13 +103,7 @@ impl State {
 
 impl Restores {
     fn new(faults: &'static [Fault], last: Last) -> Self {
-        Self {
-            committee: Committee::new(MEMBERS).unwrap(),
-            faults,
-            last,
-            #[cfg(feature = "mutants")]
-            mutant: None,
-        }
+        Self { committee: Committee::new(MEMBERS).unwrap(), faults, last, mutant: None }
     }
 
     /// With several faults, replies reveal as little as possible, and backups are of round 1 at most. More information
@@ -126,13 +120,22 @@ impl Restores {
     fn first_round(&self, state: &State, member: usize) -> Option<u64> {
         // The checker has its own thread.
         #[cfg(feature = "mutants")]
-        plant(self.mutant);
+        torrens_core::mutants::plant(self.mutant);
         let Member { fence: Some(fence), first: None, .. } = &state.members[member] else {
             return state.members[member].first.or(Some(0));
         };
-        Some(match fence.outcome(&self.committee, state.reached())? {
+        // An ordinary build has no planted bugs, so the model imitates their effects.
+        let imitates = |mutant| !cfg!(feature = "mutants") && self.mutant == Some(mutant);
+        let reached = if imitates(Mutant::ClaimsUnproven) { 99 } else { state.reached() };
+        let mut fence = Cow::Borrowed(fence);
+        if imitates(Mutant::FenceByKernel)
+            && let Some(silent) = fence.unanswered(&self.committee).iter().next()
+        {
+            fence.to_mut().note(silent, 0, 0);
+        }
+        Some(match fence.outcome(&self.committee, reached)? {
             Outcome::GoOn { last } => last + 1,
-            Outcome::Resume { round } => round,
+            Outcome::Resume { round } => round - u64::from(imitates(Mutant::ResumeAtNextRound)),
         })
     }
 
@@ -325,7 +328,6 @@ fn a_restored_member_of_every_quorum_resumes_once_all_others_have_answered() {
     assert_eq!(fence.outcome(&committee, 5), Some(Outcome::Resume { round: 7 }));
 }
 
-#[cfg(feature = "mutants")]
 #[test]
 fn the_restore_model_finds_each_planted_bug() {
     for (mutant, property) in [

@@ -253,7 +253,6 @@ fn ten_thousand_ecdsa_hosts_take_proportionally_long() {
 }
 
 #[test]
-#[ignore = "long"]
 fn small_changes_stay_prompt_and_narrow_the_window() {
     for (algorithm, hosts, bulk) in [(Ed25519, 1200, BULK_SIGNATURES), (EcdsaP256Sha256, 200, ECDSA_BULK_SIGNATURES)] {
         let mut cluster = Cluster::new(algorithm);
@@ -271,7 +270,6 @@ fn small_changes_stay_prompt_and_narrow_the_window() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_large_change_gets_one_bulk_per_interval_beside_small_ones() {
     for (algorithm, hosts, bulk) in [(Ed25519, 500, BULK_SIGNATURES), (EcdsaP256Sha256, 70, ECDSA_BULK_SIGNATURES)] {
         let mut cluster = Cluster::new(algorithm);
@@ -292,7 +290,6 @@ fn a_large_change_gets_one_bulk_per_interval_beside_small_ones() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_wide_window_leaves_presignatures_for_a_small_change() {
     let mut cluster = Cluster::new(EcdsaP256Sha256);
     let mut clients = cluster.register(2);

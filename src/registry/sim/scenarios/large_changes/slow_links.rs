@@ -78,7 +78,6 @@ fn add_hosts(hosts: usize, down: Option<u8>, kbit_per_second: u64) -> (u64, u64)
 
 /// Two links of 1 Mbit/s lead to a replica that every round needs.
 #[test]
-#[ignore = "long"]
 fn a_slow_link_carries_little_more_than_a_fast_one() {
     let [(fast, _), (slow, wait)] = [UNLIMITED, 1000].map(|rate| add_hosts(200, Some(2), rate));
     assert!(10 * slow <= 13 * fast && wait <= 5000, "{slow} against {fast} bytes, {wait} ms");
@@ -124,7 +123,6 @@ fn a_slow_replica_receives_few_blocks_twice() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_state_sync_over_slow_links_transfers_the_state_once() {
     let mut cluster = Cluster::new(Ed25519);
     let mut client = cluster.register(1).remove(0);
