@@ -6,9 +6,9 @@
 //! were dropped is asked for all that it has ([`PeerBudgets::refill`]).
 //!
 //! A block's payload counts against its author until it turns out to be useful. If an author has too many useless
-//! bytes, its blocks are accepted only when another author's block refers to them, when another member sends them
-//! during catch-up, or some ticks later. The shell also stops reading for some ticks from a peer that sends too
-//! many useless bytes ([`Replica::is_tired_of`](crate::Replica::is_tired_of)).
+//! bytes, its blocks are accepted only when another member has created or sent a block that depends on them, when
+//! another member sends them during catch-up, or some ticks later. The shell also stops reading for some ticks from a
+//! peer that sends too many useless bytes ([`Replica::is_tired_of`](crate::Replica::is_tired_of)).
 //!
 //! Verifying a head's signature costs a pairing, a hundred times as much as verifying a block, and no correct replica
 //! relays an invalid one. The sender of an invalid one is ignored for a period that doubles each time ([`Distrust`]).
