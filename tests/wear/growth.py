@@ -20,6 +20,7 @@ class Resource:
 
 
 MEMORY = Resource("memory, MiB", 0.1)
+PEAK = Resource("peak, MiB", 0.1)
 ALLOCATED = Resource("allocated, MiB", 0.1)
 # Write-ahead logs and uncompacted files come and go over several steps.
 DISK = Resource("disk, MiB", 0.15, slack=32)
@@ -29,7 +30,7 @@ RESTART = Resource("restart, CPU s", 0.3)
 CERTIFICATES = Resource("certificates", 0.25)
 # Blocks are deleted in files of up to 8 MiB.
 LOG = Resource("log, MiB", 0.1, slack=8)
-RESOURCES = (MEMORY, ALLOCATED, DISK, LOG, FILES, RESTART, CERTIFICATES)
+RESOURCES = (MEMORY, PEAK, ALLOCATED, DISK, LOG, FILES, RESTART, CERTIFICATES)
 COLUMNS = ("day", "round", *(resource.name for resource in RESOURCES))
 HEADING = " ".join(f"{name:>15}" for name in COLUMNS)
 

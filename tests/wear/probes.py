@@ -2,6 +2,9 @@
 
 import contextlib
 import os
+import re
+import threading
+from collections.abc import Iterator
 from pathlib import Path
 
 from lab.cluster import Member
@@ -32,8 +35,40 @@ def memory_bytes(member: Member) -> int:
     return 1024 * int(_fields_after("RssAnon:", _proc(member, "status"))[0])
 
 
-def allocated_bytes(member: Member) -> dict[str, int]:
-    return heap.allocated_bytes(_pid(member))
+def peak_memory_bytes(member: Member) -> int:
+    """The highest resident size since the start, including mapped files."""
+    return 1024 * int(_fields_after("VmHWM:", _proc(member, "status"))[0])
+
+
+@contextlib.contextmanager
+def watch_memory(member: Member) -> Iterator[list[int]]:
+    """Appends `memory_bytes` to the list every 10 ms."""
+    readings, finished = [memory_bytes(member)], threading.Event()
+
+    def watch() -> None:
+        while not finished.wait(0.01):
+            readings.append(memory_bytes(member))
+
+    thread = threading.Thread(target=watch)
+    thread.start()
+    try:
+        yield readings
+    finally:
+        finished.set()
+        thread.join()
+
+
+def heap_usage(member: Member) -> heap.Usage:
+    return heap.usage(_pid(member))
+
+
+def is_compacting(member: Member) -> bool:
+    """Whether one of RocksDB's background threads is running, or is waiting for the CPU or the disk."""
+    for thread in _proc(member, "task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if re.search(r"\(rocksdb:\w+\) [RD]", (thread / "stat").read_text()):
+                return True
+    return False
 
 
 def open_files(member: Member) -> list[Path]:

@@ -7,7 +7,8 @@ every step. The fourth never does, so that it shows leaks.
 Consensus needs the last 40,000 rounds, or else the previous epoch. There are thus two ways to let blocks expire: one
 long epoch, or a refresh of the key shares in every step, which is much cheaper.
 
-A replica returns its write buffers and free heap to the system at each checkpoint, so every sample follows one. The
+A replica returns its write buffers and free heap to the system at each checkpoint, so every sample follows one. Within
+seconds, compactions and updates touch up to 8 MiB of free pages again, so memory is read continuously around it. The
 fourth member also serves a checkpoint in every pass, which fills a further cache.
 """
 
@@ -118,7 +119,8 @@ class Soak:
         self.bench("cert", 2, "certificates_issued", self.metric("certificates_issued") + 2 * 16)
         self.bench("update", 1, "abcast_round", until_round)
 
-    def await_checkpoint(self) -> None:
+    def await_checkpoint(self) -> int:
+        """Returns the resident bytes at the moment when the checkpoint has released memory."""
         height, copies = self.metric("abcast_height"), self.veteran.directory / "data/copies"
 
         def is_made() -> bool:
@@ -126,7 +128,15 @@ class Soak:
             self.bench("update", 1, "operations_executed", self.metric("operations_executed") + 1)
             return any(copy.name.isdigit() and int(copy.name) > height for copy in copies.iterdir())
 
-        wait.until("the next checkpoint", is_made, 180, interval=5)
+        with probes.watch_memory(self.veteran) as readings:
+            wait.until("the next checkpoint", is_made, 180, interval=5)
+            self.await_compactions()
+        return min(readings)
+
+    def await_compactions(self) -> None:
+        # The replica releases its memory and starts to compact just after the checkpoint appears.
+        time.sleep(1)
+        wait.until("the compactions to finish", lambda: not probes.is_compacting(self.veteran), 180)
 
     def refresh(self) -> None:
         epoch = self.metric("epoch")
@@ -182,21 +192,25 @@ class Soak:
         wait.until("the idle checkpoint to be closed", lambda: not is_open(), 180, interval=1)
         return {"memory before serving, MiB": before / MIB, "memory while serving, MiB": serving / MIB}
 
-    def sample(self, restart_seconds: float) -> Sample:
+    def sample(self, restart_seconds: float, resident_bytes: int) -> Sample:
         metrics, files = probes.metrics(self.veteran), probes.file_sizes(self.veteran)
-        allocated = probes.allocated_bytes(self.veteran)
+        memory = probes.heap_usage(self.veteran)
         history = HISTORY_ENTRY_BYTES * metrics["operations_executed"]
         return {
             "day": self.lab.clock_offset // DAY,
             "round": metrics["abcast_round"],
-            growth.MEMORY.name: probes.memory_bytes(self.veteran) / MIB,
-            growth.ALLOCATED.name: sum(allocated.values()) / MIB,
+            growth.MEMORY.name: resident_bytes / MIB,
+            growth.PEAK.name: probes.peak_memory_bytes(self.veteran) / MIB,
+            growth.ALLOCATED.name: sum(memory.allocated.values()) / MIB,
             growth.DISK.name: (sum(files.values()) - history) / MIB,
             growth.LOG.name: metrics["log_bytes"] / MIB,
             growth.FILES.name: len(probes.open_files(self.veteran)),
             growth.RESTART.name: restart_seconds,
             growth.CERTIFICATES.name: metrics["certificates_issued"],
-            **allocated,
+            "resident, MiB": memory.resident / MIB,
+            "releasable, MiB": memory.releasable / MIB,
+            "heap extent, MiB": memory.extent / MIB,
+            **memory.allocated,
             **metrics,
             **files,
         }
@@ -224,9 +238,8 @@ def run(lab: Lab, scale: int, changes_epochs: bool, samples_file: Path) -> None:
             soak.refresh()
         soak.work(EPOCH_ROUNDS if changes_epochs else step * STEP_ROUNDS)
         # An epoch change includes a checkpoint.
-        if not changes_epochs:
-            soak.await_checkpoint()
-        sample = soak.sample(restart_seconds)
+        resident_bytes = probes.memory_bytes(soak.veteran) if changes_epochs else soak.await_checkpoint()
+        sample = soak.sample(restart_seconds, resident_bytes)
         print(growth.format_row(sample), flush=True)
         if step == steps - 3:
             gaps = soak.audit()
