@@ -251,7 +251,7 @@ impl Client {
         paused: Duration,
     ) -> (ReplicaId, Duration, Result<Response, Failure>) {
         pause(paused).await;
-        (seat, paused, self.shared.call(roster.replica(seat), query.clone(), || ()).await)
+        (seat, paused, self.shared.call(roster.replica(seat), query.clone()).await)
     }
 }
 

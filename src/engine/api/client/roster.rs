@@ -152,9 +152,20 @@ impl Shared {
         seats
     }
 
-    /// Calls a replica, and follows any change of the membership that it reveals. `sending` runs just before the query
-    /// leaves the client.
-    pub async fn call(&self, replica: &Replica, query: Query, sending: impl FnOnce()) -> Result<Response, Failure> {
+    /// Calls a replica, and follows any change of the membership that it reveals.
+    pub async fn call(&self, replica: &Replica, query: Query) -> Result<Response, Failure> {
+        self.call_with(replica, query, || (), |(), _| ()).await
+    }
+
+    /// Like [`Self::call`]. `sending` runs just before the query leaves the client. `received` gets its result and the
+    /// answer, even if that answer may not count as a vote.
+    pub async fn call_with<T>(
+        &self,
+        replica: &Replica,
+        query: Query,
+        sending: impl FnOnce() -> T,
+        received: impl FnOnce(T, &Answer),
+    ) -> Result<Response, Failure> {
         let connection = match replica.connection().await {
             Ok(connection) => connection,
             Err(failure) => {
@@ -165,8 +176,9 @@ impl Shared {
                 return Err(failure);
             }
         };
-        sending();
+        let sent = sending();
         let response = connection.call(query).await.inspect_err(|_| replica.avoid())?;
+        received(sent, &response.answer);
         // A replica that claims a newer revision delays only its own response.
         let is_unproven = || response.revision > self.roster.borrow().membership.revision;
         if is_unproven() {
@@ -174,6 +186,7 @@ impl Shared {
         }
         // That revision may have removed the replica, whose state is then stale.
         if is_unproven() {
+            replica.avoid();
             return Err(Failure::UnprovenMembership);
         }
         if response.revision / REVISIONS_PER_EPOCH < self.roster.borrow().membership.recovery_epoch() {

@@ -328,18 +328,17 @@ impl Delivery<'_> {
     async fn call(&self, roster: &Roster, seat: ReplicaId, query: Query, paused: Duration) -> Event {
         pause(paused).await;
         let (replica, was_submit) = (roster.replica(seat), !matches!(query, Query::Wait(_)));
-        let mut is_first_copy = false;
         let sending = || {
-            if was_submit {
-                self.was_sent.store(true, Ordering::Relaxed);
-                is_first_copy = lock(&self.holders).insert(replica.peer_id);
+            self.was_sent.fetch_or(was_submit, Ordering::Relaxed);
+            was_submit && lock(&self.holders).insert(replica.peer_id)
+        };
+        let received = |is_first_copy, answer: &Answer| {
+            // A replica that declines a later copy may still hold the first.
+            if is_first_copy && matches!(answer, Answer::Rejected(_) | Answer::Unavailable) {
+                lock(&self.holders).remove(&replica.peer_id);
             }
         };
-        let result = self.client.shared.call(replica, query, sending).await;
-        // A replica that declines a later copy may still hold the first.
-        if is_first_copy && matches!(result, Ok(Response { answer: Answer::Rejected(_) | Answer::Unavailable, .. })) {
-            lock(&self.holders).remove(&replica.peer_id);
-        }
+        let result = self.client.shared.call_with(replica, query, sending, received).await;
         Event { seat, was_submit, paused, result }
     }
 }

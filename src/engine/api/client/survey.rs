@@ -67,7 +67,7 @@ impl Shared {
     async fn confirm(&self, roster: &Roster, diagnosis: &Mutex<String>) {
         let ask = |seat, paused| async move {
             pause(paused).await;
-            (seat, paused, self.call(roster.replica(seat), Query::Status, || ()).await)
+            (seat, paused, self.call(roster.replica(seat), Query::Status).await)
         };
         let committee = &roster.committee;
         let mut calls: FuturesUnordered<_> = committee.ids().map(|seat| ask(seat, Duration::ZERO)).collect();

@@ -120,6 +120,17 @@ async fn a_replica_with_an_unproven_membership_has_no_vote() {
 }
 
 #[tokio::test]
+async fn a_replica_that_rejects_a_request_does_not_hold_it_while_it_proves_a_membership() {
+    let all_reject = |_, query: &Query| rejected("no").filter(|_| matches!(query, Query::Submit(_)));
+    let is_rejected = async |client: Client, mocks: &[Mock]| {
+        mocks[0].revision.store(1, Ordering::Relaxed);
+        let result = client.via(ReplicaId(0)).submit(b"request").await;
+        assert!(matches!(result, Err(Error::Rejected(_))), "{result:?}");
+    };
+    Stage::new().play(all_reject, is_rejected).await;
+}
+
+#[tokio::test]
 async fn a_rejection_is_reported_only_if_no_replica_holds_the_request() {
     let stage = Stage::new();
     let all_reject = |_, query: &Query| rejected("no").filter(|_| matches!(query, Query::Submit(_)));
