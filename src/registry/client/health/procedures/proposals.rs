@@ -8,12 +8,19 @@ use torrens_registry::governance::Status;
 
 /// These kinds start an epoch change. Only one can run, and it makes the other proposals stale.
 const EPOCH_KINDS: [&str; 6] = ["refresh", "add-member", "remove-member", "replace-member", "structure", "rejoin"];
+/// How the routine checks of copies begin. An epoch change outdates those copies.
+const COPY_CHECKS: [&str; 2] =
+    ["run `torrens operator check --key-copy DIR`,", "run `torrens operator check --backup DIR`,"];
 
 impl Procedures {
-    /// Replaces a remedy that would duplicate a pending proposal, or that an epoch change would refuse.
+    /// Replaces a remedy that would duplicate a pending proposal, or that an epoch change would refuse or outdate.
     pub fn defer(&self, remedy: &mut String) {
+        let is_changing_epoch = self.epoch.as_ref().is_some_and(|it| it.transition.is_some());
+        if is_changing_epoch && COPY_CHECKS.iter().any(|check| remedy.starts_with(check)) {
+            *remedy = AWAIT_EPOCH.into();
+        }
         let Some((kind, target)) = remedy.split('`').skip(1).step_by(2).find_map(proposed_by) else { return };
-        if EPOCH_KINDS.contains(&kind) && self.epoch.as_ref().is_some_and(|it| it.transition.is_some()) {
+        if EPOCH_KINDS.contains(&kind) && is_changing_epoch {
             *remedy = AWAIT_EPOCH.into();
         } else if let Some(proposal) = self.proposals.iter().find(|proposal| covers(proposal, kind, target)) {
             let id = format!("proposal {:.12}", proposal.id.to_string());

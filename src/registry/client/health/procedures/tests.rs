@@ -200,3 +200,33 @@ fn only_a_pending_proposal_for_the_same_thing_replaces_a_remedy() {
         assert!(remedy.starts_with(expected), "{command} with {kind}: {remedy}");
     }
 }
+
+#[test]
+fn routine_checks_of_copies_wait_for_an_epoch_change() {
+    let transition = serde_json::json!({ "number": 1, "phase": "", "expires": 1, "members": [], "waiting_for": [] });
+    for transition in [None, Some(transition)] {
+        let epoch = serde_json::json!({
+            "epoch": 0, "structure": "", "members": [], "former": [], "stale_keys": [], "keys": [],
+            "transition": transition,
+        });
+        let procedures = Procedures {
+            proposals: Vec::new(),
+            epoch: serde_json::from_value(epoch).unwrap(),
+            committee: Committee::new(4).unwrap(),
+            awaiting_backup: ReplicaSet::EMPTY,
+            zones: Vec::new(),
+            ca: None,
+        };
+        for (step, waits) in [
+            ("check --key-copy DIR`, on another machine with `--offline`", true),
+            ("check --backup DIR`, on another machine with `--offline`", true),
+            ("check --backup DIR` on that replica's host, with an intact backup", false),
+            ("copy-keys --key-copy DIR`", false),
+            ("check --offline --root-share FILE`", false),
+        ] {
+            let mut remedy = format!("run `torrens operator {step}");
+            procedures.defer(&mut remedy);
+            assert_eq!(remedy.starts_with("wait"), waits && transition.is_some(), "{step}");
+        }
+    }
+}
