@@ -82,7 +82,8 @@ impl Cluster {
         let mut blocks = Vec::new();
         for (id, signer) in self.genesis.committee.ids().zip(&mut self.signers) {
             let shares = self.assignments.iter().filter_map(|assignment| signer.sign(assignment)).collect();
-            let nonces = signer.refill(self.machine.scheduler(), 2 * MAX_SIGNATURES_AHEAD, height, &[7; 32]);
+            let wanted = self.machine.scheduler().nonces_due().max(2 * MAX_SIGNATURES_AHEAD);
+            let nonces = signer.refill(self.machine.scheduler(), wanted, height, &[7; 32]);
             let operations = operation.take().into_iter().collect();
             let payload = Payload { operations, nonces, shares, ..Payload::default() };
             blocks.push(Arc::new(VerifiedBlock::carrying(height, id, payload.to_bytes())));
