@@ -90,6 +90,23 @@ def changes_never_supplied(site: Site) -> None:
 
 
 @drill(FORCE)
+def member_still_loading(site: Site) -> None:
+    back_up(site)
+    write_and_restore(site)
+    slow, deciding, *_ = site.members
+    # The replica reads this file near the end of its start-up, and waits for a writer.
+    pipe = f"{DIRECTORY}/introduction.txt"
+    slow.run(f"mkfifo {pipe}")
+    slow.start()
+    await_advice(deciding, "is still loading its database", "--without 0")
+    contains(deciding.run("torrens operator recover --yes --no-wait", check=False).text, "--without 0")
+    await_advice(deciding, "Sign decision", options="--without 0")
+    slow.run(f"sh -c ': > {pipe} && rm {pipe}'")
+    decide(site, site.members)
+    site.verify()
+
+
+@drill(FORCE)
 def one_lost_and_one_absent(site: Site) -> None:
     site.boot()
     absent, lost, *_ = site.members

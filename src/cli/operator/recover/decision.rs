@@ -12,8 +12,9 @@ use crate::cli::output::{Exit, Failure, Report, readable};
 use crate::cli::prompt;
 use crate::cli::spinner::spinner;
 use crate::limits::{CONVERGENCE_PATIENCE, JOIN_POLL, RECOVERY_PATIENCE};
-use torrens_client::internal::Outage;
+use torrens_client::health::Survey;
 use torrens_client::internal::decision::{self, Decision, Refusal, Step, Terms};
+use torrens_client::internal::{Condition, Outage};
 use torrens_client::{Client, keyfile, local_time};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ed25519::SecretKey;
@@ -54,7 +55,7 @@ impl ForcedRecovery<'_> {
     pub async fn run(&self, identity: SecretKey) -> Result<Report, Failure> {
         let (reports, facts) = (self.converge().await, &self.found.facts);
         let mut explanation = Explanation::of_decision(self.found, &reports);
-        let (step, offer) = match self.next_step(&reports) {
+        let (step, offer) = match self.next_step(&reports, &self.client.survey().await) {
             Ok(next) => next,
             Err(obstacle) => {
                 explanation.step(obstacle);
@@ -120,7 +121,7 @@ impl ForcedRecovery<'_> {
     }
 
     /// The step and this replica's offer, or what must happen first.
-    fn next_step<'r>(&self, reports: &'r Reports) -> Result<(Step, &'r Terms), String> {
+    fn next_step<'r>(&self, reports: &'r Reports, survey: &Survey) -> Result<(Step, &'r Terms), String> {
         let facts = &self.found.facts;
         let offer = match reports.get(&facts.seat).map_or(&Err(Refusal::Unavailable), |own| &own.offer) {
             Ok(offer) if reports[&facts.seat].resharings >= self.found.resharings => offer,
@@ -145,6 +146,16 @@ impl ForcedRecovery<'_> {
             return Err(format!(
                 "{seat} reports later changes, but has not supplied them. Repair its peer links, and run this command \
                  again. To give up those changes, add --without {}",
+                seat.0
+            ));
+        }
+        let is_silent = |seat: &ReplicaId| !reports.contains_key(seat) && !self.args.without.contains(&seat.0);
+        if let Some(seat) =
+            facts.committee.ids().filter(is_silent).find(|it| survey.condition(*it) == Condition::Starting)
+        {
+            return Err(format!(
+                "{seat} is still loading its database, which may have later changes. Run this command again when it has \
+                 started. To give up those changes, add --without {}",
                 seat.0
             ));
         }
