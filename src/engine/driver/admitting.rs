@@ -1,6 +1,7 @@
 //! Adds requests to the pool, from clients and from peers.
 
 use crate::host::{Content, Local, Source};
+use crate::pool::PoolFull;
 use crate::{Effect, Effects, Host, Replica};
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -10,7 +11,7 @@ impl<H: Host> Replica<H> {
     /// Keeps a request that passed [`Host::check`] or [`Host::check_envelope`] until it is ordered. Succeeds without effect
     /// if the request is pending or has an outcome.
     pub fn submit(&mut self, submission: &H::Submission) -> Result<(), H::Refusal> {
-        let Content { digest, bytes, envelope } = H::content(submission);
+        let Content { digest, envelope, .. } = H::content(submission);
         if self.knows(&digest) || H::is_settled(&self.machine, submission) {
             return Ok(());
         }
@@ -21,8 +22,18 @@ impl<H: Host> Replica<H> {
             self.machine.core_mut().sealed.checked_on_admission(envelope);
         }
         H::submitted(&mut self.machine, submission);
-        let round = self.order.own_last_round() + 1;
-        self.pool.add(digest, bytes.clone(), H::kind_in(&self.machine, submission), round).map_err(|_| H::busy())
+        self.add_to_pool(submission, None).map_err(|PoolFull| H::busy())
+    }
+
+    fn add_to_pool(&mut self, submission: &H::Submission, forwarder: Option<ReplicaId>) -> Result<(), PoolFull> {
+        let Content { digest, bytes, .. } = H::content(submission);
+        let (machine, seat, clock) = (&self.machine, self.seat, self.clock);
+        let (kind, round) = (H::kind_in(machine, submission), self.order.own_last_round() + 1);
+        if let Some(peer) = forwarder {
+            self.peer_budgets.charge_forwarded(peer, kind.estimate(bytes));
+        }
+        let slot = |pool: &_| H::reserve_slot(&Local { machine, pool, seat, clock }, submission);
+        self.pool.admit(digest, bytes.clone(), kind, round, forwarder, slot)
     }
 
     /// Whether a request is pending here or has been ordered.
@@ -62,13 +73,11 @@ impl<H: Host> Replica<H> {
             self.peer_budgets.charge_refusal(from, 1);
             return Vec::new();
         }
-        let Content { bytes, envelope, .. } = H::content(&submission);
-        if let Some(envelope) = envelope {
+        if let Some(envelope) = H::content(&submission).envelope {
             self.machine.core_mut().sealed.checked_on_admission(envelope);
         }
-        let (kind, round) = (H::kind_in(&self.machine, &submission), self.order.own_last_round() + 1);
-        self.peer_budgets.charge_forwarded(from, kind.estimate(bytes));
-        self.pool.add_forwarded(from, digest, bytes.clone(), kind, round);
+        // The peer forwards it again if there is no room.
+        _ = self.add_to_pool(&submission, Some(from));
         Vec::new()
     }
 }

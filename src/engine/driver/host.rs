@@ -125,6 +125,12 @@ pub trait Host: Sized {
         Self::kind(submission)
     }
 
+    /// Unstable: a free slot of the pool's reserve, if the request may use one.
+    #[doc(hidden)]
+    fn reserve_slot(local: &Local<'_, Self>, submission: &Self::Submission) -> Option<Digest> {
+        None
+    }
+
     /// The refusal for a request that does not fit into the pool.
     fn busy() -> Self::Refusal;
 

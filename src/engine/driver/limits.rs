@@ -7,6 +7,8 @@ pub use torrens_store::limits::*;
 pub const PAYLOAD_FOR_OPERATIONS: usize = MAX_PAYLOAD / 2;
 /// Bytes of operations that wait at one replica to be ordered.
 pub const MAX_POOL_BYTES: usize = 16 * 1024 * 1024;
+/// The part of those bytes that only requests with a slot may use: more than one title's 24 keys can fill.
+pub(crate) const POOL_RESERVE_BYTES: usize = MAX_POOL_BYTES / 8;
 /// Bytes in the pool that one key has signed for one chain: thousands of small requests, or a dozen of the largest.
 pub const MAX_TITLE_POOL_BYTES: usize = MAX_POOL_BYTES / 16;
 /// Pending requests with the same chain, sequence number and signer. Only one can be accepted, but a client may retry

@@ -52,8 +52,12 @@ pub struct Pool<P: Placement> {
     bytes_by_lane: BTreeMap<Digest, usize>,
     /// The size of each set of rivals.
     rivals: BTreeMap<Rivals, usize>,
-    /// Counts the envelopes that have arrived.
-    envelopes: u64,
+    /// The occupied slots of the reserve.
+    slots: BTreeSet<Digest>,
+    /// Hides the order of the lanes. Otherwise a client could keep opening lanes just ahead of `next`.
+    salt: Digest,
+    /// Counts the requests that have arrived.
+    arrivals: u64,
     tick: u64,
     /// No waiting request expires before consensus time has passed this.
     next_expiry: Timestamp,
@@ -101,8 +105,8 @@ struct Claims {
     proposed: BTreeSet<Digest>,
 }
 
-/// A position in the queue: a lane and a sequence number, or else the request's digest and 0. Envelopes have
-/// [`Digest::ZERO`] and their order of arrival.
+/// A position in the queue: a lane and a sequence number, or else the request's digest and 0. Direct requests in a lane,
+/// and envelopes under [`Digest::ZERO`], are numbered on arrival, so that a low digest does not put one first.
 type Turn = (Digest, u64);
 
 /// Requests that one key signed for the same position in a chain. At most one of them can be accepted.
@@ -126,6 +130,8 @@ struct Waiting<P> {
     /// Whether this replica has proposed it. It counts against the budget until `from_round`.
     is_proposed: bool,
     source: Source,
+    /// Its slot, if it is in the reserve.
+    slot: Option<Digest>,
 }
 
 impl<P: Placement> Waiting<P> {
@@ -178,7 +184,9 @@ impl<P: Placement> Pool<P> {
             bytes_by_peer,
             bytes_by_lane: BTreeMap::new(),
             rivals: BTreeMap::new(),
-            envelopes: 0,
+            slots: BTreeSet::new(),
+            salt: Digest::ZERO,
+            arrivals: 0,
             tick: 0,
             next_expiry: Timestamp(u64::MAX),
             in_dag: BTreeMap::new(),
@@ -187,6 +195,11 @@ impl<P: Placement> Pool<P> {
             is_held: false,
             room_from: Timestamp(u64::MAX),
         }
+    }
+
+    /// Gives an empty pool a salt that clients do not know.
+    pub(crate) fn salted(self, salt: Digest) -> Self {
+        Self { salt, ..self }
     }
 
     /// Ranks the requests that satisfy `is_kept` again for the next epoch, whose first round is `round`. The blocks seen so far
@@ -198,19 +211,10 @@ impl<P: Placement> Pool<P> {
         round: u64,
         is_kept: impl Fn(&Kind<P>, &[u8]) -> bool,
     ) {
-        let Self { mut waiting, queue, .. } = std::mem::replace(self, Self::with_seat(committee, seat));
-        // The queue has the envelopes in their order of arrival.
-        let all = queue.into_iter().filter_map(|(_, digest)| waiting.remove_entry(&digest));
-        let (small, large): (Vec<_>, Vec<_>) = all.partition(|(_, it)| it.bytes.len() < LARGE_OPERATION);
-        // Large requests are added first, because they may not use the capacity that is reserved for small ones.
-        for (digest, Waiting { bytes, kind, source, .. }) in large.into_iter().chain(small) {
-            match source {
-                _ if !is_kept(&kind, &bytes) => {}
-                Source::Client { .. } => self.insert_given(digest, bytes, kind, round).expect("it had room before"),
-                Source::Peer(peer) if seat.is_some() => self.add_forwarded(peer, digest, bytes, kind, round),
-                Source::Peer(_) => {}
-            }
-        }
+        let old = std::mem::replace(self, Self::with_seat(committee, seat).salted(self.salt));
+        self.inherit(old, round, |_, kind, bytes, is_forwarded| {
+            (seat.is_some() || !is_forwarded) && is_kept(kind, bytes)
+        });
     }
 
     /// Updates the budgets after a commit.

@@ -24,6 +24,7 @@ use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::SealingSecret;
 use torrens_core::crypto::coin::CoinSecret;
+use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_core::time::Timestamp;
 use torrens_order::startup::{Answer, AnswerFault, Question, Startup};
@@ -132,7 +133,8 @@ impl<H: Host> Replica<H> {
         if is_reshared {
             signer.enter_epoch(seat);
         }
-        let mut pool = Pool::with_seat(public.committee.clone(), seat);
+        let salt = hash("torrens pool salt", &[&rng.get_seed()]);
+        let mut pool = Pool::with_seat(public.committee.clone(), seat).salted(salt);
         pool.set_budget(H::budgets(&machine, seat));
         let (mut keyring, mut founding) = (Keyring::of(&machine), None);
         if let Some(FoundingShares { coin, sealing, head }) = launch.founding
@@ -287,12 +289,10 @@ impl<H: Host> Replica<H> {
         let is_same_epoch = before.machine.epoch() == self.machine.epoch();
         let keeps_sealing_key = before.machine.membership().sealing_key == self.machine.membership().sealing_key;
         let round = self.order.own_last_round() + 1;
-        for (digest, bytes, kind) in before.pool.into_given() {
-            let is_valid = is_same_epoch || outlasts_epoch(&kind, &bytes, keeps_sealing_key);
-            if is_valid && !self.machine.knows(&digest) && !self.machine.core().sealed.has(&digest) {
-                self.pool.add(digest, bytes, kind, round).expect("it had room in a pool of the same size");
-            }
-        }
+        self.pool.inherit(before.pool, round, |digest, kind, bytes, is_forwarded| {
+            let is_valid = is_same_epoch || outlasts_epoch(kind, bytes, keeps_sealing_key);
+            !is_forwarded && is_valid && !self.machine.knows(digest) && !self.machine.core().sealed.has(digest)
+        });
         self.host.inherit(&self.machine, before.host).into_iter().map(Effect::Notice).collect()
     }
 

@@ -100,11 +100,15 @@ impl Host for RegistryHost {
     }
 
     fn kind(submission: &Submission) -> Kind {
-        placement::kind(submission.content(), None)
+        placement::kind(submission, None)
     }
 
     fn kind_in(machine: &Machine, submission: &Submission) -> Kind {
-        placement::kind(submission.content(), Some(machine.directory()))
+        placement::kind(submission, Some(machine.directory()))
+    }
+
+    fn reserve_slot(local: &Local<'_, Self>, submission: &Submission) -> Option<Digest> {
+        placement::reserve_slot(local.machine, local.pool, submission)
     }
 
     fn busy() -> AdmissionError {

@@ -1,7 +1,8 @@
 //! Adds, removes and expires requests.
 //!
-//! The pool's size is capped in total, for each forwarding peer, and for each signer on each chain. A quarter of it is
-//! reserved for small requests. Only a few mutually exclusive requests are kept.
+//! The pool's size is capped in total, for each forwarding peer, and for each signer on each chain. Only a few mutually
+//! exclusive requests are kept. Large requests leave room for small ones, and both leave a reserve. The host admits
+//! requests to the reserve by naming slots, each of which holds one request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,50 +10,83 @@ use std::sync::Arc;
 use super::{Claims, Kind, Placement, Pool, PoolFull, Source, Waiting, rank};
 use crate::limits::{
     BACKUP_ROUNDS, FORWARD_TICKS, HELD_TICKS, LARGE_OPERATION, MAX_FORWARDED_BYTES, MAX_HOLDING_BYTES, MAX_POOL_BYTES,
-    MAX_RIVALS, MAX_TITLE_POOL_BYTES, SHORT_LANE_BYTES,
+    MAX_RIVALS, MAX_TITLE_POOL_BYTES, POOL_RESERVE_BYTES, SHORT_LANE_BYTES,
 };
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_state::window::{is_too_early, last_time};
 
+/// The part of the pool that can hold a request.
+enum Room {
+    Shared,
+    Reserve,
+}
+
 impl<P: Placement> Pool<P> {
     /// Adds an admitted request from a client. `round` is the next round that this replica would propose.
     pub fn add(&mut self, digest: Digest, bytes: Arc<[u8]>, kind: Kind<P>, round: u64) -> Result<(), PoolFull> {
-        if self.exceeds_share(&kind) && !self.contains(&digest) {
-            return Err(PoolFull);
-        }
-        self.insert_given(digest, bytes, kind, round)
+        self.admit(digest, bytes, kind, round, None, |_| None)
     }
 
-    /// Once the pool is crowded, only short lanes may grow. Filling it then takes about a hundred lanes.
-    fn exceeds_share(&self, kind: &Kind<P>) -> bool {
-        let used = kind.place().and_then(P::link).and_then(|link| self.bytes_by_lane.get(&link.lane()));
-        used.is_some_and(|used| *used >= SHORT_LANE_BYTES) && self.bytes > MAX_HOLDING_BYTES
+    /// Adds an admitted request that `peer` forwarded, unless that exceeds the peer's quota.
+    pub fn add_forwarded(&mut self, peer: ReplicaId, digest: Digest, bytes: Arc<[u8]>, kind: Kind<P>, round: u64) {
+        _ = self.admit(digest, bytes, kind, round, Some(peer), |_| None);
     }
 
-    pub(super) fn insert_given(
+    /// Adds a request. If only the reserve has room, `slot` chooses a [free](Self::is_slot_free) slot in it.
+    pub(crate) fn admit(
         &mut self,
         digest: Digest,
         bytes: Arc<[u8]>,
         kind: Kind<P>,
         round: u64,
+        forwarder: Option<ReplicaId>,
+        slot: impl FnOnce(&Self) -> Option<Digest>,
     ) -> Result<(), PoolFull> {
-        let source = Source::Client { next: self.tick + FORWARD_TICKS, backoff: FORWARD_TICKS };
-        self.has_unforwarded = true;
-        self.insert(digest, bytes, kind, round, source)
+        if self.contains(&digest) {
+            return Ok(());
+        }
+        let slot = match self.room_for(&kind, bytes.len(), forwarder)? {
+            Room::Shared => None,
+            Room::Reserve => Some(slot(self).ok_or(PoolFull)?),
+        };
+        self.insert(digest, bytes, kind, round, forwarder, slot);
+        Ok(())
     }
 
-    /// Adds an admitted request that `peer` forwarded, unless that exceeds the peer's quota.
-    pub fn add_forwarded(&mut self, peer: ReplicaId, digest: Digest, bytes: Arc<[u8]>, kind: Kind<P>, round: u64) {
-        let part = self.bytes_by_peer[peer.index()];
-        if self.waiting.contains_key(&digest) || part + bytes.len() > MAX_FORWARDED_BYTES || self.exceeds_share(&kind) {
-            return;
+    /// Unstable: whether no request occupies this slot of the reserve.
+    #[doc(hidden)]
+    pub fn is_slot_free(&self, slot: &Digest) -> bool {
+        !self.slots.contains(slot)
+    }
+
+    /// Fills a new pool from an earlier one. `is_kept` also gets whether a peer forwarded the request. The limits
+    /// are not checked again, because they depend on the order of arrival.
+    pub(crate) fn inherit(&mut self, old: Self, round: u64, is_kept: impl Fn(&Digest, &Kind<P>, &[u8], bool) -> bool) {
+        let Self { mut waiting, queue, .. } = old;
+        // The queue preserves the order of arrival where that matters.
+        let all = queue.into_iter().filter_map(|(_, digest)| waiting.remove_entry(&digest));
+        for (digest, Waiting { bytes, kind, source, slot, .. }) in all {
+            let peer = if let Source::Peer(peer) = source { Some(peer) } else { None };
+            if !self.contains(&digest) && is_kept(&digest, &kind, &bytes, peer.is_some()) {
+                self.insert(digest, bytes, kind, round, peer, slot);
+            }
         }
-        let size = bytes.len();
-        if self.insert(digest, bytes, kind, round, Source::Peer(peer)).is_ok() {
-            self.bytes_by_peer[peer.index()] += size;
+    }
+
+    fn room_for(&self, kind: &Kind<P>, size: usize, forwarder: Option<ReplicaId>) -> Result<Room, PoolFull> {
+        let turn = kind.place().and_then(P::link).map(|link| (link.lane(&self.salt), link.sequence));
+        let in_lane = turn.and_then(|(lane, _)| self.bytes_by_lane.get(&lane)).copied().unwrap_or_default();
+        let has_rivals = turn.is_some_and(|turn| self.rivals.get(&turn) >= Some(&MAX_RIVALS));
+        if self.bytes + size > MAX_POOL_BYTES || in_lane + size > MAX_TITLE_POOL_BYTES || has_rivals {
+            return Err(PoolFull);
         }
+        let shared = if size < LARGE_OPERATION { MAX_POOL_BYTES - POOL_RESERVE_BYTES } else { MAX_POOL_BYTES / 4 * 3 };
+        // Once the pool is crowded, only short lanes may grow. Filling it then takes about a hundred lanes.
+        let exceeds_share = in_lane >= SHORT_LANE_BYTES && self.bytes > MAX_HOLDING_BYTES
+            || forwarder.is_some_and(|peer| self.bytes_by_peer[peer.index()] + size > MAX_FORWARDED_BYTES);
+        Ok(if self.bytes + size > shared || exceeds_share { Room::Reserve } else { Room::Shared })
     }
 
     fn insert(
@@ -61,17 +95,28 @@ impl<P: Placement> Pool<P> {
         bytes: Arc<[u8]>,
         kind: Kind<P>,
         round: u64,
-        source: Source,
-    ) -> Result<(), PoolFull> {
-        if self.waiting.contains_key(&digest) {
-            return Ok(());
-        }
+        forwarder: Option<ReplicaId>,
+        slot: Option<Digest>,
+    ) {
         let (size, link, is_direct) = (bytes.len(), kind.place().and_then(P::link), kind.is_direct());
         let chained = link.filter(|_| !is_direct);
-        let turn = chained.map_or((digest, 0), |link| (link.lane(), link.sequence));
-        let is_only_here = is_direct && matches!(source, Source::Client { .. });
+        self.arrivals += 1;
+        let turn = match (link, &kind) {
+            (Some(link), _) => (link.lane(&self.salt), if is_direct { self.arrivals } else { link.sequence }),
+            (None, Kind::Envelope { .. }) => (Digest::ZERO, self.arrivals),
+            (None, Kind::Operation { .. }) => (digest, 0),
+        };
+        let source = if let Some(peer) = forwarder {
+            self.bytes_by_peer[peer.index()] += size;
+            Source::Peer(peer)
+        } else {
+            self.has_unforwarded = true;
+            Source::Client { next: self.tick + FORWARD_TICKS, backoff: FORWARD_TICKS }
+        };
+        let is_only_here = is_direct && forwarder.is_none();
         let rank = if is_only_here { 0 } else { self.replicas_ahead(&chained.map_or(digest, |link| link.chain)) };
-        let mut waiting = Waiting {
+        let waiting = Waiting {
+            cost: kind.estimate(&bytes),
             bytes,
             kind,
             link,
@@ -80,22 +125,16 @@ impl<P: Placement> Pool<P> {
             was_deferred: false,
             held_until: self.tick + HELD_TICKS,
             spent: 0,
-            cost: 0,
+            slot,
             is_proposed: false,
             source,
         };
-        let (lane, rivals) = (waiting.lane(), waiting.rivals());
-        let room = if size < LARGE_OPERATION { MAX_POOL_BYTES } else { MAX_POOL_BYTES / 4 * 3 };
-        let in_lane = lane.and_then(|lane| self.bytes_by_lane.get(&lane)).copied().unwrap_or_default();
-        let has_rivals = rivals.is_some_and(|rivals| self.rivals.get(&rivals) >= Some(&MAX_RIVALS));
-        if self.bytes + size > room || in_lane + size > MAX_TITLE_POOL_BYTES || has_rivals {
-            return Err(PoolFull);
-        }
+        self.slots.extend(slot);
         self.bytes += size;
-        if let Some(lane) = lane {
+        if let Some(lane) = waiting.lane() {
             *self.bytes_by_lane.entry(lane).or_default() += size;
         }
-        if let Some(rivals) = rivals {
+        if let Some(rivals) = waiting.rivals() {
             *self.rivals.entry(rivals).or_default() += 1;
         }
         match &waiting.kind {
@@ -105,18 +144,11 @@ impl<P: Placement> Pool<P> {
                     self.claims.entry(place.quota().clone()).or_default().all.insert(digest);
                 }
             }
-            Kind::Envelope { .. } => {
-                // Envelopes queue in order of arrival. Otherwise a client could choose a digest that is always first.
-                self.envelopes += 1;
-                waiting.turn = (Digest::ZERO, self.envelopes);
-                self.next_expiry = Timestamp(0);
-            }
+            Kind::Envelope { .. } => self.next_expiry = Timestamp(0),
         }
-        waiting.cost = waiting.kind.estimate(&waiting.bytes);
         self.queue.insert((waiting.turn, digest));
         self.waiting.insert(digest, waiting);
         self.is_idle = false;
-        Ok(())
     }
 
     /// How many replicas are expected to propose a request with this ranking before this replica does.
@@ -132,6 +164,9 @@ impl<P: Placement> Pool<P> {
         self.queue.remove(&(waiting.turn, *digest));
         self.large_due.take_if(|due| due == digest);
         self.bytes -= size;
+        if let Some(slot) = &waiting.slot {
+            self.slots.remove(slot);
+        }
         if let Some(lane) = waiting.lane() {
             subtract(&mut self.bytes_by_lane, &lane, size);
         }

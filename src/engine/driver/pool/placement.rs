@@ -46,8 +46,8 @@ pub struct Link {
 impl Link {
     /// Identifies one signer's requests on one chain. Lanes are served round-robin and have separate capacity, so that
     /// one signer cannot starve another.
-    pub(super) fn lane(&self) -> Digest {
-        hash("torrens pool lane", &[&self.chain.0, &self.signer.0])
+    pub(super) fn lane(&self, salt: &Digest) -> Digest {
+        hash("torrens pool lane", &[&salt.0, &self.chain.0, &self.signer.0])
     }
 }
 

@@ -5,12 +5,12 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use crate::limits::{MAX_JUDGED_PER_BLOCK, MAX_OPERATIONS_PER_BLOCK, PAYLOAD_FOR_OPERATIONS};
+use crate::limits::{LARGE_OPERATION, MAX_JUDGED_PER_BLOCK, MAX_OPERATIONS_PER_BLOCK, PAYLOAD_FOR_OPERATIONS};
 use crate::machine::Machine;
 use crate::metering::cost;
 use crate::metering::pacing::{Pacing, Payer};
 use crate::requests::admission;
-use crate::requests::admission::Subject;
+use crate::requests::admission::{Subject, Submission};
 use crate::requests::extensions::Request;
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
@@ -21,9 +21,10 @@ use torrens_driver::host::{Proposal, Source};
 use torrens_driver::pool::{Link, Placement, Standing, Taken};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::decide::check_free;
-use torrens_registry::directory::operation::{Operation, SignedOperation, VerifiedOperation};
+use torrens_registry::directory::operation::{Action, Operation, SignedOperation, VerifiedOperation};
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::Role;
+use torrens_registry::internal::access::AccessRequest;
 use torrens_registry::protocol::rank::turn_of;
 use torrens_zone::name::Name;
 
@@ -39,7 +40,7 @@ pub struct Place {
     pub sequence: u64,
     /// The digest of the preceding operation.
     pub previous: Digest,
-    /// The signer, or a digest of several.
+    /// Selects the lane on that title: the only signer of an operation, or else a digest.
     pub signer: PublicKey,
     pub is_registration: bool,
 }
@@ -90,16 +91,24 @@ pub(super) fn valid_until(subject: &Subject) -> Option<Timestamp> {
     })
 }
 
-pub(super) fn kind(subject: &Subject, directory: Option<&Directory>) -> Kind {
+pub(super) fn kind(submission: &Submission, directory: Option<&Directory>) -> Kind {
+    let (subject, alone) = (submission.content(), PublicKey(submission.digest().0));
     let Some(valid_until) = valid_until(subject) else { return Kind::Envelope { seen_at: None } };
     let place = match subject {
         Subject::Operation(verified) => place_of(verified, directory),
-        Subject::Update(update) => Place { zone: update.zone().clone(), ..nowhere() },
+        Subject::Update(update) => {
+            // Updates are independent, so small ones need not wait behind a large one that is paced.
+            let is_large = submission.bytes().len() >= LARGE_OPERATION;
+            let signer = directory.and_then(|it| update.signer(it).ok()).map_or(alone, |(title, key)| {
+                PublicKey(hash("torrens pool updates", &[&codec::encode(&(&title.name, key, is_large))]).0)
+            });
+            Place { zone: update.zone().clone(), ..nowhere(signer) }
+        }
         Subject::Request(request) => match &**request {
             Request::Staged(staged) => place_of(staged.verified(), directory),
-            _ => nowhere(),
+            _ => nowhere(alone),
         },
-        _ => nowhere(),
+        _ => nowhere(alone),
     };
     Kind::Operation { valid_until, place }
 }
@@ -126,10 +135,25 @@ fn place_of(verified: &VerifiedOperation, directory: Option<&Directory>) -> Plac
 }
 
 /// The place of a request that has no title and no predecessor.
-fn nowhere() -> Place {
+fn nowhere(signer: PublicKey) -> Place {
     let (zone, title) = (Name::root(), Name::root());
-    let signer = PublicKey([0; 32]);
     Place { zone, title, sequence: 0, previous: Digest::ZERO, signer, is_registration: false }
+}
+
+/// Each owner, lock and recovery key has a slot for an operation that the state accepts now. A thief cannot occupy the
+/// slot of a key that it lacks, even by replaying that key's signature without its cosigners. Ordinary edits get no slot, so that
+/// an owner's automation cannot keep out her removal.
+pub(super) fn reserve_slot(machine: &Machine, pool: &Pool, submission: &Submission) -> Option<Digest> {
+    let Subject::Operation(verified) = submission.content() else { return None };
+    let Operation { title, action, .. } = verified.operation();
+    let is_edit = matches!(action, Action::Set { .. }) && AccessRequest::from_action(action).is_none();
+    let title = machine.directory().title(title).filter(|_| !is_edit)?;
+    let mut slots = Role::all(title, verified.signers()).into_iter().filter_map(|(_, role)| {
+        let Role::Party { requested_by: None, party, index } = role else { return None };
+        Some(hash("torrens pool slot", &[&codec::encode(&(&title.name, party, index))]))
+    });
+    let slot = slots.find(|slot| pool.is_slot_free(slot))?;
+    machine.check_next(verified, machine.progress().agreed_time).is_ok().then_some(slot)
 }
 
 /// Selects the operations for a block. A replica that has proposed many refused operations lately checks each one
@@ -226,8 +250,10 @@ mod tests {
         for (first, second, follows) in [(4, 5, true), (u64::MAX, 0, false), (u64::MAX, u64::MAX, false)] {
             let mut pool = Pool::new(Committee::new(4).unwrap(), block.seat);
             let mut add = |bytes: &[u8], sequence, previous| {
-                let (digest, place) =
-                    (SignedOperation::digest_of_bytes(bytes), Place { sequence, previous, ..nowhere() });
+                let (digest, place) = (
+                    SignedOperation::digest_of_bytes(bytes),
+                    Place { sequence, previous, ..nowhere(PublicKey([0; 32])) },
+                );
                 pool.add(digest, bytes.into(), Kind::Operation { valid_until: Timestamp(1000), place }, 10).unwrap();
                 digest
             };

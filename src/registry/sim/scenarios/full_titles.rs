@@ -11,6 +11,7 @@ use crate::limits::{
     SWEEP_NAMES,
 };
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_machine::admission;
 use torrens_machine::host::RegistryReplica;
@@ -208,4 +209,50 @@ fn a_delegate_who_floods_the_pools_with_staged_parts_is_removed() {
     assert!(offer(&mut world, &removal));
     world.run_until(|world| world.replica(0).machine().accepted(&SignedOperation::digest_of_bytes(&removal)));
     assert!(world.outcomes(0).0 - before <= MAX_RIVALS, "the removal waited for the parts");
+}
+
+/// Each subset of the owner keys has a lane, and so has each generated key.
+#[test]
+fn a_thief_who_fills_the_pools_is_removed() {
+    let (mut world, alice) = registered(World::new(3, &[0, 1, 2, 3]));
+    let key = |number: u16| SecretKey::from_seed(&hash("key", &[&number.to_be_bytes()]).0);
+    let (stolen, delegate) = (Vec::from_iter((0..7).map(key)), key(7).public());
+    let all: Vec<_> = [alice.key()].into_iter().chain(&stolen).collect();
+    let owners = KeySet::new(1, all.iter().map(|it| it.public()).collect()).unwrap();
+    let delegates = vec![Delegate { key: delegate, name: name("alice"), types: Vec::new() }];
+    let protection = Box::new(Protection { owners, delegates, ..Protection::none(alice.public()) });
+    let protect = next(&world, Action::Protect { protection }).sign_by_all(&all).unwrap().to_bytes();
+    assert_eq!(execute(&mut world, &protect), "accepted");
+
+    let junk = |count| set(&Vec::from_iter((0..count).map(|at| format!("h{at}.alice TXT {}", "x".repeat(200)))));
+    let mut number = 8;
+    let mut flood = |world: &mut World, action: &Action, subset: u8| {
+        number += 1;
+        let stranger = key(number);
+        let owners = stolen.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1);
+        let signers: Vec<_> = owners.map(|(_, key)| key).chain([&stranger]).collect();
+        let operation = Operation { sequence: number.into(), ..next(world, action.clone()) };
+        offer(world, &operation.sign_by_all(&signers).unwrap().to_bytes())
+    };
+    let (large, small, empty) = (junk(280), junk(14), Action::Renew);
+    (1..128).for_each(|subset| _ = flood(&mut world, &large, subset));
+    for action in [&large, &small, &empty] {
+        while flood(&mut world, action, 0) {}
+    }
+
+    let removal = AccessRequest::Remove(Removal { delegates: vec![delegate], ..Removal::default() });
+    let removal = next(&world, removal.to_action());
+    let renewal = next(&world, Action::Renew);
+    assert!(!offer(&mut world, &removal.clone().sign(&key(8)).to_bytes()), "the pools are full");
+    assert!(!offer(&mut world, &Operation { sequence: 0, ..renewal }.sign(alice.key()).to_bytes()), "a replay");
+    let edit = next(&world, small.clone()).sign(alice.key()).to_bytes();
+    assert!(!offer(&mut world, &edit), "an ordinary edit");
+    let removal = removal.sign(alice.key()).to_bytes();
+    assert!(offer(&mut world, &removal));
+    let is_accepted = (0..1200).any(|_| {
+        flood(&mut world, &small, 0);
+        world.run_for(50);
+        world.replica(0).machine().accepted(&SignedOperation::digest_of_bytes(&removal))
+    });
+    assert!(is_accepted);
 }
