@@ -116,7 +116,7 @@ impl<P: Placement> Pool<P> {
         for ((turn, _), digest) in self.queue.range(next..).chain(self.queue.range(..next)) {
             let waiting = self.waiting.get(digest).expect("the queue lists waiting requests");
             // It keeps its claim only if nothing but credit, budget or space holds it back.
-            let due = self.large_due.take_if(|due| due == digest);
+            self.large_due.take_if(|due| due == digest);
             let seen = self.in_dag.get(digest).is_some_and(|&last| round < last + REPROPOSE_ROUNDS);
             if (seen && !waiting.was_deferred) || round < waiting.from_round {
                 self.is_idle = false;
@@ -169,7 +169,8 @@ impl<P: Placement> Pool<P> {
                 }
             }
             self.is_idle = false;
-            self.large_due = self.large_due.or(due);
+            // If this block has no room for it, another lane must not claim the credit before the next one.
+            self.large_due = self.large_due.or(Some(*digest).filter(|_| is_large && served != Some(*turn)));
             if budget == 0 {
                 if last_taken == Some(*turn) {
                     continue;
