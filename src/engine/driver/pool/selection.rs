@@ -170,7 +170,7 @@ impl<P: Placement> Pool<P> {
             }
             self.is_idle = false;
             // If this block has no room for it, another lane must not claim the credit before the next one.
-            self.large_due = self.large_due.or(Some(*digest).filter(|_| is_large && served != Some(*turn)));
+            self.large_due = self.large_due.or(Some(*digest).filter(|_| is_large && last_taken != Some(*turn)));
             if budget == 0 {
                 if last_taken == Some(*turn) {
                     continue;

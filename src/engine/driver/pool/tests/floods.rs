@@ -30,6 +30,8 @@ fn no_flood_starves_the_owner() {
         let (has_budget, limits) = (below(2) == 0, ([2, 100][below(2)], MAX_OPERATION));
         let is_proposed = (0..150).any(|round| {
             if round == 10 {
+                // It stays behind the rest of its lane.
+                flood(&mut pool, thieves[0].0, u64::MAX, SIZES[seed as usize % 5]);
                 add_owners(&mut pool, SIZES[below(5)]);
             }
             for &(thief, size) in &thieves {
