@@ -1,4 +1,4 @@
-//! The `torrens` command-line interface, with one module per subcommand.
+//! The `torrens` command-line interface, with a folder for each role in `--help` and a module for each subcommand.
 //!
 //! Results go to stdout, as text or, with `--json`, as one JSON object. Warnings and errors in text form go to stderr.
 //!
@@ -10,77 +10,15 @@
 //! | 3 | Too few replicas confirmed the result before the timeout. The operation may still be executed. |
 //! | 4 to 8 | The verdict of `torrens check`. |
 
-mod access;
-mod agent;
-#[cfg(feature = "server")]
-mod approver;
-#[cfg(feature = "server")]
-mod audit;
-#[cfg(feature = "server")]
-mod backup;
-#[cfg(feature = "server")]
-pub mod bench;
 mod build;
 #[cfg(feature = "server")]
-mod carry_over;
-mod cert;
-mod check;
-mod cluster;
-mod completions;
-mod draft;
-mod ds;
-mod durations;
-mod edit;
-mod environment;
+mod developers;
 mod help;
-mod key;
-#[cfg(feature = "server")]
-mod locked_key;
-#[cfg(feature = "server")]
-mod log;
-mod man;
-#[cfg(feature = "server")]
-mod migrate;
-#[cfg(feature = "server")]
-mod network;
-mod notarise;
-mod operation;
-#[cfg(feature = "server")]
-mod operator;
-pub mod output;
-mod packaged;
-mod pasted;
-mod prompt;
-#[cfg(feature = "server")]
-mod proposal;
-mod recipient;
-mod registry;
-mod replacement;
-#[cfg(feature = "server")]
-mod replica;
-mod review;
-#[cfg(feature = "server")]
-mod root;
-#[cfg(feature = "server")]
-mod secrets;
-#[cfg(feature = "server")]
-mod setup;
-mod shared_client;
-mod signals;
-#[cfg(feature = "server")]
-mod simulate;
-mod spinner;
-mod status;
-#[cfg(feature = "server")]
-mod systemd;
-#[cfg(feature = "server")]
-mod testbed;
-mod title;
-mod trust;
-mod ui;
-mod verify;
-#[cfg(feature = "server")]
-mod zone;
+mod operators;
+mod owners;
+mod relying;
+mod shell;
+mod support;
 
 #[cfg(test)]
 mod tests;
@@ -90,11 +28,26 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
+#[cfg(feature = "server")]
+pub use self::developers::bench;
+#[cfg(feature = "server")]
+use self::developers::{simulate, testbed};
+#[cfg(feature = "server")]
+use self::operators::{backup, locked_key, migrate, network, operator, proposal, replica, root, zone};
+use self::operators::{ds, registry, status};
+use self::owners::{agent, cert, key, notarise, title, ui};
+#[cfg(feature = "server")]
+use self::relying::audit;
+use self::relying::{check, trust, verify};
+use self::shell::{completions, man};
+pub use self::support::output;
+use self::support::{durations, environment, operation, signals};
+
 /// Items that only the project's tests use. They are unstable: any release may change them.
 #[doc(hidden)]
 #[cfg(any(test, debug_assertions))]
 pub mod internal {
-    pub use super::ui::fuzz::ui_request;
+    pub use crate::cli::owners::ui::fuzz::ui_request;
 }
 
 pub use operation::local_time;

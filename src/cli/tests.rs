@@ -14,8 +14,8 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use tokio::net::TcpListener;
 
-use super::title::watch::tests::looks;
 use super::*;
+use crate::cli::owners::title::watch::tests::looks;
 use torrens_client::cluster::tests::{head_key, link_key, sealing_key};
 use torrens_client::cluster::{Cluster, Replica, Zone};
 use torrens_client::report::jobs::{Job, Kind};

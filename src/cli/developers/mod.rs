@@ -1,0 +1,5 @@
+//! Commands for developers.
+
+pub mod bench;
+pub(super) mod simulate;
+pub(super) mod testbed;

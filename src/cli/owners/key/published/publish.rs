@@ -1,0 +1,119 @@
+//! `torrens key publish`
+
+use std::path::PathBuf;
+
+use super::{open_title, purpose, refuse_primary};
+use crate::cli::owners::title::set::Mode;
+use crate::cli::support::edit::{Edit, EditError, Notice};
+use crate::cli::support::operation::{OwnerArgs, protection_of};
+use crate::cli::support::output::{Failure, Report};
+use torrens_client::input::{self, InputError};
+use torrens_client::internal::keys::{Choice, Purpose, Slot};
+use torrens_client::report::lines;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::RecordChange;
+use torrens_registry::directory::protection::Protection;
+use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
+use torrens_zone::name::Name;
+use torrens_zone::prefix::Titles;
+use torrens_zone::rrset::Rrset;
+
+/// The TTL of a new RRset, in seconds. Resolvers can return a withdrawn key for this long.
+const TTL: u32 = 300;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+NAME is your title or a name below it. Its other keys stay published. An SSH key's comment is not
+published. A TLS record matches the certificate's key, so it survives a renewal with the same key.
+
+From the output of ssh-keyscan or `torrens key lookup`, the keys listed for NAME are published. From a
+chain, the server's own certificate is. A file with only CA certificates is refused. A self-signed
+certificate without the keyCertSign usage, as `openssl req -x509` creates, counts as a server's even if
+it is marked as a CA. A certificate for another name is published with a warning.
+
+Examples:
+  torrens key publish alice.names.example --key alice.key --for ssh-user id_ed25519.pub
+  torrens key publish git.alice.names.example --key alice.key --for ssh-host ssh_host_ed25519_key.pub
+  torrens key publish mail.alice.names.example --key alice.key --for tls --port 25 cert.pem")]
+pub struct Args {
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// What the keys are used for
+    #[arg(long = "for", value_name = "PURPOSE", value_parser = purpose())]
+    purpose: Purpose,
+    /// TCP port of the TLS service [default: 443]
+    #[arg(long)]
+    port: Option<u16>,
+    /// SSH public keys in OpenSSH or RFC 4716 (PuTTY) format; for tls, a certificate or public key in PEM or DER
+    #[arg(value_name = "PUBLIC_FILE", required = true)]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    mode: Mode,
+}
+
+impl Args {
+    pub async fn run(&self) -> Result<Report, EditError> {
+        if self.port.is_some() && self.purpose != Purpose::Tls {
+            return Err(Failure::Usage("--port applies only to tls".into()).into());
+        }
+        let slot = Slot::new(self.owner.name.clone(), self.purpose, self.port).map_err(Failure::Usage)?;
+        let (mut identities, mut records, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
+        for file in &self.files {
+            let choice = input::read(file).and_then(|bytes| Choice::new(file, &bytes, &slot));
+            let Choice { keys, doubt } = choice.map_err(Failure::from)?;
+            doubts.extend(doubt.map(|doubt| Notice::new("doubtful-key", doubt).about(&slot.name)));
+            for key in keys {
+                records.extend(slot.records(&key, TTL).map_err(|why| Failure::from(InputError::new(file, None, why)))?);
+                identities.extend(key.as_owner());
+            }
+        }
+        let owner = open_title(&self.owner).await?;
+        let listed = records.iter().flat_map(|(name, rrset)| lines(name, rrset)).collect();
+        refuse_primary(&owner, "add", listed).await?;
+        let version = owner.client.protocol_version(WITH_ACCESS_CONTROL).await?;
+        let title = owner.client.title_at(&owner.name, &[]).await?.body;
+        let warnings = title
+            .as_ref()
+            .map(protection_of)
+            .transpose()?
+            .map(|it| warnings(&it, version, &identities, &records))
+            .unwrap_or_default();
+        let edit = records
+            .into_iter()
+            .fold(Edit::default().warn(doubts).warn(warnings), |edit, (name, rrset)| edit.add(name, rrset));
+
+        let (name, purpose, cluster) = (&slot.name, self.purpose.as_str(), self.owner.cluster.option());
+        let port = self.port.map(|port| format!(" --port {port}")).unwrap_or_default();
+        let next = format!(
+            "To look up the keys, and to print the pin for those who rely on them:\n  \
+             torrens key lookup {name} --for {purpose}{port}{cluster}\n  torrens key pin {name}{cluster}\n"
+        );
+        Ok(self.mode.run(&owner, Ok(edit), |applied| applied.report(&next)).await?)
+    }
+}
+
+fn warnings(protection: &Protection, version: u16, published: &[PublicKey], records: &[(Name, Rrset)]) -> Vec<Notice> {
+    let Protection { owners, lock, recovery, delegates, .. } = protection;
+    let mut warnings = Vec::new();
+    for (role, keys) in [("owns", Some(owners)), ("locks", lock.as_ref()), ("can recover", recovery.as_ref())] {
+        if keys.is_some_and(|keys| keys.count(published) > 0) {
+            let message = format!(
+                "this key also {role} the title. A thief, or a server that you forward your SSH agent to, could use it to take \
+                 the name: publish a separate key"
+            );
+            warnings.push(Notice::new("key-reused", message));
+        }
+    }
+    for key in delegates.iter().map(|delegate| delegate.key) {
+        let may_change = |(name, rrset): &(Name, Rrset)| {
+            let change = RecordChange::Delete { name: name.clone(), rtype: rrset.rtype };
+            protection.is_delegated_under(version, Titles::Prefixes, &[key], &change)
+        };
+        if records.iter().any(may_change) {
+            let message = format!("the delegated key {key} can change these records, and so publish keys of its own");
+            warnings.push(Notice::new("delegate-can-publish", message));
+        }
+    }
+    warnings.dedup();
+    warnings
+}

@@ -1,0 +1,132 @@
+//! `torrens key withdraw`
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use super::{Inventory, open_title, purpose, refuse_primary};
+use crate::cli::owners::title::set::Mode;
+use crate::cli::support::edit::{Edit, EditError, Notice};
+use crate::cli::support::operation::OwnerArgs;
+use crate::cli::support::output::{Failure, Report};
+use torrens_client::input;
+use torrens_client::internal::keys::{Choice, Fingerprint, Key, KeyRecord, Purpose, Slot};
+use torrens_zone::prefix::Titles;
+use torrens_zone::rdata::rdata_to_text;
+use torrens_zone::rrset::Rrset;
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("selection").required(true).multiple(true))]
+#[command(after_help = "\
+Once this command succeeds, no `torrens key lookup` returns the keys. Resolvers may cache SSHFP and
+TLSA records until their TTL ends. If you no longer have a key's file, `torrens key list` shows its
+fingerprint.
+
+Examples:
+  torrens key withdraw alice.names.example --key alice.key --for ssh-user id_ed25519.pub
+  torrens key withdraw alice.names.example --key alice.key --for ssh-user --all
+  torrens key withdraw alice.names.example --key alice.key --subdomains \\
+      --fingerprint SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU")]
+pub struct Args {
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// Withdraw the keys only for this purpose [default: every purpose]
+    #[arg(long = "for", value_name = "PURPOSE", value_parser = purpose())]
+    purpose: Option<Purpose>,
+    /// Withdraw TLS keys only for this port [default: every port]
+    #[arg(long)]
+    port: Option<u16>,
+    /// Public key or certificate to withdraw
+    #[arg(value_name = "PUBLIC_FILE", group = "selection")]
+    files: Vec<PathBuf>,
+    /// Withdraw the key with this fingerprint; repeat for several
+    #[arg(long = "fingerprint", value_name = "FINGERPRINT", group = "selection")]
+    fingerprints: Vec<Fingerprint>,
+    /// Withdraw all keys at NAME itself
+    #[arg(long, group = "selection", conflicts_with_all = ["files", "fingerprints"])]
+    all: bool,
+    /// Also withdraw the keys at names below NAME
+    #[arg(long)]
+    subdomains: bool,
+    #[command(flatten)]
+    mode: Mode,
+}
+
+/// A key to withdraw: what the user called it, and the fingerprints under which records can list it.
+struct Wanted {
+    label: String,
+    fingerprints: Vec<Fingerprint>,
+}
+
+impl Wanted {
+    fn matches(&self, record: &KeyRecord) -> bool {
+        record.fingerprint().is_some_and(|fingerprint| self.fingerprints.contains(&fingerprint))
+    }
+}
+
+impl Args {
+    pub async fn run(&self) -> Result<Report, EditError> {
+        if self.port.is_some() && self.purpose != Some(Purpose::Tls) {
+            return Err(Failure::Usage("--port applies only to --for tls".into()).into());
+        }
+        let owner = open_title(&self.owner).await?;
+        let published = Inventory::read(&owner.client, &owner.name).await?;
+        let wanted = self.wanted(&published)?;
+        let is_wanted = |record: &KeyRecord| wanted.iter().any(|key| key.matches(record));
+        let (mut selected, others): (Vec<_>, Vec<_>) =
+            published.0.iter().cloned().partition(|it| self.covers(&it.slot, self.subdomains));
+        selected.retain(|record| self.all || is_wanted(record));
+        if let Some(Wanted { label, .. }) = wanted.iter().find(|key| !selected.iter().any(|it| key.matches(it))) {
+            let purpose = self.purpose.map(|it| format!(" for {}", it.as_str())).unwrap_or_default();
+            let (name, keys) = (&self.owner.name, published.text());
+            let message = format!("nothing was changed, because {name} does not publish {label}{purpose}.\n{keys}");
+            return Ok(Report::refused("no-such-key", message.trim_end()));
+        }
+        let line = |it: &KeyRecord| format!("{} {} {}", it.slot.owner, it.rtype, rdata_to_text(it.rtype, &it.rdata));
+        let listed = selected.iter().map(line).collect();
+        refuse_primary(&owner, "delete", listed).await?;
+
+        let withdrawn: BTreeSet<Fingerprint> = selected.iter().filter_map(KeyRecord::fingerprint).collect();
+        let copies =
+            others.iter().filter(|it| is_wanted(it) || it.fingerprint().is_some_and(|it| withdrawn.contains(&it)));
+        let warning = |it: &KeyRecord| format!("the same key stays published in {} {}", it.slot.owner, it.rtype);
+        let warnings = copies.map(warning).chain(self.subdomain_warning(&others));
+        let warnings = warnings.map(|message| Notice::new("key-remains", message)).collect();
+        let remove = |edit: Edit, it: KeyRecord| edit.remove(it.slot.owner, Rrset::new(it.rtype, 0, vec![it.rdata]));
+        let edit =
+            if self.all { Inventory(selected).deletion() } else { selected.into_iter().fold(Edit::default(), remove) };
+        Ok(self.mode.run(&owner, Ok(edit.warn(warnings)), |applied| applied.report("")).await?)
+    }
+
+    /// A warning if `--all` leaves keys that `--subdomains` would withdraw.
+    fn subdomain_warning(&self, remaining: &[KeyRecord]) -> Option<String> {
+        let name = &remaining.iter().find(|it| self.all && self.covers(&it.slot, true))?.slot.name;
+        Some(format!("keys stay published at subdomains, such as {name}: add --subdomains to withdraw them too"))
+    }
+
+    fn covers(&self, Slot { name, purpose, owner }: &Slot, subdomains: bool) -> bool {
+        (*name == self.owner.name || subdomains && Titles::Prefixes.covers(&self.owner.name, name))
+            && self.purpose.is_none_or(|only| only == *purpose)
+            && self.port.is_none_or(|port| owner.labels().next() == Some(format!("_{port}").as_bytes()))
+    }
+
+    fn wanted(&self, published: &Inventory) -> Result<Vec<Wanted>, Failure> {
+        let mut wanted = Vec::new();
+        for file in &self.files {
+            // A file stands for the keys that `publish` takes from it. Any other key can be withdrawn too.
+            let bytes = input::read(file)?;
+            let slots = Purpose::ALL.map(|purpose| Slot::new(self.owner.name.clone(), purpose, None));
+            let mut choices = slots.iter().flatten().filter_map(|slot| Choice::new(file, &bytes, slot).ok());
+            let choice = choices.next().filter(|it| !self.subdomains || matches!(it.keys[..], [Key::Tls { .. }]));
+            for key in choice.map_or_else(|| Key::read(file, &bytes), |choice| Ok(choice.keys))? {
+                wanted.push(Wanted { label: format!("a key of {}", file.display()), fingerprints: key.fingerprints() });
+            }
+        }
+        for given in &self.fingerprints {
+            // `ssh-keygen -r` also makes an SSHFP record with SHA-1, which must go too.
+            let mut known = published.0.iter().filter_map(KeyRecord::ssh_key).map(|key| key.fingerprints());
+            let fingerprints = known.find(|both| both.contains(given)).map_or_else(|| vec![given.clone()], Vec::from);
+            wanted.push(Wanted { label: given.to_string(), fingerprints });
+        }
+        Ok(wanted)
+    }
+}

@@ -1,0 +1,142 @@
+//! `torrens title accept`
+
+use crate::cli::owners::key::published::Inventory;
+use crate::cli::support::access::Preview;
+use crate::cli::support::edit::{self, EditError};
+use crate::cli::support::operation::{Done, Owner, OwnerArgs};
+use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::pasted::find;
+use torrens_client::shell::shell_word;
+use torrens_client::signer::Signer;
+use torrens_registry::directory::claim::ClaimCode;
+use torrens_registry::directory::operation::Action;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Accepting revokes the previous owner's certificates for the name. If you keep them, anyone who has
+their private keys can impersonate the name until they expire.
+
+ACME authorizations and challenge records are deleted. All other records stay, including the SSH,
+signing and TLS keys that the previous owner published. The command lists those keys.
+
+Examples:
+  torrens title accept alice.names.example. --key bob.key --clear-keys
+  torrens title accept alice.names.example. --key bob.key --cluster cluster.toml
+  torrens title accept 192.0.2.64/27 --key bob.key --code torrens-claim:…")]
+pub struct Args {
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// Do not revoke the name's certificates, for example if both keys are yours or the server moves with the name
+    #[arg(long)]
+    keep_certificates: bool,
+    /// After accepting, withdraw all keys that the previous owner published
+    #[arg(long)]
+    clear_keys: bool,
+    /// Claim code from the registry, or a file that contains it; --key becomes the owner
+    #[arg(long, value_name = "CODE")]
+    code: Option<String>,
+    #[command(flatten)]
+    preview: Preview,
+}
+
+impl Args {
+    pub async fn run(self) -> Result<Report, Failure> {
+        let mut owner = self.owner.open()?;
+        // The identifier of a P-256 key also starts with `ed25519:`.
+        let new_owner = match &owner.key {
+            Signer::File(key) => key.public().to_string(),
+            Signer::Agent(key) => format!("{} (the identifier of your SSH key)", key.public()),
+            Signer::Passkey(key) => format!("{} (the identifier of your passkey)", key.public()),
+        };
+        if !owner.others.is_empty() || !owner.cosigners.is_empty() {
+            return Err(Failure::Usage(
+                "one key accepts a title: add others afterwards with `torrens title protect`".into(),
+            ));
+        }
+        if let Some(code) = &self.code {
+            let code = Signer::File(find(code, "claim code", ClaimCode::parse)?.into_key());
+            owner.others.push(std::mem::replace(&mut owner.key, code));
+        }
+        let action = if self.keep_certificates { Action::AcceptWithCertificates } else { Action::Accept };
+        let (done, mut change) = self.preview.run(&owner, action).await?;
+        Ok(match done {
+            Done::Told(report) if self.clear_keys && report.json["result"] == "dry-run" => {
+                change.remove_published_keys();
+                change.dry_run()
+            }
+            Done::Told(mut report) => {
+                if report.json["code"] == "not-offered-to-you" {
+                    report.text += match self.code {
+                        Some(_) => "This claim code is for another title, or the registry has replaced it.\n",
+                        None => "If the registry sent you a claim code, add --code CODE.\n",
+                    };
+                }
+                report
+            }
+            Done::Accepted(accepted) => {
+                let (name, cluster) = (&owner.name, self.owner.cluster.option());
+                let mut report = accepted.report(&format!(
+                    "{name} belongs to {new_owner}. Any ACME authorizations and challenge records were deleted. To review its other \
+                     records:\n  torrens title show {name}{cluster}\n"
+                ));
+                // A claim code's key has no further rights, and the receipt is for the acceptance.
+                if let Some(key) = owner.others.pop() {
+                    owner.key = key;
+                }
+                owner.receipt = None;
+                super::owned::remember(&owner.client, &owner.key.public(), name);
+                let summary_end = report.text.len();
+                if let Err(error) = self.handle_keys(&owner, &mut report).await {
+                    self.add_failure(error, &mut report);
+                } else if self.clear_keys {
+                    change.remove_published_keys();
+                }
+                // The command that withdraws the keys stays on the last line.
+                let keys = report.text.split_off(summary_end);
+                let mut report = change.add_to(report);
+                report.text += &keys;
+                report
+            }
+        })
+    }
+
+    /// Lists or clears the previous owner's keys. They are read after the transfer, when that owner can add no more.
+    async fn handle_keys(&self, owner: &Owner, report: &mut Report) -> Result<(), EditError> {
+        let keys = Inventory::read(&owner.client, &owner.name).await?;
+        report.json["previous_keys"] = keys.json();
+        match (keys.0.is_empty(), self.clear_keys) {
+            (true, _) => {}
+            (false, true) => {
+                edit::apply(owner, &keys.deletion()).await?;
+                report.text += &format!("Withdrew the previous owner's keys:\n{}", keys.text());
+            }
+            (false, false) => {
+                report.text +=
+                    &format!("The previous owner's keys are still published:\n{}{}", keys.text(), self.advice());
+            }
+        }
+        report.json["keys_cleared"] = self.clear_keys.into();
+        Ok(())
+    }
+
+    /// The transfer stands, so the command fails only if it was asked to clear the keys.
+    fn add_failure(&self, error: EditError, report: &mut Report) {
+        let (exit, why) = match &error {
+            EditError::Refused(refusal) => (refusal.exit, refusal.text.trim_end()),
+            EditError::Failed(failure @ (Failure::Usage(why) | Failure::NotConfirmed(why))) => {
+                (failure.exit(), why.as_str())
+            }
+        };
+        report.text += &format!("The previous owner's keys may still be published: {why}\n{}", self.advice());
+        report.json["keys_cleared"] = false.into();
+        report.json["keys_error"] = why.into();
+        if self.clear_keys {
+            report.exit = exit;
+        }
+    }
+
+    fn advice(&self) -> String {
+        let name = shell_word(&self.owner.name.to_string());
+        format!("To withdraw them:\n  torrens key withdraw {name} --all --subdomains{}\n", self.owner.repeated())
+    }
+}

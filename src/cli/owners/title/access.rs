@@ -1,0 +1,119 @@
+//! `torrens title access`
+
+mod overview;
+
+use std::collections::BTreeSet;
+
+use self::overview::Overview;
+use super::pins::warn_of_pins;
+use crate::cli::support::access::{AccessList, Preview, Selection, Sweep, SweepArgs, select, without_signer};
+use crate::cli::support::operation::{Done, OwnerArgs};
+use crate::cli::support::output::{Failure, Report};
+use torrens_registry::directory::protection::Party;
+use torrens_registry::internal::access::{Grant, RecordKind};
+
+#[derive(Debug, clap::Args)]
+#[command(mut_arg("keys", |keys| keys.required(false)), mut_arg("dry_run", |flag| flag.requires("remove")))]
+#[command(after_help = "\
+Lists owner, lock, recovery and delegated keys, ACME accounts, published keys and certificates, with
+what each can do and which changes wait.
+
+--remove also ends what the key can have granted, unless you keep it:
+  a delegated key   published keys, ACME accounts and ACME certificates within its delegation
+  an ACME account   its certificates
+  a co-owner        all delegated keys, published keys, ACME accounts and certificates
+
+At a terminal, the command shows the change and asks first. Removing an owner, lock or recovery key
+waits like any key change. Other removals apply at once, with the signatures for a change of records.
+
+Examples:
+  torrens title access alice.names.example
+  torrens title access alice.names.example --remove server.pub --key alice.key --dry-run
+  torrens title access alice.names.example --remove server.pub --key alice.key --keep id_ed25519.pub")]
+pub struct Args {
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// Remove this key, ACME account or certificate: its file, or its id in the list
+    #[arg(long, value_name = "KEY", allow_hyphen_values = true, requires = "keys", group = "sweep")]
+    remove: Option<String>,
+    #[command(flatten)]
+    sweep: SweepArgs,
+    #[command(flatten)]
+    preview: Preview,
+}
+
+impl Args {
+    pub async fn run(self) -> Result<Report, Failure> {
+        match &self.remove {
+            Some(key) => Box::pin(self.remove(key)).await,
+            None => Overview::report(&self.owner.cluster.client()?, &self.owner.name).await,
+        }
+    }
+
+    async fn remove(&self, key: &str) -> Result<Report, Failure> {
+        let owner = self.owner.open()?;
+        let mut list = match AccessList::signers(&owner.client, &owner.name).await? {
+            Ok(list) => list,
+            Err(missing) => return Ok(missing),
+        };
+        let read = list.complete(&owner.client).await;
+        let selection = select(&owner.client, &list, key).await?;
+        // A signer must not escape removal by making the title too large or too busy to read.
+        if selection.is_empty() {
+            read?;
+        }
+        let (sweep, mut warnings) = match sweep_of(&list, selection) {
+            Ok(found) => found,
+            Err(refusal) => return Ok(refusal),
+        };
+        if !matches!(sweep, Sweep::SecondKey(_)) {
+            list.require_access_control("--remove")?;
+        }
+        warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        if let Sweep::Owner(protection) = &sweep {
+            warnings.extend(warn_of_pins(&owner.name, &list.protection.owners, &protection.owners));
+        }
+        let mut report = match self.sweep.run(&owner, list, &sweep, self.preview).await? {
+            (Done::Told(report), _) => report,
+            (Done::Accepted(accepted), change) => {
+                change.add_to(accepted.decision(&owner.client, &owner.name, "").await)
+            }
+        };
+        report.json["warnings"] = warnings.into();
+        Ok(report)
+    }
+}
+
+/// The request that ends one holder's grants, and a warning for each role that needs another request.
+fn sweep_of(list: &AccessList, mut selection: Selection) -> Result<(Sweep, Vec<String>), Report> {
+    let (roles, grants): (BTreeSet<_>, _) =
+        selection.grants.into_iter().partition(|grant| matches!(grant, Grant::Signer { .. } | Grant::Offer(_)));
+    selection.grants = grants;
+    // Grants go first, because they never wait. But a co-owner could keep granting itself more.
+    let is_coowner = matches!(roles.first(), Some(Grant::Signer { party: Party::Owners, .. }))
+        && list.protection.owners.keys().len() > 1;
+    if !selection.is_empty() && !is_coowner {
+        let warning =
+            |role| format!("the key remains listed as {}: to remove that too, repeat the command", list.entry(role));
+        let mut warnings: Vec<String> = roles.iter().map(warning).collect();
+        let is_challenge =
+            |grant: &Grant| matches!(grant, Grant::Record(RecordKind::Challenge | RecordKind::ChallengeAlias, _));
+        if !selection.accounts.is_empty() {
+            let challenges = list.entries(list.access().grants.iter().filter(|grant| is_challenge(grant)));
+            warnings
+                .extend(challenges.iter().map(|entry| format!("{entry} remains, and may authorize the account again")));
+        }
+        return Ok((Sweep::Grants(selection), warnings));
+    }
+    let name = &list.title.name;
+    let Some(Grant::Signer { party, key, .. }) = roles.first() else {
+        let message = match roles.is_empty() {
+            true => format!("this key has no access to {name}: see the ids in `torrens title access {name}`"),
+            false => format!("{name} is only offered to this key: withdraw the offer with `torrens title cancel`"),
+        };
+        return Err(Report::refused("no-such-key", &message));
+    };
+    let protection =
+        without_signer(list, &list.protection, &[*key]).map_err(|why| Report::refused("bad-protection", &why))?;
+    Ok((if *party == Party::Owners { Sweep::Owner(protection) } else { Sweep::SecondKey(protection) }, Vec::new()))
+}

@@ -1,0 +1,91 @@
+//! The result of `torrens title access`.
+
+use serde::Serialize;
+use serde_json::json;
+
+use crate::cli::owners::cert::{blocked_table, unlisted_warning};
+use crate::cli::support::access::{AccessList, Entry, Rule};
+use crate::cli::support::output::{Failure, Report};
+use torrens_client::Client;
+use torrens_client::internal::BlockedKeyLine;
+use torrens_client::report::protection::WaitingReport;
+use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
+use torrens_zone::name::Name;
+
+#[derive(Serialize)]
+pub(super) struct Overview {
+    name: Name,
+    grants: Vec<Entry>,
+    /// When key changes and transfers take effect.
+    decisions: Vec<Rule>,
+    records_locked: bool,
+    /// Whether the owners need a second party or a delay to add a delegated key, and to remove one.
+    delegation_waits: bool,
+    undelegation_waits: bool,
+    pending: Vec<Pending>,
+    blocked_keys: Vec<BlockedKeyLine>,
+    /// The serial numbers of revoked certificates that do not fit into the CRL.
+    missing_from_crl: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Pending {
+    #[serde(flatten)]
+    request: WaitingReport,
+    /// Whether it also ends every grant that it does not keep.
+    ends_grants: bool,
+}
+
+impl Overview {
+    pub async fn report(client: &Client, name: &Name) -> Result<Report, Failure> {
+        let mut list = match AccessList::signers(client, name).await? {
+            Ok(list) => list,
+            Err(missing) => return Ok(missing),
+        };
+        list.complete(client).await?;
+        let state = client.title_access(name).await?.unwrap_or_default();
+        let pending = |request: &WaitingReport| Pending {
+            ends_grants: request.owners.is_some()
+                && state.waiting.iter().any(|it| it.by == request.by && it.kept.is_some()),
+            request: request.clone(),
+        };
+        let delegation_waits = list.protection.lock.is_some() && list.protection.delay != Some(0);
+        let overview = Self {
+            name: name.clone(),
+            grants: list.entries(&list.access().grants),
+            decisions: list.rules(),
+            records_locked: list.protection.locks_records,
+            delegation_waits,
+            undelegation_waits: delegation_waits && list.version < WITH_ACCESS_CONTROL,
+            pending: list.pending.iter().map(pending).collect(),
+            blocked_keys: state.blocked_keys,
+            missing_from_crl: state.unlisted,
+        };
+        Ok(Report::accepted(overview.text(), json!(overview)))
+    }
+
+    fn text(&self) -> String {
+        let mut text = format!("Access to {}\n", self.name);
+        text.extend(self.grants.iter().map(|entry| entry.text("")));
+        text += "\nKey changes and transfers:\n";
+        text.extend(self.decisions.iter().map(|rule| format!("    {rule}\n")));
+        let records = if self.records_locked { "at once, by any two parties" } else { "at once, by the owners" };
+        let when = |waits| if waits { "like a key change" } else { records };
+        text += &format!(
+            "Records, published keys, ACME accounts and certificates: {records}\n\
+             Adding a delegated key: {}\nRemoving a delegated key: {}\n",
+            when(self.delegation_waits),
+            when(self.undelegation_waits)
+        );
+        for Pending { request: WaitingReport { by, from, protection, .. }, ends_grants } in &self.pending {
+            let what = protection.as_deref().unwrap_or("the offer above");
+            let sweep = if *ends_grants { "; ends all grants that it does not keep" } else { "" };
+            text += &format!("\nPending until {from}, requested by {by}: {what}{sweep}\n");
+        }
+        if !self.blocked_keys.is_empty() {
+            text += &format!("\nTLS keys that cannot be certified:\n{}", blocked_table(&self.blocked_keys));
+        }
+        text.extend(unlisted_warning(&self.missing_from_crl).map(|warning| format!("\nwarning: {warning}\n")));
+        text
+    }
+}

@@ -1,0 +1,222 @@
+//! `torrens title protect`
+
+use super::keep::{Keep, losses};
+use super::pins::warn_of_pins;
+use crate::cli::support::access::{AccessList, Preview};
+use crate::cli::support::cluster::public_key;
+use crate::cli::support::operation::{Done, OwnerArgs};
+use crate::cli::support::output::{Failure, Report};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
+use torrens_zone::master::parse_seconds;
+use torrens_zone::name::Name;
+use torrens_zone::prefix::{Prefix, Titles, parse_owner};
+use torrens_zone::rdata::rtype_from_text;
+
+/// Seconds that others have to object, if nothing else is said: a week.
+const DEFAULT_DELAY: u32 = 7 * 86_400;
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+A title can have three parties, each with its own keys: owners, lock and recovery. Once a lock is set,
+two of the three must sign to change the title's keys or protection, or to transfer it. A request from
+one party is delayed, and the owners or the lock can cancel it with `torrens title cancel`. Recovery
+keys can cancel only their own request. The owners control records and certificates on their own,
+unless you set --lock-records yes.
+
+Settings that you omit are unchanged, except that --owner and --recovery reset their threshold to 1.
+The name's certificates are revoked if owners who could sign together before no longer can. The
+command lists what a removed key leaves behind; `torrens title access --remove` ends that too. New
+owner keys and a new lock key must also sign: pass them with --key, or with --cosigner if they are on
+another machine.
+
+A PUBKEY is a key from `torrens key show --checksum`, an SSH public key, or a key file.
+
+Examples:
+  torrens title protect alice.names.example. --key alice.key --key lock.key --lock \"$(torrens key show lock.key)\" \\
+      --recovery ed25519:… --delay 7d
+  torrens title protect alice.names.example. --key alice.key --key lock.key --delegate ed25519:…=_acme-challenge:TXT
+  torrens title protect alice.names.example. --key alice.key --key bob.key --owner ed25519:… --owner ed25519:… --threshold 2")]
+pub struct Args {
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// Public key of an owner; repeat for several. Replaces the current owners
+    #[arg(long = "owner", value_name = "PUBKEY", value_parser = public_key)]
+    owners: Vec<PublicKey>,
+    /// Number of owner keys that must sign
+    #[arg(long = "threshold", alias = "needed", value_name = "N", default_value_t = 1, requires = "owners")]
+    needed: u8,
+    /// Public key of the lock; store its private key separately from the owner keys
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key, conflicts_with = "no_lock")]
+    lock: Option<PublicKey>,
+    /// Remove the lock
+    #[arg(long)]
+    no_lock: bool,
+    /// Whether the lock also covers records and certificates
+    #[arg(long, value_name = "yes|no", value_parser = yes_or_no)]
+    lock_records: Option<bool>,
+    /// Public key that can replace lost owner keys; repeat for several
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key, conflicts_with = "no_recovery")]
+    recovery: Vec<PublicKey>,
+    /// Number of recovery keys that must sign
+    #[arg(long = "recovery-threshold", alias = "recovery-needed")]
+    #[arg(value_name = "N", default_value_t = 1, requires = "recovery")]
+    recovery_needed: u8,
+    /// Remove the recovery keys
+    #[arg(long)]
+    no_recovery: bool,
+    /// Delay for changes requested by one party, such as 7d or 12h; `never` forbids them [default: 7d when a lock or
+    /// recovery key is first set]
+    #[arg(long, value_name = "DURATION", value_parser = delay)]
+    delay: Option<Delay>,
+    /// Allow a key to set records at NAME and its subdomains, optionally only of the given types; repeat for several
+    #[arg(long, value_name = "PUBKEY=NAME[:TYPE,…]")]
+    delegate: Vec<String>,
+    /// Remove all delegated keys, except those given with --delegate
+    #[arg(long)]
+    no_delegates: bool,
+    #[command(flatten)]
+    keep: Keep,
+    #[command(flatten)]
+    preview: Preview,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Delay(Option<u32>);
+
+fn delay(text: &str) -> Result<Delay, String> {
+    if text == "never" {
+        return Ok(Delay(None));
+    }
+    parse_seconds(text)
+        .map(|seconds| Delay(Some(seconds)))
+        .ok_or_else(|| "expected a duration such as 7d, 12h or 90s, or never".into())
+}
+
+fn yes_or_no(text: &str) -> Result<bool, String> {
+    match text {
+        "yes" => Ok(true),
+        "no" => Ok(false),
+        _ => Err("expected yes or no".into()),
+    }
+}
+
+impl Args {
+    pub async fn run(self) -> Result<Report, Failure> {
+        let owner = self.owner.open()?;
+        let list = match AccessList::signers(&owner.client, &owner.name).await? {
+            Ok(list) => list,
+            Err(missing) => return Ok(missing),
+        };
+        let before = &list.protection;
+        let protection = match self.change(before.clone(), &owner.name) {
+            Ok(protection) => protection,
+            Err(what) => return Ok(Report::refused("bad-protection", &what)),
+        };
+        let mut warnings = warn_of_pins(&owner.name, &before.owners, &protection.owners);
+        warnings.extend(warn_of_threshold("owner", "--threshold", &before.owners, &protection.owners));
+        if let (Some(before), Some(after)) = (&before.recovery, &protection.recovery) {
+            warnings.extend(warn_of_threshold("recovery", "--recovery-threshold", before, after));
+        }
+        let action = self.keep.action(Action::Protect { protection: Box::new(protection) }, list.version);
+        let (done, change) = self.preview.run_on(&owner, list, action).await?;
+        let mut report = match done {
+            Done::Told(report) => report,
+            Done::Accepted(accepted) => {
+                let (name, cluster) = (&owner.name, self.owner.cluster.option());
+                let lost = losses(&change, name);
+                let next = format!(
+                    "{lost}To see the current protection and pending changes:\n  torrens title access {name}{cluster}\n"
+                );
+                change.add_to(accepted.decision(&owner.client, name, &next).await)
+            }
+        };
+        report.json["warnings"] = warnings.into();
+        Ok(report)
+    }
+
+    fn change(&self, before: Protection, title: &Name) -> Result<Protection, String> {
+        let fault = |error: torrens_registry::directory::protection::ProtectionFault| error.to_string();
+        let had_none = before.lock.is_none() && before.recovery.is_none();
+        let mut next = before;
+        if !self.owners.is_empty() {
+            next.owners = KeySet::new(self.needed, self.owners.clone()).map_err(fault)?;
+        }
+        match self.lock {
+            Some(lock) => next.lock = Some(KeySet::new(1, vec![lock]).map_err(fault)?),
+            None if self.no_lock => (next.lock, next.locks_records) = (None, false),
+            None => {}
+        }
+        if !self.recovery.is_empty() {
+            next.recovery = Some(KeySet::new(self.recovery_needed, self.recovery.clone()).map_err(fault)?);
+        } else if self.no_recovery {
+            next.recovery = None;
+        }
+        next.locks_records = self.lock_records.unwrap_or(next.locks_records);
+        if let Some(Delay(delay)) = self.delay {
+            next.delay = delay;
+        } else if had_none {
+            next.delay = Some(DEFAULT_DELAY);
+        }
+        if self.no_delegates {
+            next.delegates.clear();
+        }
+        for text in &self.delegate {
+            let delegate = parse_delegate(text, title)?;
+            next.delegates.retain(|other| (other.key, &other.name) != (delegate.key, &delegate.name));
+            next.delegates.push(delegate);
+        }
+        next.check_in(Titles::Prefixes, title).map_err(fault)?;
+        Ok(next)
+    }
+}
+
+/// Prints and returns a warning if the threshold of several keys drops to 1, as it does when `option` is omitted.
+fn warn_of_threshold(role: &str, option: &str, before: &KeySet, after: &KeySet) -> Option<String> {
+    let needed = before.needed();
+    (needed > 1 && after.needed() == 1 && after.keys().len() > 1).then(|| {
+        let warning = format!(
+            "with this change, any one {role} key can sign instead of {needed}. To require more, repeat the command \
+             with {option} N"
+        );
+        tracing::warn!("{warning}");
+        warning
+    })
+}
+
+fn parse_delegate(text: &str, title: &Name) -> Result<Delegate, String> {
+    let wrong = || format!("{text}: expected PUBKEY=NAME or PUBKEY=NAME:TYPE,TYPE; @ is the title itself");
+    // Keys end with `=`, too.
+    let (key, what) = text.rsplit_once('=').ok_or_else(wrong)?;
+    let key = public_key(key).map_err(|cause| format!("--delegate PUBKEY=NAME: {cause}"))?;
+    // An IPv6 address has colons too.
+    let (name, types) = what.rsplit_once(':').filter(|_| what.parse::<Prefix>().is_err()).unwrap_or((what, ""));
+    let name = parse_owner(name, title).map_err(|_| wrong())?;
+    let types = types.split(',').filter(|text| !text.is_empty());
+    let mut types = types.map(rtype_from_text).collect::<Option<Vec<_>>>().ok_or_else(wrong)?;
+    types.sort_unstable();
+    types.dedup();
+    super::set::doubled_title(std::slice::from_ref(&name), title).iter().for_each(|it| tracing::warn!("{it}"));
+    Ok(Delegate { key, name, types })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use torrens_core::crypto::ed25519::SecretKey;
+    use torrens_zone::rrset::Rtype;
+
+    #[test]
+    fn a_delegated_key_is_for_a_name_and_types() {
+        let title = Name::parse("alice.names.example.", None).unwrap();
+        let key = SecretKey::from_seed(&[1; 32]).public();
+        let read = |text: &str| parse_delegate(&format!("{key}={text}"), &title);
+        let some = read("_acme-challenge:TXT,a").unwrap();
+        assert_eq!(some.name.to_string(), "_acme-challenge.alice.names.example.");
+        assert_eq!((some.key, some.types), (key, vec![Rtype::A, Rtype::TXT]));
+        assert_eq!(read("@").unwrap(), Delegate { key, name: title.clone(), types: Vec::new() });
+        assert!(read("www:NOTYPE").is_err());
+        assert!(parse_delegate("www:TXT", &title).is_err());
+    }
+}

@@ -1,0 +1,138 @@
+//! `torrens title rekey`
+
+use std::path::PathBuf;
+
+use super::keep::{Keep, losses};
+use super::pins::warn_of_pins;
+use crate::cli::support::access::{AccessList, Change, Preview, Sweep, SweepArgs, without_signer};
+use crate::cli::support::cluster::public_key;
+use crate::cli::support::operation::{Done, OwnerArgs};
+use crate::cli::support::output::{Failure, Report};
+use torrens_client::signer::Signer;
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::Action;
+use torrens_registry::directory::protection::{KeySet, Protection};
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+If the old key was stolen, add --stolen. The same request then ends all delegated keys, published
+keys, ACME accounts and orders, certificates, offers, drafts and pending requests, except what you
+name with --keep. The command lists what is left for you to check, such as NS records and second keys.
+
+Without --stolen, delegated and published keys stay. ACME authorizations are removed, and
+certificates are revoked unless you add --keep-certificates.
+
+If the owner key is lost, sign with the recovery keys. The change is then delayed so that the owner
+can cancel it; apply it afterwards with `torrens title complete`. There is no delay if the recovery
+keys sign together with the lock key or the owner key.
+
+Examples:
+  torrens title rekey alice.names.example. --key alice.key --new-key new.key --keep-certificates
+  torrens title rekey alice.names.example. --key recovery.key --new-key new.key
+  torrens title rekey alice.names.example. --stolen --key lock.key --key recovery.key --new-key new.key
+  torrens title rekey alice.names.example. --key alice.key --key bob.key --replace ed25519:… --new-key new.key")]
+pub struct Args {
+    #[command(flatten)]
+    owner: OwnerArgs,
+    /// New owner key: a file from `torrens key generate`, or the .pub file of a key in your SSH agent
+    #[arg(long, value_name = "FILE")]
+    new_key: PathBuf,
+    /// With several owners: replace only this one, and keep the threshold
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key)]
+    replace: Option<PublicKey>,
+    /// With several owners: replace them all with the new key
+    #[arg(long, conflicts_with = "replace")]
+    sole_owner: bool,
+    /// Also end all access that a thief of the old key can have granted
+    #[arg(long, conflicts_with = "keep_certificates", group = "sweep")]
+    stolen: bool,
+    /// Also remove this co-owner, lock or recovery key, such as one that the thief added; repeat for several
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key, requires = "stolen")]
+    remove: Vec<PublicKey>,
+    #[command(flatten)]
+    sweep: SweepArgs,
+    #[command(flatten)]
+    certificates: Keep,
+    #[command(flatten)]
+    preview: Preview,
+}
+
+impl Args {
+    pub async fn run(self) -> Result<Report, Failure> {
+        let mut owner = self.owner.open()?;
+        let new = Signer::load(&self.new_key)?;
+        let public = new.public();
+        if !owner.signers().contains(&public) {
+            owner.others.push(new);
+        }
+        let list = match AccessList::signers(&owner.client, &owner.name).await? {
+            Ok(list) => list,
+            Err(missing) => return Ok(missing),
+        };
+        let protection = match self.protection(&list, public) {
+            Ok(protection) => protection,
+            Err(why) => return Ok(Report::refused("bad-protection", &why)),
+        };
+        let warnings = warn_of_pins(&owner.name, &list.protection.owners, &protection.owners);
+        let outcome = if self.stolen {
+            list.require_access_control("--stolen")?;
+            Box::pin(self.sweep.run(&owner, list, &Sweep::Owner(protection), self.preview)).await?
+        } else {
+            let action = self.certificates.action(Action::Protect { protection: Box::new(protection) }, list.version);
+            self.preview.run_on(&owner, list, action).await?
+        };
+        let mut report = match outcome {
+            (Done::Told(report), _) => report,
+            (Done::Accepted(accepted), change) => change.add_to(accepted.report(&self.summary(public, &change))),
+        };
+        report.json["warnings"] = warnings.into();
+        Ok(report)
+    }
+
+    fn protection(&self, list: &AccessList, new: PublicKey) -> Result<Protection, String> {
+        let Protection { owners, lock, recovery, .. } = &list.protection;
+        let keys = owners.keys();
+        let next = match self.replace {
+            Some(old) if !keys.contains(&old) => return Err(format!("--replace: {old} is not an owner")),
+            Some(_) if keys.contains(&new) => return Err(format!("--new-key: {new} is already an owner")),
+            None if self.stolen && keys == [new] => return Err("--new-key is the stolen key: generate another".into()),
+            Some(old) => {
+                KeySet::new(owners.needed(), keys.iter().map(|&key| if key == old { new } else { key }).collect())
+                    .map_err(|fault| fault.to_string())?
+            }
+            None if keys.len() == 1 || self.sole_owner => KeySet::one(new),
+            None => {
+                let keys: String = keys.iter().map(|key| format!("\n  {key}")).collect();
+                return Err(format!(
+                    "the name has several owners. Choose one with --replace PUBKEY, or replace all with --sole-owner:{keys}"
+                ));
+            }
+        };
+        let has_role =
+            |key: &&PublicKey| lock.iter().chain(recovery).chain([owners]).any(|set| set.keys().contains(key));
+        if let Some(key) = self.remove.iter().find(|key| !has_role(key)) {
+            return Err(format!("--remove: {key} is not an owner, lock or recovery key"));
+        }
+        without_signer(list, &Protection { owners: next, ..list.protection.clone() }, &self.remove)
+    }
+
+    fn summary(&self, new: PublicKey, change: &Change) -> String {
+        let (name, cluster) = (&self.owner.name, self.owner.cluster.option());
+        let owners = if self.replace.is_some() { format!("{new} and any other owners") } else { new.to_string() };
+        if change.is_delayed() {
+            let (key, keep) = (self.new_key.display(), self.certificates.option());
+            return format!(
+                "{name} will belong to {owners} unless the change is cancelled. To see when the delay ends, and then apply it:\n  \
+                 torrens title show {name}{cluster}\n  torrens title complete {name} --key {key}{keep}{cluster}\n"
+            );
+        }
+        let mut text = format!("{name} belongs to {owners}\n{}", losses(change, name));
+        if self.stolen {
+            text += &format!(
+                "The thief can also have changed other records, and blocked your TLS keys. To check:\n  \
+                 torrens title export {name}{cluster}\n  torrens cert blocked {name}{cluster}\n"
+            );
+        }
+        text
+    }
+}

@@ -1,0 +1,77 @@
+//! Obtains a cluster file from an untrusted source, and authenticates it by its fingerprint.
+
+use std::path::Path;
+
+use crate::cli::support::output::Failure;
+use torrens_client::fetch::fetch;
+use torrens_client::{Client, Cluster, input};
+use torrens_registry::governance::member::check_address;
+
+pub enum Source {
+    Url(String),
+    File(String),
+}
+
+impl Source {
+    /// `HOST:PORT` stands for an HTTP URL, unless a file has that name.
+    pub fn new(text: &str) -> Self {
+        if text.contains("://") {
+            Self::Url(text.into())
+        } else if check_address(text).is_ok() && !Path::new(text).exists() {
+            Self::Url(format!("http://{text}"))
+        } else {
+            Self::File(text.into())
+        }
+    }
+
+    /// Returns the cluster and the text of its file.
+    pub async fn read(&self, fingerprint: Option<&str>) -> Result<(Cluster, String), Failure> {
+        let (source, text) = match self {
+            Self::File(path) => (path, input::read_text(Path::new(path))?),
+            Self::Url(url) => (url, fetch(url, "/cluster.toml").await.map_err(Failure::Usage)?.into()),
+        };
+        let (cluster, text) = Cluster::restore(&text, Path::new(source))?;
+        if cluster.signers != cluster.committee.everybody() {
+            return Err(Failure::Usage(format!("{source}: not signed by all operators of the cluster")));
+        }
+        let found = cluster.fingerprint();
+        let is_equal = |text| {
+            input::fingerprint::matches(text, &found)
+                .map_err(|error| Failure::Usage(format!("{error}. Nothing was changed")))
+        };
+        match fingerprint {
+            Some(expected) if is_equal(expected)? => Ok((cluster, text)),
+            Some(expected) => Err(Failure::Usage(format!(
+                "{source}: the cluster's fingerprint is {found}, not {expected}. Nothing was changed"
+            ))),
+            None => Err(Failure::Usage(format!(
+                "the cluster's fingerprint is {found}. Compare it with the one that the operators publish, then add \
+                 --fingerprint \"{found}\""
+            ))),
+        }
+    }
+
+    /// Asks the server for the current configuration, because the founding addresses in the file may all be gone.
+    pub async fn update(&self, client: &Client) {
+        if let Self::Url(url) = self
+            && let Err(error) = client.refresh_from(&api_address(url)).await
+        {
+            tracing::debug!(%error, "no configuration from {url}");
+        }
+    }
+}
+
+/// Turns a URL into `host:port`, and leaves other text as it is. A replica serves HTTP and HTTPS on the same port.
+pub fn api_address(source: &str) -> String {
+    let (rest, port) = match source.split_once("://") {
+        Some(("http", rest)) => (rest, 80),
+        Some(("https", rest)) => (rest, 443),
+        _ => return source.to_owned(),
+    };
+    let authority = rest.split('/').next().unwrap_or(rest);
+    if authority.contains(':') && !authority.ends_with(']') {
+        authority.to_owned()
+    } else {
+        format!("{authority}:{port}")
+    }
+}

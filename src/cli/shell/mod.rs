@@ -1,0 +1,4 @@
+//! Commands for the shell.
+
+pub(super) mod completions;
+pub(super) mod man;

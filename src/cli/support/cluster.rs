@@ -1,0 +1,194 @@
+//! Arguments that say which cluster, and how long to wait for it.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::output::Failure;
+use super::packaged;
+use crate::cli::relying::trust::host;
+use torrens_client::configuration::ProvenConfiguration;
+use torrens_client::internal::public_key;
+use torrens_client::seen::{Seen, folder_of_user};
+use torrens_client::shell::shell_word;
+use torrens_client::{Client, Cluster};
+use torrens_core::crypto::ed25519::PublicKey;
+use torrens_zone::name::Name;
+use torrens_zone::prefix::{Prefix, parse_title};
+
+/// The environment's word for `--cluster`.
+pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
+
+#[derive(Clone, PartialEq, Debug, clap::Args)]
+pub struct ClusterArgs {
+    /// Cluster file with the replicas' addresses and public keys [default: the one saved by `torrens trust add`, the
+    /// packaged replica's, or the one from `torrens trust install`]
+    #[arg(long, value_name = "FILE", env = CLUSTER_FILE)]
+    cluster: Option<PathBuf>,
+    /// Timeout in seconds for each request to be confirmed by enough replicas
+    #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
+    pub timeout: Duration,
+    /// Directory for client state, used to reject stale replies and to follow changes [default: $XDG_STATE_HOME/torrens or
+    /// ~/.local/state/torrens]
+    #[arg(long, value_name = "DIR")]
+    pub state: Option<PathBuf>,
+}
+
+impl ClusterArgs {
+    pub fn file(&self) -> Result<PathBuf, Failure> {
+        file_or_default(self.cluster.as_deref())
+    }
+
+    /// Uses `file` unless --cluster or its environment variable names another.
+    #[cfg(feature = "server")]
+    pub fn default_to(&mut self, file: PathBuf) {
+        self.cluster.get_or_insert(file);
+    }
+
+    /// The `--cluster` option of a suggested command, with a leading space. Empty if the environment supplies it.
+    pub fn option(&self) -> String {
+        match &self.cluster {
+            Some(file) if super::environment::supplies(CLUSTER_FILE, file) => String::new(),
+            _ => self.explicit_option(),
+        }
+    }
+
+    /// Like [`Self::option`], for a command that runs in another environment, as under sudo.
+    pub fn explicit_option(&self) -> String {
+        self.cluster
+            .as_ref()
+            .map_or_else(String::new, |file| format!(" --cluster {}", shell_word(&file.to_string_lossy())))
+    }
+
+    pub fn client(&self) -> Result<Client, Failure> {
+        super::shared_client::get_or_open(self, || self.new_client())
+    }
+
+    fn new_client(&self) -> Result<Client, Failure> {
+        let cluster = Cluster::load(&self.file()?)?;
+        let seen = match &self.state {
+            Some(folder) => Seen::in_folder(folder, &cluster),
+            None => Seen::of_user(&cluster),
+        };
+        let client = with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout);
+        #[cfg(feature = "server")]
+        if let Some(dir) = packaged::replica_of(client.anchor().network) {
+            crate::cli::operators::setup::address::route_locally(&client, &dir);
+        }
+        Ok(client)
+    }
+
+    /// These arguments, with the joined machine's state as the default if it belongs to the same cluster.
+    pub fn or_machine_state(&self) -> Self {
+        let network = |file: &Path| Cluster::load(file).ok().map(|cluster| cluster.network);
+        let is_joined = || Some(network(Path::new(host::CLUSTER))? == network(&self.file().ok()?)?);
+        let state = self.state.clone().or_else(|| is_joined()?.then(|| host::STATE.into()));
+        Self { state, ..self.clone() }
+    }
+}
+
+/// On a joined machine, even a user without saved state starts from the current members.
+fn with_machine_configuration(client: Client) -> Client {
+    let Cluster { heads, network, .. } = client.anchor();
+    let file = Path::new(host::STATE).join(format!("{network}.configuration"));
+    if let Some(proven) = ProvenConfiguration::load(&file, heads, *network) {
+        client.follow(&proven);
+    }
+    client
+}
+
+/// Whether `torrens trust install` wrote this cluster file.
+pub fn is_installed(cluster: &Path) -> bool {
+    cluster == Path::new(host::CLUSTER)
+}
+
+/// A client for a command without --state. It needs no saved state, so a missing home directory causes no warning.
+pub fn client_with_default_state(cluster: Cluster) -> Client {
+    let seen = folder_of_user().map_or_else(Seen::in_memory, |folder| Seen::in_folder(&folder, &cluster));
+    with_machine_configuration(Client::new(cluster, seen))
+}
+
+/// The file that was named, the one that `torrens trust add` saved, the packaged replica's, or the joined machine's.
+pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
+    let taken_up = || own_file().filter(|file| file.exists());
+    let installed = || Some(PathBuf::from(host::CLUSTER)).filter(|file| file.exists());
+    named.map(Path::to_owned).or_else(taken_up).or_else(packaged::cluster_file).or_else(installed).ok_or_else(|| {
+        Failure::Usage(format!(
+            "no cluster is configured: run `torrens trust add URL --fingerprint …` or `torrens trust install`, or pass --cluster FILE{}",
+            packaged::permission_hint()
+        ))
+    })
+}
+
+/// Which file says whom to trust: the one that was named, or the one in a folder such as `trust`, or beside it.
+pub fn trust_file(named: Option<&Path>) -> Result<PathBuf, Failure> {
+    let Some(folder) = named.filter(|path| path.is_dir()) else { return file_or_default(named) };
+    let places = [folder.join("cluster.toml"), folder.join("../cluster.toml")];
+    places
+        .into_iter()
+        .find(|file| file.exists())
+        .ok_or_else(|| Failure::Usage(format!("{}: no cluster.toml in this directory or its parent", folder.display())))
+}
+
+/// Where the certificate of a cluster's authority lies for other programs.
+pub fn authority_file(cluster: &Path) -> PathBuf {
+    match cluster.file_name() {
+        _ if is_installed(cluster) => cluster.with_file_name("ca.pem"),
+        Some(name) if name == "cluster.toml" => cluster.with_file_name("trust/ca.pem"),
+        // Beside files of other networks.
+        _ => cluster.with_extension("ca.pem"),
+    }
+}
+
+/// Where the keys of a cluster's zones lie for `delv` and BIND.
+pub fn anchors_file(cluster: &Path) -> PathBuf {
+    match cluster.file_name() {
+        _ if is_installed(cluster) => cluster.with_file_name("delv.conf"),
+        Some(name) if name == "cluster.toml" => cluster.with_file_name("trust/delv.conf"),
+        _ => cluster.with_extension("delv.conf"),
+    }
+}
+
+/// Where `trust add --replace` keeps the cluster file that it replaces.
+pub fn predecessor_file(cluster: &Path) -> PathBuf {
+    cluster.with_file_name("predecessor.toml")
+}
+
+/// Where the network that this user took up is remembered.
+pub fn own_file() -> Option<PathBuf> {
+    let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let folder = absolute("XDG_CONFIG_HOME").or_else(|| Some(absolute("HOME")?.join(".config")))?;
+    Some(folder.join("torrens/cluster.toml"))
+}
+
+fn seconds(text: &str) -> Result<Duration, String> {
+    let seconds: f64 = text.parse().map_err(|_| "expected a number of seconds, such as 30 or 0.5".to_owned())?;
+    if !(0.1..=3600.0).contains(&seconds) {
+        return Err("must be from 0.1 to 3600 seconds".to_owned());
+    }
+    Ok(Duration::from_secs_f64(seconds))
+}
+
+/// A name as people write it: always absolute, with or without its last dot, in any script.
+pub fn absolute_name(text: &str) -> Result<Name, String> {
+    if let Some(warning) = torrens_zone::confusable::warning(text) {
+        eprintln!("warning: {warning}");
+    }
+    Name::parse_international(text).map_err(|error| error.to_string())
+}
+
+/// Like [`absolute_name`], but an address or a prefix gives the name of its title.
+pub fn title_name(text: &str) -> Result<Name, String> {
+    if Prefix::is_meant_by(text) { parse_title(text) } else { absolute_name(text) }
+}
+
+/// A public key in any text form, or the path of a file that contains a key.
+pub fn public_key(text: &str) -> Result<PublicKey, String> {
+    // A file cannot shadow a literal key.
+    if public_key::has_prefix(text) {
+        public_key::parse(text)
+    } else if Path::new(text).exists() {
+        public_key::load(Path::new(text)).map_err(|error| error.to_string())
+    } else {
+        Err("no such file; expected ed25519:BASE64 or torrens-key:… from `torrens key show`, an SSH public key, or a key file".into())
+    }
+}

@@ -1,0 +1,378 @@
+//! Runs an edit through the client's edit loop, and reports what it did.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use serde::Serialize;
+use serde_json::json;
+
+use super::diff::{self, Diff, Effects};
+use super::journal::Journal;
+use super::plan::{Context, Plan};
+use super::reading::{SMALL_TITLE, View};
+use super::records::Place;
+use super::{Edit, EditError, Notice, check, grants, hidden, overtaken};
+use crate::cli::support::operation::{Accepted, Done, Owner, conclude};
+use crate::cli::support::output::{Exit, Failure, Report};
+use crate::cli::support::replacement::Replacement;
+use crate::limits::MAX_OPERATION;
+use torrens_client::edit as library;
+use torrens_client::input::fingerprint;
+use torrens_client::internal::edit::{self as edit_loop, Editor, Ended, Options, Reading, fits_one_operation};
+use torrens_client::report::TitleReport;
+use torrens_client::signer::sign_by_all;
+use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
+use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+
+pub struct Applied {
+    /// For a draft, what it will change.
+    pub diff: Diff,
+    pub warnings: Vec<Notice>,
+    pub outcome: Outcome,
+    /// What was submitted.
+    pub changes: Vec<RecordChange>,
+    /// The title as it was read, with the resulting records at the edited names at least.
+    pub title: TitleReport,
+    effects: Effects,
+    tally: Option<Tally>,
+}
+
+pub enum Outcome {
+    /// The records were already in place, and nothing was submitted.
+    Unchanged,
+    /// The last operation.
+    Accepted(Box<Accepted>),
+    /// Co-signers have yet to sign.
+    Draft(Report),
+}
+
+/// The progress of an edit that exceeds one operation, in RRsets.
+#[derive(Clone, Copy, Serialize)]
+struct Tally {
+    rrsets: usize,
+    unchanged: usize,
+    applied: usize,
+    operations: usize,
+}
+
+impl Applied {
+    /// The owner names at which RRsets were set or really deleted.
+    pub fn names(&self) -> Vec<Name> {
+        let counts =
+            |it: &&RecordChange| matches!(it, RecordChange::Put { .. }) || self.effects.contains_key(&it.place());
+        let names: BTreeSet<&Name> = self.changes.iter().filter(counts).map(RecordChange::name).collect();
+        names.into_iter().cloned().collect()
+    }
+
+    /// The outcome and the difference. `next` follows unless co-signers have yet to sign.
+    pub fn report(&self, next: &str) -> Report {
+        let mut text = if self.diff.is_empty() { "No records changed.\n".into() } else { self.diff.text().to_owned() };
+        let access = grants::Difference::of(&self.effects);
+        text += &access.text();
+        if let Some(Tally { unchanged, applied, operations, .. }) = self.tally.filter(|tally| tally.operations > 0) {
+            let noun = if operations == 1 { "operation" } else { "operations" };
+            text += &format!(
+                "Set or deleted {applied} RRsets in {operations} {noun}; {unchanged} were already in place.\n"
+            );
+        }
+        let mut report = match &self.outcome {
+            Outcome::Unchanged => Report::accepted(text + next, json!({ "result": "unchanged" })),
+            Outcome::Accepted(accepted) => accepted.report(&(text + next)),
+            Outcome::Draft(draft) if self.diff.is_empty() => draft.clone(),
+            Outcome::Draft(draft) => {
+                Report { text: format!("Once all have signed, the change is:\n{text}{}", draft.text), ..draft.clone() }
+            }
+        };
+        add_to(&mut report, &self.diff, self.tally);
+        report.json["grants"] = json!(access);
+        Notice::add_all(&self.warnings, &mut report);
+        report
+    }
+}
+
+fn add_to(report: &mut Report, diff: &Diff, tally: Option<Tally>) {
+    report.json["removed"] = json!(diff.removed);
+    report.json["added"] = json!(diff.added);
+    if let Some(tally) = tally {
+        report.json["batches"] = json!(tally);
+    }
+}
+
+/// Previews an edit, with the checks that the client can make. Nothing is signed.
+pub async fn plan(owner: &Owner, edit: &Edit) -> Result<Plan, EditError> {
+    let mut run = Run::new(owner, edit, Journal::open_if_free(&owner.client, &owner.name), true);
+    let result = owner.client.plan_edit(&owner.name, &mut run).await;
+    run.journal.save();
+    let mut plan = result.map(|_| run.plan.expect("a run succeeds only with a plan"))?;
+    let checked = check::before_submitting(owner, &plan).await;
+    checked.map_err(|error| check::explain(error, edit, &plan, &owner.signers()))?;
+    plan.warnings.extend(check::unknown_signers(&plan.view.title, &owner.signers()));
+    Ok(plan)
+}
+
+/// Applies an edit to the title's current records, and journals it.
+pub async fn apply(owner: &Owner, edit: &Edit) -> Result<Applied, EditError> {
+    let mut run = Run::new(owner, edit, Journal::open(&owner.client, &owner.name).await, false);
+    let result = run.until_done().await;
+    run.progress.finish_and_clear();
+    if matches!(result, Err(EditError::Refused(_))) {
+        run.journal.abandon();
+    }
+    run.journal.save();
+    match (result, run.plan.take()) {
+        (Ok(outcome), Some(plan)) => Ok(run.finish(plan, outcome)),
+        (Err(error), plan) => Err(run.stopped(error, plan.as_ref())),
+        (Ok(_), None) => unreachable!("a run succeeds only with a plan"),
+    }
+}
+
+/// What one edit has done so far.
+struct Run<'a> {
+    owner: &'a Owner,
+    /// Adapted to the cluster's protocol version.
+    edit: Edit,
+    /// Read on first use.
+    context: Option<Context>,
+    is_preview: bool,
+    journal: Journal,
+    /// The latest plan, those of its effects that are not yet committed, and the operations that they take.
+    plan: Option<Plan>,
+    pending: Effects,
+    pending_operations: usize,
+    changes: Vec<RecordChange>,
+    effects: Effects,
+    operations: usize,
+    /// The sequence number that the last accepted operation was signed with.
+    sequence: Option<u64>,
+    progress: ProgressBar,
+    /// The warning about the first operation that others overtook.
+    overtaken: Option<String>,
+}
+
+impl Editor for Run<'_> {
+    type Error = EditError;
+
+    fn options(&self) -> Options {
+        let Owner { cosigners, sealed, .. } = self.owner;
+        Options { is_draft: !cosigners.is_empty(), is_sealed: *sealed, may_split: true, waits_until_served: true }
+    }
+
+    fn scope(&self) -> Option<Vec<Place>> {
+        self.edit.prune.is_none().then(|| self.edit.items.iter().map(|(_, change)| change.place()).collect())
+    }
+
+    async fn prepare(&mut self) -> Result<(), EditError> {
+        self.context().await.map(drop)
+    }
+
+    async fn plan(&mut self) -> Result<Reading<EditError>, EditError> {
+        let context = self.context().await?;
+        let view = Plan::read(self.owner, &self.edit, &context, &mut self.journal).await;
+        let sequence = view.as_ref().ok().map(|view| view.title.sequence);
+        match async { self.plan_for(view?, &context).await }.await {
+            Err(failure @ EditError::Failed(_)) => Err(failure),
+            plan => Ok(Reading { sequence, plan: plan.map(Some) }),
+        }
+    }
+
+    async fn begin(&mut self, operations: usize) -> Result<(), EditError> {
+        self.pending_operations = operations;
+        let Some(plan) = self.plan.as_ref().filter(|plan| !fits_one_operation(&plan.changes)) else { return Ok(()) };
+        check::before_submitting(self.owner, plan).await?;
+        let rrsets = plan.changes.len();
+        if operations > 1 {
+            tracing::warn!(
+                "{rrsets} RRsets need {operations} operations, so this change is not atomic; if it stops, run the same command again"
+            );
+        }
+        let style =
+            ProgressStyle::with_template("{elapsed:>4} [{bar:30}] {pos} of {len} RRsets").expect("a valid template");
+        self.progress = ProgressBar::new(rrsets as u64).with_style(style).with_finish(ProgressFinish::AndClear);
+        self.progress.enable_steady_tick(Duration::from_secs(1));
+        Ok(())
+    }
+
+    async fn approve(&self, operation: &Operation) -> Result<(), EditError> {
+        Ok(self.owner.approve(operation).await?)
+    }
+
+    fn sign(&self, operation: Operation) -> Result<SignedOperation, EditError> {
+        let signed = sign_by_all(operation, &self.owner.local_keys()).map_err(Failure::from)?;
+        Ok(signed.ok_or(library::EditError::NoSigner)?)
+    }
+
+    fn staged(&self, parts: usize, total: usize) {
+        self.progress.set_position(self.progress.length().unwrap_or(0) * parts as u64 / total as u64);
+    }
+
+    async fn committed(&mut self, base: &edit_loop::Plan, applied: library::Applied) {
+        let library::Applied { changes, confirmed, is_guarded, .. } = applied;
+        let sequence = *self.sequence.insert(base.title.sequence.saturating_add(1));
+        if !is_guarded && self.overtaken.is_none() {
+            self.overtaken =
+                overtaken::unguarded_warning(&self.owner.client, &self.owner.name, sequence, &confirmed).await;
+        }
+        (self.operations, self.pending_operations) = (self.operations + 1, self.pending_operations - 1);
+        let effects = match self.pending_operations {
+            // These include the aliases that the replicas derive.
+            0 => std::mem::take(&mut self.pending),
+            _ => changes.iter().filter_map(|change| self.pending.remove_entry(&change.place())).collect(),
+        };
+        self.journal.commit(&base.title, confirmed.outcome.agreed_time, effects.clone());
+        diff::compose(&mut self.effects, effects);
+        self.progress.inc(changes.len() as u64);
+        self.changes.extend(changes);
+    }
+}
+
+impl<'a> Run<'a> {
+    fn new(owner: &'a Owner, edit: &Edit, journal: Journal, is_preview: bool) -> Self {
+        Self {
+            owner,
+            edit: edit.clone(),
+            context: None,
+            is_preview,
+            journal,
+            plan: None,
+            pending: Effects::new(),
+            pending_operations: 0,
+            changes: Vec::new(),
+            effects: Effects::new(),
+            operations: 0,
+            sequence: None,
+            progress: ProgressBar::hidden(),
+            overtaken: None,
+        }
+    }
+
+    async fn context(&mut self) -> Result<Context, EditError> {
+        match self.context {
+            Some(context) => Ok(context),
+            None => Ok(*self.context.insert(Context::read(self.owner, &mut self.edit).await?)),
+        }
+    }
+
+    async fn until_done(&mut self) -> Result<Outcome, EditError> {
+        let owner @ Owner { client, name, .. } = self.owner;
+        let receipt = owner.receipt.as_deref().map(Replacement::open).transpose()?.zip(owner.receipt.as_deref());
+        let ended = client.run_edit(name, self).await?;
+        let View { title, agreed_time, .. } = &self.plan.as_ref().expect("a run succeeds only with a plan").view;
+        let done = match ended {
+            Ended::Unchanged => None,
+            Ended::Draft(operation) => Some(owner.act_on(title, *agreed_time, operation.action).await?),
+            Ended::Submitted { request, submission } => Some(conclude(client, request, *submission, receipt).await?),
+        };
+        let outcome = match done {
+            Some(Done::Told(draft)) if draft.exit == Exit::Accepted => return Ok(Outcome::Draft(draft)),
+            Some(Done::Told(refusal)) => return Err(refusal.into()),
+            Some(Done::Accepted(accepted)) => Outcome::Accepted(Box::new(accepted)),
+            None => Outcome::Unchanged,
+        };
+        self.journal.complete(*agreed_time);
+        Ok(outcome)
+    }
+
+    /// Plans the edit, and journals the intent.
+    async fn plan_for(&mut self, view: View, context: &Context) -> Result<edit_loop::Plan, EditError> {
+        let (owner, edit) = (self.owner, &self.edit);
+        let mut plan = Plan::new(edit, view, &owner.signers(), context)?;
+        // A new plan omits the changes that are committed.
+        for earlier in self.plan.iter().filter(|_| self.operations > 0).flat_map(|earlier| &earlier.warnings) {
+            if hidden::CODES.contains(&earlier.code) && !plan.warnings.iter().any(|it| it.name == earlier.name) {
+                plan.warnings.push(earlier.clone());
+            }
+        }
+        let plan = self.plan.insert(plan);
+        if let Some(load) = &edit.load {
+            load.check(&owner.client, plan).await?;
+        }
+        if let Some(previewed) = &edit.fingerprint {
+            let mut effects = self.effects.clone();
+            diff::compose(&mut effects, plan.effects.clone());
+            let message = match fingerprint::matches(previewed, &diff::fingerprint(&effects)) {
+                Ok(true) => None,
+                Ok(false) => Some("the edit no longer has the effect that the preview showed: preview it again".into()),
+                Err(malformed) => Some(malformed.to_string()),
+            };
+            if let Some(message) = message {
+                return Err(Report::refused("preview-outdated", &message).into());
+            }
+        }
+        if !self.is_preview {
+            // For a protected title, the edit loop may find a shorter form.
+            let is_plain_draft = !owner.cosigners.is_empty() && plan.view.title.protection.is_none();
+            if !fits_one_operation(&plan.changes) && (is_plain_draft || owner.receipt.is_some()) {
+                return Err(EditError::Failed(Failure::Usage(format!(
+                    "the change exceeds one operation ({MAX_OPERATION} bytes), but --cosigner and --receipt apply to a single \
+                     operation: split the records into smaller parts"
+                ))));
+            }
+            self.pending = plan.effects.clone();
+            self.journal.intend(plan.effects.clone(), edit.reversal.as_ref().map(|reversal| reversal.steps.clone()));
+        }
+        let View { title, agreed_time, records } = &plan.view;
+        let places = plan.changes.iter().filter(|_| title.protection.is_some()).map(RecordChange::place);
+        let existing = places.filter_map(|place| records.get_key_value(&place));
+        let before: Option<_> =
+            existing.map(|(place, stored)| Some((place.clone(), stored.to_rrset(place).ok()?))).collect();
+        let mut next =
+            edit_loop::Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before.unwrap_or_default());
+        next.replaced = edit.replaced(&plan.changes);
+        next.is_costly |= records.len() as u64 > SMALL_TITLE && context.prefix.is_none();
+        Ok(next)
+    }
+
+    fn tally(&self, plan: &Plan, pending: usize) -> Option<Tally> {
+        let (applied, operations) = (self.changes.len(), self.operations);
+        let rrsets = plan.large.or((operations > 1).then_some(applied))?;
+        Some(Tally { rrsets, unchanged: rrsets.saturating_sub(applied + pending), applied, operations })
+    }
+
+    fn finish(self, mut plan: Plan, outcome: Outcome) -> Applied {
+        let is_draft = matches!(outcome, Outcome::Draft(_));
+        if let Some(load) = self.edit.load.as_ref().filter(|_| !is_draft) {
+            let sequence = self.sequence.unwrap_or(plan.view.title.sequence);
+            let unsaved = load.record(&self.owner.client, &plan, sequence).err();
+            plan.warnings.extend(unsaved.map(|message| Notice::new("local-state", message)));
+        }
+        let (tally, title) = (self.tally(&plan, 0).filter(|_| !is_draft), plan.served());
+        let Self { owner, journal, changes, effects, overtaken, .. } = self;
+        let Plan { mut warnings, max_ttl, .. } = plan;
+        warnings.extend(journal.warnings().iter().map(|message| Notice::new("local-state", message)));
+        warnings.extend(overtaken.map(|message| Notice::new("overtaken", message)));
+        if matches!(outcome, Outcome::Unchanged) && owner.receipt.is_some() {
+            warnings.push(Notice::new("no-receipt", "no receipt was written: nothing was submitted"));
+        }
+        let effects = if is_draft { plan.effects } else { effects };
+        Applied { diff: Diff::new(&effects, max_ttl), warnings, outcome, changes, title, effects, tally }
+    }
+
+    /// Adds to an error what was changed before it.
+    fn stopped(&self, mut error: EditError, plan: Option<&Plan>) -> EditError {
+        if let EditError::Refused(report) = &mut error {
+            Notice::add_all(plan.map_or(&self.edit.warnings, |plan| &plan.warnings), report);
+        }
+        let Some(plan) = plan else { return error };
+        let mut error = check::explain(error, &self.edit, plan, &self.owner.signers());
+        let done: BTreeSet<(Name, Rtype)> = self.changes.iter().map(RecordChange::place).collect();
+        let pending = plan.changes.iter().filter(|change| !done.contains(&change.place())).count();
+        let diff = Diff::new(&self.effects, plan.max_ttl);
+        let note = match self.operations {
+            0 => String::new(),
+            _ => format!(
+                "\n{}Stopped with {pending} RRsets left to change. Run the same command again to apply the rest.",
+                diff.text()
+            ),
+        };
+        match &mut error {
+            EditError::Refused(report) => {
+                report.text = format!("{}{note}\n", report.text.trim_end());
+                add_to(report, &diff, self.tally(plan, pending));
+            }
+            EditError::Failed(Failure::Usage(why) | Failure::NotConfirmed(why)) => *why += &note,
+        }
+        error
+    }
+}
