@@ -162,7 +162,7 @@ class Cryptography(unittest.TestCase):
         "engine/state/head",
         "engine/threshold",
         "registry/ceremony",
-        "registry/client/cluster",
+        "registry/client/connecting/cluster",
         "registry/machine/genesis",
         "registry/rules/governance/card",
         "registry/rules/governance/rejoin",

@@ -48,66 +48,23 @@
 //! returned height is the greatest that f + 1 replicas report for the accepted reply. Agreement does not depend on the
 //! local clock, which is used for timeouts, the expiry of new operations, and validity checks on signatures and CRLs.
 
-mod access_state;
-#[doc(hidden)]
-pub mod authorities;
-pub mod check;
-pub mod cluster;
-pub mod configuration;
-mod deciding;
-#[doc(hidden)]
-pub mod denial;
-mod description;
-pub mod diagnosis;
-mod dns_query;
-pub mod edit;
-mod epochs;
-pub mod fetch;
+mod connecting;
 #[doc(hidden)]
 pub mod files;
-mod grants;
-pub mod head;
-#[doc(hidden)]
-pub mod health;
 pub mod input;
 #[doc(hidden)]
 pub mod internal;
-mod key_titles;
-pub mod keyfile;
-mod keys;
-pub mod liars;
 #[doc(hidden)]
 pub mod limits;
-mod listing;
-mod local_replica;
-mod next_operation;
-pub mod passkey;
-#[doc(hidden)]
-pub mod prefixes;
-pub mod probe;
-pub mod progress;
-mod proposals;
-mod proxy;
-mod read;
-pub mod receipt;
-mod record_changes;
-mod recoveries;
+mod operating;
+mod owning;
+mod relying;
 pub mod report;
-mod safeguards;
-pub mod seen;
-mod served;
 #[doc(hidden)]
 pub mod shell;
-pub mod signer;
-pub mod ssh_agent;
-mod submit;
-mod throttling;
+mod signing;
 #[doc(hidden)]
 pub use torrens_link::tls;
-mod transport;
-mod upgrade;
-pub mod work;
-mod zone_keys;
 
 #[cfg(test)]
 mod tests;
@@ -116,24 +73,37 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
 use std::time::Duration;
 
+pub use connecting::{cluster, configuration, fetch, head, liars, seen};
+#[doc(hidden)]
+pub use operating::{denial, health};
+pub use operating::{diagnosis, probe};
+#[doc(hidden)]
+pub use owning::prefixes;
+pub use owning::{edit, progress, work};
+#[doc(hidden)]
+pub use relying::authorities;
+pub use relying::{check, receipt};
+pub use signing::{keyfile, passkey, signer, ssh_agent};
+
 pub use cluster::Cluster;
 #[doc(hidden)]
-pub use listing::Listing;
-pub use next_operation::local_time;
+pub use connecting::read::escaped;
+pub use connecting::read::{ReplicaWord, Status};
+pub use connecting::recoveries::Recovery;
+pub use connecting::submit::{Confirmed, Refused, Submission, came_too_late};
 #[doc(hidden)]
-pub use read::escaped;
-pub use read::{ReplicaWord, Status};
-pub use recoveries::Recovery;
-pub use submit::{Confirmed, Refused, Submission, came_too_late};
+pub use connecting::transport::Transport;
+#[doc(hidden)]
+pub use owning::listing::Listing;
+pub use owning::next_operation::local_time;
 pub use torrens_state::vote::Agreed;
-#[doc(hidden)]
-pub use transport::Transport;
 
 // Deprecated path from releases 5139d82 and a0e7fcb1.
 #[doc(hidden)]
 pub use diagnosis as troubles;
 
 use configuration::current::Current;
+use connecting::recoveries;
 use liars::Liars;
 use seen::Seen;
 use torrens_core::committee::{ReplicaId, ReplicaSet};

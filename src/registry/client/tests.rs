@@ -17,8 +17,8 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::cluster::tests::{cluster_of, link_key};
 use super::*;
+use crate::connecting::cluster::tests::{cluster_of, link_key};
 use crate::report::{OperationResult, OutcomeReport, Received};
 use crate::tls::server_config_for_owners;
 use torrens_core::crypto::digest::Digest;

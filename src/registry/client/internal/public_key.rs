@@ -10,8 +10,8 @@ use x509_cert::der::Decode;
 use x509_cert::spki::SubjectPublicKeyInfoRef;
 
 use crate::input::{self, InputError};
-use crate::signer::Signer;
-use crate::ssh_agent::AgentKey;
+use crate::signing::signer::Signer;
+use crate::signing::ssh_agent::AgentKey;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::text::{layout, pem, secret};
 use torrens_registry::ca::public_key::ED25519;

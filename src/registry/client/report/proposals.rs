@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::receipt::{Bytes, Part};
 use super::{as_base64, as_optional_text, as_text, lines};
-use crate::head::ChainedHead;
+use crate::connecting::head::ChainedHead;
 use crate::limits::MAX_PROPOSAL;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaSet;

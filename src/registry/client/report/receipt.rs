@@ -47,7 +47,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{as_base64, as_text};
-use crate::head::ChainedHead;
+use crate::connecting::head::ChainedHead;
 use crate::limits::MAX_PROOF;
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;

@@ -1,0 +1,138 @@
+//! Changes a title's records without undoing the changes of other clients.
+//!
+//! [`Client::edit`] reads the records, computes the new RRsets, signs them and submits them. If another client changed
+//! those RRsets meanwhile, replicas refuse the operation and the client starts again. The command line and the agent use
+//! the same loop.
+//!
+//! ```no_run
+//! use torrens_client::edit::{Edit, EditError, Edited};
+//! use torrens_client::{Client, signer::Signer};
+//! use torrens_zone::name::Name;
+//! use torrens_zone::rrset::{Rrset, Rtype};
+//!
+//! # async fn example(client: Client, title: Name, key: Signer) -> Result<(), EditError> {
+//! let edit = Edit::default().add(title.clone(), Rrset::new(Rtype::A, 300, vec![vec![192, 0, 2, 1]]));
+//! if let Edited::Applied(applied) = client.edit(&title, &edit, &[&key]).await? {
+//!     println!("accepted at position {}", applied.confirmed.position);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+
+pub(crate) mod attempts;
+pub(crate) mod batches;
+pub(crate) mod editor;
+pub(crate) mod history;
+pub(crate) mod records;
+mod run;
+mod staging;
+
+use self::editor::{Editor, Ended, Options, Plan, Reading};
+pub use self::records::Edit;
+use crate::limits::MAX_STAGED_UPDATE;
+use crate::signing::signer::{Signer, SignerError, sign_by_all};
+use crate::{Agreed, Client, Confirmed, NotConfirmed, Refused};
+use torrens_core::crypto::digest::Digest;
+use torrens_core::time::Timestamp;
+use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
+use torrens_zone::name::Name;
+
+/// The result of a successful edit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Edited {
+    /// The records were already in place, so nothing was signed.
+    Unchanged,
+    Applied(Box<Applied>),
+}
+
+/// A change of records that the replicas accepted.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Applied {
+    pub changes: Vec<RecordChange>,
+    pub confirmed: Confirmed,
+    /// Whether the replicas ensured that it overwrote no concurrent change. From protocol version 18, it is false
+    /// only if the edit replaced or deleted contested RRsets whose records were too many to name.
+    pub is_guarded: bool,
+}
+
+/// Why an edit failed. Nothing was changed, except possibly after [`Self::OutcomeUnknown`].
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum EditError {
+    #[error("{0} is not registered")]
+    NoSuchTitle(Name),
+    /// If other clients kept changing the records, the code satisfies [`crate::came_too_late`].
+    #[error("refused ({}): {}", .0.code, .0.message)]
+    Refused(Refused),
+    #[error("the changed RRsets take {bytes} bytes, and the limit is {limit}{}: split the update", if *.limit == MAX_STAGED_UPDATE { " (1 MiB)" } else { "" })]
+    TooLarge { bytes: usize, limit: usize },
+    #[error("cannot read the records of {title}: {reason}")]
+    Unreadable { title: Name, reason: String },
+    #[error("no signing key was given")]
+    NoSigner,
+    #[error(transparent)]
+    Signer(#[from] SignerError),
+    #[error(transparent)]
+    Unavailable(#[from] NotConfirmed),
+    /// The operation was submitted. It is safe to repeat the edit.
+    #[error("{cause}; operation {digest} on {title} may still be executed until {valid_until}")]
+    OutcomeUnknown { cause: NotConfirmed, title: Name, digest: Digest, valid_until: Timestamp },
+}
+
+impl Client {
+    /// Applies `edit` atomically, and waits until it is served. The changed RRsets may take up to 1 MiB.
+    ///
+    /// An edit that can affect a published key is read from and confirmed by n − f replicas, and any other by f + 1.
+    pub async fn edit(&self, title: &Name, edit: &Edit, signers: &[&Signer]) -> Result<Edited, EditError> {
+        let mut edit = edit.clone();
+        self.adapt_case(edit.rrsets_mut().into_iter()).await?;
+        let mut editor = Direct { client: self, title, edit, signers, result: Edited::Unchanged };
+        if let Ended::Submitted { submission, .. } = self.run_edit(title, &mut editor).await? {
+            submission.accepted().map_err(EditError::Refused)?;
+        }
+        Ok(editor.result)
+    }
+}
+
+/// The editor behind [`Client::edit`].
+struct Direct<'a> {
+    client: &'a Client,
+    title: &'a Name,
+    edit: Edit,
+    signers: &'a [&'a Signer],
+    result: Edited,
+}
+
+impl Editor for Direct<'_> {
+    type Error = EditError;
+
+    fn options(&self) -> Options {
+        Options { waits_until_served: true, ..Options::default() }
+    }
+
+    fn scope(&self) -> Option<Vec<records::Place>> {
+        Some(self.edit.places().collect())
+    }
+
+    async fn plan(&mut self) -> Result<Reading<EditError>, EditError> {
+        let names: Vec<Name> = self.edit.places().map(|(name, _)| name).collect();
+        let Agreed { agreed_time, body, .. } = self.client.title_at(self.title, &names).await?;
+        let Some(title) = body else {
+            return Ok(Reading { sequence: None, plan: Err(EditError::NoSuchTitle(self.title.clone())) });
+        };
+        let before = records::records_of(&title)?;
+        let (sequence, changes) = (Some(title.sequence), self.edit.changes(&before));
+        let plan = Plan { replaced: self.edit.replaced().collect(), ..Plan::new(title, agreed_time, changes, before) };
+        Ok(Reading { sequence, plan: Ok(Some(plan)) })
+    }
+
+    fn sign(&self, operation: Operation) -> Result<SignedOperation, EditError> {
+        sign_by_all(operation, self.signers)?.ok_or(EditError::NoSigner)
+    }
+
+    async fn committed(&mut self, _: &Plan, applied: Applied) {
+        self.result = Edited::Applied(Box::new(applied));
+    }
+}

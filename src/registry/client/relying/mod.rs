@@ -1,0 +1,8 @@
+//! Verifies what a cluster publishes: keys, certificates, receipts and DNS answers.
+
+pub mod authorities;
+pub mod check;
+pub(crate) mod dns_query;
+pub(crate) mod keys;
+pub mod receipt;
+pub(crate) mod zone_keys;

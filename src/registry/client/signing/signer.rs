@@ -1,0 +1,87 @@
+//! Who signs for an owner: a key file, an SSH agent that has the key, or a browser.
+
+use std::path::Path;
+
+use super::keyfile;
+use super::passkey::{Passkey, PasskeyError};
+use super::ssh_agent::{AgentError, AgentKey};
+use crate::input::{self, InputError};
+use crate::signing::description::describe;
+use torrens_core::crypto::ed25519::{PublicKey, SecretKey, Signature};
+use torrens_core::crypto::p256::HardwareKey;
+use torrens_core::text::{layout, without_whitespace};
+use torrens_registry::directory::operation::{Operation, SignedOperation};
+
+pub enum Signer {
+    File(SecretKey),
+    Agent(AgentKey),
+    Passkey(Passkey),
+}
+
+/// A signature with what there is to know of a key in hardware.
+pub type Signed = (Signature, Option<HardwareKey>);
+
+#[derive(Debug, thiserror::Error)]
+pub enum SignerError {
+    #[error(transparent)]
+    Agent(#[from] AgentError),
+    #[error(transparent)]
+    Passkey(#[from] PasskeyError),
+}
+
+impl Signer {
+    /// From a key file; from the public half of a key that an SSH agent has, as `ssh-keygen` and `ssh-add -L` write it;
+    /// or from what `torrens key passkey` wrote.
+    pub fn load(path: &Path) -> Result<Self, InputError> {
+        Self::from_text(path, &input::read_text(path)?)
+    }
+
+    /// Parses text already read from `path`, which may be a pipe.
+    pub(crate) fn from_text(path: &Path, text: &str) -> Result<Self, InputError> {
+        let trimmed = layout::trim_document(text);
+        if let Some(passkey) = Passkey::parse(&without_whitespace(&trimmed)) {
+            return Ok(Self::Passkey(passkey));
+        }
+        match AgentKey::parse(&trimmed) {
+            None => keyfile::from_text(path, text).map(Self::File),
+            Some(Ok(key)) => Ok(Self::Agent(key)),
+            Some(Err(what)) => Err(InputError::new(path, Some(1), what)),
+        }
+    }
+
+    /// What the key is known by.
+    pub fn public(&self) -> PublicKey {
+        match self {
+            Self::File(key) => key.public(),
+            Self::Agent(key) => key.public(),
+            Self::Passkey(passkey) => passkey.public(),
+        }
+    }
+
+    /// Signs what `about` says to its user, who may have to confirm or to touch something first.
+    pub fn sign(&self, message: &[u8; 32], about: &str) -> Result<Signed, SignerError> {
+        Ok(match self {
+            Self::File(key) => (key.sign(message), None),
+            Self::Agent(key) => key.sign(message)?,
+            Self::Passkey(passkey) => passkey.sign(message, about, ask_to_open)?,
+        })
+    }
+}
+
+/// Tells whoever is at the terminal to go to their browser.
+pub fn ask_to_open(url: &str) {
+    eprintln!("Confirm in your browser: {url}");
+}
+
+/// The operation, signed by all of these; none if there are none.
+pub fn sign_by_all(operation: Operation, signers: &[&Signer]) -> Result<Option<SignedOperation>, SignerError> {
+    let keys: Vec<PublicKey> = signers.iter().map(|signer| signer.public()).collect();
+    let (digest, about) = (operation.digest_to_sign(&keys), describe(&operation, &keys));
+    let (mut signatures, mut hardware) = (Vec::new(), Vec::new());
+    for (signer, key) in signers.iter().zip(keys) {
+        let (signature, known) = signer.sign(&digest.0, &about)?;
+        signatures.push((key, signature));
+        hardware.extend(known);
+    }
+    Ok(operation.signed_by(signatures).map(|signed| SignedOperation { hardware, ..signed }))
+}
