@@ -111,6 +111,27 @@ fn imports_go_downwards_only() {
 }
 
 #[test]
+fn no_role_of_the_command_line_imports_another() {
+    const ROLES: [&str; 5] = ["owners", "relying", "operators", "developers", "shell"];
+    const COMMON: [&str; 6] = ["support", "Cli", "Command", "Exit", "local_time", "run"];
+    let mut wrong = Vec::new();
+    for role in ROLES.into_iter().chain(["support"]) {
+        let (folder, mut files) = (source_root().join("cli").join(role), Vec::new());
+        sources(&folder, &mut files);
+        assert!(!files.is_empty(), "{role} does not exist");
+        for (file, text) in files {
+            let depth = Path::new(&file).strip_prefix(&folder).unwrap().iter().count();
+            let to_cli = "super::".repeat(depth + usize::from(!file.ends_with("/mod.rs")));
+            // Rewrites the paths as if `cli` were the crate's root.
+            let text = text.replace("crate::", "root::").replace("root::cli::", "crate::").replace(&to_cli, "crate::");
+            let forbidden = imports(&text).into_iter().filter(|it| *it != role && !COMMON.contains(it));
+            wrong.extend(forbidden.map(|import| format!("{file}: {role} may not import cli::{import}")));
+        }
+    }
+    assert!(wrong.is_empty(), "move what they share to src/cli/support:\n{}", wrong.join("\n"));
+}
+
+#[test]
 fn deterministic_crates_have_no_io_dependencies() {
     for name in DETERMINISTIC {
         let manifest: toml::Table =

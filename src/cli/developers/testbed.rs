@@ -15,7 +15,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::current::Current;
-use crate::cli::operators::network::algorithm::{self, CaAlgorithm, RSA_FALLBACK};
+use crate::cli::support::ca_algorithm::{self, CaAlgorithm, RSA_FALLBACK};
 use crate::limits::{JOB_LOG_INTERVAL, TESTBED_POLL};
 use torrens_ceremony::hosts::parse_host;
 use torrens_ceremony::plan::NO_DEALER;
@@ -163,7 +163,7 @@ impl TestbedArgs {
             Some(path) => config::structure::read(path)?,
             None => Committee::new(self.replicas.unwrap_or(DEFAULT_REPLICAS))?,
         };
-        let dealer = algorithm::dealer(self.ca_algorithm, None, &committee).map_err(anyhow::Error::msg)?;
+        let dealer = ca_algorithm::dealer(self.ca_algorithm, None, &committee).map_err(anyhow::Error::msg)?;
         if dealer != NO_DEALER && self.ca_algorithm.is_none() {
             progress.warn(RSA_FALLBACK);
         }

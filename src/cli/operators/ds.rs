@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use self::waiting::Waiting;
-use crate::cli::support::cluster::{CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default};
+use crate::cli::support::cluster::{
+    CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default, unknown_zone, zone_named,
+};
 use crate::cli::support::output::{Failure, Report, readable};
 use crate::limits::DNSKEY_TTL;
 use torrens_client::cluster::Zone;
@@ -86,7 +88,7 @@ impl Args {
         let source = if current.is_some() { "replicas" } else { "cluster-file" };
         let mut zones = match (current, &self.zone) {
             (Some(zones), _) => zones,
-            (None, Some(name)) => vec![first_key(named(&cluster, name)?)?],
+            (None, Some(name)) => vec![first_key(zone_named(&cluster, name)?)?],
             (None, None) => cluster.zones.iter().map(first_key).collect::<Result<_, _>>()?,
         };
         if let Some(name) = &self.zone {
@@ -189,17 +191,6 @@ fn first_key(zone: &Zone) -> Result<KeysReport, Failure> {
         Failure::NotConfirmed(format!("the cluster file has no key for {name}: only the replicas can provide it"))
     })?;
     Ok(KeyRing::new(name.clone(), name.clone(), key.dnskey()).report(&Work::default()))
-}
-
-/// The zone of exactly this name.
-pub fn named<'a>(cluster: &'a Cluster, name: &Name) -> Result<&'a Zone, Failure> {
-    let found = cluster.zones.iter().find(|zone| zone.name == *name);
-    found.ok_or_else(|| unknown_zone(name, cluster.zones.iter().map(|zone| &zone.name)))
-}
-
-fn unknown_zone<'a>(name: &Name, zones: impl Iterator<Item = &'a Name>) -> Failure {
-    let zones: Vec<String> = zones.map(Name::to_string).collect();
-    Failure::Usage(format!("{name} is not a zone of this cluster: expected one of {}", zones.join(", ")))
 }
 
 fn ds_lines(report: &KeysReport) -> Vec<String> {

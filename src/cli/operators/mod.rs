@@ -27,7 +27,7 @@ pub(super) mod root;
 #[cfg(feature = "server")]
 mod secrets;
 #[cfg(feature = "server")]
-pub(super) mod setup;
+mod setup;
 pub(super) mod status;
 #[cfg(feature = "server")]
 mod systemd;

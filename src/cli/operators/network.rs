@@ -1,6 +1,5 @@
 //! `torrens network`: found or join a cluster, and change its protocol version or zone policy.
 
-pub(crate) mod algorithm;
 mod https;
 mod setup;
 mod successor;
@@ -14,9 +13,9 @@ use std::sync::Arc;
 use rand_core::OsRng;
 use serde_json::{Value, json};
 
-use self::algorithm::{CaAlgorithm, RSA_FALLBACK};
 use self::setup::SetupArgs;
 use super::carry_over::SettingsArgs;
+use crate::cli::support::ca_algorithm::{self, CaAlgorithm, RSA_FALLBACK};
 use crate::cli::support::cluster::ClusterArgs;
 use crate::cli::support::output::{Failure, Report, table};
 use crate::cli::support::pasted::find;
@@ -251,7 +250,7 @@ impl PlanArgs {
         let mut notes: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
         let read = |path: &Option<PathBuf>| path.as_deref().map(read_embedded).transpose();
         let (structure, committee) = read_structure(self.structure.as_deref(), cards.len())?;
-        let dealer = algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
+        let dealer = ca_algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
         if !self.from.is_empty() {
             return successor::plan(&self, &cards, structure, dealer);
         }

@@ -1,19 +1,15 @@
 //! `torrens status`
 
-mod agenda;
 mod approval_keys;
 pub(crate) mod authorities;
 mod change;
-pub(crate) mod checks;
 mod denial;
 #[cfg(feature = "server")]
 mod departure;
 mod membership;
 #[cfg(feature = "server")]
 pub(crate) mod operator;
-pub(crate) mod outage;
 pub(crate) mod prefixes;
-pub(crate) mod problems;
 pub(crate) mod proposals;
 pub(crate) mod recoveries;
 mod safeguards;
@@ -25,10 +21,11 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use self::agenda::Agenda;
 use crate::cli::local_time;
 use crate::cli::support::cluster::{ClusterArgs, title_name};
 use crate::cli::support::output::{Failure, Report, date, table};
+use crate::cli::support::views::agenda::Agenda;
+use crate::cli::support::views::{checks, outage, problems};
 use torrens_client::health::{Check, MemberNames, exposed_keys};
 use torrens_client::internal::{Problem, Procedures, Rank, Triage};
 use torrens_client::liars::Lie;

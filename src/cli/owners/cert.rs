@@ -16,12 +16,10 @@ mod public;
 mod request;
 mod revoke;
 mod tls_key;
-mod unlisted;
 
 use self::anchor::TrustAnchor;
-pub(crate) use self::blocked::blocked_table;
-pub(crate) use self::chain::fetch;
-pub(crate) use self::unlisted::{unlisted_warning, warn_of_unlisted};
+pub(super) use self::blocked::blocked_table;
+pub(super) use self::chain::fetch;
 use crate::cli::support::output::{Failure, Report};
 
 #[derive(Debug, clap::Subcommand)]

@@ -1,13 +1,11 @@
 //! `torrens notarise`: a document is witnessed, for anybody and without a name.
 
-use std::fs::File;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use sha2::{Digest, Sha256};
 
 use crate::cli::support::cluster::{ClusterArgs, authority_file};
+use crate::cli::support::file_digest::digest_of;
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::replacement::Replacement;
 use torrens_client::internal::root_bundle::certificates;
@@ -35,14 +33,6 @@ pub struct Args {
     out: Option<PathBuf>,
     #[command(flatten)]
     cluster: ClusterArgs,
-}
-
-/// SHA-256 of a file, however long it is.
-pub fn digest_of(file: &Path) -> Result<[u8; 32], Failure> {
-    let unreadable = |error: io::Error| Failure::Usage(format!("{}: {error}", file.display()));
-    let mut hash = Sha256::new();
-    io::copy(&mut File::open(file).map_err(unreadable)?, &mut hash).map_err(unreadable)?;
-    Ok(hash.finalize().into())
 }
 
 /// Whether the bundle at `path` lacks the root of the chain that timestamps carry. `None` if that is unknown.

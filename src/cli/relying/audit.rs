@@ -165,7 +165,7 @@ fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
         () if pass.incomplete.is_some() => (Exit::NotConfirmed, "incomplete"),
         () => (Exit::Accepted, "ok"),
     };
-    let mut text = crate::cli::operators::status::recoveries::describe(recoveries);
+    let mut text = crate::cli::support::views::recoveries::describe(recoveries);
     let mut line = |line: String| _ = writeln!(text, "{line}");
     for violation in &pass.violations {
         line(format!("VIOLATION: {}", violation.statement));

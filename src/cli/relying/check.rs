@@ -7,11 +7,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::cli::operators::ds;
-use crate::cli::operators::status::{checks, problems};
-use crate::cli::support::cluster::{CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default};
+use crate::cli::support::cluster::{
+    CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default, zone_named,
+};
 use crate::cli::support::operation::local_time;
 use crate::cli::support::output::{Exit, Failure, Report, table};
+use crate::cli::support::views::{checks, problems};
 use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::Cluster;
 use torrens_client::check::{Finding, Server, Verdict, replicas};
@@ -64,7 +65,7 @@ pub struct Args {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let client = client_with_default_state(Cluster::load(&file_or_default(self.trust.as_deref())?)?);
-        if ds::named(client.cluster(), &self.zone).is_err() {
+        if zone_named(client.cluster(), &self.zone).is_err() {
             client.refresh_after_miss().await;
         }
         // The replicas' responses can reveal new addresses or keys, which invalidate the findings.
@@ -72,7 +73,7 @@ impl Args {
             let (revision, cluster) = (client.configuration_revision(), client.cluster());
             let mut servers = replicas(cluster);
             servers.extend(self.servers.iter().map(|dns| Server { label: dns.to_string(), dns: *dns, api: None }));
-            let findings = client.check(ds::named(cluster, &self.zone)?, servers, local_time).await;
+            let findings = client.check(zone_named(cluster, &self.zone)?, servers, local_time).await;
             if client.configuration_revision() == revision {
                 break (findings, &cluster.committee);
             }

@@ -1,8 +1,7 @@
 //! `torrens trust`: selects the default cluster, shows or refreshes its configuration, and joins machines to it.
 
-pub(crate) mod accept_recovery;
+mod accept_recovery;
 pub(crate) mod host;
-pub(crate) mod source;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,13 +9,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use self::source::{Source, api_address};
-use crate::cli::operators::status::authorities;
-use crate::cli::operators::status::outage::explained;
 use crate::cli::support::cluster::{
     ClusterArgs, anchors_file, authority_file, client_with_default_state, is_installed, own_file, predecessor_file,
 };
+use crate::cli::support::cluster_source::{Source, api_address};
 use crate::cli::support::output::{Failure, Report, date, table};
+use crate::cli::support::views::authorities;
+use crate::cli::support::views::outage::explained;
+use crate::cli::support::views::recoveries;
 use crate::limits::REQUEST_TIMEOUT_MS;
 use torrens_client::files::file;
 use torrens_client::files::rollback::Rollback;
@@ -138,7 +138,7 @@ impl Refresh {
         explained(&client, client.refresh().await).await?;
         let set = explained(&client, client.authorities().await).await?.body;
         if let Some(recovery) = client.unaccepted_recoveries().await?.first() {
-            return Ok(accept_recovery::refusal(recovery, Some(&self.cluster)));
+            return Ok(recoveries::refusal(recovery, Some(&self.cluster)));
         }
         // Only `trust update` changes an installation, because it observes the administrator's consent.
         let is_writable = !is_installed(&path);

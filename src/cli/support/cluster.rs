@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::output::Failure;
 use super::packaged;
-use crate::cli::relying::trust::host;
+use torrens_client::cluster::Zone;
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::internal::public_key;
 use torrens_client::seen::{Seen, folder_of_user};
@@ -14,6 +14,10 @@ use torrens_client::{Client, Cluster};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, parse_title};
+
+/// The cluster file and the client state that `torrens trust install` shares among a machine's users.
+pub const JOINED_CLUSTER: &str = "/var/lib/torrens-trust/cluster.toml";
+pub const JOINED_STATE: &str = "/var/lib/torrens-trust/state";
 
 /// The environment's word for `--cluster`.
 pub const CLUSTER_FILE: &str = "TORRENS_CLUSTER";
@@ -72,7 +76,7 @@ impl ClusterArgs {
         let client = with_machine_configuration(Client::new(cluster, seen)).with_timeout(self.timeout);
         #[cfg(feature = "server")]
         if let Some(dir) = packaged::replica_of(client.anchor().network) {
-            crate::cli::operators::setup::address::route_locally(&client, &dir);
+            crate::cli::support::local_replica::route_locally(&client, &dir);
         }
         Ok(client)
     }
@@ -80,8 +84,8 @@ impl ClusterArgs {
     /// These arguments, with the joined machine's state as the default if it belongs to the same cluster.
     pub fn or_machine_state(&self) -> Self {
         let network = |file: &Path| Cluster::load(file).ok().map(|cluster| cluster.network);
-        let is_joined = || Some(network(Path::new(host::CLUSTER))? == network(&self.file().ok()?)?);
-        let state = self.state.clone().or_else(|| is_joined()?.then(|| host::STATE.into()));
+        let is_joined = || Some(network(Path::new(JOINED_CLUSTER))? == network(&self.file().ok()?)?);
+        let state = self.state.clone().or_else(|| is_joined()?.then(|| JOINED_STATE.into()));
         Self { state, ..self.clone() }
     }
 }
@@ -89,7 +93,7 @@ impl ClusterArgs {
 /// On a joined machine, even a user without saved state starts from the current members.
 fn with_machine_configuration(client: Client) -> Client {
     let Cluster { heads, network, .. } = client.anchor();
-    let file = Path::new(host::STATE).join(format!("{network}.configuration"));
+    let file = Path::new(JOINED_STATE).join(format!("{network}.configuration"));
     if let Some(proven) = ProvenConfiguration::load(&file, heads, *network) {
         client.follow(&proven);
     }
@@ -98,7 +102,7 @@ fn with_machine_configuration(client: Client) -> Client {
 
 /// Whether `torrens trust install` wrote this cluster file.
 pub fn is_installed(cluster: &Path) -> bool {
-    cluster == Path::new(host::CLUSTER)
+    cluster == Path::new(JOINED_CLUSTER)
 }
 
 /// A client for a command without --state. It needs no saved state, so a missing home directory causes no warning.
@@ -110,7 +114,7 @@ pub fn client_with_default_state(cluster: Cluster) -> Client {
 /// The file that was named, the one that `torrens trust add` saved, the packaged replica's, or the joined machine's.
 pub fn file_or_default(named: Option<&Path>) -> Result<PathBuf, Failure> {
     let taken_up = || own_file().filter(|file| file.exists());
-    let installed = || Some(PathBuf::from(host::CLUSTER)).filter(|file| file.exists());
+    let installed = || Some(PathBuf::from(JOINED_CLUSTER)).filter(|file| file.exists());
     named.map(Path::to_owned).or_else(taken_up).or_else(packaged::cluster_file).or_else(installed).ok_or_else(|| {
         Failure::Usage(format!(
             "no cluster is configured: run `torrens trust add URL --fingerprint …` or `torrens trust install`, or pass --cluster FILE{}",
@@ -191,4 +195,15 @@ pub fn public_key(text: &str) -> Result<PublicKey, String> {
     } else {
         Err("no such file; expected ed25519:BASE64 or torrens-key:… from `torrens key show`, an SSH public key, or a key file".into())
     }
+}
+
+/// The zone of exactly this name.
+pub fn zone_named<'a>(cluster: &'a Cluster, name: &Name) -> Result<&'a Zone, Failure> {
+    let found = cluster.zones.iter().find(|zone| zone.name == *name);
+    found.ok_or_else(|| unknown_zone(name, cluster.zones.iter().map(|zone| &zone.name)))
+}
+
+pub fn unknown_zone<'a>(name: &Name, zones: impl Iterator<Item = &'a Name>) -> Failure {
+    let zones: Vec<String> = zones.map(Name::to_string).collect();
+    Failure::Usage(format!("{name} is not a zone of this cluster: expected one of {}", zones.join(", ")))
 }

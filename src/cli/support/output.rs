@@ -25,7 +25,7 @@ pub enum Exit {
     Refused = 1,
     Usage = 2,
     NotConfirmed = 3,
-    /// What [`crate::cli::relying::check`] found, from here on.
+    /// What `torrens check` found, from here on.
     Silent = 4,
     Lagging = 5,
     Withholding = 6,

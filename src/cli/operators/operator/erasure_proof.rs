@@ -7,9 +7,9 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 
-use crate::cli::operators::setup::address::route_locally;
 use crate::cli::operators::setup::questions::ask;
 use crate::cli::operators::setup::{failure, pin};
+use crate::cli::support::local_replica::route_locally;
 use crate::cli::support::output::Failure;
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::seen::Seen;

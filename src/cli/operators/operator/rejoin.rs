@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::join::{api_address, read_cluster};
 use crate::cli::operators::secrets::SecretsArgs;
-use crate::cli::operators::status::problems::{sentence, statement};
 use crate::cli::support::output::{self, Failure, Report};
 use crate::cli::support::packaged;
+use crate::cli::support::views::problems::{sentence, statement};
 use torrens_client::configuration::ProvenConfiguration;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::internal::{Condition, Outage};

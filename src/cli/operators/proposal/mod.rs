@@ -123,7 +123,7 @@ impl Connection {
             }
         }
         if let Some(dir) = &self.dir {
-            super::setup::address::route_locally(&client, dir);
+            crate::cli::support::local_replica::route_locally(&client, dir);
         }
         let settings = client.settings().await?.ok_or_else(|| {
             Failure::Usage(format!(

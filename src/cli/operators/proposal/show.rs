@@ -5,8 +5,8 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use super::{Connection, refused, zones};
-use crate::cli::operators::status::problems::sentence;
 use crate::cli::support::output::{Failure, Report, readable};
+use crate::cli::support::views::problems::sentence;
 use torrens_client::Client;
 use torrens_client::health::{Check, MemberNames};
 use torrens_client::input::durations;

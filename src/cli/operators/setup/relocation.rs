@@ -5,9 +5,10 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::address::{ask_nat, ask_public, is_local};
+use super::address::{ask_nat, ask_public};
 use super::{failure, progress};
 use crate::cli::operators::operator::facts::{self, port};
+use crate::cli::support::local_replica::is_local;
 use crate::cli::support::output::Failure;
 use torrens_client::Client;
 use torrens_client::cluster::Replica;

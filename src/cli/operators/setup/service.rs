@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::{SECRETS, address, backups, pin, progress};
+use super::{SECRETS, backups, pin, progress};
 use crate::cli::operators::systemd::{REPLICA, property, run};
+use crate::cli::support::local_replica::reachable;
 use crate::cli::support::packaged::{self, DIR, KEYS};
 use crate::limits::{JOIN_POLL, JOIN_REQUEST_TIMEOUT, MAX_CONFIG_FILE};
 use torrens_client::Cluster;
@@ -100,7 +101,7 @@ pub fn install_keys() -> Result<()> {
 }
 
 pub async fn wait_until_ready() -> Result<()> {
-    let address = address::reachable(&ReplicaFile::read(&Path::new(DIR).join("replica.toml"))?.listen.http);
+    let address = reachable(&ReplicaFile::read(&Path::new(DIR).join("replica.toml"))?.listen.http);
     let mut reported = String::new();
     loop {
         let reason =

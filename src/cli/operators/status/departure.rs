@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::agenda::Task;
+use crate::cli::support::views::agenda::Task;
 use torrens_client::Client;
 use torrens_server::config::ReplicaConfig;
 

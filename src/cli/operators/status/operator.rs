@@ -4,14 +4,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::agenda::{Agenda, Task};
 use super::sections::Section;
 use crate::cli::local_time;
-use crate::cli::operators::setup::address::route_locally;
 use crate::cli::operators::setup::relocation::Move;
 use crate::cli::support::cluster::ClusterArgs;
+use crate::cli::support::local_replica::route_locally;
 use crate::cli::support::output::{Failure, date, table};
 use crate::cli::support::packaged;
+use crate::cli::support::views::agenda::{Agenda, Task};
 use crate::limits::SHARE_REFRESH_AGE;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::report::proposals::ConfigurationReport;

@@ -125,7 +125,8 @@ impl Args {
         let rows = all.iter().map(Listed::row);
         let mut report = Report::accepted(table(["position", "expires", "names", "ordered by", "serial"], rows), json);
         if all.iter().any(|listed| listed.line.revoked.is_some()) {
-            report.json["missing_from_crl"] = super::warn_of_unlisted(&client, &title).await.into();
+            report.json["missing_from_crl"] =
+                crate::cli::support::access::warn_of_unlisted(&client, &title).await.into();
         }
         Ok(report)
     }

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::{card, history_lines};
-use crate::cli::relying::verify::{KeyAge, offline_client, warn_of_replacement};
 use crate::cli::support::cluster::{ClusterArgs, predecessor_file};
 use crate::cli::support::output::{Exit, Failure, Report};
+use crate::cli::support::receipt::{KeyAge, offline_client, warn_of_replacement};
+use crate::cli::support::views::history;
+use crate::cli::support::views::title::card;
 use crate::limits::MAX_RECEIPT;
 use torrens_client::receipt::Fact;
 use torrens_client::report::receipt::Subject;
@@ -77,7 +78,7 @@ impl Args {
             report.text += &format!("\n{}", card(&shown));
         }
         if !lines.is_empty() {
-            report.text += &format!("\nOperations since the receipt:\n{}", history_lines(&lines));
+            report.text += &format!("\nOperations since the receipt:\n{}", history::lines(&lines));
         }
         (report.json["title"], report.json["later"]) = (json!(shown), json!(lines));
         warn_of_replacement(&mut report, replaced);

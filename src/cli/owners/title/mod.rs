@@ -28,8 +28,6 @@ mod undo;
 pub(crate) mod warnings;
 pub(crate) mod watch;
 
-pub(crate) use self::history::lines as history_lines;
-pub(crate) use self::show::card;
 use crate::cli::support::output::{Failure, Report};
 
 #[derive(Debug, clap::Subcommand)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use crate::cli::relying::verify;
 use crate::cli::support::cluster::{ClusterArgs, title_name};
 use crate::cli::support::operation::missing_title;
 use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::receipt;
 use crate::cli::support::replacement::Replacement;
 use crate::limits::MAX_RECEIPT_NAMES;
 use torrens_client::receipt::check_name;
@@ -97,11 +97,11 @@ impl Args {
         let (text, mut report) = match &subject {
             Subject::Title(title) if !names.is_empty() => {
                 let (receipt, proven) = client.records_receipt(title, &names).await?;
-                (receipt.to_text(), verify::report_with_records(&proven, client.anchor()))
+                (receipt.to_text(), receipt::report_with_records(&proven, client.anchor()))
             }
             _ => {
                 let (receipt, proven) = client.receipt(&subject).await?;
-                (receipt.to_text(), verify::report(&proven, client.anchor()))
+                (receipt.to_text(), receipt::report(&proven, client.anchor()))
             }
         };
         file.finish(&text)?;

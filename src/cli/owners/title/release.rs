@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::cli::owners::notarise::digest_of;
 use crate::cli::support::access::Preview;
+use crate::cli::support::file_digest::digest_of;
 use crate::cli::support::operation::{Done, Owner, OwnerArgs};
 use crate::cli::support::output::{Failure, Report};
 use torrens_registry::directory::operation::Action;

@@ -6,12 +6,12 @@ pub(super) use crate::cli::support::edit::doubled_title;
 use crate::cli::support::edit::{self, AccessChanges, Applied, Edit, EditError, Outcome};
 use crate::cli::support::operation::{Owner, OwnerArgs};
 use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::views::title::query_argument;
 use crate::limits::MAX_RECORD_FILE;
 use torrens_client::Client;
 use torrens_client::input::{self, InputError};
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::owner_of;
-use torrens_client::shell::shell_word;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_zone::master::text_from_bytes;
 use torrens_zone::name::Name;
@@ -189,12 +189,6 @@ fn lines(changes: &[RecordChange]) -> Vec<String> {
         rrset.rdatas().iter().map(line)
     });
     lines.collect()
-}
-
-/// A name as an argument of dig or delv, so that neither the shell nor the option parser interprets it.
-pub(super) fn query_argument(name: &str) -> String {
-    let word = shell_word(name);
-    if word == name && !name.starts_with('-') { word } else { format!("-q {word}") }
 }
 
 #[cfg(test)]

@@ -5,14 +5,12 @@ use std::path::Path;
 use serde_json::json;
 
 use super::host;
-use crate::cli::operators::status::recoveries::describe;
 use crate::cli::support::cluster::ClusterArgs;
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::prompt;
+use crate::cli::support::views::recoveries::describe;
 use torrens_client::internal::client_state::READ_ONLY;
-use torrens_client::seen::folder_of_user;
-use torrens_client::shell::shell_word;
-use torrens_client::{Client, Cluster, Recovery};
+use torrens_client::{Client, Cluster};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -72,19 +70,4 @@ impl AcceptRecovery {
             .map_err(|error| Failure::Usage(format!("cannot save the client's state: {error}")))?;
         Ok(report("accepted", text + "Accepted. Key lookups work again.\n"))
     }
-}
-
-/// The result of a command that waits for `recovery` to be accepted. Without `args`, it used a joined machine's state.
-pub(in crate::cli) fn refusal(recovery: &Recovery, args: Option<&ClusterArgs>) -> Report {
-    let cluster = args.map_or_else(|| format!(" --cluster {}", host::CLUSTER), ClusterArgs::explicit_option);
-    let state = args.and_then(|args| args.state.clone().or_else(folder_of_user));
-    let command = match state.filter(|state| state != Path::new(host::STATE)) {
-        Some(state) => {
-            format!("torrens trust accept-recovery{cluster} --state {}", shell_word(&state.to_string_lossy()))
-        }
-        None => format!("sudo torrens trust accept-recovery{cluster}"),
-    };
-    let message =
-        format!("{recovery}. It may have restored withdrawn keys. To review and accept it, run:\n  {command}");
-    Report::refused("recovery-not-accepted", &message)
 }

@@ -6,7 +6,7 @@ use data_encoding::HEXLOWER;
 use serde_json::json;
 
 use super::signed::unproven;
-use crate::cli::owners::notarise::digest_of;
+use crate::cli::support::file_digest::digest_of;
 use crate::cli::support::output::{Failure, Report, date};
 use torrens_client::receipt::Fact;
 use torrens_core::crypto::ed25519::PublicKey;

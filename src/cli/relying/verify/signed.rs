@@ -5,7 +5,7 @@ use std::path::Path;
 use data_encoding::HEXLOWER;
 use serde_json::json;
 
-use crate::cli::owners::notarise::digest_of;
+use crate::cli::support::file_digest::digest_of;
 use crate::cli::support::output::{Failure, Report, date};
 use torrens_client::authorities::{Untrusted, verify_certificate, verify_time_stamp};
 use torrens_client::{Client, local_time};

@@ -5,8 +5,10 @@ mod records;
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::cli::support::receipt::report;
 use torrens_client::cluster::tests::cluster_of;
 use torrens_client::head::tests::{head, signed};
+use torrens_client::receipt::Fact;
 use torrens_client::receipt::{Unproven, verify, verify_copy};
 use torrens_client::report::receipt::{Bytes, Part, Receipt, Subject};
 use torrens_core::codec;
@@ -22,6 +24,7 @@ use torrens_registry::directory::state::Directory;
 use torrens_registry::directory::terms::{AllTerms, Terms};
 use torrens_registry::directory::title::Event;
 use torrens_registry::protocol::head::Head;
+use torrens_registry::protocol::outcome::Outcome;
 use torrens_store::tree::StateTree;
 use torrens_zone::master::parse_zone;
 use torrens_zone::name::Name;

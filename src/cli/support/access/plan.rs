@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{AccessList, Change, Kind};
-use crate::cli::owners::cert::warn_of_unlisted;
+use crate::cli::support::access::warn_of_unlisted;
 use crate::cli::support::operation::{Accepted, Done, Owner};
 use crate::cli::support::output::{Exit, Failure, Report, readable};
 use crate::cli::support::review;

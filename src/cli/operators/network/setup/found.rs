@@ -9,10 +9,10 @@ use super::home::{placeholder_card, stored_card};
 use super::questions::{ask_once, ask_or, can_ask};
 use super::{SetupArgs, failure, progress, review};
 use crate::cli::operators::locked_key;
-use crate::cli::operators::network::algorithm::{self, CaAlgorithm, RSA_FALLBACK};
 use crate::cli::operators::network::{
     MachineArgs, UNLOCKED, https, now, read_embedded, read_structure, read_zone, warn_if_in_memory, wrong,
 };
+use crate::cli::support::ca_algorithm::{self, CaAlgorithm, RSA_FALLBACK};
 use crate::cli::support::cluster::public_key;
 use crate::cli::support::output::{Failure, Report};
 use torrens_ceremony::plan::NO_DEALER;
@@ -168,7 +168,7 @@ impl Args {
         let members =
             self.members.map_or_else(|| ask_once(&answers, "Number of members", "members", member_count), Ok)?;
         let (structure, committee) = read_structure(self.structure.as_deref(), members.into())?;
-        let dealer = algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
+        let dealer = ca_algorithm::dealer(self.ca_algorithm, self.authority_dealer, &committee).map_err(wrong)?;
         if dealer != NO_DEALER && self.ca_algorithm.is_none() && self.authority_dealer.is_none() {
             warnings.push(RSA_FALLBACK.into());
         }

@@ -11,7 +11,7 @@ use super::{SetupArgs, failure, progress};
 use crate::cli::operators::carry_over::CarryOver;
 use crate::cli::operators::network::{MachineArgs, now, wrong};
 use crate::cli::operators::setup::key_copy;
-use crate::cli::relying::trust::source::{Source, api_address};
+use crate::cli::support::cluster_source::{Source, api_address};
 use crate::cli::support::output::{Failure, Report};
 use torrens_client::seen::Seen;
 use torrens_client::{Client, Cluster};

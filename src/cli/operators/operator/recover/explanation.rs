@@ -5,8 +5,8 @@ mod forced;
 use serde_json::json;
 
 use super::decision::Reports;
-use crate::cli::operators::status::problems::{sentence, statement};
 use crate::cli::support::output::{Exit, Report};
+use crate::cli::support::views::problems::{sentence, statement};
 use torrens_client::health::MemberNames;
 use torrens_client::internal::{Condition, Outage};
 use torrens_server::internal::recovery::{Backup, Database, Examination, Procedure};

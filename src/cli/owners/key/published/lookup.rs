@@ -3,9 +3,9 @@
 use serde_json::json;
 
 use super::purpose;
-use crate::cli::relying::trust::accept_recovery;
 use crate::cli::support::cluster::{ClusterArgs, absolute_name};
 use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::views::recoveries;
 use torrens_client::Client;
 use torrens_client::internal::keys::{LookupError, Pin, Purpose, Slot};
 use torrens_client::seen::Seen;
@@ -138,7 +138,7 @@ fn refusal(error: LookupError, cluster: &ClusterArgs) -> Result<Report, Failure>
         LookupError::NotConfirmed(error) => return Err(error.into()),
         LookupError::NoTitle(refusal) => Report::refused(refusal.code(), &message),
         LookupError::Expired(_) | LookupError::Hidden(_) => Report::refused("no-such-key", &message),
-        LookupError::Unaccepted(recovery) => accept_recovery::refusal(&recovery, Some(&cluster.or_machine_state())),
+        LookupError::Unaccepted(recovery) => recoveries::refusal(&recovery, Some(&cluster.or_machine_state())),
         LookupError::NoOwner(_) => Report::refused("cannot-pin", &message),
         LookupError::PinMismatch(title) => {
             let state = cluster.state.iter().map(|it| format!(" --state {}", shell_word(&it.to_string_lossy())));

@@ -3,7 +3,8 @@
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::owners::cert::{blocked_table, unlisted_warning};
+use crate::cli::owners::cert::blocked_table;
+use crate::cli::support::access::unlisted_warning;
 use crate::cli::support::access::{AccessList, Entry, Rule};
 use crate::cli::support::output::{Failure, Report};
 use torrens_client::Client;

@@ -9,12 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::compat;
 use super::offer::Offer;
 use super::unbound::{self, Upstream};
+pub use crate::cli::support::cluster::{JOINED_CLUSTER as CLUSTER, JOINED_STATE as STATE};
 use torrens_registry::ca::certificate::to_pem;
 use torrens_registry::signing::keyring::TrustAnchor;
 
 pub(super) const DIRECTORY: &str = "/var/lib/torrens-trust";
-pub(in crate::cli) const CLUSTER: &str = "/var/lib/torrens-trust/cluster.toml";
-pub(in crate::cli) const STATE: &str = "/var/lib/torrens-trust/state";
 pub(super) const RELAY_SETTINGS: &str = "/var/lib/torrens-trust/relay.env";
 /// What /etc/resolv.conf is to contain.
 pub(super) const RESOLV_CONF_COPY: &str = "/var/lib/torrens-trust/resolv.conf";

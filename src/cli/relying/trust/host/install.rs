@@ -14,9 +14,9 @@ use super::offer::Offer;
 use super::state::WorkingCopy;
 use super::takeover::search::SearchList;
 use super::{compat, failure, packages, resolver, self_test, system, takeover};
-use crate::cli::relying::trust::accept_recovery;
-use crate::cli::relying::trust::source::Source;
+use crate::cli::support::cluster_source::Source;
 use crate::cli::support::output::{Failure, Report, readable};
+use crate::cli::support::views::recoveries;
 use torrens_client::Cluster;
 
 #[derive(Debug, clap::Args)]
@@ -80,7 +80,7 @@ impl Install {
         source.update(&client).await;
         let offer = Offer::fetch(&client, &compat::search_domains(&settings)).await?;
         if let Some(recovery) = offer.unaccepted.first() {
-            return Ok(accept_recovery::refusal(recovery, None));
+            return Ok(recoveries::refusal(recovery, None));
         }
 
         if !self.dry_run {

@@ -30,7 +30,7 @@ mod uninstall;
 mod update;
 
 pub use self::compat::Route;
-pub(in crate::cli) use self::files::{CLUSTER, STATE};
+pub(in crate::cli) use self::files::STATE;
 pub use self::forward::Forward;
 pub use self::install::Install;
 pub use self::relay::Relay;

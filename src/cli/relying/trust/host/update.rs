@@ -11,9 +11,9 @@ use super::offer::Offer;
 use super::state::WorkingCopy;
 use super::takeover::search::{self, SearchList};
 use super::{compat, failure, resolver, self_test, system, takeover, unbound};
-use crate::cli::relying::trust::accept_recovery;
-use crate::cli::relying::trust::source::Source;
+use crate::cli::support::cluster_source::Source;
 use crate::cli::support::output::{Exit, Failure, Report};
+use crate::cli::support::views::recoveries;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -72,7 +72,7 @@ impl Update {
             ))
         })?;
         if let Some(recovery) = offer.unaccepted.first() {
-            return Ok(accept_recovery::refusal(recovery, None));
+            return Ok(recoveries::refusal(recovery, None));
         }
 
         let withheld = installation.consent.restrict(&mut offer);

@@ -16,7 +16,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::governance::Status;
 
 #[derive(Default)]
-pub(super) struct Agenda {
+pub(crate) struct Agenda {
     /// The proposals that this machine's operator can approve. `None` if the agenda is that of all operators.
     own_reviews: Option<Vec<Digest>>,
     pub tasks: Vec<Task>,
@@ -28,13 +28,13 @@ pub(super) struct Agenda {
 }
 
 #[derive(Serialize)]
-pub(super) struct Task {
+pub(crate) struct Task {
     pub what: String,
     pub action: String,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) struct Deadline {
+pub(crate) struct Deadline {
     at: Timestamp,
     what: String,
 }

@@ -14,7 +14,7 @@ use torrens_client::limits::STATUS_PATIENCE_MS;
 use torrens_client::{Client, NotConfirmed, Status};
 
 /// The agreed status, or else a report on each replica. Gives up before the client's timeout if too few are running.
-pub(super) async fn status_or_report(client: &Client) -> Result<Status, Report> {
+pub(crate) async fn status_or_report(client: &Client) -> Result<Status, Report> {
     let started = Instant::now();
     let hopeless = async {
         loop {

@@ -8,14 +8,14 @@ use torrens_client::health::{Check, MemberNames, Survey};
 use torrens_client::internal::{Problem, Rank, Triage};
 
 /// Whether each replica with this result also gives it as its reason for not being ready, which is listed already.
-pub(super) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
+pub(crate) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
     let reason = format!("is not ready: the {} {}", check.subject.name, check.detail);
     !check.replicas.is_empty()
         && check.replicas.iter().all(|id| survey.trouble_of(id).is_some_and(|it| it.what.starts_with(&reason)))
 }
 
 /// Makes a member's move the cause of its other problems, and of the failed links to it.
-pub(super) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {
+pub(crate) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {
     let Some(seat) = moved.replica else { return };
     let (link, cause) = (format!("has no link to {seat}"), Problem::ranked(Rank::Replica, moved));
     for problem in problems.iter_mut().filter(|problem| problem.rank > Rank::Time) {
@@ -27,7 +27,7 @@ pub(super) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {
 }
 
 /// The first cause, for the top of the report. Empty if there is none.
-pub(super) fn headline(triage: &Triage, names: &MemberNames) -> String {
+pub(crate) fn headline(triage: &Triage, names: &MemberNames) -> String {
     triage
         .causes
         .first()
@@ -35,7 +35,7 @@ pub(super) fn headline(triage: &Triage, names: &MemberNames) -> String {
 }
 
 /// The last paragraph of the report.
-pub(super) fn conclusion(triage: &Triage, agenda: &Agenda, names: &MemberNames) -> String {
+pub(crate) fn conclusion(triage: &Triage, agenda: &Agenda, names: &MemberNames) -> String {
     let mut text = match (triage.causes.is_empty(), agenda.tasks.is_empty() && agenda.others.is_empty()) {
         (true, true) => "\nAll is well.\n".into(),
         (true, false) => "\nNo problems found.\n".into(),
@@ -49,7 +49,7 @@ pub(super) fn conclusion(triage: &Triage, agenda: &Agenda, names: &MemberNames) 
 }
 
 /// Adds the conclusion to a report. Its `troubles` are the causes, followed by the consequences.
-pub(super) fn add_json(report: &mut Value, triage: &Triage, agenda: &Agenda, names: &MemberNames) {
+pub(crate) fn add_json(report: &mut Value, triage: &Triage, agenda: &Agenda, names: &MemberNames) {
     let mut troubles = to_json(&[&triage.causes[..], &triage.consequences[..]].concat(), names);
     for (index, trouble) in troubles.as_array_mut().into_iter().flatten().enumerate() {
         trouble["consequence"] = (index >= triage.causes.len()).into();
