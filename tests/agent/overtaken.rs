@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::{fs, thread};
+use std::thread;
 
 use torrens_client::edit::{Applied, Edit, EditError};
 use torrens_client::internal::edit::{Editor, Options, Place, Plan, Reading};
@@ -11,7 +11,6 @@ use torrens_client::signer::{Signer, sign_by_all};
 use torrens_client::{Client, Cluster};
 use torrens_registry::directory::operation::{Operation, SignedOperation};
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::Condition;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
@@ -23,7 +22,6 @@ struct Overtaken<'a> {
     options: Options,
     edit: Edit,
     before: Records,
-    conditions: Option<Vec<Condition>>,
     attempts: Cell<u8>,
     is_guarded: Option<bool>,
 }
@@ -50,9 +48,9 @@ impl Editor for Overtaken<'_> {
     async fn plan(&mut self) -> Result<Reading<EditError>, EditError> {
         let read = self.client.title_at(&name(""), &[]).await?;
         let (title, changes) = (read.body.unwrap(), self.edit.changes(&self.before));
-        let (sequence, conditions) = (Some(title.sequence), self.conditions.clone());
-        let replaced = self.before.keys().cloned().collect();
-        let plan = Plan { conditions, replaced, ..Plan::new(title, read.agreed_time, changes, self.before.clone()) };
+        let sequence = Some(title.sequence);
+        let plan =
+            Plan { intent: self.edit.intent(), ..Plan::new(title, read.agreed_time, changes, self.before.clone()) };
         Ok(Reading { sequence, plan: Ok(Some(plan)) })
     }
 
@@ -73,7 +71,7 @@ impl Editor for Overtaken<'_> {
 }
 
 #[test]
-fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
+fn a_delegate_that_overtakes_every_attempt_delays_no_removal() {
     let owner = Owner::start(&[], &[]);
     let server = owner.bed.key("server");
     owner.bed.run(&format!("title protect {NAME} --key alice.key --delegate {server}=@:TXT")).ok();
@@ -82,45 +80,37 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_deletion() {
     let _entered = runtime.enter();
     let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory()).long_running();
     // 300 of these records exceed one operation.
-    for (case, hosts, is_conditional, attempts) in
-        [("small", 1, false, 2), ("sealed", 300, false, 9), ("staged", 300, false, 2), ("if", 1, true, 17)]
-    {
+    for (case, hosts) in [("small", 1), ("sealed", 1), ("staged", 300)] {
         let names: Vec<Name> = (0..hosts).map(|host| name(&format!("h{host}.{case}."))).collect();
         let add = names.iter().fold(Edit::default(), |edit, name| edit.add(name.clone(), txt(b'o', 255)));
         runtime.block_on(client.edit(&name(""), &add, &[&keys[0]])).unwrap();
 
-        let mut edit = names.iter().fold(Edit::default(), |edit, name| edit.delete(name.clone(), Rtype::TXT));
-        if is_conditional {
-            edit = edit.add(names[0].clone(), txt(b'n', 1));
-        }
+        let edit = names.iter().fold(Edit::default(), |edit, name| edit.remove(name.clone(), txt(b'o', 255)));
         let mut editor = Overtaken {
             client: &client,
             keys: &keys,
             options: Options { is_sealed: case == "sealed", ..Options::default() },
             edit,
             before: names.iter().map(|name| ((name.clone(), Rtype::TXT), txt(b'o', 255))).collect(),
-            conditions: is_conditional.then(|| vec![Condition::Present(names[0].clone(), Some(Rtype::TXT))]),
             attempts: Cell::new(0),
             is_guarded: None,
         };
         runtime.block_on(client.run_edit(&name(""), &mut editor)).unwrap();
-        assert_eq!((editor.is_guarded, editor.attempts.get()), (Some(case != "sealed"), attempts), "{case}");
+        assert_eq!((editor.is_guarded, editor.attempts.get()), (Some(true), 2), "{case}");
 
         owner.bed.await_execution(0..4);
         let records = owner.records();
         let count = |text: &str| {
             records.iter().filter(|line| line.contains(&format!(".{case}.")) && line.contains(text)).count()
         };
-        // The sealed operation has no room to name the records, so it clears their RRsets.
-        let concurrent: usize = if case == "sealed" { 0 } else { attempts.into() };
-        assert_eq!([count("\"o"), count("\"d"), count("\"n")], [0, concurrent, is_conditional.into()], "{case}");
+        assert_eq!([count("\"o"), count("\"d")], [0, 2], "{case}");
     }
 }
 
 /// The delegate inflates four RRsets beyond one operation, and writes during each command and between any two.
 #[test]
 #[ignore = "long"]
-fn every_way_to_delete_works_while_a_delegate_floods() {
+fn every_way_to_remove_a_record_works_while_a_delegate_floods() {
     const HOSTS: [&str; 4] = ["a.", "b.", "c.", "d."];
     let owner = Owner::start(&[], &[]);
     let bed = &owner.bed;
@@ -137,29 +127,13 @@ fn every_way_to_delete_works_while_a_delegate_floods() {
     let interfere = |length| edit(&server, Edit::default().add(name("a."), txt(b'd', length)));
     let junk = (0..75).map(|number| [&[255][..], format!("{number:0255}").as_bytes()].concat());
     let inflated = Rrset::new(Rtype::TXT, 60, junk.chain([vec![1, b'o']]).collect());
-    let file = bed.file("pruned.zone");
-    fs::write(&file, "@ 60 TXT kept\n").unwrap();
 
-    let run = |command: &str, options: &str| {
-        let (verb, arguments): (_, Vec<&str>) = match command {
-            "remove" => ("remove", vec!["a TXT o", "b TXT o", "c TXT o", "d TXT o"]),
-            "set" => ("set", vec!["a TXT n", "b TXT n", "c TXT n", "d TXT n"]),
-            "prune" => ("set", vec!["--file", &file, "--prune"]),
-            _ => ("set", ["a", "b", "c", "d"].into_iter().flat_map(|host| ["--delete", host, "TXT"]).collect()),
-        };
-        bed.run_with(&format!("title {verb} {NAME} {options}"), &arguments).ok()
+    let run = |options: &str| {
+        bed.run_with(&format!("title remove {NAME} {options}"), &["a TXT o", "b TXT o", "c TXT o", "d TXT o"]).ok()
     };
-    let all = ["remove", "delete", "set", "prune"];
-    let table = [
-        ("--key alice.key", &all[..]),
-        ("--key alice.key --sealed", &all[..]),
-        ("--key other.key", &all[..]),
-        ("draft", &all[..]),
-        ("preview", &all[..1]),
-        ("agent", &all[..2]),
-        ("library", &all[..2]),
-    ];
-    for (route, command) in table.into_iter().flat_map(|(route, all)| all.iter().map(move |it| (route, *it))) {
+    for route in
+        ["--key alice.key", "--key alice.key --sealed", "--key other.key", "draft", "preview", "agent", "library"]
+    {
         edit(&server, at_each(&|edit, name| edit.set(name, inflated.clone())));
         bed.await_execution(0..4);
         let is_done = AtomicBool::new(false);
@@ -167,7 +141,7 @@ fn every_way_to_delete_works_while_a_delegate_floods() {
             scope.spawn(|| (2..20).take_while(|_| !is_done.load(Ordering::Relaxed)).for_each(interfere));
             match route {
                 "draft" => {
-                    let draft = run(command, &format!("--key alice.key --cosigner {other}"));
+                    let draft = run(&format!("--key alice.key --cosigner {other}"));
                     let draft = draft.split_whitespace().find(|word| word.starts_with("torrens-operation:")).unwrap();
                     interfere(1);
                     bed.run(&format!("title sign {draft} --key other.key --yes")).ok();
@@ -175,26 +149,22 @@ fn every_way_to_delete_works_while_a_delegate_floods() {
                 // `torrens ui` runs these two commands.
                 "preview" => {
                     let preview: serde_json::Value =
-                        serde_json::from_str(&run(command, "--key alice.key --dry-run --json")).unwrap();
+                        serde_json::from_str(&run("--key alice.key --dry-run --json")).unwrap();
                     interfere(1);
-                    run(command, &format!("--key alice.key --only-if {}", preview["fingerprint"].as_str().unwrap()));
+                    run(&format!("--key alice.key --only-if {}", preview["fingerprint"].as_str().unwrap()));
                 }
                 "agent" => {
-                    let data = if command == "remove" { "o" } else { "" };
-                    let lines = HOSTS.map(|host| format!("update delete {} TXT {data}", name(host)));
+                    let lines = HOSTS.map(|host| format!("update delete {} TXT o", name(host)));
                     owner.update("nsupdate", "-v", &lines.join("\n")).ok();
                 }
-                "library" if command == "remove" => {
-                    edit(&alice, at_each(&|edit, name| edit.remove(name, txt(b'o', 1))))
-                }
-                "library" => edit(&alice, at_each(&|edit, name| edit.delete(name, Rtype::TXT))),
-                options => drop(run(command, options)),
+                "library" => edit(&alice, at_each(&|edit, name| edit.remove(name, txt(b'o', 1)))),
+                options => drop(run(options)),
             }
             is_done.store(true, Ordering::Relaxed);
         });
         bed.await_execution(0..4);
         let records = owner.records();
         let counts = ["\"o", "\"0"].map(|text| records.iter().filter(|line| line.contains(text)).count());
-        assert_eq!(counts, [0, if command == "remove" { 300 } else { 0 }], "{route} {command}");
+        assert_eq!(counts, [0, 300], "{route}");
     }
 }

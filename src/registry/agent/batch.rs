@@ -20,19 +20,18 @@ use std::sync::Arc;
 use crate::limits::{MAX_MERGED_BYTES, MAX_OPERATION, MAX_SIGNATURES, MAX_STRICT_TRIES, RRSET_OVERHEAD};
 use crate::managed::Managed;
 use crate::signers::Authority;
+use torrens_client::internal::edit::Intent;
 use torrens_client::{Refused, came_too_late};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::{Records, apply, check, names};
-use torrens_registry::internal::access::Condition;
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
 use torrens_zone::case::Case;
 use torrens_zone::name::Name;
-use torrens_zone::prefix::Titles;
 use torrens_zone::records::{RecordsError, bytes_of, check_relations, check_spelling};
 use torrens_zone::rrset::{Rrset, Rtype};
-use torrens_zone::update::{Change, Prerequisite, Refusal, Update};
+use torrens_zone::update::{Change, Refusal, Update};
 use torrens_zone::wire::Rcode;
 
 /// The result of one update.
@@ -62,8 +61,8 @@ pub(crate) struct Batch {
     bytes: usize,
     signers: BTreeSet<PublicKey>,
     growth: Growth,
-    /// Set if an update that changes something has prerequisites. They are exact for a batch with one such update.
-    conditions: Option<Vec<Condition>>,
+    /// The most demanding intent of the updates that change something.
+    intent: Option<Intent>,
 }
 
 /// What one valid update does.
@@ -120,10 +119,7 @@ impl Merger {
                         break;
                     }
                     batch.add(step);
-                    if !update.prerequisites.is_empty() {
-                        let observed = update.prerequisites.iter().filter_map(|it| snapshot.observe(it));
-                        batch.conditions.get_or_insert_default().extend(observed);
-                    }
+                    batch.intent = batch.intent.max(Some(intent_of(update)));
                     write(&mut snapshot.records, &step.changes);
                 }
                 step.ignored.iter().for_each(|what| tracing::warn!("change ignored as RFC 2136 requires: {what}"));
@@ -175,6 +171,16 @@ impl Merger {
     }
 }
 
+fn intent_of(update: &Update) -> Intent {
+    if !update.prerequisites.is_empty() {
+        Intent::Conditional
+    } else if update.changes.iter().all(|change| matches!(change, Change::DeleteRecord { .. })) {
+        Intent::Removal
+    } else {
+        Intent::Change
+    }
+}
+
 /// How the limit behind this error code measures a title, if it is a size limit.
 fn measure_of(code: &str) -> Option<fn(Growth) -> isize> {
     match code {
@@ -186,30 +192,13 @@ fn measure_of(code: &str) -> Option<fn(Growth) -> isize> {
 }
 
 impl Batch {
-    /// The changed RRsets that an update deletes whatever they contain. `updates` are those that the batch was made from.
-    pub fn replaced(&self, updates: &[&Update]) -> BTreeSet<(Name, Rtype)> {
-        let changes = self.writers.iter().flat_map(|&index| &updates[index].changes);
-        let ranges = changes.filter_map(|change| match change {
-            Change::DeleteRrset { name, rtype } => Some((name.clone(), *rtype)..=(name.clone(), *rtype)),
-            Change::DeleteName { name } => Some((name.clone(), Rtype(0))..=(name.clone(), Rtype(u16::MAX))),
-            Change::Add { .. } | Change::DeleteRecord { .. } => None,
-        });
-        ranges.flat_map(|range| self.changes.range(range)).map(|(place, _)| place.clone()).collect()
+    pub fn intent(&self) -> Intent {
+        self.intent.unwrap_or_default()
     }
 
     /// Empty if no update changes anything.
     pub fn changes(&self) -> Vec<RecordChange> {
         self.changes.values().cloned().collect()
-    }
-
-    /// The prerequisites that replicas can check in an operation on `title`, if the batch has any prerequisites.
-    pub fn conditions(&self, title: &Name) -> Option<Vec<Condition>> {
-        let mut conditions = self.conditions.clone()?;
-        conditions.retain(|(Condition::Present(name, _) | Condition::Absent(name, _) | Condition::Equal(name, ..))| {
-            Titles::Prefixes.covers(title, name)
-        });
-        conditions.dedup();
-        Some(conditions)
     }
 
     pub fn signers(&self) -> Vec<PublicKey> {
@@ -249,27 +238,6 @@ impl Batch {
 }
 
 impl Snapshot {
-    /// What a prerequisite sees of the owners' records. A title's own name is in use whatever they are.
-    fn observe(&self, prerequisite: &Prerequisite) -> Option<Condition> {
-        let (name, rtype) = match prerequisite {
-            Prerequisite::InUse { name } | Prerequisite::NotInUse { name } => (name, None),
-            Prerequisite::Exists { name, rtype }
-            | Prerequisite::Missing { name, rtype }
-            | Prerequisite::Has { name, rtype, .. } => (name, Some(*rtype)),
-        };
-        if rtype.is_none() && self.owner_keys.contains_key(&(name.clone(), Rtype::KEY)) {
-            return None;
-        }
-        let at_name = self.records.range((name.clone(), Rtype(0))..=(name.clone(), Rtype(u16::MAX)));
-        Some(match at_name.map(|(_, rrset)| rrset).find(|rrset| rtype.is_none_or(|rtype| rrset.rtype == rtype)) {
-            None => Condition::Absent(name.clone(), rtype),
-            Some(rrset) if matches!(prerequisite, Prerequisite::Has { .. }) => {
-                Condition::Equal(name.clone(), rrset.rtype, rrset.rdatas().to_vec())
-            }
-            Some(_) => Condition::Present(name.clone(), rtype),
-        })
-    }
-
     fn evaluate(&self, update: &Update) -> Result<Step, Refusal> {
         let names = names(update);
         let mut visible = select(&self.records, names.iter().copied());

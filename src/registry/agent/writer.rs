@@ -268,17 +268,14 @@ impl Editor for Group<'_> {
         let is_protected = title.as_ref().is_some_and(|title| title.protection.is_some());
         let before = if is_protected { snapshot.records.clone() } else { Records::new() };
         let batch = self.batch.insert(self.merger.next_batch(updates.iter().copied(), snapshot));
-        let (changes, conditions, replaced) = (batch.changes(), batch.conditions(self.title), batch.replaced(&updates));
+        let (changes, intent) = (batch.changes(), batch.intent());
         let title = match title {
             Some(title) => title,
             None if changes.is_empty() => return Ok(Reading { sequence: None, plan: Ok(None) }),
             None => self.register(time).await?,
         };
         let sequence = Some(title.sequence);
-        Ok(Reading {
-            sequence,
-            plan: Ok(Some(Plan { conditions, replaced, ..Plan::new(title, time, changes, before) })),
-        })
+        Ok(Reading { sequence, plan: Ok(Some(Plan { intent, ..Plan::new(title, time, changes, before) })) })
     }
 
     fn sign(&self, operation: Operation) -> Result<SignedOperation, Stopped> {

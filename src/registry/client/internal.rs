@@ -25,7 +25,7 @@ pub mod dns {
 
 /// The edit loop's interface for the command line and the agent, and its parts that perform no I/O.
 pub mod edit {
-    pub use crate::owning::edit::attempts::{Attempts, backoff};
+    pub use crate::owning::edit::attempts::{Attempts, Intent, backoff};
     pub use crate::owning::edit::batches::fits_one_operation;
     pub use crate::owning::edit::editor::{Editor, Ended, Options, Plan, Reading};
     pub use crate::owning::edit::records::{Place, change, contains, with, without};

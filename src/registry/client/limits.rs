@@ -81,7 +81,8 @@ pub const MAX_UPDATE_TRIES: usize = 64;
 /// The longest pauses between those attempts.
 pub(crate) const CONFLICT_BACKOFF: torrens_core::internal::Backoff =
     torrens_core::internal::Backoff::from_millis((50, 12_800));
-/// After this many of those attempts, an edit that removes records from a protected title allows others to overtake it.
+/// After this many of those attempts, the agent stops merging updates. Under protocol version 17, an edit that removes
+/// records also allows others to overtake it.
 pub const MAX_STRICT_TRIES: usize = 8;
 /// Pages of a title's history in which a client looks for changes to an RRset. Beyond them, it assumes a change.
 pub(crate) const MAX_TITLE_HISTORY_PAGES: usize = 40;

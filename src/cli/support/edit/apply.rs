@@ -301,9 +301,11 @@ impl<'a> Run<'a> {
             }
         }
         if !self.is_preview {
-            // For a protected title, the edit loop may find a shorter form.
-            let is_plain_draft = !owner.cosigners.is_empty() && plan.view.title.protection.is_none();
-            if !fits_one_operation(&plan.changes) && (is_plain_draft || owner.receipt.is_some()) {
+            // The edit loop may find a shorter form for a removal.
+            let may_shrink = edit.intent() == edit_loop::Intent::Removal && plan.view.title.protection.is_some();
+            if !fits_one_operation(&plan.changes)
+                && (!owner.cosigners.is_empty() && !may_shrink || owner.receipt.is_some())
+            {
                 return Err(EditError::Failed(Failure::Usage(format!(
                     "the change exceeds one operation ({MAX_OPERATION} bytes), but --cosigner and --receipt apply to a single \
                      operation: split the records into smaller parts"
@@ -319,7 +321,7 @@ impl<'a> Run<'a> {
             existing.map(|(place, stored)| Some((place.clone(), stored.to_rrset(place).ok()?))).collect();
         let mut next =
             edit_loop::Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before.unwrap_or_default());
-        next.replaced = edit.replaced(&plan.changes);
+        next.intent = edit.intent();
         next.is_costly |= records.len() as u64 > SMALL_TITLE && context.prefix.is_none();
         Ok(next)
     }

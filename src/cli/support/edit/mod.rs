@@ -24,7 +24,7 @@ mod targets;
 mod tests;
 pub mod undo;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use self::apply::{Applied, Outcome, apply, plan};
@@ -36,6 +36,7 @@ pub use self::reading::{read, remember};
 pub use self::records::export;
 use super::output::{Failure, Report};
 use torrens_client::NotConfirmed;
+use torrens_client::internal::edit::Intent;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_zone::internal::Location;
@@ -105,15 +106,9 @@ impl Edit {
         self
     }
 
-    /// The RRsets that the edit deletes or replaces whatever they contain, given the `changes` that it makes.
-    fn replaced(&self, changes: &[RecordChange]) -> BTreeSet<records::Place> {
-        if self.fingerprint.is_some() || self.reversal.is_some() {
-            return BTreeSet::new();
-        }
-        let is_deletion = |change: &RecordChange| matches!(change, RecordChange::Delete { .. });
-        let named = self.items.iter().filter(|(verb, change)| *verb == Verb::Replace || is_deletion(change));
-        let pruned = changes.iter().filter(|change| self.prune.is_some() && is_deletion(change));
-        named.map(|(_, change)| change).chain(pruned).map(RecordChange::place).collect()
+    fn intent(&self) -> Intent {
+        let only_removes = self.prune.is_none() && self.items.iter().all(|(verb, _)| *verb == Verb::Remove);
+        if only_removes { Intent::Removal } else { Intent::Change }
     }
 
     /// The line of this RRset, or else the first line with its owner name.

@@ -52,8 +52,7 @@ pub enum Edited {
 pub struct Applied {
     pub changes: Vec<RecordChange>,
     pub confirmed: Confirmed,
-    /// Whether the replicas ensured that it overwrote no concurrent change. From protocol version 18, it is false
-    /// only if the edit replaced or deleted contested RRsets whose records were too many to name.
+    /// Whether the replicas ensured that it overwrote no concurrent change. From protocol version 18, they always do.
     pub is_guarded: bool,
 }
 
@@ -124,7 +123,7 @@ impl Editor for Direct<'_> {
         };
         let before = records::records_of(&title)?;
         let (sequence, changes) = (Some(title.sequence), self.edit.changes(&before));
-        let plan = Plan { replaced: self.edit.replaced().collect(), ..Plan::new(title, agreed_time, changes, before) };
+        let plan = Plan { intent: self.edit.intent(), ..Plan::new(title, agreed_time, changes, before) };
         Ok(Reading { sequence, plan: Ok(Some(plan)) })
     }
 

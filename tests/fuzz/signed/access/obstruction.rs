@@ -1,7 +1,9 @@
 //! A delegate interferes with the owner's request.
 
+use std::collections::BTreeSet;
+
 use torrens_client::edit::Edit;
-use torrens_client::internal::edit::Attempts;
+use torrens_client::internal::edit::{Attempts, Intent};
 use torrens_fuzz_signed::key;
 use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::rules::{NEWEST, WITH_ACCESS_CONTROL};
@@ -11,6 +13,7 @@ use torrens_registry::internal::access::{AccessRequest, Record, Removal};
 use torrens_registry::limits::MAX_STAGED_BYTES;
 use torrens_zone::rrset::{Rrset, Rtype};
 
+use crate::Stream;
 use crate::model::{AGENT, CHALLENGES, LOGINS, TITLE};
 use crate::world::{World, rrset, signed};
 
@@ -20,7 +23,7 @@ fn edit(world: &mut World, edit: &Edit) -> Vec<Result<(), &'static str>> {
     loop {
         let before = world.title().records.to_map();
         let mut operation = world.operation(Action::Set { changes: edit.changes(&before) });
-        attempts.bind(&mut operation, true, &before);
+        attempts.bind(&mut operation, edit.intent(), &before);
         let result = world.execute(&signed(operation, &[0]));
         results.push(result);
         if !result.is_err_and(|code| attempts.retry(code)) {
@@ -30,16 +33,16 @@ fn edit(world: &mut World, edit: &Edit) -> Vec<Result<(), &'static str>> {
 }
 
 #[test]
-fn a_ds_record_costs_a_deletion_of_ns_records_one_more_attempt() {
+fn a_ds_record_costs_a_removal_of_ns_records_one_more_attempt() {
     let (sub, conflict) = (name("sub.alice"), Err("delegation-conflict"));
     let ns = Rrset::new(Rtype::NS, 300, vec![name("ns.bob").as_wire().to_vec()]);
     let ds = |digest| Rrset::new(Rtype::DS, 300, vec![[&[0, 1, 15, 2][..], &[digest; 32]].concat()]);
-    let delete = || Edit::default().delete(sub.clone(), Rtype::NS);
+    let remove = || Edit::default().remove(sub.clone(), ns.clone());
     for (change, results, remaining) in [
-        (delete(), &[conflict, Ok(())][..], 0),
-        (delete().add(sub.clone(), rrset("a")), &[conflict, Ok(())], 1),
-        (delete().add(sub.clone(), ds(2)), &[conflict], 2),
-        (delete().add(name(TITLE), ds(2)), &[conflict, conflict], 2),
+        (remove(), &[conflict, Ok(())][..], 0),
+        (remove().add(sub.clone(), rrset("a")), &[conflict], 2),
+        (remove().add(sub.clone(), ds(2)), &[conflict], 2),
+        (Edit::default().delete(sub.clone(), Rtype::NS), &[conflict], 2),
     ] {
         let world = &mut World::new(NEWEST, &[0], false);
         assert_eq!(edit(world, &Edit::default().add(sub.clone(), ns.clone()).add(sub.clone(), ds(1))), [Ok(())]);
@@ -48,6 +51,51 @@ fn a_ds_record_costs_a_deletion_of_ns_records_one_more_attempt() {
     }
 }
 
+#[test]
+fn a_raced_edit_applies_whole_or_is_refused_and_a_removal_applies() {
+    for seed in 0..8 {
+        let (mut world, mut rng) = (World::new(NEWEST, &[0], false), Stream::new(seed, "races", 0));
+        let records = |world: &World| world.title().records.to_map();
+        for round in 0..40 {
+            world.pipeline.clock.0 += 1000;
+            let texts = |rng: &mut Stream| {
+                let letters = 1 + rng.below(15);
+                Rrset::new(Rtype::TXT, 60, (0..4).filter(|at| letters >> at & 1 == 1).map(|at| vec![1, at]).collect())
+            };
+            let step = |edit: Edit, rng: &mut Stream| match rng.below(4) {
+                0 => edit.add(name(CHALLENGES), texts(rng)),
+                1 => edit.remove(name(CHALLENGES), texts(rng)),
+                2 => edit.set(name(CHALLENGES), texts(rng)),
+                _ => edit.delete(name(CHALLENGES), Rtype::TXT),
+            };
+            let edit = (0..=rng.below(2)).fold(Edit::default(), |edit, _| step(edit, &mut rng));
+            let (seen, mut attempts) = (records(&world), Attempts::new(NEWEST, rng.chance(1, 2)));
+            (0..=rng.below(40)).for_each(|_| _ = attempts.retry("wrong-previous"));
+            let changes = edit.changes(&seen);
+            let mut operation = world.operation(Action::Set { changes: changes.clone() });
+            attempts.bind(&mut operation, edit.intent(), &seen);
+
+            let rival = vec![RecordChange::Put { name: name(CHALLENGES), rrset: texts(&mut rng) }];
+            world.execute(&signed(world.operation(Action::Set { changes: rival }), &[AGENT])).unwrap();
+            if changes.is_empty() {
+                continue;
+            }
+            let (raced, result) = (records(&world), world.execute(&signed(operation, &[0])));
+            let place = (name(CHALLENGES), Rtype::TXT);
+            let values = |it: Option<&Rrset>| BTreeSet::from_iter(it.into_iter().flat_map(Rrset::rdatas).cloned());
+            let planned = values(if let RecordChange::Put { rrset, .. } = &changes[0] { Some(rrset) } else { None });
+            let (seen, raced) = (values(seen.get(&place)), values(raced.get(&place)));
+            let expected = match edit.intent() {
+                Intent::Removal => &raced - &(&seen - &planned),
+                _ if result.is_ok() && raced == seen => planned,
+                _ => raced,
+            };
+            assert_eq!(values(records(&world).get(&place)), expected, "seed {seed}, round {round}: {edit:?}");
+        }
+    }
+}
+
+/// Release 680fe25b signs this form.
 #[test]
 fn a_stale_replacement_applies_and_keeps_an_unseen_ttl() {
     let texts = |ttl, letters: &str| Rrset::new(Rtype::TXT, ttl, letters.bytes().map(|it| vec![1, it]).collect());
@@ -61,8 +109,14 @@ fn a_stale_replacement_applies_and_keeps_an_unseen_ttl() {
         let mut world = World::new(NEWEST, &[0], false);
         let first = world.operation(put(texts(300, "a")));
         world.execute(&signed(first, &[0])).unwrap();
-        let mut draft = world.operation(put(texts(requested, "c")));
-        Attempts::new(NEWEST, true).bind(&mut draft, true, &world.title().records.to_map());
+        let (at, rtype) = (name(CHALLENGES), Rtype::TXT);
+        let removal = Removal {
+            records: vec![Record { name: at.clone(), rtype, rdata: vec![1, b'a'] }],
+            added: vec![(at.clone(), texts(requested, "c"))],
+            replaced_ttls: Vec::from_iter((requested != 300).then_some((at, rtype, 300))),
+            ..Removal::default()
+        };
+        let draft = world.operation(AccessRequest::Remove(removal).to_action());
         let unseen = world.operation(put(concurrent));
         world.execute(&signed(unseen, &[AGENT])).unwrap();
         world.execute(&signed(draft, &[0])).unwrap();

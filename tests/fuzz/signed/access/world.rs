@@ -108,7 +108,7 @@ impl World {
             let changes = Some(edit.changes(&records)).filter(|changes| !changes.is_empty())?;
             let mut operation = self.operation(Action::Set { changes });
             if let Some(attempts) = attempts {
-                attempts.bind(&mut operation, true, &records);
+                attempts.bind(&mut operation, edit.intent(), &records);
             }
             Some(signed(operation, signers))
         };

@@ -1,7 +1,6 @@
 //! What a program supplies to the edit loop: the changes that it wants, and signatures.
 
-use std::collections::BTreeSet;
-
+use super::attempts::Intent;
 use super::records::Place;
 use super::{Applied, EditError};
 use crate::Submission;
@@ -9,7 +8,6 @@ use crate::report::TitleReport;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::Condition;
 
 #[allow(async_fn_in_trait, reason = "callers use concrete editors, whose futures are `Send` where they need that")]
 pub trait Editor {
@@ -73,11 +71,7 @@ pub struct Plan {
     pub changes: Vec<RecordChange>,
     /// The RRsets that `changes` replace. If they are left out, the changes cannot be restated as single records.
     pub before: Records,
-    /// The RRsets that the user deletes or replaces whatever they contain. If their records are too many to name, the
-    /// operation clears them.
-    pub replaced: BTreeSet<Place>,
-    /// Set if the changes have prerequisites, as in RFC 2136. Lists those that concern this title.
-    pub conditions: Option<Vec<Condition>>,
+    pub intent: Intent,
     /// Whether planning takes too long for a busy title. The plan is then kept after an unrelated change.
     pub is_costly: bool,
 }
@@ -85,7 +79,7 @@ pub struct Plan {
 impl Plan {
     pub fn new(title: TitleReport, agreed_time: Timestamp, changes: Vec<RecordChange>, before: Records) -> Self {
         let is_costly = !super::batches::fits_one_operation(&changes);
-        Self { title, agreed_time, changes, before, replaced: BTreeSet::new(), conditions: None, is_costly }
+        Self { title, agreed_time, changes, before, intent: Intent::Change, is_costly }
     }
 }
 

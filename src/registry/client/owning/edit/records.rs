@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::EditError;
+use super::attempts::Intent;
 use crate::report::TitleReport;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::Records;
@@ -31,7 +32,7 @@ impl Edit {
         self.push(Verb::Add, name, rrset)
     }
 
-    /// Removes those of these records that exist, whatever their TTL.
+    /// Removes those of these records that exist, whatever their TTL. No delegated key can delay an edit that does only this.
     pub fn remove(self, name: Name, rrset: Rrset) -> Self {
         self.push(Verb::Remove, name, rrset)
     }
@@ -41,7 +42,7 @@ impl Edit {
         self.push(Verb::Set, name, rrset)
     }
 
-    /// Deletes the RRset, if it exists. A record that another client adds meanwhile may remain, as if added afterwards.
+    /// Deletes the RRset, if it exists.
     pub fn delete(self, name: Name, rtype: Rtype) -> Self {
         self.set(name, Rrset::new(rtype, 0, Vec::new()))
     }
@@ -66,8 +67,10 @@ impl Edit {
         self.0.iter().map(|(_, name, rrset)| (name.clone(), rrset.rtype))
     }
 
-    pub(super) fn replaced(&self) -> impl Iterator<Item = Place> {
-        self.0.iter().filter(|(verb, ..)| matches!(verb, Verb::Set)).map(|(_, name, rrset)| (name.clone(), rrset.rtype))
+    /// Unstable: how the edit loop treats a race.
+    #[doc(hidden)]
+    pub fn intent(&self) -> Intent {
+        if self.0.iter().all(|(verb, ..)| matches!(verb, Verb::Remove)) { Intent::Removal } else { Intent::Change }
     }
 
     pub(super) fn rrsets_mut(&mut self) -> Vec<&mut Rrset> {

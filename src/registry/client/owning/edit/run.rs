@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand_core::{OsRng, RngCore};
 
-use super::attempts::{Attempts, backoff, deletes_cut};
+use super::attempts::{Attempts, Intent, backoff, deletes_cut};
 use super::batches::{self, ONE_OPERATION, fits_one_operation};
 use super::editor::{Editor, Ended, Options, Plan, Reading};
 use super::staging::Parts;
@@ -160,9 +160,6 @@ impl<E: Editor> Run<'_, E> {
         // The older guard works in every later version, so a routine edit does not look for an upgrade.
         let wanted = if is_routine { WITH_STRICT_SUCCESSION } else { WITH_ACCESS_CONTROL };
         self.attempts.version = self.client.protocol_version(wanted).await?;
-        self.attempts.conditions.clone_from(&plan.conditions);
-        self.attempts.replaced =
-            changes.iter().map(RecordChange::place).filter(|it| plan.replaced.contains(it)).collect();
         let can_stage = !is_routine && self.can_stage().await?;
         self.attempts.max_bytes = if can_stage { MAX_STAGED_UPDATE } else { ONE_OPERATION };
         let delegates = protection.meant().map(|protection| protection.delegates).unwrap_or_default();
@@ -176,7 +173,7 @@ impl<E: Editor> Run<'_, E> {
         // Unless a delegated key could void it, a draft remains a `Set`, which co-signers can review with any release.
         let before =
             if self.options.is_draft && !changes.iter().any(is_delegated) { &Records::new() } else { &plan.before };
-        let is_guarded = self.attempts.bind(&mut operation, true, before);
+        let is_guarded = self.attempts.bind(&mut operation, plan.intent, before);
         Ok((operation, is_guarded))
     }
 
@@ -253,7 +250,7 @@ impl<E: Editor> Run<'_, E> {
         let Some(title) = body.filter(|title| title.since == plan.title.since) else { return Ok(false) };
         if title.head != plan.title.head && !(own.is_some() && title.sequence == plan.title.sequence.saturating_add(1))
         {
-            if plan.conditions.is_some() || title.sequence <= plan.title.sequence {
+            if plan.intent == Intent::Conditional || title.sequence <= plan.title.sequence {
                 return Ok(false);
             }
             let entries = self.client.history_since(&title, Some(plan.title.sequence)).await?;
