@@ -104,6 +104,38 @@ impl Clients {
 }
 
 #[test]
+fn an_accounts_certificates_are_reported_kept_and_removed_across_a_rekey() {
+    let clients = Clients::start();
+    let bed = &clients.bed;
+    let certbot = format!("-n --config-dir cb --work-dir cb --logs-dir cb --server {}", clients.directory(0));
+    clients.run("certbot", &format!("register {certbot} --agree-tos -m alice@example.org")).ok();
+    clients.allow_key("cb/accounts", "private_key.json");
+    let watch = || bed.run(&format!("title watch {NAME} --once"));
+    watch().ok();
+    for (host, is_first) in [("a", true), ("b", false)] {
+        clients.run("certbot", &format!("certonly {certbot} --webroot -w . -d {host}.{NAME}")).ok();
+        bed.await_execution(0..4);
+        let events = watch();
+        assert_eq!((events.code, events.out.contains("new access")), (is_first.into(), is_first), "{events:?}");
+    }
+
+    let json =
+        |line: String| serde_json::from_str::<serde_json::Value>(&bed.run(&format!("{line} --json")).ok()).unwrap();
+    let grants = json(format!("title access {NAME}"))["grants"].take();
+    let account =
+        grants.as_array().unwrap().iter().find(|it| it["kind"] == "acme-account").unwrap()["id"].as_str().unwrap();
+    bed.key("new");
+    bed.run(&format!("title rekey {NAME} --key alice.key --new-key new.key --keep-certificates")).ok();
+    for (line, revoked) in [
+        (format!("title rekey {NAME} --key new.key --new-key alice.key --stolen --dry-run --keep={account}"), 0),
+        (format!("title access {NAME} --key new.key --remove={account}"), 2),
+    ] {
+        let removed = json(line)["access"]["removed"].take();
+        assert_eq!(removed.as_array().unwrap().iter().filter(|it| it["kind"] == "certificate").count(), revoked);
+    }
+}
+
+#[test]
 fn stock_clients_get_and_renew_certificates_with_one_replica_down_and_one_byzantine() {
     let mut steps = Steps::new();
     steps.next("a testbed");

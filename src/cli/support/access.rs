@@ -15,7 +15,7 @@ mod unlisted;
 pub use self::change::Change;
 pub use self::list::{AccessList, granting_record, granting_records};
 pub use self::plan::{Plan, Preview};
-pub use self::selector::{Selection, select};
+pub use self::selector::{Selection, Selector};
 pub use self::sweep::{Sweep, SweepArgs, without_signer};
 pub use self::unlisted::{unlisted_warning, warn_of_unlisted};
 pub use torrens_client::internal::grants::{Entry, Kind, Rule};

@@ -449,6 +449,15 @@ pub struct CertificateLine {
     pub revoked: Option<Timestamp>,
 }
 
+impl CertificateLine {
+    /// Unstable: the account's thumbprint alone. Replicas append a note once the account has lost control of the
+    /// certificate, as after a rekey.
+    #[doc(hidden)]
+    pub fn thumbprint(&self) -> Option<&str> {
+        self.account.as_deref()?.split(' ').next()
+    }
+}
+
 /// The newest signed head that a replica has. Nobody need believe the replica: the cluster's key signed it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HeadReport {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use torrens_registry::limits::MAX_NAMES_BELOW_CUT;
 
-use super::{LOCKED, Scene, TWO_OF_THREE};
+use super::{DELAYED, LOCKED, Scene, TWO_OF_THREE};
 use crate::support::eventually;
 use crate::titles::signing::at_terminal;
 
@@ -132,6 +132,50 @@ fn a_busy_thief_does_not_stop_the_rescue(scene: &Scene) {
     });
     rescue.ok();
     assert_eq!(title.access(), "lock:lock owner:new recovery:rec");
+}
+
+#[test]
+fn several_keys_are_removed_in_one_request_or_none_is() {
+    let scene = Scene::start("");
+    let protect = "title protect NAME --key a.key --key lock.key --owner a.key --owner b.key --owner c.key --lock lock.key \
+                   --recovery rec.key --delegate d.key=www:A --delegate new.key=mail:A";
+    let remove = "title access NAME --key a.key --key lock.key --remove";
+    for (index, (options, removed)) in [
+        ("d.key --remove new.key --remove id1.pub", "delegate:d delegate:new ssh-user:id1"),
+        ("rec.key --remove lock.key", "lock:lock recovery:rec"),
+        (
+            "b.key --remove c.key --remove rec.key --keep d.key --keep new.key",
+            "owner:b owner:c recovery:rec ssh-user:id1",
+        ),
+        ("b.key --remove d.key --keep d.key --keep new.key --keep id1.pub", "delegate:d owner:b"),
+        ("rec.key --remove d.key", "delegate:d"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let title = scene.title(&index.to_string(), &[protect, "key publish NAME --key a.key --for ssh-user id1.pub"]);
+        title.run(&format!("{remove} {options} --remove id2.pub")).refused("--remove number");
+        assert_eq!(scene.summary(&title.json(&format!("{remove} {options}"))["access"]["removed"]), removed);
+        assert_eq!(title.json("title show NAME")["title"]["sequence"], 3, "{options}");
+    }
+}
+
+#[test]
+fn a_coowner_can_cancel_her_removal_unless_a_recovery_key_signs_it() {
+    let scene = Scene::start(&DELAYED.replace("0s", "20s"));
+    let share = "title protect NAME --key a.key --owner a.key --owner b.key";
+    let [plain, guarded] = [("plain", ""), ("guarded", " --recovery rec.key")].map(|(label, option)| {
+        let title = scene.title(label, &[]);
+        let warnings = title.json(&format!("{share}{option}"))["warnings"].to_string();
+        assert_eq!(warnings.contains("cancel her own removal"), option.is_empty(), "{warnings}");
+        title
+    });
+    std::thread::sleep(std::time::Duration::from_secs(21));
+    let remove = "title access NAME --key a.key --remove b.key";
+    assert!(plain.run(remove).ok().contains("any owner, even one whom it removes, can cancel"));
+    plain.all(&["title cancel NAME --key b.key"]);
+    guarded.all(&[&format!("{remove} --key rec.key")]);
+    assert_eq!([plain.access(), guarded.access()], ["owner:a owner:b", "owner:a recovery:rec"]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use self::overview::Overview;
 use super::pins::warn_of_pins;
-use crate::cli::support::access::{AccessList, Preview, Selection, Sweep, SweepArgs, select, without_signer};
+use crate::cli::support::access::{AccessList, Preview, Selection, Selector, Sweep, SweepArgs, without_signer};
 use crate::cli::support::operation::{Done, OwnerArgs};
 use crate::cli::support::output::{Failure, Report};
 use torrens_registry::directory::protection::Party;
@@ -33,9 +33,9 @@ Examples:
 pub struct Args {
     #[command(flatten)]
     owner: OwnerArgs,
-    /// Remove this key, ACME account or certificate: its file, or its id in the list
+    /// Remove this key, ACME account or certificate: its file, or its id in the list; repeat for several
     #[arg(long, value_name = "KEY", allow_hyphen_values = true, requires = "keys", group = "sweep")]
-    remove: Option<String>,
+    remove: Vec<String>,
     #[command(flatten)]
     sweep: SweepArgs,
     #[command(flatten)]
@@ -44,23 +44,32 @@ pub struct Args {
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
-        match &self.remove {
-            Some(key) => Box::pin(self.remove(key)).await,
-            None => Overview::report(&self.owner.cluster.client()?, &self.owner.name).await,
+        if self.remove.is_empty() {
+            return Overview::report(&self.owner.cluster.client()?, &self.owner.name).await;
         }
+        Box::pin(self.remove()).await
     }
 
-    async fn remove(&self, key: &str) -> Result<Report, Failure> {
+    async fn remove(&self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
         let mut list = match AccessList::signers(&owner.client, &owner.name).await? {
             Ok(list) => list,
             Err(missing) => return Ok(missing),
         };
         let read = list.complete(&owner.client).await;
-        let selection = select(&owner.client, &list, key).await?;
-        // A signer must not escape removal by making the title too large or too busy to read.
-        if selection.is_empty() {
-            read?;
+        let (selector, mut selection) = (Selector::new(&list), Selection::default());
+        for (number, key) in (1..).zip(&self.remove) {
+            let found = selector.select(&owner.client, key).await?;
+            if found.is_empty() {
+                // Only now, so that a signer cannot escape removal by making the title too large or too busy to read.
+                read?;
+                // The argument is not repeated, because it may be a secret.
+                let which = if self.remove.len() > 1 { format!("--remove number {number}") } else { "this key".into() };
+                let message =
+                    format!("{which} has no access to {0}: see the ids in `torrens title access {0}`", owner.name);
+                return Ok(Report::refused("no-such-key", &message));
+            }
+            selection.add(&found);
         }
         let (sweep, mut warnings) = match sweep_of(&list, selection) {
             Ok(found) => found,
@@ -70,7 +79,7 @@ impl Args {
             list.require_access_control("--remove")?;
         }
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        if let Sweep::Owner(protection) = &sweep {
+        if let Sweep::Owner(protection, _) = &sweep {
             warnings.extend(warn_of_pins(&owner.name, &list.protection.owners, &protection.owners));
         }
         let mut report = match self.sweep.run(&owner, list, &sweep, self.preview).await? {
@@ -84,7 +93,7 @@ impl Args {
     }
 }
 
-/// The request that ends one holder's grants, and a warning for each role that needs another request.
+/// The request that ends the selected grants, and a warning for each role that needs another request.
 fn sweep_of(list: &AccessList, mut selection: Selection) -> Result<(Sweep, Vec<String>), Report> {
     let (roles, grants): (BTreeSet<_>, _) =
         selection.grants.into_iter().partition(|grant| matches!(grant, Grant::Signer { .. } | Grant::Offer(_)));
@@ -93,8 +102,12 @@ fn sweep_of(list: &AccessList, mut selection: Selection) -> Result<(Sweep, Vec<S
     let is_coowner = matches!(roles.first(), Some(Grant::Signer { party: Party::Owners, .. }))
         && list.protection.owners.keys().len() > 1;
     if !selection.is_empty() && !is_coowner {
-        let warning =
-            |role| format!("the key remains listed as {}: to remove that too, repeat the command", list.entry(role));
+        let warning = |role| {
+            format!(
+                "the key remains listed as {}: to remove that too, repeat the command for that key",
+                list.entry(role)
+            )
+        };
         let mut warnings: Vec<String> = roles.iter().map(warning).collect();
         let is_challenge =
             |grant: &Grant| matches!(grant, Grant::Record(RecordKind::Challenge | RecordKind::ChallengeAlias, _));
@@ -106,14 +119,14 @@ fn sweep_of(list: &AccessList, mut selection: Selection) -> Result<(Sweep, Vec<S
         return Ok((Sweep::Grants(selection), warnings));
     }
     let name = &list.title.name;
-    let Some(Grant::Signer { party, key, .. }) = roles.first() else {
-        let message = match roles.is_empty() {
-            true => format!("this key has no access to {name}: see the ids in `torrens title access {name}`"),
-            false => format!("{name} is only offered to this key: withdraw the offer with `torrens title cancel`"),
-        };
+    let Some(Grant::Signer { party, .. }) = roles.first() else {
+        let message = format!("{name} is only offered to this key: withdraw the offer with `torrens title cancel`");
         return Err(Report::refused("no-such-key", &message));
     };
-    let protection =
-        without_signer(list, &list.protection, &[*key]).map_err(|why| Report::refused("bad-protection", &why))?;
-    Ok((if *party == Party::Owners { Sweep::Owner(protection) } else { Sweep::SecondKey(protection) }, Vec::new()))
+    let keys = roles.iter().filter_map(|it| if let Grant::Signer { key, .. } = it { Some(*key) } else { None });
+    let protection = without_signer(list, &list.protection, &Vec::from_iter(keys))
+        .map_err(|why| Report::refused("bad-protection", &why))?;
+    let sweep =
+        if *party == Party::Owners { Sweep::Owner(protection, selection.grants) } else { Sweep::SecondKey(protection) };
+    Ok((sweep, Vec::new()))
 }

@@ -116,6 +116,7 @@ impl Args {
         };
         let mut warnings = warn_of_pins(&owner.name, &before.owners, &protection.owners);
         warnings.extend(warn_of_threshold("owner", "--threshold", &before.owners, &protection.owners));
+        warnings.extend(warn_of_coowner(&before.owners, &protection));
         if let (Some(before), Some(after)) = (&before.recovery, &protection.recovery) {
             warnings.extend(warn_of_threshold("recovery", "--recovery-threshold", before, after));
         }
@@ -182,6 +183,17 @@ fn warn_of_threshold(role: &str, option: &str, before: &KeySet, after: &KeySet) 
         );
         tracing::warn!("{warning}");
         warning
+    })
+}
+
+/// Prints and returns a warning if a new co-owner can act alone, and no second party can overrule her.
+fn warn_of_coowner(before: &KeySet, Protection { owners, lock, recovery, .. }: &Protection) -> Option<String> {
+    const WARNING: &str = "each owner can cancel her own removal while it is pending. To prevent that, add a recovery key that \
+                           only you hold with --recovery, and sign the removal with both keys";
+    let has_new_coowner = owners.keys().len() > before.count(owners.keys()).max(1);
+    (has_new_coowner && owners.needed() == 1 && lock.is_none() && recovery.is_none()).then(|| {
+        tracing::warn!("{WARNING}");
+        WARNING.into()
     })
 }
 

@@ -76,7 +76,7 @@ impl Args {
         let warnings = warn_of_pins(&owner.name, &list.protection.owners, &protection.owners);
         let outcome = if self.stolen {
             list.require_access_control("--stolen")?;
-            Box::pin(self.sweep.run(&owner, list, &Sweep::Owner(protection), self.preview)).await?
+            Box::pin(self.sweep.run(&owner, list, &Sweep::Owner(protection, [].into()), self.preview)).await?
         } else {
             let action = self.certificates.action(Action::Protect { protection: Box::new(protection) }, list.version);
             self.preview.run_on(&owner, list, action).await?

@@ -182,7 +182,7 @@ impl AccessList {
         let consents = Consents::read(outside.iter().filter_map(|(_, it)| Some((it.name.clone(), consent_text(it)?))));
         let scope = self.aliases().scope(self.protection.delegates.iter().filter(|it| it.key == *key));
         let certificates = self.certificates.iter().filter(|(_, certificate)| {
-            let Some(account) = &certificate.line.account else { return false };
+            let Some(account) = certificate.line.thumbprint() else { return false };
             let authorized = consents.of_thumbprint(account, (&self.title.zone, &self.title.name), self.now);
             let is_aliased = scope.includes_target(self.alias_targets.get(&certificate.line.serial));
             let Some(names) = &certificate.names else {

@@ -1,6 +1,6 @@
 //! Finds the grants that an argument of `--remove` or `--keep` stands for.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::AccessList;
@@ -14,11 +14,14 @@ use torrens_registry::ca::acme::{Account, account};
 use torrens_registry::ca::crl::{serial_from_text, serial_of, serial_text};
 use torrens_registry::internal::access::Grant;
 
-/// One holder's access.
+/// Some holders' access.
+#[derive(Default)]
 pub struct Selection {
     pub grants: BTreeSet<Grant>,
-    /// The thumbprint, if it is an ACME account with certificates. One that passes challenges has no grant of its own.
+    /// The thumbprints of ACME accounts with certificates. One that passes challenges has no grant of its own.
     pub accounts: BTreeSet<String>,
+    /// The certificates that those accounts ordered.
+    ordered: BTreeSet<Grant>,
 }
 
 impl Selection {
@@ -26,35 +29,59 @@ impl Selection {
         self.grants.is_empty() && self.accounts.is_empty()
     }
 
-    /// The grants, and the certificates that the account ordered.
-    pub(super) fn with_certificates(&self, list: &AccessList) -> BTreeSet<Grant> {
-        let ordered =
-            list.certificates.iter().filter(|(_, it)| it.line.account.iter().any(|by| self.accounts.contains(by)));
-        ordered.map(|(serial, _)| Grant::Certificate(*serial)).chain(self.grants.clone()).collect()
+    pub fn add(&mut self, other: &Self) {
+        self.grants.extend(other.grants.iter().cloned());
+        self.accounts.extend(other.accounts.iter().cloned());
+        self.ordered.extend(other.ordered.iter().cloned());
+    }
+
+    pub(super) fn with_certificates(&self) -> BTreeSet<Grant> {
+        &self.grants | &self.ordered
     }
 }
 
-/// `argument` is an entry's id, or a key, certificate or account in a form that users have.
-pub async fn select(client: &Client, list: &AccessList, argument: &str) -> Result<Selection, Failure> {
-    let mut grants = list.access().grants;
-    // A file cannot shadow a literal key.
-    let mut ids = match Path::new(argument) {
-        path if !has_prefix(argument) && path.is_file() => ids_in_file(client, path).await?,
-        // Another key may have written this id, with somebody else's fingerprint in it.
-        _ if grants.iter().any(|grant| list.entry(grant).id == argument) => [argument.to_owned()].into(),
-        _ => ids_in_text(argument),
-    };
-    ids.extend(public_key(argument).ok().map(|key| key.to_string()));
-    // SSHFP records can list a key under either of its fingerprints.
-    for key in list.records.iter().filter_map(|(_, record)| key_record(record)?.ssh_key()) {
-        let fingerprints = key.fingerprints().map(|it| it.to_string());
-        if fingerprints.iter().any(|it| ids.contains(it)) {
-            ids.extend(fingerprints);
+/// An access list by id, so that an argument costs only as much as it selects.
+#[derive(Default)]
+pub struct Selector {
+    holders: BTreeMap<String, Selection>,
+    /// SSHFP records can list a key under either of its fingerprints.
+    other_fingerprints: BTreeMap<String, String>,
+}
+
+impl Selector {
+    pub fn new(list: &AccessList) -> Self {
+        let mut selector = Self::default();
+        for grant in list.access().grants {
+            selector.holders.entry(list.entry(&grant).id).or_default().grants.insert(grant);
         }
+        for (serial, certificate) in &list.certificates {
+            let Some(account) = certificate.line.thumbprint() else { continue };
+            let holder = selector.holders.entry(account.into()).or_default();
+            holder.accounts.insert(account.into());
+            holder.ordered.insert(Grant::Certificate(*serial));
+        }
+        for key in list.records.iter().filter_map(|(_, record)| key_record(record)?.ssh_key()) {
+            let [one, other] = key.fingerprints().map(|it| it.to_string());
+            selector.other_fingerprints.extend([(one.clone(), other.clone()), (other, one)]);
+        }
+        selector
     }
-    grants.retain(|grant| ids.contains(&list.entry(grant).id));
-    let accounts = list.certificates.values().filter_map(|it| it.line.account.clone());
-    Ok(Selection { grants, accounts: accounts.filter(|account| ids.contains(account)).collect() })
+
+    /// `argument` is an entry's id, or a key, certificate or account in a form that users have.
+    pub async fn select(&self, client: &Client, argument: &str) -> Result<Selection, Failure> {
+        // A file cannot shadow a literal key.
+        let mut ids = match Path::new(argument) {
+            path if !has_prefix(argument) && path.is_file() => ids_in_file(client, path).await?,
+            // Another key may have written this id, with somebody else's fingerprint in it.
+            _ if self.holders.contains_key(argument) => [argument.to_owned()].into(),
+            _ => ids_in_text(argument),
+        };
+        ids.extend(public_key(argument).ok().map(|key| key.to_string()));
+        let mut selection = Selection::default();
+        let others = ids.iter().filter_map(|id| self.other_fingerprints.get(id));
+        ids.iter().chain(others).filter_map(|id| self.holders.get(id)).for_each(|holder| selection.add(holder));
+        Ok(selection)
+    }
 }
 
 fn ids_in_text(text: &str) -> BTreeSet<String> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{AccessList, Change, Preview, Selection, select};
+use super::{AccessList, Change, Preview, Selection, Selector};
 use crate::cli::support::operation::{Done, Owner};
 use crate::cli::support::output::{Failure, readable};
 use crate::cli::support::prompt::{ask, declined, is_interactive};
@@ -25,8 +25,8 @@ pub struct SweepArgs {
 }
 
 pub enum Sweep {
-    /// Sets this protection, and ends everything that an owner can have granted.
-    Owner(Protection),
+    /// Sets this protection, and ends everything that an owner can have granted. These grants cannot be kept.
+    Owner(Protection, BTreeSet<Grant>),
     /// Sets a protection that lacks a lock or recovery key. Such a key grants nothing by itself.
     SecondKey(Protection),
     /// Ends these delegations, records and certificates, and what their holder can have granted.
@@ -42,16 +42,16 @@ impl SweepArgs {
         sweep: &Sweep,
         preview: Preview,
     ) -> Result<(Done, Change), Failure> {
-        list.list_answers_if(matches!(sweep, Sweep::Owner(_)));
+        list.list_answers_if(matches!(sweep, Sweep::Owner(..)));
         let asks = !self.yes && !preview.dry_run && is_interactive();
         // Unless something is to be kept, a failed read must not stop a rescue. The plan warns of it.
         if asks || !self.keep.is_empty() {
             list.complete(&owner.client).await.or_else(|failure| self.keep.is_empty().then_some(()).ok_or(failure))?;
         }
-        let (reach, mut kept) = (sweep.reach(&list), BTreeSet::new());
+        let (selector, reach, mut kept) = (Selector::new(&list), sweep.reach(&list), BTreeSet::new());
         for (index, argument) in self.keep.iter().enumerate() {
-            let selection = select(&owner.client, &list, argument).await?;
-            let found = &selection.with_certificates(&list) & &reach;
+            let selection = selector.select(&owner.client, argument).await?;
+            let found = &selection.with_certificates() & &reach;
             // A grant beyond the key's reach stays anyway.
             if selection.is_empty() {
                 // The argument is not repeated, because it may be a secret.
@@ -80,7 +80,7 @@ impl SweepArgs {
 
 /// Shows the change until the user signs or declines it, and adds their choices to `kept`.
 async fn review(owner: &Owner, list: &AccessList, sweep: &Sweep, kept: &mut BTreeSet<Grant>) -> Result<bool, Failure> {
-    let reach = sweep.reach(list);
+    let (selector, reach) = (Selector::new(list), sweep.reach(list));
     loop {
         let action = sweep.action(list, kept)?;
         let plan = Preview { dry_run: false }.plan(&owner.client, list.clone(), &action, owner.signers()).await?;
@@ -92,7 +92,7 @@ async fn review(owner: &Owner, list: &AccessList, sweep: &Sweep, kept: &mut BTre
             "" | "n" | "no" => return Ok(false),
             _ => {}
         }
-        let found = &select(&owner.client, list, &answer).await?.with_certificates(list) & &reach;
+        let found = &selector.select(&owner.client, &answer).await?.with_certificates() & &reach;
         if found.is_empty() {
             eprintln!("That matches no grant that can be kept.");
         }
@@ -104,10 +104,10 @@ impl Sweep {
     /// The grants that end unless they are kept.
     fn reach(&self, list: &AccessList) -> BTreeSet<Grant> {
         match self {
-            Self::Owner(_) => list.reach_of_owners(),
+            Self::Owner(_, named) => &list.reach_of_owners() - named,
             Self::SecondKey(_) => BTreeSet::new(),
             Self::Grants(selection @ Selection { grants, .. }) => {
-                let mut reach = selection.with_certificates(list);
+                let mut reach = selection.with_certificates();
                 reach.extend(delegated_keys(grants).iter().flat_map(|key| list.reach_of_delegate(key)));
                 &reach - grants
             }
@@ -121,7 +121,7 @@ impl Sweep {
         }
         Ok(match self {
             Self::SecondKey(protection) => Action::Protect { protection: Box::new(protection.clone()) },
-            Self::Owner(protection) => {
+            Self::Owner(protection, _) => {
                 let mut protection = Box::new(protection.clone());
                 protection.delegates.retain(|delegate| kept.contains(&Grant::Delegate(delegate.clone())));
                 AccessRequest::Stolen { protection, kept: ids }.to_action()
@@ -135,7 +135,7 @@ impl Sweep {
 }
 
 /// Removes the selection, and revokes the certificates among `swept`. Replicas find the swept records themselves.
-fn removal(list: &AccessList, Selection { grants, accounts }: &Selection, swept: &BTreeSet<Grant>) -> Removal {
+fn removal(list: &AccessList, Selection { grants, accounts, .. }: &Selection, swept: &BTreeSet<Grant>) -> Removal {
     let delegates = delegated_keys(grants).into_iter().collect();
     let mut removal = Removal { delegates, accounts: accounts.clone(), ..Removal::default() };
     let mut may_order = !removal.delegates.is_empty() || !accounts.is_empty();

@@ -27,8 +27,13 @@ impl Accepted {
             "owners" => protection.recovery.as_ref().map(|_| ("recovery", "recovery.key")),
             _ => Some(("owner", "owner.key")),
         };
+        let who = if protection.owners.keys.len() > 1 {
+            "any owner, even one whom it removes,"
+        } else {
+            "anyone with your key"
+        };
         let how = other.map_or_else(
-            || format!("Until then, anyone with your key can cancel it: torrens title cancel {name}\n"),
+            || format!("Until then, {who} can cancel it: torrens title cancel {name}\n"),
             |(whose, file)| {
                 format!("To apply it immediately, run this command again and add the {whose} key: --key {file}\n")
             },

@@ -54,13 +54,17 @@ pub(super) async fn poll(
         let message = "a login key or ACME account may have been added and removed again: see `torrens title history`";
         return Ok(Some(Event::new(Kind::AccessAdded, message).with("added", added)));
     }
+    Ok(added_event(added))
+}
+
+pub(super) fn added_event(mut added: Vec<Entry>) -> Option<Event> {
     added.sort();
     let mut parts: Vec<_> = added.iter().take(MAX_LISTED_GRANTS).map(|it| format!("{it} can {}", it.can)).collect();
     if added.len() > parts.len() {
         parts.push(format!("and {} more", added.len() - parts.len()));
     }
-    Ok((!added.is_empty())
-        .then(|| Event::new(Kind::AccessAdded, format!("new access: {}", parts.join(", "))).with("added", added)))
+    (!added.is_empty())
+        .then(|| Event::new(Kind::AccessAdded, format!("new access: {}", parts.join(", "))).with("added", added))
 }
 
 /// Whether the history lists more changes of login keys and ACME accounts than the removals since `known` explain.

@@ -11,7 +11,7 @@ use super::state::{Position, State};
 use crate::cli::owners::title::alerts::{self, Viewer};
 use crate::cli::owners::title::list;
 use crate::cli::owners::title::warnings::enclosing_name;
-use crate::cli::support::access::unlisted_warning;
+use crate::cli::support::access::{Entry, unlisted_warning};
 use crate::cli::support::output::Failure;
 use crate::limits::{MAX_WATCHED_OPERATIONS, WATCH_CONCURRENCY};
 use torrens_client::internal::TitleSummary;
@@ -273,8 +273,13 @@ impl Poller {
         // A replica can serve a certificate before others do, so one that is known stays known.
         listed.retain(|it| it.line.issued || known.contains(&it.line.serial));
         let before = std::mem::replace(known, listed.iter().map(|it| it.line.serial.clone()).collect());
-        listed.retain(|it| !is_baseline && !before.contains(&it.line.serial));
-        Ok(listed.iter().map(certificate_event).chain(overflow).collect())
+        let (old, new): (Vec<_>, Vec<_>) =
+            listed.iter().partition(|it| is_baseline || before.contains(&it.line.serial));
+        // An account can pass challenges without any change to this title, such as through an alias into another.
+        let mut accounts: BTreeSet<_> = old.iter().filter_map(|it| it.line.account.as_ref()).collect();
+        let first = new.iter().filter(|it| it.line.account.as_ref().is_some_and(|account| accounts.insert(account)));
+        let access = grants::added_event(first.copied().map(Entry::of_certificate).collect());
+        Ok(new.into_iter().map(certificate_event).chain(access).chain(overflow).collect())
     }
 }
 
