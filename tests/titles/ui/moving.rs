@@ -130,8 +130,16 @@ fn grant_access(bed: &Testbed, user: &mut User) {
     user.activate("Delegate to a key");
     user.fill("Public key", &bed.key("server"));
     user.fill("Label", "web server");
-    user.fill("At and below", "app");
+    user.fill("Host", "app");
     user.inspect("delegate-form");
+    for (scope, next) in [
+        ("A, AAAA records at and below app", "Get certificates for a host"),
+        ("TXT records at and below _acme-challenge.app", "Change records that I choose"),
+    ] {
+        user.review(&[&format!("Can set {scope}.{NAME}")]);
+        user.activate("Back");
+        user.choose("The key may", next);
+    }
     user.review(&["web server", &format!("Can set all records at and below app.{NAME}")]);
     user.sign();
     assert!(server_writes(bed, "app A 192.0.2.30") && !server_writes(bed, "mail A 192.0.2.30"));

@@ -54,11 +54,26 @@ export function addRecovery(target) {
   });
 }
 
+const PRESETS = { address: "Update a host’s address", certificates: "Get certificates for a host", custom: "Change records that I choose" };
+
+/** The owner name and record types that a preset stands for. */
+function delegation(data) {
+  const owner = data.get("owner").trim();
+  switch (data.get("preset")) {
+    case "address": return { owner, types: "A AAAA" };
+    case "certificates": return { owner: ["", "@"].includes(owner) ? "_acme-challenge" : `_acme-challenge.${owner}`, types: "TXT" };
+    default: return { owner, types: data.get("types") };
+  }
+}
+
 export function addDelegate(target) {
-  const types = field("input", "types", "Record types", "Such as A, AAAA. Leave it empty to allow all.");
+  const preset = field("select", "preset", "The key may", "Addresses and chosen records include every name below the host.", {}, options(PRESETS));
+  const types = field("input", "types", "Record types", "Such as A, AAAA. Leave it empty to allow all, including login keys.");
+  types.hidden = true;
+  preset.addEventListener("change", ({ target: select }) => (types.hidden = select.value !== "custom"));
   openTask("Delegate part of", target, {
-    fields: [howToGenerate("A delegated key changes only the records that you allow. On the server", "server.key"), keyField(), labelField("Such as “web server”."), el("div.row", null, ownerField(target.name, "At and below", undefined, "and every name below it"), types)],
-    build: (data) => ({ kind: "delegate", key: data.get("key"), owner: data.get("owner"), types: data.get("types") }),
+    fields: [howToGenerate("A delegated key changes only the records that you allow. On the server", "server.key"), keyField(), labelField("Such as “web server”."), preset, el("div.row", null, ownerField(target.name, "Host"), types)],
+    build: (data) => ({ kind: "delegate", key: data.get("key"), ...delegation(data) }),
     intent: () => "The holder of this key will be able to change these records without you.",
     outcome: () => ({ text: "The key is delegated. You can remove it from the access list." }),
   });

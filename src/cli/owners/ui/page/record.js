@@ -57,7 +57,7 @@ export function valuesOf(line, title) {
   return { owner: /^[\w*@-]+$|^_|\._/.test(name) ? name : owner, ttl, type, ...Object.fromEntries(values) };
 }
 
-export const ownerField = (title, label, value, scope = "itself") => field("input", "owner", label, `Such as www or www.${plain(title)}. Leave it empty for ${plain(title)} ${scope}.`, { value });
+export const ownerField = (title, label, value) => field("input", "owner", label, `Such as www or www.${plain(title)}. Leave it empty for ${plain(title)} itself.`, { value });
 
 export function recordFields(title, values = { type: title.endsWith(".arpa.") ? "PTR" : "A" }) {
   const labels = Object.fromEntries([...Object.keys(TYPES), ...OTHER_TYPES, values.type].map((type) => [type, TYPES[type] ? `${type} (${TYPES[type][0]})` : type]));

@@ -12,13 +12,17 @@ const rowButton = (verb, subject, action) => button(verb, action, { "aria-label"
 const withActions = (target, cells, last) => (target.key === undefined ? cells : [...cells, last]);
 const actionsHeader = () => el("span.unseen", null, "Actions");
 
+/** A longer value, such as a DKIM key, shows two lines until it has the focus. */
+const SHORT_VALUE = 120;
+const shortened = (value) => (value.length > SHORT_VALUE ? el("span.shortened", { tabindex: "0" }, value) : value);
+
 export function records(target, lines) {
   return table("Records", withActions(target, ["Name", "Type", "TTL", "Data"], actionsHeader()), lines.map((line) => {
     const { owner, ttl, type, data } = parts(line);
     const name = relative(owner, target.name);
     const subject = `${name} ${type} ${data}`;
     const buttons = [rowButton("Edit", subject, () => editRecord(target, line)), rowButton("Remove", subject, () => removeRecord(target, line))];
-    return withActions(target, [name, type, ttl, data], buttons);
+    return withActions(target, [name, type, ttl, shortened(data)], buttons);
   }));
 }
 
