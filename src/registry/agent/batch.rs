@@ -115,7 +115,11 @@ impl Merger {
             let step = snapshot.evaluate(update).and_then(|step| self.check_size(&batch, step));
             if let Ok(step) = &step {
                 if !step.changes.is_empty() {
-                    if batch.writers.len() == max_writers || !batch.can_take(step) {
+                    // A contested removal cannot lose again, unless another kind of update joins it.
+                    let is_set_apart = self.conflicts > 0
+                        && batch.intent == Some(Intent::Removal)
+                        && intent_of(update) != Intent::Removal;
+                    if is_set_apart || batch.writers.len() == max_writers || !batch.can_take(step) {
                         break;
                     }
                     batch.add(step);

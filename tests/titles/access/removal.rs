@@ -300,17 +300,20 @@ fn only_a_theft_lists_and_deletes_answers_outside_delegations() {
 }
 
 #[test]
-fn a_delegates_records_do_not_block_the_deletion_of_ns_records() {
+fn a_delegates_records_do_not_block_a_previewed_removal_of_ns_records() {
     let scene = Scene::start("");
     let ds = format!("title add NAME --key d.key 'sub DS 1 15 2 {}'", "0".repeat(64));
     let title = scene.title("cut", &[DELEGATE, "title add NAME --key a.key 'sub NS ns.example.'", &ds]);
     let hosts: String = (0..=MAX_NAMES_BELOW_CUT).map(|host| format!("h{host}.sub 60 TXT x\n")).collect();
     std::fs::write(scene.bed.file("hosts.zone"), hosts).unwrap();
-    title.all(&["title set NAME --key d.key --file hosts.zone"]);
-    for option in [" --dry-run", ""] {
-        let report = title.json(&format!("title set NAME --key a.key 'sub A 192.0.2.1' --delete sub NS{option}"));
-        assert_eq!(report["removed"].as_array().unwrap().len(), 2, "{report}");
-    }
+    title.all(&["title set NAME --key d.key --file hosts.zone", "title add NAME --key d.key 'bait TXT x'"]);
+    let remove = "title remove NAME --key a.key 'sub NS ns.example.' 'bait TXT x'";
+    let preview = title.json(&format!("{remove} --dry-run"));
+    assert_eq!(preview["removed"].as_array().unwrap().len(), 3, "{preview}");
+    title.all(&[&ds.replace("DS 1", "DS 2"), "title remove NAME --key d.key 'bait TXT x'"]);
+    let confirmed = format!("{remove} --only-if {}", preview["fingerprint"].as_str().unwrap());
+    title.run(&format!("{confirmed} 'h0.sub TXT x'")).refused("preview-outdated");
+    title.all(&[&confirmed]);
     assert_eq!(title.access(), "delegate:d owner:a");
 }
 

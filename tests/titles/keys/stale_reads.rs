@@ -53,13 +53,20 @@ fn overtaken_edits_overwrite_nothing(bed: &Testbed, fronts: &Fronts) {
     std::fs::write(bed.file("draft"), draft).unwrap();
     bed.run("title sign draft --key bob.key --yes").refused("wrong-sequence");
 
-    // A delegated key cannot void a draft that removes a record.
-    let replace = format!("title set {ALICE} --key alice.key --cosigner bob.key");
-    std::fs::write(bed.file("draft"), bed.run_with(&replace, &["@ TXT replacement"]).ok()).unwrap();
+    // A delegated key can void a replacement, but not a removal.
+    for (verb, record) in [("set", "@ TXT replacement"), ("remove", "@ TXT first")] {
+        let draft = bed.run_with(&format!("title {verb} {ALICE} --key alice.key --cosigner bob.key"), &[record]).ok();
+        std::fs::write(bed.file(verb), draft).unwrap();
+    }
     add("--key thief.key", "@ TXT unseen").ok();
-    bed.run("title sign draft --key bob.key --yes").ok();
+    bed.run("title sign set --key bob.key --yes").refused("wrong-sequence");
+    bed.run("title sign remove --key bob.key --yes").ok();
     let records = bed.run(&format!("title export {ALICE}")).ok();
-    assert_eq!(["first", "replacement", "unseen"].map(|text| records.contains(text)), [false, true, true], "{records}");
+    assert_eq!(
+        ["first", "replacement", "unseen"].map(|text| records.contains(text)),
+        [false, false, true],
+        "{records}"
+    );
 
     // Without co-signers, an owner yields to a delegated key.
     let writers = ["thief", "alice", "thief", "bob", "thief", "alice"].into_iter().enumerate();
@@ -73,13 +80,13 @@ fn overtaken_edits_overwrite_nothing(bed: &Testbed, fronts: &Fronts) {
     let records = bed.run(&format!("title export {ALICE}")).ok();
     assert!(writers.into_iter().all(|(index, key)| records.contains(&format!("{key}-{index}"))), "{records}");
 
-    // A deletion succeeds even if every attempt is overtaken, and removes only the records that its signer saw.
+    // A removal succeeds even if every attempt is overtaken, and removes only the records that it names.
     fronts.snapshot(bed, [ALICE.to_owned()].into_iter());
     add("--key thief.key", "@ TXT second").ok();
     fronts.set([Behind(u8::MAX); 4]);
-    let deleted = bed.run(&format!("title set {ALICE} --key alice.key --delete @ TXT --state overtaken"));
+    let deleted = bed.run_with(&format!("title remove {ALICE} --key alice.key --state overtaken"), &["@ TXT unseen"]);
     fronts.set([Correct; 4]);
     assert!(deleted.code == 0 && !deleted.err.contains("overtook this one"), "{deleted:?}");
-    let records = bed.json(&format!("title show {ALICE} --state overtaken"), &[])["title"]["records"].clone();
-    assert!(records.as_array().unwrap().len() == 1 && records[0].to_string().contains("second"), "{records}");
+    let records = bed.json(&format!("title show {ALICE} --state overtaken"), &[])["title"]["records"].to_string();
+    assert!(records.contains("second") && !records.contains("unseen"), "{records}");
 }

@@ -276,6 +276,9 @@ impl<'a> Run<'a> {
 
     /// Plans the edit, and journals the intent.
     async fn plan_for(&mut self, view: View, context: &Context) -> Result<edit_loop::Plan, EditError> {
+        let removal = self.edit.removal_fingerprint(&view.title);
+        // The records existed at the preview or the last attempt. A delegate must not save the others by deleting one.
+        self.edit.ignores_absent = removal.is_some() && (self.plan.is_some() || self.edit.fingerprint.is_some());
         let (owner, edit) = (self.owner, &self.edit);
         let mut plan = Plan::new(edit, view, &owner.signers(), context)?;
         // A new plan omits the changes that are committed.
@@ -291,7 +294,8 @@ impl<'a> Run<'a> {
         if let Some(previewed) = &edit.fingerprint {
             let mut effects = self.effects.clone();
             diff::compose(&mut effects, plan.effects.clone());
-            let message = match fingerprint::matches(previewed, &diff::fingerprint(&effects)) {
+            let message = match fingerprint::matches(previewed, &removal.unwrap_or_else(|| diff::fingerprint(&effects)))
+            {
                 Ok(true) => None,
                 Ok(false) => Some("the edit no longer has the effect that the preview showed: preview it again".into()),
                 Err(malformed) => Some(malformed.to_string()),

@@ -27,6 +27,8 @@ pub mod undo;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
+
 pub use self::apply::{Applied, Outcome, apply, plan};
 pub use self::hidden::foresee;
 pub use self::load::AccessChanges;
@@ -37,6 +39,9 @@ pub use self::records::export;
 use super::output::{Failure, Report};
 use torrens_client::NotConfirmed;
 use torrens_client::internal::edit::Intent;
+use torrens_client::report::TitleReport;
+use torrens_core::codec;
+use torrens_core::crypto::digest::hash;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_zone::internal::Location;
@@ -55,6 +60,8 @@ pub struct Edit {
     reversal: Option<undo::Reversal>,
     submits_unchanged: bool,
     fingerprint: Option<String>,
+    /// Whether a record to remove may be gone already.
+    ignores_absent: bool,
     warnings: Vec<Notice>,
 }
 
@@ -109,6 +116,15 @@ impl Edit {
     fn intent(&self) -> Intent {
         let only_removes = self.prune.is_none() && self.items.iter().all(|(verb, _)| *verb == Verb::Remove);
         if only_removes { Intent::Removal } else { Intent::Change }
+    }
+
+    /// The fingerprint of a removal of named records, if `title` has delegated keys. It depends on nothing that they write.
+    fn removal_fingerprint(&self, title: &TitleReport) -> Option<String> {
+        let has_delegates = title.protection.as_ref().is_some_and(|it| !it.delegates.is_empty());
+        (has_delegates && self.intent() == Intent::Removal).then(|| {
+            let records = codec::encode(&Vec::from_iter(self.items.iter().map(|(_, change)| change)));
+            HEXLOWER.encode(&hash("torrens removal preview", &[&records]).0[..16])
+        })
     }
 
     /// The line of this RRset, or else the first line with its owner name.

@@ -37,6 +37,7 @@ pub struct Plan {
     pub(super) large: Option<usize>,
     pub(super) version: u16,
     pub(super) max_ttl: u32,
+    removal_fingerprint: Option<String>,
 }
 
 /// What a plan needs to know about the cluster. It is read first, so that the title has little time to change before the
@@ -195,7 +196,8 @@ impl Plan {
             warnings.push(Notice::new("ttl-capped", message));
         }
         let diff = Diff::new(&effects, max_ttl);
-        let mut plan = Self { diff, warnings, view, changes, effects, large, version, max_ttl };
+        let removal_fingerprint = edit.removal_fingerprint(title);
+        let mut plan = Self { diff, warnings, view, changes, effects, large, version, max_ttl, removal_fingerprint };
         let after = plan.after();
         if !is_blind {
             plan.warnings.extend(targets::warning(&plan.view.title.name, &plan.changes, &after, &plan.warnings));
@@ -227,7 +229,7 @@ impl Plan {
 
     /// For [`Edit::only_if`].
     pub fn fingerprint(&self) -> String {
-        diff::fingerprint(&self.effects)
+        self.removal_fingerprint.clone().unwrap_or_else(|| diff::fingerprint(&self.effects))
     }
 
     pub fn report(&self) -> Report {
@@ -298,6 +300,7 @@ fn wanted(
                         None => current.get(&place).map(|stored| stored.to_rrset(&place)).transpose()?,
                     };
                     match verb {
+                        Verb::Remove if edit.ignores_absent => existing.and_then(|it| rrsets::without(&it, &rrset)),
                         Verb::Remove => without(existing, &rrset, &place, current).map_err(located)?,
                         _ => Some(with(existing, rrset, *verb == Verb::AddWithTtl)),
                     }
