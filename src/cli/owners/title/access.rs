@@ -126,7 +126,12 @@ fn sweep_of(list: &AccessList, mut selection: Selection) -> Result<(Sweep, Vec<S
     let keys = roles.iter().filter_map(|it| if let Grant::Signer { key, .. } = it { Some(*key) } else { None });
     let protection = without_signer(list, &list.protection, &Vec::from_iter(keys))
         .map_err(|why| Report::refused("bad-protection", &why))?;
+    // A change of keys deletes no referral, and one party's request leaves a joint offer.
+    let offers = roles.iter().filter(|it| matches!(it, Grant::Offer(_)));
+    let beyond_reach = &selection.grants - &list.reach_of_owners();
+    let warning = |grant| format!("{} may remain: remove it with another command", list.entry(grant));
+    let warnings = beyond_reach.iter().chain(offers).map(warning).collect();
     let sweep =
         if *party == Party::Owners { Sweep::Owner(protection, selection.grants) } else { Sweep::SecondKey(protection) };
-    Ok((sweep, Vec::new()))
+    Ok((sweep, warnings))
 }

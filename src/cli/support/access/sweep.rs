@@ -156,7 +156,10 @@ fn removal(list: &AccessList, Selection { grants, accounts, .. }: &Selection, sw
         removal.certificates.sort_by_key(position);
         removal.certificates.truncate(MAX_REMOVED_CERTIFICATES);
         removal.reviewed = removal.certificates.last().map(|last| position(last).min(list.reviewed));
-        tracing::warn!("too many certificates to name: the holder's newer ones are revoked too, and cannot be kept");
+        tracing::warn!(
+            "too many certificates to name: the holder's newer ones are revoked too, and cannot be kept. Repeat \
+             the command for any from before a rekey"
+        );
     }
     removal
 }

@@ -61,7 +61,7 @@ function delegation(data) {
   const owner = data.get("owner").trim();
   switch (data.get("preset")) {
     case "address": return { owner, types: "A AAAA" };
-    case "certificates": return { owner: ["", "@"].includes(owner) ? "_acme-challenge" : `_acme-challenge.${owner}`, types: "TXT" };
+    case "certificates": return { owner: ["", "@", "*"].includes(owner) ? "_acme-challenge" : `_acme-challenge.${owner.replace(/^\*\./, "")}`, types: "TXT" };
     default: return { owner, types: data.get("types") };
   }
 }
