@@ -93,6 +93,7 @@ def changes_never_supplied(site: Site) -> None:
 def member_still_loading(site: Site) -> None:
     back_up(site)
     write_and_restore(site)
+    await_outage(site)
     slow, deciding, *_ = site.members
     # The replica reads this file near the end of its start-up, and waits for a writer.
     pipe = f"{DIRECTORY}/introduction.txt"
