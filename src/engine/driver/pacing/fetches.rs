@@ -65,6 +65,8 @@ struct Deferred {
     rival: Option<u64>,
     /// The slow links whose turn a range has waited for, each only once, and when the last of those turns began.
     yielded: (ReplicaSet, u64),
+    /// For a range, the link's patience when it was deferred. A short answer meanwhile does not show that the link is fast.
+    patience: u64,
     not_before: u64,
     mark: Mark,
 }
@@ -184,8 +186,17 @@ impl Pacer {
         }
         let not_before = tick + if urgency == Urgency::Speculative { SLOW_ANSWER_TICKS } else { 0 };
         let mark = if is_prompt { Mark::default() } else { link.probes.mark() };
+        let patience = if refs.is_empty() { link.backlog.patience(tick) } else { 0 };
         for wanted in wanted {
-            let new = Deferred { goal, since: tick, rival: None, yielded: (ReplicaSet::EMPTY, tick), not_before, mark };
+            let new = Deferred {
+                goal,
+                since: tick,
+                rival: None,
+                yielded: (ReplicaSet::EMPTY, tick),
+                patience,
+                not_before,
+                mark,
+            };
             link.fetches.deferred.entry(wanted).and_modify(|old| old.goal = goal.and(old.goal)).or_insert(new);
         }
         None
@@ -237,7 +248,7 @@ impl Pacer {
     /// Whether a request on a slow link should still wait for an overlapping answer on another link, or for the blocks that
     /// another peer had queued when the request was deferred.
     fn awaits_other_links(&self, peer: ReplicaId, wanted: Wanted, deferred: &Deferred) -> bool {
-        let patience = self.links[&peer].backlog.patience(self.tick);
+        let patience = self.links[&peer].backlog.patience(self.tick).max(deferred.patience);
         let is_recent = |tick: u64| self.tick < tick + patience;
         let is_delivering = |link: &Link| {
             let overlaps = |request: &&Request| wanted == Wanted::Range || request.wanted == [Wanted::Range];
