@@ -1,7 +1,7 @@
 //! Defers requests for blocks that are probably on their way.
 //!
 //! A first request normally leaves at once. A retry waits for an echo, and for an overdue answer of that peer. It
-//! also waits for the other peers that were asked for the same blocks, twice as long for each of them. A range overlaps
+//! also waits for the other peers that were asked for the same blocks, longer for each of them. A range overlaps
 //! every other request, so it has its link to itself.
 //!
 //! On slow links, a small block often overtakes a large parent, and a copy of that parent only competes with the original.
@@ -155,6 +155,10 @@ impl Link {
         })
     }
 
+    fn awaits_named(&self) -> bool {
+        self.fetches.unanswered.iter().any(|request| request.wanted != [Wanted::Range])
+    }
+
     fn asked_at(&self, wanted: Wanted) -> Option<u64> {
         self.fetches.unanswered.iter().rfind(|request| request.wanted.contains(&wanted)).map(|request| request.tick)
     }
@@ -175,6 +179,8 @@ impl Pacer {
             if refs.is_empty() { vec![Wanted::Range] } else { refs.iter().copied().map(Wanted::Block).collect() };
         let tick = self.tick;
         let is_redundant = refs.is_empty() && self.awaits_answer(peer, Wanted::Range, tick);
+        // A range that omits a large block brings nothing new until the request for that block is answered.
+        let is_futile = refs.is_empty() && urgency == Urgency::Retry && self.links.values().any(Link::awaits_named);
         let link = self.link(peer);
         let would_starve_names = link.asked_at(Wanted::Range).is_some() && link.fetches.has_name_from(tick);
         if urgency == Urgency::Dropped && !would_starve_names || FixedBug::RetriesUnpaced.is_planted() {
@@ -184,7 +190,11 @@ impl Pacer {
         if is_prompt && !link.is_occupied(refs.is_empty(), tick) {
             return link.request_remainder(wanted, above, tick);
         }
-        let not_before = tick + if urgency == Urgency::Speculative { SLOW_ANSWER_TICKS } else { 0 };
+        let not_before = match urgency {
+            Urgency::Speculative => tick + SLOW_ANSWER_TICKS,
+            _ if is_futile => tick + RANGE_HEDGE_TICKS,
+            _ => tick,
+        };
         let mark = if is_prompt { Mark::default() } else { link.probes.mark() };
         let patience = if refs.is_empty() { link.backlog.patience(tick) } else { 0 };
         for wanted in wanted {
@@ -241,7 +251,9 @@ impl Pacer {
             Wanted::Block(_) => FETCH_HEDGE_TICKS,
         };
         let asked: Vec<u64> = self.links.values().filter_map(|link| link.asked_at(wanted)).collect();
-        let wait = asked.iter().skip(1).fold(first_wait, |wait, _| (2 * wait).min(MAX_FETCH_WAIT_TICKS));
+        // If two peers have not answered, the answer is probably as large as a range.
+        let longer = |wait: u64, _| (2 * wait).clamp(RANGE_HEDGE_TICKS, MAX_FETCH_WAIT_TICKS);
+        let wait = asked.iter().skip(1).fold(first_wait, longer);
         asked.iter().max().is_some_and(|latest| self.tick < since.min(*latest) + wait)
     }
 
