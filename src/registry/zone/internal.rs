@@ -1,5 +1,6 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::master::findings::FindingKind;
 pub use crate::master::size::memory_to_import;
 pub use crate::master::title::{FileQuota, Location, OwnerRecords, ReadRrset, Rejected, read_title_file};
 pub use crate::master::typed::read_arguments;

@@ -16,7 +16,9 @@ use crate::cli::support::output::{Failure, Report};
 use torrens_client::shell::shell_word;
 use torrens_registry::directory::quota::Quota;
 use torrens_zone::confusable;
-use torrens_zone::internal::{FileQuota, Location, OwnerRecords, ReadRrset, Rejected, read_arguments, read_title_file};
+use torrens_zone::internal::{
+    FileQuota, FindingKind, Location, OwnerRecords, ReadRrset, Rejected, read_arguments, read_title_file,
+};
 use torrens_zone::master::{Findings, redaction};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::parse_owner;
@@ -31,19 +33,17 @@ const SMALL_FILE: usize = 64 * 1024;
 const MEMORY_PER_RRSET: usize = 1200;
 const MEMORY_PER_RECORD: usize = 800;
 const MEMORY_PER_BYTE: usize = 16;
-/// Starts the reader's warning about an RRset that it does not load.
-const SKIPPED: &str = "skipped ";
 
 /// Deletes the RRsets that a zone file does not mention.
 #[derive(Clone, Debug)]
 pub(super) struct Prune {
-    /// The reader's notes about RRsets that are in the file, but that it did not load.
-    skipped: Vec<String>,
+    /// The RRsets that are in the file, but that the reader did not load.
+    skipped: Vec<Place>,
 }
 
 impl Prune {
-    pub(super) fn was_skipped(&self, (name, rtype): &Place) -> bool {
-        self.skipped.iter().any(|note| note.starts_with(&format!("{name} {rtype}:")))
+    pub(super) fn was_skipped(&self, place: &Place) -> bool {
+        self.skipped.contains(place)
     }
 }
 
@@ -56,9 +56,10 @@ impl Edit {
 
     /// Adds these records. A line with a TTL sets that of its whole RRset.
     pub fn add_lines(mut self, lines: &[String], title: &Name) -> Result<Self, EditError> {
-        let rrsets = self.accept(read_lines(lines, title)?);
+        let mut read = read_lines(lines, title)?;
         // A line without a TTL takes that of the others.
-        self.warnings.retain(|warning| !warning.message.contains("different TTLs"));
+        read.warnings.remove(FindingKind::DifferentTtls);
+        let rrsets = self.accept(read);
         for ReadRrset { name, rrset, stated_ttl, .. } in rrsets {
             let (verb, ttl) = stated_ttl.map_or((Verb::Add, DEFAULT_TTL), |ttl| (Verb::AddWithTtl, ttl));
             // Adding them one by one merges records that differ only in case.
@@ -124,8 +125,7 @@ impl Edit {
         })?;
         check_memory(&read.rrsets)?;
         let is_export = text.trim_start_matches('\u{feff}').starts_with(EXPORT_HEADER);
-        let skipped: Vec<String> =
-            read.warnings.iter().filter_map(|finding| Some(finding.message.strip_prefix(SKIPPED)?.into())).collect();
+        let skipped = read.skipped.clone();
         // A failed `export > FILE` leaves such a file.
         if prune && read.rrsets.is_empty() && skipped.is_empty() && !is_export {
             return Err(bad_record(&format!(
@@ -148,9 +148,10 @@ impl Edit {
     }
 
     /// Keeps the reader's warnings, and the line of each RRset.
-    fn accept(&mut self, OwnerRecords { rrsets, warnings }: OwnerRecords) -> Vec<ReadRrset> {
-        let code = |message: &str| if message.starts_with(SKIPPED) { "record-skipped" } else { "doubtful-record" };
-        self.warnings.extend(warnings.iter().map(|finding| Notice::from_finding(code(&finding.message), finding)));
+    fn accept(&mut self, OwnerRecords { rrsets, warnings, .. }: OwnerRecords) -> Vec<ReadRrset> {
+        let code = |kind: FindingKind| if kind == FindingKind::Skipped { "record-skipped" } else { "doubtful-record" };
+        self.warnings
+            .extend(warnings.with_kinds().iter().map(|(finding, kind)| Notice::from_finding(code(*kind), finding)));
         let locations = rrsets.iter().map(|it| ((it.name.clone(), it.rrset.rtype), it.location.clone()));
         Arc::make_mut(&mut self.locations).extend(locations);
         rrsets

@@ -17,7 +17,7 @@
 
 mod check;
 mod dnssec;
-mod findings;
+pub(crate) mod findings;
 mod generate;
 mod habits;
 mod parse;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::findings::{Findings, Notes};
+use super::findings::{FindingKind, Findings, Notes};
 use super::signed::Builder;
 use super::size::Budget;
 use super::token::{Entries, Entry, Token, parse_seconds};
@@ -40,6 +40,8 @@ pub(super) struct Reader<'a, 'b> {
     pub suspects: Vec<Suspect>,
     /// Discarded DNSSEC types, each with the file and line of its first record.
     pub dropped: BTreeMap<Rtype, (usize, usize)>,
+    /// The RRsets that [`Self::skip`] has removed.
+    pub skipped: Vec<(Name, Rtype)>,
     pub errors: Notes,
     pub warnings: Notes,
     pub case: Case,
@@ -113,6 +115,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             rrsets: BTreeMap::new(),
             suspects: Vec::new(),
             dropped: BTreeMap::new(),
+            skipped: Vec::new(),
             errors: Notes::default(),
             warnings: Notes::default(),
             case: Case::Lower,
@@ -135,7 +138,8 @@ impl<'a, 'b> Reader<'a, 'b> {
     /// Removes an RRset, if it exists, with a warning.
     pub(super) fn skip(&mut self, name: &Name, rtype: Rtype, why: &str) {
         if let Some(it) = self.rrsets.remove(&(name.clone(), rtype)) {
-            self.warnings.push_always(it.file, it.line, format!("skipped {name} {rtype}: {why}"));
+            self.warnings.push_kind(it.file, it.line, format!("skipped {name} {rtype}: {why}"), FindingKind::Skipped);
+            self.skipped.push((name.clone(), rtype));
         }
     }
 
@@ -324,7 +328,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         }
         if collected.ttl != ttl {
             let message = format!("the RRset has different TTLs, {ttl} and {}: using the lower one", collected.ttl);
-            self.warnings.push(file, line, message);
+            self.warnings.push_kind(file, line, message, FindingKind::DifferentTtls);
             collected.ttl = ttl.min(collected.ttl);
         }
         collected.rdatas.extend(is_new.then_some(rdata));

@@ -30,6 +30,8 @@ pub struct ReadRrset {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OwnerRecords {
     pub rrsets: Vec<ReadRrset>,
+    /// The RRsets that are in the text, but were not loaded.
+    pub skipped: Vec<(Name, Rtype)>,
     pub warnings: Findings,
 }
 
@@ -126,9 +128,10 @@ pub(super) fn finish(mut reader: Reader<'_, '_>) -> Result<OwnerRecords, Rejecte
         location: Location { input: reader.files[it.file].clone(), line: it.line },
     });
     let (rrsets, stopped) = (Vec::from_iter(rrsets), reader.stopped);
+    let skipped = std::mem::take(&mut reader.skipped);
     let (errors, warnings) = reader.findings();
     if errors.is_empty() {
-        return Ok(OwnerRecords { rrsets, warnings });
+        return Ok(OwnerRecords { rrsets, skipped, warnings });
     }
     let has_large_range = errors.iter().any(|error| error.message.contains(OVER_QUOTA));
     Err(Rejected { code: stopped.unwrap_or(if has_large_range { "too-many-rrsets" } else { "bad-record" }), errors })
@@ -137,11 +140,25 @@ pub(super) fn finish(mut reader: Reader<'_, '_>) -> Result<OwnerRecords, Rejecte
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::internal::FindingKind;
+    use crate::limits::MAX_FINDINGS;
 
     fn read(text: &str) -> (Vec<Rtype>, String) {
         let (records, warnings) =
             check_title_file(text, "f", &Name::parse("a.example.", None).unwrap(), 60, None).unwrap();
         (records.iter().map(|(_, rrset)| rrset.rtype).collect(), warnings.to_string())
+    }
+
+    #[test]
+    fn a_skipped_rrset_is_reported_however_many_warnings_precede_it() {
+        let title = Name::parse("a.example.", None).unwrap();
+        let mut text: String = (0..=MAX_FINDINGS).map(|n| format!("h{n} 300 TXT a\nh{n} 600 TXT b\n")).collect();
+        text += "@ SOA @ h 1 1 1 1 1\n";
+        let mut read = read_title_file(&text, "f", &title, 60, FileQuota::UNLIMITED).unwrap();
+        assert_eq!(read.skipped, [(title, Rtype::SOA)]);
+        assert!(read.warnings.omitted() > 0);
+        read.warnings.remove(FindingKind::DifferentTtls);
+        assert!(matches!(read.warnings.with_kinds(), [(_, FindingKind::Skipped)]), "{}", read.warnings);
     }
 
     #[test]
