@@ -170,10 +170,10 @@ impl Args {
         if !stays_up(found, host) {
             host.service.iter().try_for_each(Service::stop)?;
         }
+        report.json["result"] = "prepared".into();
         if found.facts.procedure() != Procedure::Nothing {
             self.repair(found, host, cluster, report)?;
         }
-        report.json["result"] = if report.json["request"].is_string() { "requested" } else { "prepared" }.into();
         if host.service.is_none() && !stays_up(found, host) {
             let dir = shell_word(&self.dir.to_string_lossy());
             report.text += &format!("Start the replica: torrens replica --dir {dir}\n");
@@ -189,8 +189,7 @@ impl Args {
             client.follow(&proven);
         }
         route_locally(&client, &self.dir);
-        await_readiness(&client, seat, report).await;
-        if report.json["result"] == "ready" && backups::are_enabled() {
+        if await_readiness(&client, seat, report).await && backups::are_enabled() {
             report.text += match backups::make() {
                 Ok(()) => "It has a current backup, and further ones are automatic.\n",
                 Err(_) => "Its backup has failed: see `journalctl -u torrens-backup`.\n",
@@ -218,6 +217,7 @@ impl Args {
                     "{request}\nfingerprint {fingerprint}\n\nSend this request to another member, who proposes it with \
                      `torrens proposal new rejoin`. Tell the approvers the fingerprint over a second channel.\n"
                 );
+                report.json["result"] = "requested".into();
                 (report.json["request"], report.json["fingerprint"]) = (request.into(), fingerprint.into());
             }
         }
@@ -265,15 +265,15 @@ fn stays_up(Examination { facts, .. }: &Examination, host: &Host) -> bool {
     facts.is_running && keeps_database && host.relocation.listen.is_empty()
 }
 
-/// Waits while the replica can become ready by itself, and reports how far it got.
-async fn await_readiness(client: &Client, seat: ReplicaId, report: &mut Report) {
+/// Waits while the replica can become ready by itself, and reports how far it got. Returns whether it is ready.
+async fn await_readiness(client: &Client, seat: ReplicaId, report: &mut Report) -> bool {
     let (bar, started) = (spinner(), Instant::now());
     loop {
         let survey = client.survey().await;
         let Some(own) = survey.problem_of(seat) else {
             report.text += "The replica is ready.\n";
             report.json["result"] = "ready".into();
-            return;
+            return true;
         };
         let (outage, condition) = (survey.outage(), survey.condition(seat));
         let is_underway = matches!(condition, Condition::Starting | Condition::RolledBack | Condition::Unreachable);
@@ -282,7 +282,7 @@ async fn await_readiness(client: &Client, seat: ReplicaId, report: &mut Report) 
             let text = format!("The replica has started, but {}\n{}\n", statement(&trouble), sentence(&trouble.remedy));
             report.text += &client.names_in(&survey).annotate(&text);
             report.json["result"] = "started".into();
-            return;
+            return false;
         }
         bar.set_message(statement(&own.trouble));
         tokio::time::sleep(JOIN_POLL).await;
