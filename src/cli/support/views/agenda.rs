@@ -99,7 +99,7 @@ impl Agenda {
     /// Adds what only operators can renew. Without a quorum, the replicas renew nothing either.
     pub fn add_expiries(&mut self, checks: &[Check], survey: &Survey, problems: &[Problem]) {
         let is_stopped = problems.iter().any(|problem| problem.rank == Rank::Quorum);
-        for check in checks.iter().filter(|it| it.replicas.is_empty() || is_stopped && it.subject.name == "CRL") {
+        for check in checks.iter().filter(|it| it.replicas.is_empty() || is_stopped && it.subject.is_active_crl()) {
             self.add(check.expires, format!("the {} expires", check.subject.name));
         }
         let what = "the first DNSSEC signatures expire, and resolvers reject those records".into();

@@ -16,10 +16,12 @@ pub(crate) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
 
 /// Makes a member's move the cause of its other problems, and of the failed links to it.
 pub(crate) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {
-    let Some(seat) = moved.replica else { return };
-    let (link, cause) = (format!("has no link to {seat}"), Problem::ranked(Rank::Replica, moved));
+    if moved.replica.is_none() {
+        return;
+    }
+    let cause = Problem::ranked(Rank::Replica, moved);
     for problem in problems.iter_mut().filter(|problem| problem.rank > Rank::Time) {
-        if problem.replicas == cause.replicas || problem.trouble.what.split(':').next() == Some(link.as_str()) {
+        if problem.replicas == cause.replicas || problem.unlinked == cause.replicas {
             (problem.rank, problem.replicas) = (Rank::Symptom, cause.replicas);
         }
     }

@@ -7,6 +7,7 @@ pub mod fetch;
 pub mod head;
 pub mod liars;
 pub(crate) mod local_replica;
+pub(crate) mod older_replicas;
 pub(crate) mod proxy;
 pub(crate) mod read;
 pub(crate) mod recoveries;

@@ -148,7 +148,7 @@ impl Diagnosis<'_> {
             let address = &replica.api;
             match self.survey.map(|survey| survey.problem_of(id)) {
                 Some(Some(mut problem)) => {
-                    if problem.trouble.remedy == Condition::Unreachable.remedy() && self.is_linked(id) {
+                    if self.survey.is_some_and(|survey| survey.is_port_closed(id)) && self.is_linked(id) {
                         problem.trouble.remedy = BLOCKED_API.into();
                     }
                     self.found.push(problem);
@@ -244,7 +244,8 @@ impl Diagnosis<'_> {
                 let error = error.map_or_else(String::new, |error| format!(": {error}"));
                 let remedy = "both ends are running; check the peer address, and allow the peer port through the \
                               firewall in both directions";
-                self.report(rank, Some(id), format!("has no link to {}{error}", listed(others)), remedy);
+                let what = format!("has no link to {}{error}", listed(others));
+                self.found.push(Problem { unlinked: others, ..Problem::new(rank, Some(id), what, remedy) });
             }
         }
     }

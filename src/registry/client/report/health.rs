@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::as_text;
+use crate::operating::health::condition::Condition;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::governance::root_holders::RootHolders;
@@ -81,6 +82,10 @@ pub struct Diagnosis {
     /// The epoch of a recovery decision that the replica knows of, and that outranks its own history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outranked_by: Option<u64>,
+    /// Unstable: the class of [`HealthReport::not_ready`].
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub condition: Option<Condition>,
 }
 
 /// A problem that a replica has found in its state. Correct replicas of one release word it identically.
@@ -92,6 +97,10 @@ pub struct Finding {
     pub kind: String,
     /// The affected zone, if there is one.
     pub zone: Option<Name>,
+    /// Unstable: the affected root, if there is one.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub root: Option<u32>,
     /// Whether it concerns only this replica. Otherwise clients need f + 1 replicas to report it.
     pub local: bool,
     /// Whether clients are affected already.

@@ -361,7 +361,6 @@ async fn shown<B: Backend>(State(shared): State<Shared<B>>, request: Request, ne
 }
 
 async fn ready<B: Backend>(State(shared): State<Shared<B>>) -> Result<&'static str, Problem> {
-    let not_ready =
-        |why| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", why).with_jobs(shared.backend.jobs());
+    let not_ready = |why| Problem::not_ready(shared.backend.condition(), why).with_jobs(shared.backend.jobs());
     shared.backend.ready().map_err(not_ready).map(|()| "ok\n")
 }

@@ -5,17 +5,19 @@ use std::net::IpAddr;
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::Request;
-use axum::http::{StatusCode, header};
+use axum::http::header;
 use axum::response::{IntoResponse, Response};
 
 use super::api::openmetrics;
 use super::rates::Budget;
 use super::{Problem, Rates, page};
+use torrens_client::internal::Condition;
 use torrens_client::report::health::Diagnosis;
 use torrens_registry::governance::authorities::CrlName;
 
 /// Everything that a halted replica serves over HTTP.
 pub(crate) struct Responses {
+    pub condition: Condition,
     pub reason: String,
     pub metrics: String,
     pub crls: Vec<(CrlName, Bytes)>,
@@ -37,11 +39,11 @@ impl Responses {
             "/v1/health" => {
                 let mut diagnosis = Diagnosis::default();
                 (diagnosis.health.not_ready, diagnosis.serve_only) = (Some(self.reason.clone()), true);
+                diagnosis.condition = Some(self.condition);
                 Json(diagnosis).into_response()
             }
-            _ => page::file(path, request.headers()).unwrap_or_else(|| {
-                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", &self.reason).into_response()
-            }),
+            _ => page::file(path, request.headers())
+                .unwrap_or_else(|| Problem::not_ready(Some(self.condition), &self.reason).into_response()),
         }
     }
 }

@@ -64,6 +64,7 @@ use std::future::Future;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use torrens_client::internal::Condition;
 use torrens_client::report::jobs::Job;
 use torrens_client::report::pages::TitleSlice;
 use torrens_client::report::receipt::Subject;
@@ -205,6 +206,12 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Whether this replica has caught up and serves signed answers; if not, what it waits for.
     fn ready(&self) -> Result<(), String>;
+
+    /// Unstable: the class of the error of [`Self::ready`].
+    #[doc(hidden)]
+    fn condition(&self) -> Option<Condition> {
+        None
+    }
 }
 
 /// Why nothing was read for a client.

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::rates::Throttled;
 use super::{NoReceipt, Unreadable};
 use crate::limits::{GROWTH_RETRY_AFTER_S, MAX_RECEIPT};
+use torrens_client::internal::Condition;
 use torrens_client::report::Answer;
 use torrens_client::report::jobs::Job;
 use torrens_registry::directory::refusal::Refusal;
@@ -18,6 +19,8 @@ pub struct Problem {
     status: u16,
     code: &'static str,
     detail: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    condition: Option<Condition>,
     /// What has to be done before.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<Job>,
@@ -34,7 +37,19 @@ impl Problem {
             StatusCode::TOO_MANY_REQUESTS => Some(GROWTH_RETRY_AFTER_S),
             _ => None,
         };
-        Self { title, status: status.as_u16(), code, detail: detail.into(), jobs: Vec::new(), retry_after }
+        Self {
+            title,
+            status: status.as_u16(),
+            code,
+            detail: detail.into(),
+            condition: None,
+            jobs: Vec::new(),
+            retry_after,
+        }
+    }
+
+    pub(crate) fn not_ready(condition: Option<Condition>, detail: impl Into<String>) -> Self {
+        Self { condition, ..Self::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", detail) }
     }
 
     pub fn with_jobs(self, jobs: Vec<Job>) -> Self {

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::connecting::throttling::Throttling;
 use crate::connecting::transport::{RETRY, Transport};
-use crate::operating::health::is_halt;
+use crate::operating::health::condition::Condition;
 use crate::report::Answer;
 use crate::{Client, Refused, limits};
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -135,7 +135,7 @@ impl<T: DeserializeOwned> Reply<T> {
             }
             StatusCode::TOO_MANY_REQUESTS => problem().map(|problem| Self::Throttled(problem.message)),
             StatusCode::SERVICE_UNAVAILABLE => match problem()? {
-                problem if is_halt(&problem.message) => Some(Self::Halted),
+                _ if Condition::of_problem(body) == Condition::Halted => Some(Self::Halted),
                 problem => (problem.code == "not-ready").then_some(Self::Unready),
             },
             _ => None,

@@ -2,18 +2,22 @@
 //!
 //! `torrens status` and `torrens operator recover` both decide from this, so that they give the same advice.
 
+use serde::{Deserialize, Serialize};
+
 use super::listed;
 use super::problem::{Problem, Rank};
+use crate::connecting::older_replicas;
+use crate::report::health::Diagnosis;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// Replicas send the names of the variants, so those must not change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Condition {
     Ready,
     /// It runs, but does not tell this client how it is.
     Undisclosed,
-    /// It needs only time and a quorum.
-    Starting,
     /// It has lost blocks, and waits until the others have passed their rounds.
     RolledBack,
     Unreachable,
@@ -29,25 +33,38 @@ pub enum Condition {
     ClockUnconfirmed,
     /// It is ready, but knows of a decision with a higher epoch than its own. Clients ignore its replies.
     Outranked,
+    /// It needs only time and a quorum, or reports a condition that this release does not know.
+    #[serde(other)]
+    Starting,
 }
 
-/// A replica of an earlier release, or one without its link key, reports nothing but the text of `/readyz`.
-const PHRASES: [(&str, Condition); 9] = [
-    ("TorrensHalted", Condition::Halted),
-    ("TorrensHistoryConflict", Condition::HistoryConflict),
-    ("TorrensDiverged", Condition::Diverged),
-    ("has requested to rejoin", Condition::Rejoining),
-    ("locked out of epoch", Condition::LockedOut),
-    ("lacks its current link key", Condition::LacksLinkKey),
-    ("the disk is full", Condition::DiskFull),
-    ("--confirm-date", Condition::ClockUnconfirmed),
-    ("--skip-startup-check", Condition::RolledBack),
-];
-
 impl Condition {
-    /// Classifies a replica's reason for not being ready.
-    pub fn of_reason(reason: &str) -> Self {
-        PHRASES.iter().find(|(phrase, _)| reason.contains(phrase)).map_or(Self::Starting, |(_, condition)| *condition)
+    /// The condition of a replica that is not ready. Older replicas state none, and give only a reason.
+    pub fn of_unready(stated: Option<Self>, reason: &str) -> Self {
+        match stated {
+            // Only the client can conclude these.
+            Some(Self::Ready | Self::Undisclosed | Self::Unreachable | Self::Outranked) => Self::Starting,
+            Some(condition) => condition,
+            None => older_replicas::condition(reason),
+        }
+    }
+
+    pub(crate) fn of_diagnosis(diagnosis: &Diagnosis) -> Self {
+        diagnosis
+            .health
+            .not_ready
+            .as_deref()
+            .map_or(Self::Ready, |reason| Self::of_unready(diagnosis.condition, reason))
+    }
+
+    /// The condition in the body of a reply with status 503.
+    pub(crate) fn of_problem(body: &[u8]) -> Self {
+        #[derive(Deserialize)]
+        struct Document {
+            condition: Option<Condition>,
+            detail: String,
+        }
+        serde_json::from_slice::<Document>(body).map_or(Self::Starting, |it| Self::of_unready(it.condition, &it.detail))
     }
 
     /// Whether the replica counts towards a quorum without its operator's help.
@@ -175,6 +192,16 @@ const COMMON: [(Condition, &str); 5] = [
 mod tests {
     use super::Condition::{Halted, LockedOut, Outranked, Ready, Rejoining, RolledBack, Starting, Unreachable};
     use super::*;
+
+    #[test]
+    fn the_reason_counts_only_if_no_condition_is_stated() {
+        for (stated, expected) in
+            [(None, Halted), (Some("locked-out"), LockedOut), (Some("ready"), Starting), (Some("unknown"), Starting)]
+        {
+            let body = serde_json::json!({ "condition": stated, "detail": "see TorrensHalted" });
+            assert_eq!(Condition::of_problem(body.to_string().as_bytes()), expected, "{stated:?}");
+        }
+    }
 
     #[test]
     fn only_a_loss_that_no_restart_repairs_needs_a_forced_recovery_or_a_successor() {

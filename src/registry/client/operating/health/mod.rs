@@ -28,6 +28,7 @@ use axum::body::Bytes;
 use axum::http::StatusCode;
 use tokio::task::JoinSet;
 
+use self::condition::Condition;
 pub use self::dnssec::{dns_refusal, no_dns_answer};
 pub use self::exposure::exposed_keys;
 pub use self::names::MemberNames;
@@ -76,6 +77,7 @@ pub struct Subject {
     rank: Option<Rank>,
     /// If the remedy is a procedure, [`procedures`] replaces it with the next step towards this goal.
     goal: Option<Goal>,
+    is_active_crl: bool,
 }
 
 /// The result of one check. The subject's name followed by `detail` forms a sentence.
@@ -92,7 +94,13 @@ pub struct Check {
 
 impl Subject {
     fn new(name: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> Self {
-        Self { name: name.into(), remedy: remedy.into(), rank: None, goal: None }
+        Self { name: name.into(), remedy: remedy.into(), rank: None, goal: None, is_active_crl: false }
+    }
+
+    /// Unstable: whether this is the CRL of the active issuer.
+    #[doc(hidden)]
+    pub fn is_active_crl(&self) -> bool {
+        self.is_active_crl
     }
 
     fn ranked(self, rank: Rank) -> Self {
@@ -128,11 +136,6 @@ pub(crate) fn listed(replicas: ReplicaSet) -> String {
     replicas.iter().map(|id| id.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// Whether a replica's reason for not being ready is a halt.
-pub(crate) fn is_halt(reason: &str) -> bool {
-    condition::Condition::of_reason(reason) == condition::Condition::Halted
-}
-
 /// Reduces untrusted text to one line of printable ASCII.
 fn sanitized(text: &str) -> String {
     text.chars().take(MAX_MESSAGE_SHOWN).map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect()
@@ -158,7 +161,10 @@ impl Check {
     #[doc(hidden)]
     pub fn problem(&self) -> Option<Problem> {
         let by_level = if self.level == Level::Failed { Rank::Fault } else { Rank::Warning };
-        Some(Problem { rank: self.subject.rank.unwrap_or(by_level), replicas: self.replicas, trouble: self.trouble()? })
+        Some(Problem {
+            replicas: self.replicas,
+            ..Problem::ranked(self.subject.rank.unwrap_or(by_level), self.trouble()?)
+        })
     }
 }
 
@@ -174,6 +180,7 @@ impl Client {
                 let diagnosis = api.diagnosis().await;
                 let standby = diagnosis.as_ref().ok().and_then(|it| it.standby_port).map(dnssec::standby);
                 let tls_pending = diagnosis.as_ref().is_ok_and(|it| it.tls_pending);
+                let condition = diagnosis.as_ref().map_or(Condition::Undisclosed, Condition::of_diagnosis);
                 let health = diagnosis.map(|it| it.health);
                 let zones = async {
                     match standby {
@@ -182,7 +189,7 @@ impl Client {
                     }
                 };
                 let (zones, served) = tokio::join!(zones, pki::served(&api, set.as_ref(), health.as_ref()));
-                let reported = reported::replica(health.as_ref(), tls_pending, &cluster, local_time());
+                let reported = reported::replica(health.as_ref(), condition, tls_pending, &cluster, local_time());
                 ((id, [served, zones, reported].concat()), health)
             });
         }

@@ -130,6 +130,7 @@ pub(super) async fn served(
         Err(Unavailable::Failed) => not_fetched(subject),
     };
     let mut checks = vec![issuing_crl(list.as_deref(), required, &ca, now)];
+    checks[0].subject.is_active_crl = true;
     for issuer in &set.issuers {
         if issuer.status == IssuerStatus::Superseded
             && issuer.revoked.is_none()

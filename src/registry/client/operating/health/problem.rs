@@ -28,6 +28,8 @@ pub struct Problem {
     pub rank: Rank,
     /// Empty if it concerns the whole cluster.
     pub replicas: ReplicaSet,
+    /// The peers to which the replica has no link, if that is the problem.
+    pub unlinked: ReplicaSet,
     pub trouble: Trouble,
 }
 
@@ -37,7 +39,7 @@ impl Problem {
     }
 
     pub fn ranked(rank: Rank, trouble: Trouble) -> Self {
-        Self { rank, replicas: trouble.replica.into_iter().collect(), trouble }
+        Self { rank, replicas: trouble.replica.into_iter().collect(), unlinked: ReplicaSet::EMPTY, trouble }
     }
 }
 
@@ -58,7 +60,7 @@ impl Triage {
         let (covered, out_of_service) = (replicas_with(Rank::Quorum), replicas_with(Rank::Replica));
         let affects_all = problems.iter().any(|problem| problem.rank <= Rank::Time);
         let mut triage = Self { causes: Vec::new(), consequences: Vec::new() };
-        for Problem { rank, replicas, trouble } in problems {
+        for Problem { rank, replicas, trouble, .. } in problems {
             let is_within = |set| !replicas.is_empty() && replicas.is_subset(set);
             let is_explained = match rank {
                 Rank::Replica => is_within(covered),

@@ -11,9 +11,10 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub(super) use self::ca::CaGoal;
+pub(crate) use self::ca::CaGoal;
 use self::ca::{Ca, Step};
 use super::{Check, Level, listed};
+use crate::connecting::older_replicas;
 use crate::report::proposals::ProposalReport;
 use crate::{Client, NotConfirmed, local_time};
 use torrens_core::committee::{Committee, ReplicaSet};
@@ -24,20 +25,10 @@ use torrens_zone::name::Name;
 
 /// What the operators must achieve for a check to pass.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Goal {
+pub(crate) enum Goal {
     Ca(CaGoal),
     /// The zone's key rollover has ended.
     ZoneKey(Name),
-}
-
-impl Goal {
-    /// The goal for an exposed key. Replicas of every release identify keys with these words.
-    pub fn of_exposed(key: &str) -> Option<Self> {
-        let number = |prefix| key.strip_prefix(prefix)?.parse().ok();
-        let issuer = number("the key of issuer ").map(CaGoal::DistrustIssuer);
-        let zone = || Name::parse(key.strip_prefix("key ")?.split_once(" of ")?.1, None).ok().map(Self::ZoneKey);
-        issuer.or_else(|| number("the key of root ").map(CaGoal::ReplaceRoot)).map(Self::Ca).or_else(zone)
-    }
 }
 
 /// Something that waits for a person, although no check has failed.
@@ -74,7 +65,7 @@ impl Procedures {
             set: set.body,
             holders,
             members: committee.len(),
-            exposed: exposed.filter_map(|key| Goal::of_exposed(&key.key)).collect(),
+            exposed: exposed.filter_map(|key| older_replicas::goal_for_exposed(&key.key)).collect(),
             supports_p256: EcdsaPublic::supports(&committee),
             is_changing_epoch: epoch.as_ref().is_some_and(|it| it.transition.is_some()),
             version,

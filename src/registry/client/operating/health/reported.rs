@@ -1,7 +1,7 @@
 //! Evaluates what replicas report about themselves. A Byzantine replica can make up its own results, but no others.
 
 use super::condition::Condition;
-use super::{Check, Level, Rank, Subject, Unavailable, is_halt, sanitized};
+use super::{Check, Level, Rank, Subject, Unavailable, sanitized};
 use crate::limits::{CLOCKS_DIFFER_MS, ORDERING_STALL_S, SIGNING_STALL_S};
 use crate::report::health::{HealthReport, PrimaryHealth};
 use crate::{Cluster, Status};
@@ -39,11 +39,12 @@ pub(super) fn clocks(status: &Status, now: Timestamp) -> Vec<Check> {
 
 pub(super) fn replica(
     health: Result<&HealthReport, &Unavailable>,
+    condition: Condition,
     tls_pending: bool,
     cluster: &Cluster,
     now: Timestamp,
 ) -> Vec<Check> {
-    let remedy = if health.is_ok_and(|health| health.not_ready.as_deref().is_some_and(is_halt)) {
+    let remedy = if condition == Condition::Halted {
         Condition::Halted.remedy()
     } else {
         "check the replica's links to its peers, its disk and its load, and `journalctl -u torrens-replica`"
@@ -66,7 +67,6 @@ pub(super) fn replica(
             subject(name).result(Level::Ok, "is not stalled")
         }
     };
-    let condition = health.not_ready.as_deref().map_or(Condition::Ready, Condition::of_reason);
     let readiness = Subject::new("replica", condition.remedy()).ranked(condition.rank());
     let mut checks = vec![
         match &health.not_ready {

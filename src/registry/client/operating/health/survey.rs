@@ -18,6 +18,7 @@ use super::procedures::{CaGoal, Goal};
 use super::{Check, Level, Subject, sanitized};
 use crate::connecting::cluster::Replica;
 use crate::connecting::fetch::get_over;
+use crate::connecting::older_replicas;
 use crate::connecting::proxy::Proxy;
 use crate::limits::{DIAGNOSIS_TIMEOUT_MS, MAX_ANSWER, MAX_HEALTH_FINDINGS, MAX_OUTCOME_ANSWER, SURVEY_TIMEOUT_MS};
 use crate::operating::diagnosis::Trouble;
@@ -28,7 +29,6 @@ use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 
 const WITHIN: Duration = Duration::from_millis(SURVEY_TIMEOUT_MS);
-const PORT_CLOSED: &str = "the port is closed";
 
 /// What each replica of one epoch answered.
 pub struct Survey {
@@ -40,8 +40,16 @@ pub(super) enum Reply {
     /// Empty if the replica's release has no health report.
     Diagnosis(Box<Diagnosis>),
     /// It proved its key, but refused the request.
-    Refused(StatusCode, Trouble),
-    Unreachable(Trouble),
+    Refused(StatusCode, Trouble, Condition),
+    Unreachable(Trouble, Silence),
+}
+
+/// Why a replica gives no authenticated reply.
+pub(super) enum Silence {
+    PortClosed,
+    /// Without authentication, it reports a condition in which it cannot prove its link key.
+    Keyless(Condition),
+    Other,
 }
 
 impl Client {
@@ -77,21 +85,26 @@ async fn ask(transport: Transport, id: ReplicaId) -> (ReplicaId, Reply) {
         Some((StatusCode::NOT_FOUND, _)) => Reply::Diagnosis(Box::default()),
         Some((status, body)) => {
             let why = message(&body).unwrap_or_else(|| status.to_string());
+            let condition = match status {
+                StatusCode::SERVICE_UNAVAILABLE => Condition::of_problem(&body),
+                _ => Condition::Undisclosed,
+            };
             let (what, remedy) = match status {
-                StatusCode::SERVICE_UNAVAILABLE => ("is not ready", Condition::of_reason(&why).remedy()),
+                StatusCode::SERVICE_UNAVAILABLE => ("is not ready", condition.remedy()),
                 StatusCode::FORBIDDEN => {
                     ("refuses this client", "ask from a network that `status` under [http] in its replica.toml allows")
                 }
                 _ => ("refuses the request", "try again, and see the replica's log if this persists"),
             };
-            Reply::Refused(status, trouble(format!("{what}: {why}"), remedy))
+            Reply::Refused(status, trouble(format!("{what}: {why}"), remedy), condition)
         }
         None => {
-            let (why, remedy) = match connect(transport.cluster().local(id).map(|it| it.api).as_slice()).await {
+            let (why, remedy, silence) = match connect(transport.cluster().local(id).map(|it| it.api).as_slice()).await
+            {
                 Ok(local) => why_no_answer(local, &replica.api).await,
                 Err(_) => why_unreachable(replica).await,
             };
-            Reply::Unreachable(trouble(format!("does not answer at {}: {why}", replica.api), remedy))
+            Reply::Unreachable(trouble(format!("does not answer at {}: {why}", replica.api), remedy), silence)
         }
     };
     (id, reply)
@@ -102,8 +115,8 @@ pub(crate) fn message(body: &[u8]) -> Option<String> {
     serde_json::from_slice::<Refused>(body).ok().map(|problem| sanitized(&problem.message))
 }
 
-/// The cause of a failure, and its remedy.
-type Cause = (String, &'static str);
+/// The cause of a failure, its remedy and its class.
+type Cause = (String, &'static str, Silence);
 
 /// Repeats the steps of a failed request one by one, to see which fails.
 async fn why_unreachable(replica: &Replica) -> Cause {
@@ -123,11 +136,11 @@ async fn why_unreachable(replica: &Replica) -> Cause {
             Err(error) => context = format!("{error}; without the proxy, {context}"),
         }
     }
-    let (why, remedy) = match stream {
+    let (why, remedy, silence) = match stream {
         Ok(stream) => why_no_answer(stream, &replica.api).await,
         Err(cause) => cause,
     };
-    (context + &why, remedy)
+    (context + &why, remedy, silence)
 }
 
 async fn connect(sockets: &[SocketAddr]) -> Result<TcpStream, Cause> {
@@ -135,10 +148,10 @@ async fn connect(sockets: &[SocketAddr]) -> Result<TcpStream, Cause> {
     match timeout(WITHIN, TcpStream::connect(sockets)).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
-            Err((PORT_CLOSED.into(), Condition::Unreachable.remedy()))
+            Err(("the port is closed".into(), Condition::Unreachable.remedy(), Silence::PortClosed))
         }
-        Ok(Err(error)) => Err((format!("the connection failed: {error}"), PATH)),
-        Err(_) => Err(("the connection timed out".into(), PATH)),
+        Ok(Err(error)) => Err((format!("the connection failed: {error}"), PATH, Silence::Other)),
+        Err(_) => Err(("the connection timed out".into(), PATH, Silence::Other)),
     }
 }
 
@@ -149,20 +162,19 @@ async fn why_no_answer(stream: TcpStream, api: &str) -> Cause {
     // A replica that has lost its keys can explain that only without TLS.
     let unproven = "the server there did not prove this member's link key";
     let response = timeout(WITHIN, get_over(stream, api, "/readyz", MAX_OUTCOME_ANSWER)).await;
-    match response.ok().and_then(Result::ok).map(|(_, body)| message(&body)) {
-        Some(Some(reason)) => {
-            let remedy = keyless(&reason).map_or(KEY, Condition::remedy);
-            (format!("{unproven}. Without authentication, it reports: {reason}"), remedy)
+    match response.ok().and_then(Result::ok).map(|(_, body)| (message(&body), Condition::of_problem(&body))) {
+        Some((Some(reason), condition)) => {
+            let why = format!("{unproven}. Without authentication, it reports: {reason}");
+            match condition {
+                Condition::LockedOut | Condition::Rejoining | Condition::LacksLinkKey => {
+                    (why, condition.remedy(), Silence::Keyless(condition))
+                }
+                _ => (why, KEY, Silence::Other),
+            }
         }
-        Some(None) => (format!("{unproven} in time"), KEY),
-        None => ("the port is open, but the server does not respond".into(), HUNG),
+        Some((None, _)) => (format!("{unproven} in time"), KEY, Silence::Other),
+        None => ("the port is open, but the server does not respond".into(), HUNG, Silence::Other),
     }
-}
-
-/// The condition in an unauthenticated reason, if it explains why the replica cannot prove its link key.
-fn keyless(reason: &str) -> Option<Condition> {
-    let condition = Condition::of_reason(reason);
-    matches!(condition, Condition::LockedOut | Condition::Rejoining | Condition::LacksLinkKey).then_some(condition)
 }
 
 impl Survey {
@@ -170,16 +182,17 @@ impl Survey {
     #[doc(hidden)]
     pub fn condition(&self, id: ReplicaId) -> Condition {
         match self.replies.get(&id) {
-            Some(Reply::Diagnosis(it)) => match &it.health.not_ready {
-                Some(reason) => Condition::of_reason(reason),
-                None if it.outranked_by.is_some() => Condition::Outranked,
-                None => Condition::Ready,
+            Some(Reply::Diagnosis(it)) => match Condition::of_diagnosis(it) {
+                Condition::Ready if it.outranked_by.is_some() => Condition::Outranked,
+                condition => condition,
             },
-            Some(Reply::Refused(StatusCode::SERVICE_UNAVAILABLE, trouble)) => Condition::of_reason(&trouble.what),
-            Some(Reply::Refused(..)) => Condition::Undisclosed,
-            Some(Reply::Unreachable(trouble)) => keyless(&trouble.what).unwrap_or(Condition::Unreachable),
-            None => Condition::Unreachable,
+            Some(Reply::Refused(_, _, condition) | Reply::Unreachable(_, Silence::Keyless(condition))) => *condition,
+            Some(Reply::Unreachable(..)) | None => Condition::Unreachable,
         }
+    }
+
+    pub(crate) fn is_port_closed(&self, id: ReplicaId) -> bool {
+        matches!(self.replies.get(&id), Some(Reply::Unreachable(_, Silence::PortClosed)))
     }
 
     /// Unstable: why there is no quorum, if the replicas' conditions rule one out.
@@ -198,9 +211,9 @@ impl Survey {
         if self.committee.ids().any(|id| self.condition(id) != Condition::Unreachable) {
             return None;
         }
-        let is_closed = |reply: &Reply| matches!(reply, Reply::Unreachable(it) if it.what.ends_with(PORT_CLOSED));
+        let is_any_closed = self.committee.ids().any(|id| self.is_port_closed(id));
         // A refused connection shows that packets arrive somewhere, so the replicas may really be down.
-        let (what, otherwise) = match self.outage().filter(|_| self.replies.values().any(is_closed)) {
+        let (what, otherwise) = match self.outage().filter(|_| is_any_closed) {
             Some(outage) => (
                 "either a firewall rejects its connections, or all are down and there is no quorum",
                 format!("If other networks cannot reach the replicas either, {}", outage.trouble.remedy),
@@ -253,8 +266,8 @@ impl Survey {
     pub fn expects_agreement(&self) -> bool {
         let is_running = |reply: &Reply| match reply {
             Reply::Diagnosis(diagnosis) => !diagnosis.serve_only && diagnosis.outranked_by.is_none(),
-            Reply::Refused(status, _) => *status != StatusCode::FORBIDDEN,
-            Reply::Unreachable(_) => false,
+            Reply::Refused(status, ..) => *status != StatusCode::FORBIDDEN,
+            Reply::Unreachable(..) => false,
         };
         self.committee.is_kernel(self.replies.iter().filter(|(_, it)| is_running(it)).map(|(&id, _)| id).collect())
     }
@@ -262,7 +275,7 @@ impl Survey {
     /// Unstable: whether f + 1 replicas report that they have halted.
     #[doc(hidden)]
     pub fn has_halted(&self) -> bool {
-        let halted = self.diagnoses().filter(|(_, it)| it.health.not_ready.as_deref().is_some_and(super::is_halt));
+        let halted = self.diagnoses().filter(|(_, it)| Condition::of_diagnosis(it) == Condition::Halted);
         self.committee.is_kernel(halted.map(|(id, _)| id).collect())
     }
 
@@ -273,7 +286,7 @@ impl Survey {
                 let what = format!("is not ready: {}", sanitized(diagnosis.health.not_ready.as_ref()?));
                 Some(Trouble { replica: Some(id), what, remedy: self.condition(id).remedy().into() })
             }
-            Reply::Refused(_, trouble) | Reply::Unreachable(trouble) => Some(trouble.clone()),
+            Reply::Refused(_, trouble, _) | Reply::Unreachable(trouble, _) => Some(trouble.clone()),
         }
     }
 
@@ -286,9 +299,11 @@ impl Survey {
     /// Each replica's findings about itself, and those about the cluster that f + 1 replicas share. `zone` excludes the
     /// findings about other zones.
     pub fn findings(&self, zone: Option<&Name>) -> Vec<Check> {
-        let mut all: Vec<(&Finding, ReplicaSet)> = Vec::new();
+        let mut all: Vec<(Finding, ReplicaSet)> = Vec::new();
         for (id, diagnosis) in self.diagnoses() {
-            for finding in diagnosis.findings.iter().take(MAX_HEALTH_FINDINGS) {
+            for finding in
+                diagnosis.findings.iter().take(MAX_HEALTH_FINDINGS).cloned().map(older_replicas::complete_finding)
+            {
                 match all.iter_mut().find(|(known, _)| *known == finding) {
                     Some((_, replicas)) => _ = replicas.insert(id),
                     None => all.push((finding, [id].into_iter().collect())),
@@ -297,17 +312,14 @@ impl Survey {
         }
         all.retain(|(finding, replicas)| finding.local || self.committee.is_kernel(*replicas));
         all.retain(|(finding, _)| zone.zip(finding.zone.as_ref()).is_none_or(|(wanted, zone)| wanted == zone));
-        let check = |(finding, replicas): (&Finding, ReplicaSet)| {
+        let check = |(finding, replicas): (Finding, ReplicaSet)| {
             // A single replica's claim must not look like a verdict on the cluster.
             let level = if finding.failed && !finding.local { Level::Failed } else { Level::Warning };
             let subject = Subject::new(sanitized(&finding.subject), sanitized(&finding.remedy));
             let subject = match finding.kind.as_str() {
                 "impersonation" | "signer-suspended" => subject.ranked(Rank::Fault),
                 "key-shares" | "divergence" => subject.ranked(Rank::Symptom),
-                "root-holders" => {
-                    let root = finding.subject.rsplit(' ').next().and_then(|number| number.parse().ok());
-                    Subject { goal: root.map(CaGoal::ShareRoot).map(Goal::Ca), ..subject }
-                }
+                "root-holders" => Subject { goal: finding.root.map(CaGoal::ShareRoot).map(Goal::Ca), ..subject },
                 "parent-wait" => Subject { goal: finding.zone.clone().map(Goal::ZoneKey), ..subject },
                 _ => subject,
             };

@@ -18,7 +18,10 @@ fn report(change: fn(&mut HealthReport)) -> HealthReport {
 }
 
 fn problems(health: Result<&HealthReport, &Unavailable>) -> Vec<String> {
-    reported::replica(health, false, &cluster(), NOW).iter().filter_map(|check| Some(check.trouble()?.what)).collect()
+    reported::replica(health, Condition::Starting, false, &cluster(), NOW)
+        .iter()
+        .filter_map(|check| Some(check.trouble()?.what))
+        .collect()
 }
 
 #[test]
@@ -168,10 +171,10 @@ fn only_addresses_that_no_member_shares_are_left_behind() {
 
 #[test]
 fn stalls_of_a_halted_replica_point_to_the_runbook() {
-    for (reason, remedy) in [("halted: see TorrensHalted", "TorrensHalted"), ("starting", "its disk and its load")] {
+    for (condition, remedy) in [(Condition::Halted, "TorrensHalted"), (Condition::Starting, "its disk and its load")] {
         let mut health = report(|it| it.ordering_stalled_seconds = 5);
-        health.not_ready = Some(reason.into());
-        let stall = reported::replica(Ok(&health), false, &cluster(), NOW)[1].trouble().unwrap();
+        health.not_ready = Some("any reason".into());
+        let stall = reported::replica(Ok(&health), condition, false, &cluster(), NOW)[1].trouble().unwrap();
         assert!(stall.what.contains("stalled") && stall.remedy.contains(remedy), "{}", stall.remedy);
     }
 }

@@ -47,6 +47,7 @@ use crate::node::monitor::startup_wait;
 use crate::node::process::core::{CoreHandle, Input, Request};
 use crate::node::process::{clock, halted};
 use crate::peer::MeshHandle;
+use torrens_client::internal::Condition;
 use torrens_client::report::jobs::Job;
 use torrens_client::report::pages::TitleSlice;
 use torrens_client::report::receipt::Subject;
@@ -446,25 +447,34 @@ impl Backend for Api {
     }
 
     fn ready(&self) -> Result<(), String> {
-        self.jobs.divergence.why_not_ready().map_or(Ok(()), Err)?;
-        self.jobs.disk.why_not_ready().map_or(Ok(()), Err)?;
-        self.core.halt().map_or(Ok(()), |halt| Err(halted::explain(&halt)))?;
-        self.lockout().map_or(Ok(()), |lockout| Err(lockout.to_string()))?;
+        self.readiness().map_err(|(_, reason)| reason)
+    }
+
+    fn condition(&self) -> Option<Condition> {
+        self.readiness().err().map(|(condition, _)| condition)
+    }
+}
+
+impl Api {
+    fn readiness(&self) -> Result<(), (Condition, String)> {
+        self.jobs.divergence.obstacle().map_or(Ok(()), Err)?;
+        self.jobs.disk.why_not_ready().map_or(Ok(()), |why| Err((Condition::DiskFull, why)))?;
+        self.core.halt().map_or(Ok(()), |halt| Err((Condition::Halted, halted::explain(&halt))))?;
+        self.lockout().map_or(Ok(()), |lockout| Err((lockout.condition(), lockout.to_string())))?;
         if let Some(why) = self.standing().why_not_ready().or_else(|| self.withheld()) {
-            return Err(why);
+            return Err((Condition::Starting, why));
         }
-        clock::confirmed().map_err(|unconfirmed| unconfirmed.to_string())?;
+        clock::confirmed().map_err(|unconfirmed| (Condition::ClockUnconfirmed, unconfirmed.to_string()))?;
         if let Some(absence) = *self.absence.borrow() {
-            return Err(startup_wait::explain(
-                absence,
-                self.jobs.startup_wait(),
-                &self.membership.active().configuration,
-            ));
+            let wait = self.jobs.startup_wait();
+            let why = startup_wait::explain(absence, wait, &self.membership.active().configuration);
+            return Err((startup_wait::condition(absence, wait), why));
         }
         let snapshot = self.snapshot();
         match snapshot.serials.iter().find(|(_, serial)| serial.is_none()) {
             Some((zone, _)) => {
-                Err(format!("zone {zone} is being signed, {} signatures are pending", self.jobs.executed().pending))
+                let pending = self.jobs.executed().pending;
+                Err((Condition::Starting, format!("zone {zone} is being signed, {pending} signatures are pending")))
             }
             None => Ok(()),
         }

@@ -1,6 +1,5 @@
 //! Closes the HTTP API of a diverged replica, including its CRLs, except for diagnosis.
 
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 
 use super::Divergence;
@@ -13,5 +12,6 @@ pub(crate) fn refusal(divergence: &Divergence, path: &str) -> Option<Response> {
     if !divergence.has_diverged() || OPEN_PATHS.iter().any(|open| path.starts_with(open)) {
         return None;
     }
-    Some(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not-ready", divergence.why_not_ready()?).into_response())
+    let (condition, reason) = divergence.obstacle()?;
+    Some(Problem::not_ready(Some(condition), reason).into_response())
 }

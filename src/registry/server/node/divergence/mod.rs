@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 pub(crate) use self::guard::refusal;
 pub(crate) use self::monitor::{Inbox, Parts};
 use crate::config::file;
+use torrens_client::internal::Condition;
 use torrens_client::report::health::Finding;
 use torrens_link::internal::durable;
 pub(crate) use torrens_machine::internal::divergence::{Committees, History, Verdict};
@@ -127,8 +128,15 @@ impl Divergence {
         Some(finding)
     }
 
+    /// Like [`Self::why_not_ready`], with the condition.
+    pub(crate) fn obstacle(&self) -> Option<(Condition, String)> {
+        let Finding { failed, subject, detail, remedy, .. } = self.finding()?;
+        let condition = if failed { Condition::Diverged } else { Condition::HistoryConflict };
+        Some((condition, format!("the {subject} {detail}: {remedy}")))
+    }
+
     pub fn why_not_ready(&self) -> Option<String> {
-        self.finding().map(|finding| format!("the {} {}: {}", finding.subject, finding.detail, finding.remedy))
+        self.obstacle().map(|(_, reason)| reason)
     }
 }
 

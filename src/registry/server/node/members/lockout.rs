@@ -6,6 +6,7 @@ use std::fmt;
 
 use super::membership::Active;
 use crate::node::api::Api;
+use torrens_client::internal::Condition;
 use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::epochs::{Claim, rejoin_entry};
 
@@ -21,6 +22,17 @@ pub(crate) enum Lockout {
     LinkKey,
     /// It lacks keys that take effect when the epoch closes.
     NextKeys,
+}
+
+impl Lockout {
+    pub fn condition(self) -> Condition {
+        match self {
+            Self::BlockKey { .. } | Self::Impersonated { .. } => Condition::LockedOut,
+            Self::Requested { .. } => Condition::Rejoining,
+            Self::LinkKey => Condition::LacksLinkKey,
+            Self::NextKeys => Condition::Starting,
+        }
+    }
 }
 
 impl fmt::Display for Lockout {
@@ -104,7 +116,6 @@ impl Api {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use torrens_client::internal::Condition;
 
     #[test]
     fn clients_recognize_each_lockout() {
@@ -115,7 +126,8 @@ mod tests {
             (Lockout::LinkKey, Condition::LacksLinkKey),
             (Lockout::NextKeys, Condition::Starting),
         ] {
-            assert_eq!(Condition::of_reason(&lockout.to_string()), condition);
+            assert_eq!(lockout.condition(), condition);
+            assert_eq!(Condition::of_unready(None, &lockout.to_string()), condition, "an older client");
         }
     }
 }

@@ -33,7 +33,10 @@ impl Api {
             Finding::new("signer-suspended", format!("P-256 signer {seat}"), detail, remedy)
         });
         let roots = snapshot.holder_shortages(&snapshot.configuration().members).into_iter().map(|shortage| {
-            Finding::new("root-holders", format!("key of root {}", shortage.root), shortage.detail(), shortage.remedy())
+            let subject = format!("key of root {}", shortage.root);
+            let mut finding = Finding::new("root-holders", subject, shortage.detail(), shortage.remedy());
+            finding.root = Some(shortage.root);
+            finding
         });
         let storage = [self.jobs.disk.finding(), self.backup_status().finding()].into_iter().flatten();
         delegations

@@ -78,6 +78,7 @@ impl Api {
         // Read this first, or a certificate that arrives in between would appear neither pending nor loaded.
         diagnosis.tls_pending = self.tls.status().is_pending;
         diagnosis.health = self.health();
+        diagnosis.condition = self.condition();
         let names = self.membership.names.all(&self.membership.active().configuration, &self.mesh);
         diagnosis.names = names.into_iter().map(|(id, name)| (id.0, name)).collect();
         diagnosis.link_errors = self.link_errors();

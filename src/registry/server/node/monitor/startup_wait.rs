@@ -1,11 +1,20 @@
 //! Names the members that a starting replica waits for.
 
+use torrens_client::internal::Condition;
 use torrens_core::committee::ReplicaId;
 use torrens_driver::StartupWait;
 use torrens_machine::host::Absence;
 use torrens_registry::governance::Configuration;
 
-/// The reason for `/readyz`. Clients recognize a lost database by the phrase `--skip-startup-check`.
+pub(crate) fn condition(absence: Absence, wait: Option<StartupWait>) -> Condition {
+    match absence {
+        Absence::Waiting(_) => Condition::RolledBack,
+        Absence::Asking if wait.is_some_and(|wait| wait.has_lost_blocks) => Condition::RolledBack,
+        _ => Condition::Starting,
+    }
+}
+
+/// The reason for `/readyz`. Older clients recognize a lost database by the phrase `--skip-startup-check`.
 pub(crate) fn explain(absence: Absence, wait: Option<StartupWait>, configuration: &Configuration) -> String {
     let Some(wait) = wait.filter(|_| matches!(absence, Absence::Asking | Absence::Waiting(_))) else {
         return absence.to_string();

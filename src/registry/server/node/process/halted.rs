@@ -26,6 +26,7 @@ use crate::node::dns::secondaries::Catalog;
 use crate::node::members::membership::Membership;
 use crate::node::monitor::findings;
 use crate::node::monitor::jobs::Jobs;
+use torrens_client::internal::Condition;
 use torrens_core::metrics::{Gauges, encode};
 use torrens_core::rows::Table;
 use torrens_dns::ViewHandle;
@@ -201,8 +202,8 @@ impl Unloaded<'_> {
         );
         let divergence = &self.comparison.jobs.divergence;
         findings::register_metrics(&mut registry, divergence.finding().as_slice());
-        let reason = divergence.why_not_ready().unwrap_or_else(|| explain(&halt));
-        let responses = Responses { reason, metrics: encode(&registry), crls: crls.to_vec() };
+        let (condition, reason) = divergence.obstacle().unwrap_or_else(|| (Condition::Halted, explain(&halt)));
+        let responses = Responses { condition, reason, metrics: encode(&registry), crls: crls.to_vec() };
         self.responses.store(Some(Arc::new(responses)));
         self.notifier = self.manager.clone().map(|manager| manager.while_halted(&halt.to_string()));
         height

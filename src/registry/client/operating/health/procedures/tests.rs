@@ -125,8 +125,8 @@ fn the_advice_repairs_every_combination_of_faults_in_any_order() {
         let mut rest = case;
         let mut pick = |count: usize| (rest % count, rest /= count).0;
         let mut ca = founded([0, 100, 5000][pick(3)], [0, 100, 3000][pick(3)], [1, 2, 3, 4][pick(4)]);
-        ca.exposed.extend(Goal::of_exposed("the key of root 0").filter(|_| pick(2) == 1));
-        ca.exposed.extend(Goal::of_exposed("the key of issuer 0").filter(|_| pick(2) == 1));
+        ca.exposed.extend(older_replicas::goal_for_exposed("the key of root 0").filter(|_| pick(2) == 1));
+        ca.exposed.extend(older_replicas::goal_for_exposed("the key of issuer 0").filter(|_| pick(2) == 1));
         for step in [Step::RevokeIssuer(0), Step::RollIssuer] {
             if pick(2) == 1 && ca.set.roots[0].can_certify(NOW) {
                 take(&mut ca, step);
