@@ -26,7 +26,7 @@ use crate::cli::support::cluster::{ClusterArgs, title_name};
 use crate::cli::support::output::{Failure, Report, date, table};
 use crate::cli::support::views::agenda::Agenda;
 use crate::cli::support::views::{checks, outage, problems};
-use torrens_client::health::{Check, MemberNames, exposed_keys};
+use torrens_client::health::{Check, MemberNames};
 use torrens_client::internal::{Problem, Procedures, Rank, Triage};
 use torrens_client::liars::Lie;
 use torrens_client::report::Misbehaviour;
@@ -112,7 +112,7 @@ impl Args {
         let (settings, mut agenda) = (settings.ok().flatten(), Agenda::default());
         checks.extend(departed.unwrap_or_default());
         if let Ok(procedures) = &procedures {
-            checks.extend(procedures.epoch.iter().flat_map(exposed_keys));
+            checks.extend_from_slice(&procedures.exposed);
             checks.iter_mut().for_each(|check| procedures.advise(check));
         }
         // The status matters most when reads fail, so it is shown without the quotas then.

@@ -19,6 +19,7 @@ pub use crate::directory::sharing::Resident;
 pub use crate::directory::strict_succession::strictly_after;
 pub use crate::governance::authorities::installation::{ChainContext, ChainInstallation, ChainOutcome};
 pub use crate::governance::authorities::retirement::PlannedRetirement;
+pub use crate::governance::epochs::report::{EpochReply, KeyOwner};
 pub use crate::governance::note::{Note, SignedNote, VerifiedNote};
 pub use crate::governance::objection::Objection;
 pub use crate::governance::quota::QuotaChange;

@@ -3,8 +3,8 @@
 //! Released clients look for the same phrases, so replicas must keep them while those clients are supported.
 
 use crate::operating::health::condition::Condition;
-use crate::operating::health::procedures::{CaGoal, Goal};
 use crate::report::health::Finding;
+use torrens_registry::internal::{EpochReply, KeyOwner};
 use torrens_zone::name::Name;
 
 const PHRASES: [(&str, Condition); 9] = [
@@ -32,17 +32,45 @@ pub(crate) fn complete_finding(mut finding: Finding) -> Finding {
     finding
 }
 
-/// The goal for an exposed key. Current replicas use these words too, because clients vote on them across releases.
-pub(crate) fn goal_for_exposed(key: &str) -> Option<Goal> {
-    let number = |prefix| key.strip_prefix(prefix)?.parse().ok();
-    let issuer = number("the key of issuer ").map(CaGoal::DistrustIssuer);
-    let zone = || Name::parse(key.strip_prefix("key ")?.split_once(" of ")?.1, None).ok().map(Goal::ZoneKey);
-    issuer.or_else(|| number("the key of root ").map(CaGoal::ReplaceRoot)).map(Goal::Ca).or_else(zone)
+/// Adds the owners of the keys, so that replies from two releases count as the same vote.
+pub(crate) fn complete_epoch(mut reply: EpochReply) -> EpochReply {
+    if reply.key_owners.is_empty() {
+        reply.key_owners = reply.report.keys.iter().map(|key| key_owner(&key.key)).collect();
+    }
+    reply
+}
+
+fn key_owner(key: &str) -> KeyOwner {
+    let number = |prefix: &str| key.strip_prefix(prefix)?.parse::<u32>().ok();
+    let zone = key.strip_prefix("key ").and_then(|rest| Name::parse(rest.split_once(" of ")?.1, None).ok());
+    KeyOwner { zone, issuer: number("the key of issuer "), root: number("the key of root ") }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn a_description_counts_only_if_the_owner_of_the_key_is_not_stated() {
+        let read = |body: &Value| complete_epoch(serde_json::from_value(body.clone()).unwrap());
+        for (key, owner) in [
+            ("the sealing key", json!({})),
+            ("key 7 of example.", json!({ "zone": "example." })),
+            ("the key of issuer 1", json!({ "issuer": 1 })),
+            ("the key of root 2", json!({ "root": 2 })),
+        ] {
+            let mut body = json!({
+                "epoch": 0, "structure": "", "members": [], "former": [], "stale_keys": [],
+                "keys": [{ "key": key, "exposed": true }],
+            });
+            let older = read(&body);
+            body["key_owners"] = json!([owner]);
+            assert_eq!(read(&body), older);
+            body["keys"][0]["key"] = "the key of root 9".into();
+            assert_eq!(read(&body).key_owners, older.key_owners);
+        }
+    }
 
     #[test]
     fn a_finding_about_a_root_is_equal_across_releases() {

@@ -1,6 +1,6 @@
 //! The proposals and reports about [epochs](torrens_state::epochs).
 
-mod report;
+pub(crate) mod report;
 #[cfg(test)]
 mod tests;
 

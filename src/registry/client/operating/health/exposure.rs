@@ -1,15 +1,13 @@
 //! Warns about keys that former members could use.
 
 use super::{Check, Level, Subject};
-use crate::connecting::older_replicas;
 use torrens_registry::governance::epochs::{EpochReport, KeyExposure};
 
 /// A warning for each exposed key that is still trusted.
 pub fn exposed_keys(report: &EpochReport) -> Vec<Check> {
     let warning = |KeyExposure { key, remedy, .. }: &KeyExposure| {
         let remedy = remedy.clone().unwrap_or_else(|| "see docs/membership.md".into());
-        let subject = Subject::new(key.strip_prefix("the ").unwrap_or(key), remedy);
-        Subject { goal: older_replicas::goal_for_exposed(key), ..subject }
+        Subject::new(key.strip_prefix("the ").unwrap_or(key), remedy)
             .result(Level::Warning, "is exposed: until it is replaced, the holders of its old shares can sign with it")
     };
     report.keys.iter().filter(|key| key.exposed).map(warning).collect()

@@ -13,13 +13,14 @@ use std::collections::BTreeMap;
 
 pub(crate) use self::ca::CaGoal;
 use self::ca::{Ca, Step};
-use super::{Check, Level, listed};
+use super::{Check, Level, exposed_keys, listed};
 use crate::connecting::older_replicas;
 use crate::report::proposals::ProposalReport;
 use crate::{Client, NotConfirmed, local_time};
 use torrens_core::committee::{Committee, ReplicaSet};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_registry::governance::epochs::EpochReport;
+use torrens_registry::internal::{EpochReply, KeyOwner};
 use torrens_registry::signing::keyring::report::KeysReport;
 use torrens_zone::name::Name;
 
@@ -29,6 +30,23 @@ pub(crate) enum Goal {
     Ca(CaGoal),
     /// The zone's key rollover has ended.
     ZoneKey(Name),
+}
+
+impl Goal {
+    fn of_exposed(owner: &KeyOwner) -> Option<Self> {
+        let ca = owner.issuer.map(CaGoal::DistrustIssuer).or(owner.root.map(CaGoal::ReplaceRoot));
+        ca.map(Self::Ca).or_else(|| owner.zone.clone().map(Self::ZoneKey))
+    }
+}
+
+/// Like [`exposed_keys`], with the goal of each warning.
+fn exposure_checks(EpochReply { report, key_owners }: &EpochReply) -> Vec<Check> {
+    let mut checks = exposed_keys(report);
+    let owners = report.keys.iter().zip(key_owners).filter(|(key, _)| key.exposed);
+    for (check, (_, owner)) in checks.iter_mut().zip(owners) {
+        check.subject.goal = Goal::of_exposed(owner);
+    }
+    checks
 }
 
 /// Something that waits for a person, although no check has failed.
@@ -43,6 +61,8 @@ pub struct Due {
 pub struct Procedures {
     pub proposals: Vec<ProposalReport>,
     pub epoch: Option<EpochReport>,
+    /// A warning for each exposed key.
+    pub exposed: Vec<Check>,
     committee: Committee,
     awaiting_backup: ReplicaSet,
     zones: Vec<KeysReport>,
@@ -55,9 +75,12 @@ impl Procedures {
     pub async fn read(client: &Client, version: u16) -> Result<Self, NotConfirmed> {
         // Causes are read before their effects, so that a change that applies meanwhile appears as one or the other.
         let proposals = client.proposals("").await?;
-        let (epoch, zones) = tokio::try_join!(client.epoch_report(), client.zone_keys(None))?;
+        let vote = |reply: EpochReply| Some(older_replicas::complete_epoch(reply));
+        let (epoch, zones) =
+            tokio::try_join!(client.read_if_supported("/v1/epoch".into(), vote), client.zone_keys(None))?;
         let committee = client.cluster().committee.clone();
-        let exposed = epoch.iter().flat_map(|it| &it.keys).filter(|key| key.exposed);
+        let exposed = epoch.as_ref().map(|agreed| exposure_checks(&agreed.body)).unwrap_or_default();
+        let epoch = epoch.map(|agreed| agreed.body.report);
         let (survey, set) = tokio::join!(client.survey(), client.best_authorities());
         let holders = survey.root_holders().unwrap_or_default();
         let ca = set.ok().map(|set| Ca {
@@ -65,14 +88,14 @@ impl Procedures {
             set: set.body,
             holders,
             members: committee.len(),
-            exposed: exposed.filter_map(|key| older_replicas::goal_for_exposed(&key.key)).collect(),
+            exposed: exposed.iter().filter_map(|check| check.subject.goal.clone()).collect(),
             supports_p256: EcdsaPublic::supports(&committee),
             is_changing_epoch: epoch.as_ref().is_some_and(|it| it.transition.is_some()),
             version,
             now: local_time(),
         });
         let awaiting_backup = survey.diagnoses().filter(|(_, it)| it.backup_pending).map(|(seat, _)| seat).collect();
-        Ok(Self { proposals, epoch, committee, awaiting_backup, zones: zones.unwrap_or_default(), ca })
+        Ok(Self { proposals, epoch, exposed, committee, awaiting_backup, zones: zones.unwrap_or_default(), ca })
     }
 
     /// Replaces the remedy of a check with the next step towards its goal.

@@ -125,7 +125,8 @@ impl Kind for EpochChange {
 }
 
 pub(super) fn note_exposure(snapshot: &Snapshot, exposure: &Exposure, replace_keys: bool, preview: &mut Preview) {
-    let (exposed, shared): (Vec<_>, Vec<_>) = keys_in_use(snapshot, exposure).into_iter().partition(|it| it.exposed);
+    let (exposed, shared): (Vec<_>, Vec<_>) =
+        keys_in_use(snapshot, exposure).into_iter().map(|(key, _)| key).partition(|it| it.exposed);
     if let Some(most) = shared.iter().filter_map(|key| key.former_holders).max() {
         let keys = shared.iter().map(|key| key.key.as_str()).collect::<Vec<_>>().join(", ");
         preview.note(format!("Too few former members (at most {most}) have shares from one epoch to use {keys}."));

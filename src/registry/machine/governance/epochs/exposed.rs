@@ -6,6 +6,7 @@ use crate::machine::{Executed, Machine, Snapshot};
 use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{AuthoritySet, Issuer, IssuerKey, IssuerStatus, RollIssuer};
 use torrens_registry::governance::epochs::{Epochal, Exposure, Held, KeyExposure, KeyRange};
+use torrens_registry::internal::KeyOwner;
 use torrens_registry::signing::keyring::KeyRing;
 use torrens_registry::signing::keys::KeyNumber;
 
@@ -63,21 +64,23 @@ impl Machine {
 }
 
 /// The keys that are still trusted and of which former members have shares under `exposure`.
-pub(crate) fn keys_in_use(snapshot: &Snapshot, exposure: &Exposure) -> Vec<KeyExposure> {
+pub(crate) fn keys_in_use(snapshot: &Snapshot, exposure: &Exposure) -> Vec<(KeyExposure, KeyOwner)> {
     let mut keys = Vec::new();
-    let mut add = |key: String, exposed: bool, holders: usize, remedy: &str| {
+    let mut add = |key: String, owner: KeyOwner, exposed: bool, holders: usize, remedy: &str| {
         let (former_holders, remedy) = ((!exposed).then_some(holders), exposed.then(|| remedy.to_owned()));
-        keys.extend((exposed || holders > 0).then_some(KeyExposure { key, exposed, former_holders, remedy }));
+        keys.extend((exposed || holders > 0).then_some((KeyExposure { key, exposed, former_holders, remedy }, owner)));
     };
-    let mut add_number =
-        |key, number, remedy| add(key, exposure.is_exposed(number), exposure.former_holders(number), remedy);
+    let mut add_number = |key, owner, number, remedy| {
+        add(key, owner, exposure.is_exposed(number), exposure.former_holders(number), remedy)
+    };
     for key in ["the state root key", "the sealing key"] {
-        add_number(key.into(), snapshot.epochs().head_key_number, "an epoch change replaces it");
+        add_number(key.into(), KeyOwner::default(), snapshot.epochs().head_key_number, "an epoch change replaces it");
     }
     for (apex, ring) in snapshot.key_rings() {
         for key in ring.key_set().key_signers {
             let remedy = "a rollover replaces it, which `torrens zone keys` shows";
-            add_number(format!("key {} of {apex}", key.tag), KeyNumber::from_label(&key.label), remedy);
+            let owner = KeyOwner { zone: Some(apex.clone()), ..KeyOwner::default() };
+            add_number(format!("key {} of {apex}", key.tag), owner, KeyNumber::from_label(&key.label), remedy);
         }
     }
     let set = snapshot.authorities();
@@ -89,7 +92,8 @@ pub(crate) fn keys_in_use(snapshot: &Snapshot, exposure: &Exposure) -> Vec<KeyEx
             IssuerStatus::Superseded | IssuerStatus::Retired => "revoke it with `torrens proposal new revoke-issuer`",
             _ => "have the root certify the next issuer with `torrens root sign`, then revoke this one",
         };
-        add_number(format!("the key of issuer {}", issuer.number), number_of(issuer), remedy);
+        let owner = KeyOwner { issuer: Some(issuer.number), ..KeyOwner::default() };
+        add_number(format!("the key of issuer {}", issuer.number), owner, number_of(issuer), remedy);
     }
     for root in set.trusted_roots().filter(|root| !set.is_outside(root.number)) {
         let groups = exposure.watched.iter().filter(|group| root.number < group.keys.next_offline_key);
@@ -101,6 +105,7 @@ pub(crate) fn keys_in_use(snapshot: &Snapshot, exposure: &Exposure) -> Vec<KeyEx
             "if those members held its shares, replace it, starting with `torrens root request DIR --new-root`";
         add(
             format!("the key of root {}", root.number),
+            KeyOwner { root: Some(root.number), ..KeyOwner::default() },
             suffice && exposure.is_offline_key_exposed(root.number),
             holders,
             remedy,

@@ -6,17 +6,25 @@ use torrens_core::committee::ReplicaId;
 use torrens_registry::governance::epochs::{
     EpochReport, Failure, FailureReport, MemberReport, Phase, Transition, TransitionReport,
 };
+use torrens_registry::internal::EpochReply;
 
 impl Snapshot {
     #[doc(hidden)]
     pub fn epoch_report(&self) -> EpochReport {
+        self.epoch_reply().report
+    }
+
+    /// Unstable: like [`Self::epoch_report`], with the owner of each key.
+    #[doc(hidden)]
+    pub fn epoch_reply(&self) -> EpochReply {
         let (configuration, epochs) = (self.configuration(), self.epochs());
         let latest = configuration.members.iter().filter_map(|member| member.key_entry).max();
         let stale = configuration.members.iter().filter(|member| match epochs.rotation.kept_keys {
             Some(kept) => kept.contains(member.peer_id),
             None => member.key_entry != latest,
         });
-        EpochReport {
+        let (keys, key_owners) = keys_in_use(self, &epochs.exposure).into_iter().unzip();
+        let report = EpochReport {
             epoch: configuration.epoch,
             structure: self.rules.committee().to_string(),
             members: self.member_reports(configuration.members.iter().map(|member| member.peer_id)),
@@ -26,8 +34,9 @@ impl Snapshot {
             failure: epochs.failure.as_ref().map(|failure| self.failure_report(failure)),
             refresh_interval: epochs.refresh_interval,
             next_refresh: epochs.next_refresh(),
-            keys: keys_in_use(self, &epochs.exposure),
-        }
+            keys,
+        };
+        EpochReply { report, key_owners }
     }
 
     fn member_reports(&self, peer_ids: impl Iterator<Item = ReplicaId>) -> Vec<MemberReport> {

@@ -5,6 +5,25 @@ use serde::{Deserialize, Serialize};
 use crate::governance::Member;
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+
+/// The body of `/v1/epoch`. The released types in it cannot gain fields.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct EpochReply {
+    #[serde(flatten)]
+    pub report: EpochReport,
+    /// One for each of [`EpochReport::keys`]. Older replicas omit it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_owners: Vec<KeyOwner>,
+}
+
+/// What a key belongs to. At most one field is set. Unlike an enum, this stays readable if a release adds a kind.
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+pub struct KeyOwner {
+    pub zone: Option<Name>,
+    pub issuer: Option<u32>,
+    pub root: Option<u32>,
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct EpochReport {

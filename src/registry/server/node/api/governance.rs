@@ -11,7 +11,7 @@
 //! GET /v1/configuration                        Answer<ConfigurationReport>
 //! GET /v1/configuration/proof                  DatedProof
 //! GET /v1/recoveries/proof                     ConfigurationProof, for the row with the recovery decisions
-//! GET /v1/epoch                                Answer<EpochReport>
+//! GET /v1/epoch                                Answer<EpochReply>
 //! ```
 //!
 //! The router also has the routes for newcomers, from `origin.rs` and `newcomer.rs`.
@@ -53,8 +53,8 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::Table;
 use torrens_machine::machine::Snapshot;
-use torrens_registry::governance::epochs::EpochReport;
 use torrens_registry::governance::{HISTORY_PREFIX, Record, Subject, history_key};
+use torrens_registry::internal::EpochReply;
 use torrens_registry::protocol::head::SignedHead;
 use torrens_store::Read;
 
@@ -176,8 +176,8 @@ async fn safeguards(State(api): State<Arc<Api>>) -> Json<Answer<SafeguardsReport
     Json(api.answer(|snapshot| SafeguardsReport::new(&snapshot.directory)))
 }
 
-async fn epoch(State(api): State<Arc<Api>>) -> Json<Answer<EpochReport>> {
-    Json(api.answer(Snapshot::epoch_report))
+async fn epoch(State(api): State<Arc<Api>>) -> Json<Answer<EpochReply>> {
+    Json(api.answer(Snapshot::epoch_reply))
 }
 
 async fn configuration(State(api): State<Arc<Api>>) -> Json<Answer<ConfigurationReport>> {

@@ -125,8 +125,8 @@ fn the_advice_repairs_every_combination_of_faults_in_any_order() {
         let mut rest = case;
         let mut pick = |count: usize| (rest % count, rest /= count).0;
         let mut ca = founded([0, 100, 5000][pick(3)], [0, 100, 3000][pick(3)], [1, 2, 3, 4][pick(4)]);
-        ca.exposed.extend(older_replicas::goal_for_exposed("the key of root 0").filter(|_| pick(2) == 1));
-        ca.exposed.extend(older_replicas::goal_for_exposed("the key of issuer 0").filter(|_| pick(2) == 1));
+        ca.exposed.extend((pick(2) == 1).then_some(Goal::Ca(CaGoal::ReplaceRoot(0))));
+        ca.exposed.extend((pick(2) == 1).then_some(Goal::Ca(CaGoal::DistrustIssuer(0))));
         for step in [Step::RevokeIssuer(0), Step::RollIssuer] {
             if pick(2) == 1 && ca.set.roots[0].can_certify(NOW) {
                 take(&mut ca, step);
@@ -192,6 +192,7 @@ fn only_a_pending_proposal_for_the_same_thing_replaces_a_remedy() {
             proposals,
             epoch: None,
             committee,
+            exposed: Vec::new(),
             awaiting_backup: ReplicaSet::EMPTY,
             zones: Vec::new(),
             ca: None,
@@ -213,6 +214,7 @@ fn routine_checks_of_copies_wait_for_an_epoch_change() {
             proposals: Vec::new(),
             epoch: serde_json::from_value(epoch).unwrap(),
             committee: Committee::new(4).unwrap(),
+            exposed: Vec::new(),
             awaiting_backup: ReplicaSet::EMPTY,
             zones: Vec::new(),
             ca: None,
