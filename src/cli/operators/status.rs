@@ -128,8 +128,7 @@ impl Args {
             #[cfg(feature = "server")]
             sections.extend(self.replica.section(client, settings, &mut agenda).await);
         }
-        let of_sections = sections.iter().flat_map(|section| section.troubles.clone());
-        found.extend(of_sections.map(|trouble| Problem::ranked(Rank::Warning, trouble)));
+        found.extend(sections.iter().flat_map(|section| section.troubles.clone()));
         found.extend(unread.map(|error| Problem::ranked(Rank::Symptom, sections::incomplete(&error))));
         if let Some(moved) = agenda.moved.take() {
             problems::explain_by_move(&mut found, moved);

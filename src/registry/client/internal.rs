@@ -8,7 +8,7 @@ pub use crate::connecting::proxy::Proxy;
 pub use crate::connecting::recoveries::decisions_key;
 pub use crate::operating::health::condition::{Condition, Outage};
 pub use crate::operating::health::problem::{Problem, Rank, Triage};
-pub use crate::operating::health::procedures::{Due, Procedures};
+pub use crate::operating::health::procedures::{Due, Intent, Procedures, Target};
 pub use crate::operating::safeguards::SafeguardsReport;
 pub use crate::owning::access_state::{AccessState, BlockedKeyLine, PageWithTargets, PendingProtection};
 pub use crate::owning::key_titles::{KeyPage, Role, TitleSummary};

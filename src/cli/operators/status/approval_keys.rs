@@ -6,6 +6,7 @@ use super::sections::Section;
 use crate::cli::support::output::{date, table};
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::MemberNames;
+use torrens_client::internal::{Intent, Problem};
 use torrens_client::report::proposals::{ConfigurationReport, MemberReport};
 use torrens_core::committee::ReplicaId;
 
@@ -28,6 +29,7 @@ pub(super) fn section(ConfigurationReport { members, .. }: &ConfigurationReport,
         true => format!("\nApproval keys:\n{}", table(["member", "last signed"], members.iter().map(row))),
         false => String::new(),
     };
-    let troubles = members.iter().filter(|member| is_pending(member)).map(trouble).collect();
+    let warning = |member: &MemberReport| Problem::warning(trouble(member), Some(Intent::propose("approval-key")));
+    let troubles = members.iter().filter(|member| is_pending(member)).map(warning).collect();
     Section { key: "approval_keys", json: members.iter().map(object).collect(), text, troubles }
 }

@@ -19,7 +19,7 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client) -> anyhow::R
     }
     if has_just_left && !client.has_signed_in(configuration.epoch).await {
         let action = format!("keep it running until epoch {} has signed a state root", configuration.epoch);
-        return Ok(vec![Task { what: "this replica is leaving the cluster".into(), action }]);
+        return Ok(vec![Task::new("this replica is leaving the cluster".into(), action)]);
     }
     Ok(vec![
         Task {
@@ -30,11 +30,13 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client) -> anyhow::R
                 keys.join("secrets.key").display(),
                 dir.display()
             ),
+            intent: None,
         },
         // The cluster cannot see whether the members have tested their new shares.
         Task {
             what: "the members may still need your root share, if you hold one".into(),
             action: "erase every copy of it only after they confirm that the root was reshared or replaced".into(),
+            intent: None,
         },
     ])
 }

@@ -14,6 +14,7 @@ use crate::cli::support::packaged;
 use crate::cli::support::views::agenda::{Agenda, Task};
 use crate::limits::SHARE_REFRESH_AGE;
 use torrens_client::diagnosis::Trouble;
+use torrens_client::internal::{Intent, Problem};
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_client::shell::shell_word;
 use torrens_client::{Client, Cluster};
@@ -47,7 +48,12 @@ impl Args {
         read(&dir, client, settings, agenda).await.unwrap_or_else(|error| {
             let what = format!("what waits for this operator is unknown: {error:#}");
             let trouble = Trouble { replica: None, what, remedy: "run `torrens operator recover` as root".into() };
-            Some(Section { key: KEY, json: Value::Null, text: String::new(), troubles: vec![trouble] })
+            Some(Section {
+                key: KEY,
+                json: Value::Null,
+                text: String::new(),
+                troubles: vec![Problem::warning(trouble, None)],
+            })
         })
     }
 }
@@ -96,15 +102,20 @@ async fn read(
             Some(_) => format!("keep or mirror the backups elsewhere, and {action}"),
             None => format!("correct that, and {action}"),
         };
+        // A new share passes its check only after the resharing is recorded.
+        let intent = matches!(item, Item::RootShare(_)).then(|| Intent::propose("root-reshared"));
         if let Some(failure) = failure {
-            troubles.push(Trouble { replica, what: format!("needs attention: {failure}"), remedy });
+            let what = format!("needs attention: {failure}");
+            troubles.push(Problem::warning(Trouble { replica, what, remedy }, intent));
         } else if let Some(risk) = risk {
             let what = format!("has no backup that would survive the loss of its disk: {risk}");
-            troubles.push(Trouble { replica, what, remedy });
+            troubles.push(Problem::warning(Trouble { replica, what, remedy }, intent));
         } else if standing.is_due(local_time()) {
             let is_stale = *item == Item::KeyCopy && standing.proved.is_some() && standing.until.is_none();
             let state = if is_stale { "has superseded shares" } else { "is due for a check" };
-            agenda.tasks.push(Task { what: format!("your {item} {state}"), action });
+            let checks_copy = matches!(item, Item::KeyCopy | Item::Backup) && operator.renewal(*item).is_none();
+            let intent = checks_copy.then_some(Intent::CheckCopy).or(intent);
+            agenda.tasks.push(Task { what: format!("your {item} {state}"), action, intent });
         }
     }
     let published = client.cluster().replicas.get(usize::from(operator.member.id));
@@ -117,7 +128,8 @@ async fn read(
     if let Some(made) = operator.shares_made().filter(|made| made.later_by(SHARE_REFRESH_AGE.as_secs()) < local_time())
     {
         let what = format!("the key shares date from {}, so all break-ins since then add up", date(made));
-        agenda.tasks.push(Task { what, action: "any operator runs `torrens proposal new refresh`".into() });
+        let action = "any operator runs `torrens proposal new refresh`".into();
+        agenda.tasks.push(Task { what, action, intent: Some(Intent::propose("refresh")) });
     }
     let next = standings.iter().filter_map(|it| it.until).filter(|until| *until > local_time()).min();
     agenda.add(next, "`torrens operator check` is due");

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::MemberNames;
+use torrens_client::internal::Problem;
 use torrens_client::{Client, NotConfirmed};
 
 pub(super) struct Section {
@@ -12,7 +13,7 @@ pub(super) struct Section {
     pub json: Value,
     /// Empty, or a blank line followed by whole lines.
     pub text: String,
-    pub troubles: Vec<Trouble>,
+    pub troubles: Vec<Problem>,
 }
 
 /// `None` if the cluster has nothing to report in a section.

@@ -8,7 +8,7 @@ use super::problems::sentence;
 use crate::cli::local_time;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::{Check, Survey};
-use torrens_client::internal::{Due, Problem, Procedures, Rank};
+use torrens_client::internal::{Due, Intent, Problem, Procedures, Rank};
 use torrens_client::limits::DEADLINES_SHOWN;
 use torrens_client::report::proposals::ProposalReport;
 use torrens_core::crypto::digest::Digest;
@@ -31,6 +31,14 @@ pub(crate) struct Agenda {
 pub(crate) struct Task {
     pub what: String,
     pub action: String,
+    #[serde(skip)]
+    pub intent: Option<Intent>,
+}
+
+impl Task {
+    pub fn new(what: String, action: String) -> Self {
+        Self { what, action, intent: None }
+    }
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -52,17 +60,17 @@ impl Agenda {
 
     /// Adds the next step of each procedure, unless it is a problem's remedy, and removes advice that is already followed.
     pub fn add_procedures(&mut self, procedures: &Procedures, problems: &mut [Problem]) {
-        for Due { what, action } in procedures.due() {
+        for Due { what, action, intent } in procedures.due() {
             let is_listed = problems.iter().any(|problem| problem.trouble.remedy == action)
                 || self.tasks.iter().any(|task| task.action == action);
-            self.tasks.extend((!is_listed).then_some(Task { what, action }));
+            self.tasks.extend((!is_listed).then_some(Task { what, action, intent }));
         }
-        problems.iter_mut().for_each(|problem| procedures.defer(&mut problem.trouble.remedy));
-        self.tasks.iter_mut().for_each(|task| procedures.defer(&mut task.action));
+        problems.iter_mut().for_each(|problem| procedures.defer(problem.intent.as_ref(), &mut problem.trouble.remedy));
+        self.tasks.iter_mut().for_each(|task| procedures.defer(task.intent.as_ref(), &mut task.action));
         procedures.proposals.iter().for_each(|proposal| self.add_proposal(proposal, procedures));
         if let Some(members) = procedures.pending_backups() {
             let action = format!("wait for the automatic backup of {members}");
-            self.others.push(Task { what: "a new backup is under way".into(), action });
+            self.others.push(Task::new("a new backup is under way".into(), action));
         }
         let Some(epoch) = &procedures.epoch else { return };
         self.add(epoch.next_refresh, "shares are refreshed, which makes all backups obsolete");
@@ -73,7 +81,7 @@ impl Agenda {
                 true => "wait for the replicas to complete it".into(),
                 false => format!("wait for {}, whose operators must have their replicas running", awaited.join(", ")),
             };
-            self.others.push(Task { what: "an epoch change is in progress".into(), action });
+            self.others.push(Task::new("an epoch change is in progress".into(), action));
         }
     }
 
@@ -85,9 +93,9 @@ impl Agenda {
         }
         let (what, action) = (format!("{name} awaits approval"), procedures.review(proposal));
         match self.own_reviews.as_ref().map(|own| own.contains(&proposal.id)) {
-            None => self.tasks.insert(0, Task { what, action }),
-            Some(true) => self.tasks.insert(0, Task { what, action: "run `torrens proposal review`".into() }),
-            Some(false) => self.others.push(Task { what: format!("{name} needs more approvals"), action }),
+            None => self.tasks.insert(0, Task::new(what, action)),
+            Some(true) => self.tasks.insert(0, Task::new(what, "run `torrens proposal review`".into())),
+            Some(false) => self.others.push(Task::new(format!("{name} needs more approvals"), action)),
         }
     }
 
@@ -107,7 +115,7 @@ impl Agenda {
     }
 
     pub fn text(&self) -> String {
-        let task = |Task { what, action }: &Task| format!("  {} {}\n", sentence(what), sentence(action));
+        let task = |Task { what, action, .. }: &Task| format!("  {} {}\n", sentence(what), sentence(action));
         let deadline = |Deadline { at, what }: &Deadline| format!("  {at}  {what}\n");
         let list = |heading: &str, lines: String| if lines.is_empty() { lines } else { format!("{heading}:\n{lines}") };
         let heading = if self.own_reviews.is_some() { "Waiting for you" } else { "Waiting for the operators" };

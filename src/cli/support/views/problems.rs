@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::agenda::Agenda;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::{Check, MemberNames, Survey};
-use torrens_client::internal::{Problem, Rank, Triage};
+use torrens_client::internal::{Intent, Problem, Rank, Target, Triage};
 
 /// Whether each replica with this result also gives it as its reason for not being ready, which is listed already.
 pub(crate) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
@@ -16,10 +16,9 @@ pub(crate) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
 
 /// Makes a member's move the cause of its other problems, and of the failed links to it.
 pub(crate) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {
-    if moved.replica.is_none() {
-        return;
-    }
-    let cause = Problem::ranked(Rank::Replica, moved);
+    let Some(seat) = moved.replica else { return };
+    let intent = Some(Intent::propose_for("member", Target::Member(seat)));
+    let cause = Problem { intent, ..Problem::ranked(Rank::Replica, moved) };
     for problem in problems.iter_mut().filter(|problem| problem.rank > Rank::Time) {
         if problem.replicas == cause.replicas || problem.unlinked == cause.replicas {
             (problem.rank, problem.replicas) = (Rank::Symptom, cause.replicas);

@@ -19,15 +19,27 @@ const PHRASES: [(&str, Condition); 9] = [
     ("--skip-startup-check", Condition::RolledBack),
 ];
 
+/// The commands in the remedies of findings, each with the kind of proposal that it leads to.
+const COMMANDS: [(&str, &str); 4] = [
+    ("proposal new confirm-ds", "confirm-ds"),
+    ("proposal new refresh", "refresh"),
+    ("proposal new root-reshared", "root-reshared"),
+    ("root request DIR --new-root", "add-root"),
+];
+
 /// Classifies a replica's reason for not being ready.
 pub(crate) fn condition(reason: &str) -> Condition {
     PHRASES.iter().find(|(phrase, _)| reason.contains(phrase)).map_or(Condition::Starting, |(_, condition)| *condition)
 }
 
-/// Adds the root's number, so that the same finding from two releases compares equal.
+/// Adds the root's number and the kind of proposal, so that the same finding from two releases compares equal.
 pub(crate) fn complete_finding(mut finding: Finding) -> Finding {
     if finding.kind == "root-holders" && finding.root.is_none() {
         finding.root = finding.subject.rsplit(' ').next().and_then(|number| number.parse().ok());
+    }
+    if finding.proposal.is_none() {
+        let found = COMMANDS.into_iter().find(|(command, _)| finding.remedy.contains(command));
+        finding.proposal = found.map(|(_, kind)| kind.to_owned());
     }
     finding
 }
@@ -74,8 +86,9 @@ mod tests {
 
     #[test]
     fn a_finding_about_a_root_is_equal_across_releases() {
-        let older = Finding::new("root-holders", "key of root 2", "has too few holders", "reshare it");
-        let newer = Finding { root: Some(2), ..older.clone() };
+        let older =
+            Finding::new("root-holders", "key of root 2", "has too few holders", "proposal new root-reshared 2");
+        let newer = Finding { root: Some(2), proposal: Some("root-reshared".into()), ..older.clone() };
         assert_eq!(complete_finding(older), newer);
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use crate::limits::{BEHIND_COMMITS, CLOCKS_DIFFER_MS, DISK_NEARLY_FULL, RECENT_ROUNDS, SIGNATURES_END_SOON_MS};
 use crate::operating::health::condition::{Condition, Outage};
 use crate::operating::health::problem::{Problem, Rank};
+use crate::operating::health::procedures::Intent;
 use crate::operating::health::{Survey, listed};
 use crate::{Cluster, ReplicaWord, Status};
 use torrens_core::committee::{ReplicaId, ReplicaSet};
@@ -291,7 +292,8 @@ impl Diagnosis<'_> {
                 true => "activate it with `torrens proposal new upgrade`",
                 false => "each operator runs `torrens operator approve`, then one runs `torrens network upgrade`",
             };
-            self.report(Rank::Warning, None, what, remedy);
+            let intent = (in_force >= WITH_PROPOSALS).then(|| Intent::propose("upgrade"));
+            self.found.push(Problem { intent, ..Problem::new(Rank::Warning, None, what, remedy) });
         }
     }
 }

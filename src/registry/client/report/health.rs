@@ -101,6 +101,10 @@ pub struct Finding {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub root: Option<u32>,
+    /// Unstable: the kind of proposal that the remedy leads to, if any.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
     /// Whether it concerns only this replica. Otherwise clients need f + 1 replicas to report it.
     pub local: bool,
     /// Whether clients are affected already.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::listed;
 use super::problem::{Problem, Rank};
+use super::procedures::Intent;
 use crate::connecting::older_replicas;
 use crate::report::health::Diagnosis;
 use torrens_core::committee::{Committee, ReplicaId, ReplicaSet};
@@ -74,6 +75,11 @@ impl Condition {
 
     pub(super) fn rank(self) -> Rank {
         if matches!(self, Self::Starting | Self::RolledBack) { Rank::Starting } else { Rank::Replica }
+    }
+
+    /// What [`Self::remedy`] asks for.
+    pub(super) fn intent(self) -> Option<Intent> {
+        (self == Self::Rejoining).then(|| Intent::propose("rejoin"))
     }
 
     /// What to do while the other members form a quorum.

@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::http::Uri;
 
+use super::procedures::{Intent, Target};
 use super::{Check, Level, Subject};
 use crate::connecting::cluster::Zone;
 use crate::limits::MAX_HISTORY_PAGES_SEARCHED;
@@ -156,12 +157,10 @@ impl Client {
         };
         let names = settings.member_names.clone().unwrap_or_default();
         let removes_members = matches!(change, Some(Change::Epoch(_)));
-        let mut warn = |subject: String, detail: String, host: &str, remedy: String| {
-            let remedy =
-                if removes_members { Some(remedy) } else { self.remedy_for_host(&names, host, change, remedy) };
-            checks.extend(
-                remedy.map(|it| Subject::new(subject, it).result(Level::Warning, format!("{detail}, {place}"))),
-            );
+        let mut warn = |subject: Subject, detail: String, host: &str| {
+            let subject =
+                if removes_members { Some(subject) } else { self.remedy_for_host(&names, host, change, subject) };
+            checks.extend(subject.map(|it| it.result(Level::Warning, format!("{detail}, {place}"))));
         };
         for url in settings.crl_urls.iter().filter(|_| !(removes_members && names.crl_urls_follow)) {
             let Some((host, port)) =
@@ -173,13 +172,16 @@ impl Client {
             let is_replaced =
                 change.is_some() && names.crl_urls_follow && gone.apis.contains(&canonical_address(&address));
             if !is_replaced && gone.contains(&address, &self.resolve(&host).await) {
-                let remedy = if settings.member_names.is_some() && names.unknown.is_empty() && !names.crl_urls_follow {
+                let can_follow = settings.member_names.is_some() && names.unknown.is_empty() && !names.crl_urls_follow;
+                let remedy = if can_follow {
                     "any operator runs `torrens proposal new member-names --follow-crl-urls`"
                 } else {
                     "replace the URL with `torrens proposal new crl-urls`, and keep it working until the certificates \
                      that name it have expired"
                 };
-                warn(format!("CRL URL {url}"), format!("in new certificates leads to {address}"), &host, remedy.into());
+                let intent = Intent::propose(if can_follow { "member-names" } else { "crl-urls" });
+                let subject = Subject::new(format!("CRL URL {url}"), remedy).with_intent(Some(intent));
+                warn(subject, format!("in new certificates leads to {address}"), &host);
             }
         }
         for zone in self.cluster.zones.iter().filter(|_| !gone.hosts.is_empty()) {
@@ -195,7 +197,8 @@ impl Client {
                 }
                 let mut records = settings.zones.iter().filter(|it| it.zone == *apex).flat_map(|it| &it.records);
                 let is_server = |record: &String| record.split_whitespace().rev().take(2).eq([server.as_str(), "NS"]);
-                let remedy = if has_titles && !records.any(is_server) {
+                let is_removed = has_titles && !records.any(is_server);
+                let remedy: String = if is_removed {
                     "wait for the next zone version, which no longer has it".into()
                 } else if has_titles && servers.len() > 1 && gone.contains(&address, &[]) {
                     format!(
@@ -210,23 +213,25 @@ impl Client {
                 };
                 resolved.retain(|ip| gone.hosts.contains(ip));
                 let target = if resolved.is_empty() { "a host".into() } else { resolved.join(", ") };
-                warn(format!("NS record {server} of {apex}"), format!("leads to {target}"), server, remedy);
+                let intent = (!is_removed).then(|| Intent::propose_for("apex", Target::Zone(apex.clone())));
+                let subject = Subject::new(format!("NS record {server} of {apex}"), remedy).with_intent(intent);
+                warn(subject, format!("leads to {target}"), server);
             }
         }
         checks
     }
 
-    /// Replaces `remedy` if `host` is a member's, whose address has to change instead. Returns `None` if the cluster does
+    /// Replaces the remedy if `host` is a member's, whose address has to change instead. Returns `None` if the cluster does
     /// that, or if [`Self::host_checks`] reports it.
     fn remedy_for_host(
         &self,
         names: &NamesReport,
         host: &str,
         change: Option<&Change>,
-        remedy: String,
-    ) -> Option<String> {
+        subject: Subject,
+    ) -> Option<Subject> {
         let name = member_names::host_of(host);
-        let Some(host) = names.hosts.iter().find(|it| Some(&it.name) == name.as_ref()) else { return Some(remedy) };
+        let Some(host) = names.hosts.iter().find(|it| Some(&it.name) == name.as_ref()) else { return Some(subject) };
         match (host.control, change) {
             (Control::Owner, None) => {
                 let members = names.hosts.iter().filter(|other| other.name == host.name);
@@ -234,9 +239,10 @@ impl Client {
                     members.filter_map(|it| Some(self.cluster.replicas.get(usize::from(it.seat?))?.dns.ip()));
                 let record = |ip: IpAddr| format!(" '{} {} {ip}'", host.name, if ip.is_ipv4() { "A" } else { "AAAA" });
                 let (title, records) = (host.label.to_host(), addresses.map(record).collect::<String>());
-                Some(format!("the owner of {title} runs `torrens title set {title} --key FILE{records}`"))
+                let remedy = format!("the owner of {title} runs `torrens title set {title} --key FILE{records}`");
+                Some(Subject::new(subject.name, remedy))
             }
-            (Control::Cluster, None) if host.missing_address.is_none() => Some(remedy),
+            (Control::Cluster, None) if host.missing_address.is_none() => Some(subject),
             _ => None,
         }
     }

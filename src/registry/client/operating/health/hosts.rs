@@ -1,9 +1,11 @@
 //! Finds the next step for each member's host name, and for each delegation that a change of members has outdated.
 
+use super::procedures::{Intent, Target};
 use super::{Check, Level, Subject};
 use crate::report::TitleReport;
 use crate::report::protection::in_words;
 use crate::{Client, NotConfirmed, local_time};
+use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::internal::member_names::{Control, HostReport, NamesReport, host_of};
@@ -17,7 +19,8 @@ impl Client {
             };
             let (seat, dns, api) = (replica.id.0, replica.dns, &replica.api);
             let remedy = format!("any operator runs `torrens proposal new member {seat} --dns {dns} --http {api}`");
-            let subject = Subject::new(format!("host {} of {}", host.to_host(), replica.id), remedy);
+            let subject = Subject::new(format!("host {} of {}", host.to_host(), replica.id), remedy)
+                .with_intent(Some(Intent::propose_for("member", Target::Member(replica.id))));
             checks.push(subject.result(Level::Warning, "is not reserved, because the cluster has no record of it"));
         }
         for host in &names.hosts {
@@ -49,7 +52,8 @@ fn check_host(host: &HostReport, release: Option<Timestamp>, now: Timestamp) -> 
     let (seat, name, title) = (host.seat?, &host.name, host.label.to_host());
     let rename =
         format!("any operator runs `torrens proposal new member {seat} --http HOST:PORT`, with an unused host name");
-    let (detail, remedy) = match host.control {
+    let change_member = Some(Intent::propose_for("member", Target::Member(ReplicaId(seat))));
+    let (detail, remedy, intent) = match host.control {
         Control::AwaitsHandOver => {
             let remedy = match release {
                 None => format!("the owner of {title} runs `torrens title hand-over {title} --key FILE`"),
@@ -57,21 +61,28 @@ fn check_host(host: &HostReport, release: Option<Timestamp>, now: Timestamp) -> 
                 Some(_) => format!("the owner of {title} runs `torrens title complete {title} --key FILE`"),
             };
             let missing = host.missing_address.map(|it| format!(", and lacks the address {it}")).unwrap_or_default();
-            (format!("is in a title, so it does not follow the member list{missing}"), remedy)
+            (format!("is in a title, so it does not follow the member list{missing}"), remedy, None)
         }
         Control::Cluster => {
             let (address, zone) = (host.missing_address?, host.label.parent()?);
             let rtype = if address.is_ipv4() { "A" } else { "AAAA" };
             let remedy = format!("any operator runs `torrens proposal new apex {zone} '{name} {rtype} {address}'`");
-            (format!("lacks the member's address {address}"), remedy)
+            (
+                format!("lacks the member's address {address}"),
+                remedy,
+                Some(Intent::propose_for("apex", Target::Zone(zone))),
+            )
         }
-        Control::Unavailable => {
-            (format!("is reserved or used by another server, and lacks the address {}", host.missing_address?), rename)
-        }
+        Control::Unavailable => (
+            format!("is reserved or used by another server, and lacks the address {}", host.missing_address?),
+            rename,
+            change_member,
+        ),
         Control::Lapsed => {
-            (format!("gets no certificate, because the title {title} ended without a hand-over"), rename)
+            (format!("gets no certificate, because the title {title} ended without a hand-over"), rename, change_member)
         }
         _ => return None,
     };
-    Some(Subject::new(format!("host {} of replica-{seat}", name.to_host()), remedy).result(Level::Warning, detail))
+    let subject = Subject::new(format!("host {} of replica-{seat}", name.to_host()), remedy);
+    Some(subject.with_intent(intent).result(Level::Warning, detail))
 }

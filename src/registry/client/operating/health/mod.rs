@@ -33,7 +33,7 @@ pub use self::dnssec::{dns_refusal, no_dns_answer};
 pub use self::exposure::exposed_keys;
 pub use self::names::MemberNames;
 use self::problem::{Problem, Rank};
-use self::procedures::Goal;
+use self::procedures::{Goal, Intent};
 pub use self::survey::Survey;
 use super::diagnosis::Trouble;
 use crate::connecting::transport::Transport;
@@ -77,6 +77,7 @@ pub struct Subject {
     rank: Option<Rank>,
     /// If the remedy is a procedure, [`procedures`] replaces it with the next step towards this goal.
     goal: Option<Goal>,
+    intent: Option<Intent>,
     is_active_crl: bool,
 }
 
@@ -94,7 +95,7 @@ pub struct Check {
 
 impl Subject {
     fn new(name: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> Self {
-        Self { name: name.into(), remedy: remedy.into(), rank: None, goal: None, is_active_crl: false }
+        Self { name: name.into(), remedy: remedy.into(), rank: None, goal: None, intent: None, is_active_crl: false }
     }
 
     /// Unstable: whether this is the CRL of the active issuer.
@@ -105,6 +106,10 @@ impl Subject {
 
     fn ranked(self, rank: Rank) -> Self {
         Self { rank: Some(rank), ..self }
+    }
+
+    fn with_intent(self, intent: Option<Intent>) -> Self {
+        Self { intent, ..self }
     }
 
     fn result(self, level: Level, detail: impl Into<String>) -> Check {
@@ -163,6 +168,7 @@ impl Check {
         let by_level = if self.level == Level::Failed { Rank::Fault } else { Rank::Warning };
         Some(Problem {
             replicas: self.replicas,
+            intent: self.subject.intent.clone(),
             ..Problem::ranked(self.subject.rank.unwrap_or(by_level), self.trouble()?)
         })
     }

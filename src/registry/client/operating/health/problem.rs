@@ -1,5 +1,6 @@
 //! Puts causes before their consequences.
 
+use super::procedures::Intent;
 use crate::operating::diagnosis::Trouble;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 
@@ -31,6 +32,7 @@ pub struct Problem {
     /// The peers to which the replica has no link, if that is the problem.
     pub unlinked: ReplicaSet,
     pub trouble: Trouble,
+    pub intent: Option<Intent>,
 }
 
 impl Problem {
@@ -39,7 +41,17 @@ impl Problem {
     }
 
     pub fn ranked(rank: Rank, trouble: Trouble) -> Self {
-        Self { rank, replicas: trouble.replica.into_iter().collect(), unlinked: ReplicaSet::EMPTY, trouble }
+        Self {
+            rank,
+            replicas: trouble.replica.into_iter().collect(),
+            unlinked: ReplicaSet::EMPTY,
+            trouble,
+            intent: None,
+        }
+    }
+
+    pub fn warning(trouble: Trouble, intent: Option<Intent>) -> Self {
+        Self { intent, ..Self::ranked(Rank::Warning, trouble) }
     }
 }
 

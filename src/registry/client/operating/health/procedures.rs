@@ -13,11 +13,14 @@ use std::collections::BTreeMap;
 
 pub(crate) use self::ca::CaGoal;
 use self::ca::{Ca, Step};
+use self::instructions::{for_zone, needs_parent, zone_intent};
+pub use self::proposals::{Intent, Target};
 use super::{Check, Level, exposed_keys, listed};
 use crate::connecting::older_replicas;
 use crate::report::proposals::ProposalReport;
 use crate::{Client, NotConfirmed, local_time};
 use torrens_core::committee::{Committee, ReplicaSet};
+use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_registry::governance::epochs::EpochReport;
 use torrens_registry::internal::{EpochReply, KeyOwner};
@@ -45,6 +48,9 @@ fn exposure_checks(EpochReply { report, key_owners }: &EpochReply) -> Vec<Check>
     let owners = report.keys.iter().zip(key_owners).filter(|(key, _)| key.exposed);
     for (check, (_, owner)) in checks.iter_mut().zip(owners) {
         check.subject.goal = Goal::of_exposed(owner);
+        // The replicas' remedy remains if the CA's certificates are invalid.
+        let revoke = owner.issuer.map(|issuer| Intent::propose_for("revoke-issuer", Target::Issuer(issuer)));
+        check.subject.intent = revoke.or_else(|| owner.root.map(|_| Intent::propose("add-root")));
     }
     checks
 }
@@ -55,6 +61,7 @@ pub struct Due {
     pub what: String,
     /// The next step, which starts with who takes it.
     pub action: String,
+    pub intent: Option<Intent>,
 }
 
 /// The state from which the next steps follow.
@@ -63,6 +70,8 @@ pub struct Procedures {
     pub epoch: Option<EpochReport>,
     /// A warning for each exposed key.
     pub exposed: Vec<Check>,
+    /// By proposal id.
+    targets: BTreeMap<Digest, Target>,
     committee: Committee,
     awaiting_backup: ReplicaSet,
     zones: Vec<KeysReport>,
@@ -75,6 +84,7 @@ impl Procedures {
     pub async fn read(client: &Client, version: u16) -> Result<Self, NotConfirmed> {
         // Causes are read before their effects, so that a change that applies meanwhile appears as one or the other.
         let proposals = client.proposals("").await?;
+        let targets = proposals::targets(client, &proposals).await?;
         let vote = |reply: EpochReply| Some(older_replicas::complete_epoch(reply));
         let (epoch, zones) =
             tokio::try_join!(client.read_if_supported("/v1/epoch".into(), vote), client.zone_keys(None))?;
@@ -95,7 +105,16 @@ impl Procedures {
             now: local_time(),
         });
         let awaiting_backup = survey.diagnoses().filter(|(_, it)| it.backup_pending).map(|(seat, _)| seat).collect();
-        Ok(Self { proposals, epoch, exposed, committee, awaiting_backup, zones: zones.unwrap_or_default(), ca })
+        Ok(Self {
+            proposals,
+            epoch,
+            exposed,
+            targets,
+            committee,
+            awaiting_backup,
+            zones: zones.unwrap_or_default(),
+            ca,
+        })
     }
 
     /// Replaces the remedy of a check with the next step towards its goal.
@@ -103,12 +122,17 @@ impl Procedures {
         let step = match check.subject.goal.as_ref().filter(|_| check.level >= Level::Warning) {
             // Replicas that do not report the holders give the better remedy themselves.
             Some(Goal::Ca(CaGoal::ShareRoot(_))) if self.ca.as_ref().is_none_or(|ca| ca.holders.is_empty()) => None,
-            Some(Goal::Ca(goal)) => self.ca.as_ref().map(|ca| ca.instruction(ca.next(*goal))),
-            Some(Goal::ZoneKey(zone)) => self.zones.iter().find(|it| it.zone == *zone).map(instructions::for_zone),
+            Some(Goal::Ca(goal)) => self.ca.as_ref().map(|ca| {
+                let step = ca.next(*goal);
+                (ca.instruction(step), ca.intent(step))
+            }),
+            Some(Goal::ZoneKey(zone)) => {
+                self.zones.iter().find(|it| it.zone == *zone).map(|keys| (for_zone(keys), zone_intent(keys)))
+            }
             None => None,
         };
-        if let Some(step) = step {
-            check.subject.remedy = step.into();
+        if let Some((remedy, intent)) = step {
+            (check.subject.remedy, check.subject.intent) = (remedy.into(), intent);
         }
     }
 
@@ -121,10 +145,12 @@ impl Procedures {
     pub fn due(&self) -> Vec<Due> {
         let mut due = Vec::new();
         if let Some(ca) = &self.ca {
+            let due_for =
+                |what: String, step: Step| Due { what, action: ca.instruction(step), intent: ca.intent(step) };
             if ca.is_outdated {
-                due.push(Due { what: "the CAs have just changed".into(), action: ca.instruction(Step::Recheck) });
+                due.push(due_for("the CAs have just changed".into(), Step::Recheck));
             }
-            let mut add = |what, goal| due.push(Due { what, action: ca.instruction(ca.next(goal)) });
+            let mut add = |what, goal| due.push(due_for(what, ca.next(goal)));
             for holders in ca.holders.iter().filter(|it| ca.can_reshare(it.root) && !ca.is_outgoing(it.root)) {
                 let (root, lacking) = (holders.root, self.committee.everybody().difference(holders.seats()));
                 if !lacking.is_empty() {
@@ -146,9 +172,9 @@ impl Procedures {
                 add(format!("issuer {issuer} awaits an outside chain"), CaGoal::OutsideChain);
             }
         }
-        for keys in self.zones.iter().filter(|keys| instructions::needs_parent(keys)) {
+        for keys in self.zones.iter().filter(|keys| needs_parent(keys)) {
             let what = format!("the parent's DS records for {} must change", keys.zone);
-            due.push(Due { what, action: instructions::for_zone(keys) });
+            due.push(Due { what, action: for_zone(keys), intent: zone_intent(keys) });
         }
         due
     }

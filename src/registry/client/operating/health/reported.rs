@@ -1,7 +1,7 @@
 //! Evaluates what replicas report about themselves. A Byzantine replica can make up its own results, but no others.
 
 use super::condition::Condition;
-use super::{Check, Level, Rank, Subject, Unavailable, sanitized};
+use super::{Check, Intent, Level, Rank, Subject, Unavailable, sanitized};
 use crate::limits::{CLOCKS_DIFFER_MS, ORDERING_STALL_S, SIGNING_STALL_S};
 use crate::report::health::{HealthReport, PrimaryHealth};
 use crate::{Cluster, Status};
@@ -67,7 +67,8 @@ pub(super) fn replica(
             subject(name).result(Level::Ok, "is not stalled")
         }
     };
-    let readiness = Subject::new("replica", condition.remedy()).ranked(condition.rank());
+    let readiness =
+        Subject::new("replica", condition.remedy()).ranked(condition.rank()).with_intent(condition.intent());
     let mut checks = vec![
         match &health.not_ready {
             Some(why) => readiness.result(Level::Failed, format!("is not ready: {}", sanitized(why))),
@@ -162,13 +163,15 @@ fn primary(primary: &PrimaryHealth) -> Check {
     } else {
         return connection.result(Level::Ok, format!("serves serial {serial}; the cluster has adopted {adopted}"));
     };
-    subject(remedy).result(Level::Failed, format!("serves serial {serial}, which {problem}"))
+    let intent = primary.serial_regressed.then(|| Intent::propose("reset-serial"));
+    subject(remedy).with_intent(intent).result(Level::Failed, format!("serves serial {serial}, which {problem}"))
 }
 
 fn pending_version(primary: &PrimaryHealth, now: Timestamp) -> Option<Check> {
     let version = primary.pending.as_ref()?;
     let remedy = "correct the zone on the primary and raise its serial, or run `torrens proposal new release-version`";
-    let subject = Subject::new(format!("version {} of {}", version.serial, primary.zone), remedy);
+    let subject = Subject::new(format!("version {} of {}", version.serial, primary.zone), remedy)
+        .with_intent(Some(Intent::propose("release-version")));
     let reasons: Vec<String> = version.reasons.iter().take(MAX_REASONS).map(|reason| sanitized(reason)).collect();
     let (level, state) = match version.held {
         true => (Level::Failed, "held"),

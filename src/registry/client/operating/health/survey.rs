@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::condition::{Condition, Outage};
 use super::problem::{Problem, Rank};
-use super::procedures::{CaGoal, Goal};
+use super::procedures::{CaGoal, Goal, Intent, Target};
 use super::{Check, Level, Subject, sanitized};
 use crate::connecting::cluster::Replica;
 use crate::connecting::fetch::get_over;
@@ -239,7 +239,8 @@ impl Survey {
     /// Unstable: like [`Self::trouble_of`], with its rank.
     #[doc(hidden)]
     pub fn problem_of(&self, id: ReplicaId) -> Option<Problem> {
-        Some(Problem::ranked(self.condition(id).rank(), self.trouble_of(id)?))
+        let condition = self.condition(id);
+        Some(Problem { intent: condition.intent(), ..Problem::ranked(condition.rank(), self.trouble_of(id)?) })
     }
 
     /// Unstable: the median of the replicas' earliest RRSIG expirations.
@@ -315,7 +316,11 @@ impl Survey {
         let check = |(finding, replicas): (Finding, ReplicaSet)| {
             // A single replica's claim must not look like a verdict on the cluster.
             let level = if finding.failed && !finding.local { Level::Failed } else { Level::Warning };
-            let subject = Subject::new(sanitized(&finding.subject), sanitized(&finding.remedy));
+            let intent = finding.proposal.as_deref().map(|kind| match (kind, finding.root) {
+                ("root-reshared", Some(root)) => Intent::propose_for(kind, Target::Root(root)),
+                _ => Intent::propose(kind),
+            });
+            let subject = Subject::new(sanitized(&finding.subject), sanitized(&finding.remedy)).with_intent(intent);
             let subject = match finding.kind.as_str() {
                 "impersonation" | "signer-suspended" => subject.ranked(Rank::Fault),
                 "key-shares" | "divergence" => subject.ranked(Rank::Symptom),

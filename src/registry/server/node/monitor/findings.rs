@@ -36,7 +36,7 @@ impl Api {
             let subject = format!("key of root {}", shortage.root);
             let mut finding = Finding::new("root-holders", subject, shortage.detail(), shortage.remedy());
             finding.root = Some(shortage.root);
-            finding
+            proposing(if shortage.can_reshare { "root-reshared" } else { "add-root" }, finding)
         });
         let storage = [self.jobs.disk.finding(), self.backup_status().finding()].into_iter().flatten();
         delegations
@@ -66,6 +66,12 @@ impl Api {
         finding.local = true;
         Some(finding)
     }
+}
+
+/// Lets clients replace the remedy while a proposal of this kind is pending.
+fn proposing(kind: &str, mut finding: Finding) -> Finding {
+    finding.proposal = Some(kind.into());
+    finding
 }
 
 fn limited_log(log: RetainedLog) -> Option<Finding> {
@@ -108,11 +114,11 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
                 "by key {tag} has lapsed, and the parent was never seen with the new DS record: resolvers that follow \
                  the old one reject the zone"
             );
-            return failed(Finding::new("introduction", introduction, detail, or_confirm));
+            return failed(proposing("confirm-ds", Finding::new("introduction", introduction, detail, or_confirm)));
         }
         Some(DelegationFault::CompromisedKey(tag)) => {
             let detail = format!("may still list the compromised key {tag}, whose holder can forge the zone");
-            return Some(Finding::new("parent-ds", ds, detail, or_confirm));
+            return Some(proposing("confirm-ds", Finding::new("parent-ds", ds, detail, or_confirm)));
         }
         Some(_) => {
             let detail = "matches none of the zone's keys: validating resolvers reject the zone";
@@ -129,10 +135,12 @@ fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) 
             _ => format!("give resolvers, and the parent if there is one, the new key from `torrens ds {zone}`"),
         };
         let remedy = remedy + ". To gain time, sign a longer introduction with `torrens zone introduce`";
-        return Some(Finding::new("introduction", introduction, detail, remedy));
+        let finding = Finding::new("introduction", introduction, detail, remedy);
+        return Some(if has_anchors { finding } else { proposing("confirm-ds", finding) });
     }
     let since = ring.waits_for_parent().filter(|since| since.later_by(PARENT_PATIENCE_S) < now)?;
-    Some(Finding::new("parent-wait", ds, format!("has been due for a change since {since}"), or_confirm))
+    let detail = format!("has been due for a change since {since}");
+    Some(proposing("confirm-ds", Finding::new("parent-wait", ds, detail, or_confirm)))
 }
 
 fn impersonation() -> Finding {
@@ -151,7 +159,7 @@ fn expired_epoch_change(snapshot: &Snapshot) -> Option<Finding> {
     let detail =
         format!("was abandoned, so members and shares are unchanged: {}", snapshot.epoch_report().failure?.reason);
     let remedy = "correct the cause, then propose the change again, or `torrens proposal new refresh`";
-    Some(Finding::new("epoch-change", "latest epoch change", detail, remedy))
+    Some(proposing("refresh", Finding::new("epoch-change", "latest epoch change", detail, remedy)))
 }
 
 pub(crate) fn register_metrics(registry: &mut Registry, findings: &[Finding]) {

@@ -1,6 +1,7 @@
 //! Words each step. An instruction starts with who takes it, or with "wait" if nobody has to act.
 
 use super::ca::{Ca, CaGoal, Step};
+use super::{Intent, Target};
 use crate::operating::health::listed;
 use torrens_registry::governance::root_holders::RootHolders;
 use torrens_registry::limits::{CRL_PREPUBLICATION_S, MAX_CERTIFICATE_DAYS};
@@ -9,6 +10,27 @@ use torrens_registry::signing::keyring::report::KeysReport;
 pub(super) const AWAIT_EPOCH: &str = "wait until the epoch change has ended";
 
 impl Ca {
+    /// What [`Self::instruction`] asks for.
+    pub(super) fn intent(&self, step: Step) -> Option<Intent> {
+        Some(match step {
+            Step::RollIssuer if self.supports_p256 || self.can_keep_key() => Intent::propose("roll-issuer"),
+            Step::NewRoot if self.supports_p256 => Intent::propose("add-root"),
+            Step::RollIssuer | Step::NewRoot => Intent::propose("structure"),
+            Step::RevokeIssuer(issuer) => Intent::propose_for("revoke-issuer", Target::Issuer(issuer)),
+            // Both name holder IDs, which are outdated until a finished resharing is recorded.
+            Step::Sign(root) | Step::Reshare(root) => Intent::propose_for("root-reshared", Target::Root(root)),
+            Step::RetireRoot { old, .. } => Intent::propose_for("retire-root", Target::Root(old)),
+            Step::RequestCsr => Intent::propose("issuer-csr"),
+            Step::InstallChain => Intent::propose("issuer-chain"),
+            Step::Upgrade => Intent::propose("upgrade"),
+            _ => return None,
+        })
+    }
+
+    fn can_keep_key(&self) -> bool {
+        self.set.active().revoked.is_none() && self.exposed.is_empty()
+    }
+
     pub(super) fn instruction(&self, step: Step) -> String {
         let propose = |change: &str| format!("any operator runs `torrens proposal new {change}`");
         // The cluster cannot see an offline ceremony.
@@ -17,9 +39,7 @@ impl Ca {
         };
         match step {
             Step::RollIssuer if self.supports_p256 => propose("roll-issuer"),
-            Step::RollIssuer if self.set.active().revoked.is_none() && self.exposed.is_empty() => {
-                propose("roll-issuer --keep-key")
-            }
+            Step::RollIssuer if self.can_keep_key() => propose("roll-issuer --keep-key"),
             Step::NewRoot if self.supports_p256 => request("--new-root", "All members then generate the root offline"),
             Step::RollIssuer | Step::NewRoot => {
                 propose("structure FILE") + " with a plain threshold, which a new CA key requires"
@@ -81,6 +101,11 @@ pub(super) fn needs_parent(keys: &KeysReport) -> bool {
     let is_wanted = |seen: &Vec<String>| seen.len() == keys.ds.len() && keys.ds.iter().all(|ds| seen.contains(ds));
     let is_observed = !keys.observers.is_empty() && keys.parent_ds.as_ref().is_some_and(is_wanted);
     keys.waits_for_parent_since.is_some() && !is_observed
+}
+
+/// What [`for_zone`] asks for.
+pub(super) fn zone_intent(keys: &KeysReport) -> Option<Intent> {
+    needs_parent(keys).then(|| Intent::propose_for("confirm-ds", Target::Zone(keys.zone.clone())))
 }
 
 pub(super) fn for_zone(keys: &KeysReport) -> String {

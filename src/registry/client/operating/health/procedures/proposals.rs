@@ -1,28 +1,98 @@
 //! Keeps a remedy from proposing a change that is already under way.
 
+use std::collections::BTreeMap;
+
 use super::Procedures;
 use super::instructions::AWAIT_EPOCH;
 use crate::operating::health::listed;
-use crate::report::proposals::ProposalReport;
-use torrens_registry::governance::Status;
+use crate::report::proposals::{ProposalDetail, ProposalReport};
+use crate::{Client, NotConfirmed};
+use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
+use torrens_registry::governance::{Change, Status};
+use torrens_zone::name::Name;
 
 /// These kinds start an epoch change. Only one can run, and it makes the other proposals stale.
 const EPOCH_KINDS: [&str; 6] = ["refresh", "add-member", "remove-member", "replace-member", "structure", "rejoin"];
-/// How the routine checks of copies begin. An epoch change outdates those copies.
-const COPY_CHECKS: [&str; 2] =
-    ["run `torrens operator check --key-copy DIR`,", "run `torrens operator check --backup DIR`,"];
+/// The kinds that have a [`Target`]. Reading one takes a request, which the other kinds can do without.
+const TARGETED_KINDS: [&str; 6] = ["apex", "confirm-ds", "member", "revoke-issuer", "retire-root", "root-reshared"];
+
+/// What a remedy asks for, if a change that is under way can make that pointless.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Intent {
+    /// It leads to or depends on a proposal of this [kind](Change::kind). Without a target, any such proposal counts.
+    Proposal(String, Option<Target>),
+    /// A routine check of a key copy or a backup, which an epoch change outdates.
+    CheckCopy,
+}
+
+impl Intent {
+    pub fn propose(kind: &str) -> Self {
+        Self::Proposal(kind.into(), None)
+    }
+
+    pub fn propose_for(kind: &str, target: Target) -> Self {
+        debug_assert!(TARGETED_KINDS.contains(&kind));
+        Self::Proposal(kind.into(), Some(target))
+    }
+}
+
+/// What a proposal concerns.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Target {
+    Zone(Name),
+    Member(ReplicaId),
+    Issuer(u32),
+    Root(u32),
+}
+
+impl Target {
+    pub(super) fn of(change: Change) -> Option<Self> {
+        Some(match change {
+            Change::Apex(it) => Self::Zone(it.zone),
+            Change::ConfirmDs(it) => Self::Zone(it.zone),
+            Change::Member(it) => Self::Member(it.member),
+            Change::RevokeIssuer(it) => Self::Issuer(it.issuer),
+            Change::RetireRoot(it) => Self::Root(it.root),
+            Change::PlannedRetirement(it) => Self::Root(it.root),
+            Change::RootReshared(it) => Self::Root(it.root),
+            Change::RootSharing(it) => Self::Root(it.reshared.root),
+            _ => return None,
+        })
+    }
+}
+
+/// Reads the targets of the pending proposals from their content, which every release serves.
+pub(super) async fn targets(
+    client: &Client,
+    proposals: &[ProposalReport],
+) -> Result<BTreeMap<Digest, Target>, NotConfirmed> {
+    let (network, mut targets) = (client.cluster().network, BTreeMap::new());
+    for proposal in proposals {
+        if proposal.status.is_pending() && TARGETED_KINDS.contains(&proposal.kind.as_str()) {
+            // Only the target is voted on, because releases word the preview differently.
+            let vote =
+                |detail: Option<ProposalDetail>| Some(detail.and_then(|it| Target::of(it.proposal(&network)?.change)));
+            let agreed = client.read(format!("/v1/proposals/{}", proposal.id), vote).await?;
+            targets.extend(agreed.body.map(|target| (proposal.id, target)));
+        }
+    }
+    Ok(targets)
+}
 
 impl Procedures {
     /// Replaces a remedy that would duplicate a pending proposal, or that an epoch change would refuse or outdate.
-    pub fn defer(&self, remedy: &mut String) {
+    pub fn defer(&self, intent: Option<&Intent>, remedy: &mut String) {
         let is_changing_epoch = self.epoch.as_ref().is_some_and(|it| it.transition.is_some());
-        if is_changing_epoch && COPY_CHECKS.iter().any(|check| remedy.starts_with(check)) {
+        if is_changing_epoch && intent == Some(&Intent::CheckCopy) {
             *remedy = AWAIT_EPOCH.into();
         }
-        let Some((kind, target)) = remedy.split('`').skip(1).step_by(2).find_map(proposed_by) else { return };
-        if EPOCH_KINDS.contains(&kind) && is_changing_epoch {
+        let Some(Intent::Proposal(kind, target)) = intent else { return };
+        if EPOCH_KINDS.contains(&kind.as_str()) && is_changing_epoch {
             *remedy = AWAIT_EPOCH.into();
-        } else if let Some(proposal) = self.proposals.iter().find(|proposal| covers(proposal, kind, target)) {
+        } else if let Some(proposal) = self.proposals.iter().find(|it| self.covers(it, kind, target.as_ref())) {
             let id = format!("proposal {:.12}", proposal.id.to_string());
             // Any member can make a proposal, so this must not vouch for it.
             *remedy = match proposal.due.filter(|_| proposal.status != Status::Open) {
@@ -42,26 +112,10 @@ impl Procedures {
             seats => format!("the operators of {seats} run `torrens proposal review`"),
         }
     }
-}
 
-/// The kind of proposal that a command leads to or depends on, and the zone or number that it concerns.
-fn proposed_by(command: &str) -> Option<(&str, Option<&str>)> {
-    match command.split(' ').collect::<Vec<_>>()[..] {
-        ["torrens", "root", "request", _, "--new-root"] => Some(("add-root", None)),
-        // Both a resharing and a signing name holder IDs, which are outdated until a finished resharing is recorded.
-        ["torrens", "root", "request", _, "--root", root, ..] => Some(("root-reshared", Some(root))),
-        // A new share passes its check only after the resharing is recorded.
-        ["torrens", "operator", "check", "--offline", "--root-share", ..] => Some(("root-reshared", None)),
-        ["torrens", "proposal", "new", kind, ref rest @ ..] => {
-            Some((kind, rest.first().copied().filter(|it| it.ends_with('.') || it.parse::<u32>().is_ok())))
-        }
-        _ => None,
+    fn covers(&self, proposal: &ProposalReport, kind: &str, target: Option<&Target>) -> bool {
+        // Every epoch change refreshes the shares.
+        let is_same_kind = proposal.kind == kind || kind == "refresh" && EPOCH_KINDS.contains(&proposal.kind.as_str());
+        proposal.status.is_pending() && is_same_kind && (target.is_none() || target == self.targets.get(&proposal.id))
     }
-}
-
-fn covers(proposal: &ProposalReport, kind: &str, target: Option<&str>) -> bool {
-    // Every epoch change refreshes the shares.
-    let is_same_kind = proposal.kind == kind || kind == "refresh" && EPOCH_KINDS.contains(&proposal.kind.as_str());
-    let mut words = proposal.summary.split([' ', '\n', ',', ':', '\'']).map(|word| word.trim_start_matches("replica-"));
-    proposal.status.is_pending() && is_same_kind && target.is_none_or(|target| words.any(|word| word == target))
 }

@@ -8,11 +8,13 @@ use torrens_core::time::Timestamp;
 use torrens_registry::ca::lifetime::Lifetime;
 use torrens_registry::ca::testing::{NOW, authority};
 use torrens_registry::directory::rules::NEWEST;
+use torrens_registry::governance::Change;
 use torrens_registry::governance::authorities::{
     AuthoritySet, Certificate, CertificateRequest, Coverage, IssuerCertificate, IssuerKey, IssuerRevocationReason,
     IssuerStatus, RevokeIssuer, RollIssuer,
 };
-use torrens_registry::governance::root_holders::RootHolders;
+use torrens_registry::governance::member::MemberChange;
+use torrens_registry::governance::root_holders::{RootHolders, RootReshared};
 use torrens_registry::internal::PlannedRetirement;
 use torrens_registry::signing::keys::KeyNumber;
 
@@ -135,6 +137,9 @@ fn the_advice_repairs_every_combination_of_faults_in_any_order() {
         let (order, mut taken) = (pick(6), Vec::new());
         while let open @ [_, ..] = &goals(&ca)[..] {
             let step = ca.next(open[order * (taken.len() + 1) % open.len()]);
+            if let Some((_, command)) = ca.instruction(step).split_once("proposal new ") {
+                assert!(matches!(ca.intent(step), Some(Intent::Proposal(kind, _)) if command.starts_with(&kind)));
+            }
             taken.push(step);
             assert!(taken.len() < 20, "case {case} does not end: {taken:?}");
             let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| take(&mut ca, step)));
@@ -169,36 +174,45 @@ fn a_signing_names_holder_ids_in_the_command_and_seats_in_the_text() {
 
 #[test]
 fn only_a_pending_proposal_for_the_same_thing_replaces_a_remedy() {
+    let ca = founded(5000, 3000, 3);
+    let member = |seat| Some(Intent::propose_for("member", Target::Member(ReplicaId(seat))));
     let cases = [
-        ("proposal new roll-issuer", "roll-issuer", "open", "the operators of replica-1, replica-3 run"),
-        ("proposal new roll-issuer", "roll-issuer", "expired", "run"),
-        ("proposal new roll-issuer", "refresh", "open", "run"),
-        ("proposal new refresh", "add-member", "open", "the operators"),
-        ("proposal new member 2 --dns 192.0.2.1:53", "member", "waiting", "wait"),
-        ("proposal new member 1 --dns 192.0.2.1:53", "member", "open", "run"),
-        ("operator check --offline --root-share FILE", "root-reshared", "open", "the operators"),
-        ("root request DIR --root 2 --signers 0,1,2", "root-reshared", "open", "the operators"),
-        ("root request DIR --root 1 --signers 0,1,2", "root-reshared", "open", "run"),
-        ("root request DIR --new-root", "add-root", "open", "the operators"),
+        (ca.intent(Step::RollIssuer), "roll-issuer", "open", "the operators of replica-1, replica-3 run"),
+        (ca.intent(Step::RollIssuer), "roll-issuer", "expired", "run"),
+        (ca.intent(Step::RollIssuer), "refresh", "open", "run"),
+        (None, "refresh", "open", "run"),
+        (Some(Intent::propose("refresh")), "add-member", "open", "the operators"),
+        (member(2), "member", "waiting", "wait"),
+        (member(1), "member", "open", "run"),
+        (Some(Intent::propose("root-reshared")), "root-reshared", "open", "the operators"),
+        (ca.intent(Step::Sign(2)), "root-reshared", "open", "the operators"),
+        (ca.intent(Step::Sign(1)), "root-reshared", "open", "run"),
+        (ca.intent(Step::NewRoot), "add-root", "open", "the operators"),
     ];
-    for (command, kind, status, expected) in cases {
+    for (intent, kind, status, expected) in cases {
         let proposal = serde_json::json!({
-            "id": "ab".repeat(32), "kind": kind, "summary": "change replica-2: address", "author": 0, "status": status,
+            "id": "ab".repeat(32), "kind": kind, "summary": "ignored: replica-1", "author": 0, "status": status,
             "made": 0, "since": 0, "due": 1, "notice": 0, "approvals": [0, 2], "withdrawals": [],
         });
-        let (proposals, committee) = (vec![serde_json::from_value(proposal).unwrap()], Committee::new(4).unwrap());
-        let mut remedy = format!("run `torrens {command}`");
+        let proposal: ProposalReport = serde_json::from_value(proposal).unwrap();
+        let target = match kind {
+            "member" => Target::of(Change::Member(MemberChange::of(ReplicaId(2)))),
+            "root-reshared" => Target::of(Change::RootReshared(RootReshared { root: 2 })),
+            _ => None,
+        };
+        let mut remedy = "run `torrens proposal new refresh`".to_owned();
         Procedures {
-            proposals,
+            targets: target.map(|target| (proposal.id, target)).into_iter().collect(),
+            proposals: vec![proposal],
             epoch: None,
-            committee,
+            committee: Committee::new(4).unwrap(),
             exposed: Vec::new(),
             awaiting_backup: ReplicaSet::EMPTY,
             zones: Vec::new(),
             ca: None,
         }
-        .defer(&mut remedy);
-        assert!(remedy.starts_with(expected), "{command} with {kind}: {remedy}");
+        .defer(intent.as_ref(), &mut remedy);
+        assert!(remedy.starts_with(expected), "{intent:?} with {kind}: {remedy}");
     }
 }
 
@@ -212,6 +226,7 @@ fn routine_checks_of_copies_wait_for_an_epoch_change() {
         });
         let procedures = Procedures {
             proposals: Vec::new(),
+            targets: BTreeMap::new(),
             epoch: serde_json::from_value(epoch).unwrap(),
             committee: Committee::new(4).unwrap(),
             exposed: Vec::new(),
@@ -219,16 +234,15 @@ fn routine_checks_of_copies_wait_for_an_epoch_change() {
             zones: Vec::new(),
             ca: None,
         };
-        for (step, waits) in [
-            ("check --key-copy DIR`, on another machine with `--offline`", true),
-            ("check --backup DIR`, on another machine with `--offline`", true),
-            ("check --backup DIR` on that replica's host, with an intact backup", false),
-            ("copy-keys --key-copy DIR`", false),
-            ("check --offline --root-share FILE`", false),
+        for (intent, waits) in [
+            (Some(Intent::CheckCopy), true),
+            (Some(Intent::propose("rejoin")), true),
+            (Some(Intent::propose("root-reshared")), false),
+            (None, false),
         ] {
-            let mut remedy = format!("run `torrens operator {step}");
-            procedures.defer(&mut remedy);
-            assert_eq!(remedy.starts_with("wait"), waits && transition.is_some(), "{step}");
+            let mut remedy = "run it".to_owned();
+            procedures.defer(intent.as_ref(), &mut remedy);
+            assert_eq!(remedy.starts_with("wait"), waits && transition.is_some(), "{intent:?}");
         }
     }
 }

@@ -163,12 +163,17 @@ impl Operator {
 
     /// The command that makes the item pass.
     pub fn remedy(&self, item: Item) -> &'static str {
+        self.renewal(item).unwrap_or(item.command())
+    }
+
+    /// The command that makes a new copy, if that is due instead of a check.
+    pub fn renewal(&self, item: Item) -> Option<&'static str> {
         let record = self.records.get(&item.id());
         let is_automatic = || {
             let location = latest_verified(&self.home).and_then(|(path, _)| Location::of(&path).ok());
             location.is_some_and(|it| it.ensure_apart_from(&self.home).is_ok())
         };
-        match item {
+        Some(match item {
             Item::KeyCopy if self.is_stale(record.and_then(|it| it.shares)) => {
                 "`torrens operator erase-shares --key-copy DIR`, which replaces the copy in that directory"
             }
@@ -178,8 +183,8 @@ impl Operator {
             Item::Backup if record.is_none_or(|it| it.failure.is_none()) && is_automatic() => {
                 "`systemctl start torrens-backup`"
             }
-            _ => item.command(),
-        }
+            _ => return None,
+        })
     }
 
     /// When the current key shares were made, unless the replica is behind.
