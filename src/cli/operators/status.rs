@@ -119,9 +119,7 @@ impl Args {
         let quotas = quotas.unwrap_or_default();
         let unacknowledged = violations::without_acknowledged(client, &status, self.acknowledge_violations)?;
         let mut found = unacknowledged.problems(Some(&survey), client.cluster(), local_time());
-        found.extend(
-            checks.iter().filter(|check| !problems::repeats_readiness(check, &survey)).filter_map(Check::problem),
-        );
+        found.extend(checks.iter().filter(|check| !check.repeats_readiness(&survey)).filter_map(Check::problem));
         agenda.add_expiries(&checks, &survey, &found);
         if let Some(settings) = &settings {
             sections.push(approval_keys::section(settings, &names));

@@ -4,15 +4,8 @@ use serde_json::{Value, json};
 
 use super::agenda::Agenda;
 use torrens_client::diagnosis::Trouble;
-use torrens_client::health::{Check, MemberNames, Survey};
+use torrens_client::health::MemberNames;
 use torrens_client::internal::{Intent, Problem, Rank, Target, Triage};
-
-/// Whether each replica with this result also gives it as its reason for not being ready, which is listed already.
-pub(crate) fn repeats_readiness(check: &Check, survey: &Survey) -> bool {
-    let reason = format!("is not ready: the {} {}", check.subject.name, check.detail);
-    !check.replicas.is_empty()
-        && check.replicas.iter().all(|id| survey.trouble_of(id).is_some_and(|it| it.what.starts_with(&reason)))
-}
 
 /// Makes a member's move the cause of its other problems, and of the failed links to it.
 pub(crate) fn explain_by_move(problems: &mut Vec<Problem>, moved: Trouble) {

@@ -78,6 +78,8 @@ pub struct Subject {
     /// If the remedy is a procedure, [`procedures`] replaces it with the next step towards this goal.
     goal: Option<Goal>,
     intent: Option<Intent>,
+    /// The condition that a replica is in because of this.
+    causes: Option<Condition>,
     is_active_crl: bool,
 }
 
@@ -95,7 +97,15 @@ pub struct Check {
 
 impl Subject {
     fn new(name: impl Into<String>, remedy: impl Into<Cow<'static, str>>) -> Self {
-        Self { name: name.into(), remedy: remedy.into(), rank: None, goal: None, intent: None, is_active_crl: false }
+        Self {
+            name: name.into(),
+            remedy: remedy.into(),
+            rank: None,
+            goal: None,
+            intent: None,
+            causes: None,
+            is_active_crl: false,
+        }
     }
 
     /// Unstable: whether this is the CRL of the active issuer.
@@ -149,6 +159,12 @@ fn sanitized(text: &str) -> String {
 impl Check {
     pub fn replica_list(&self) -> String {
         self.replicas.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Unstable: whether each replica with this result also gives it as its reason for not being ready.
+    #[doc(hidden)]
+    pub fn repeats_readiness(&self, survey: &Survey) -> bool {
+        !self.replicas.is_empty() && self.replicas.iter().all(|id| self.subject.causes == Some(survey.condition(id)))
     }
 
     /// The problem to report, if the check needs an operator's attention.

@@ -323,7 +323,11 @@ impl Survey {
             let subject = Subject::new(sanitized(&finding.subject), sanitized(&finding.remedy)).with_intent(intent);
             let subject = match finding.kind.as_str() {
                 "impersonation" | "signer-suspended" => subject.ranked(Rank::Fault),
-                "key-shares" | "divergence" => subject.ranked(Rank::Symptom),
+                "key-shares" => subject.ranked(Rank::Symptom),
+                "divergence" => {
+                    let condition = if finding.failed { Condition::Diverged } else { Condition::HistoryConflict };
+                    Subject { causes: Some(condition), ..subject.ranked(Rank::Symptom) }
+                }
                 "root-holders" => Subject { goal: finding.root.map(CaGoal::ShareRoot).map(Goal::Ca), ..subject },
                 "parent-wait" => Subject { goal: finding.zone.clone().map(Goal::ZoneKey), ..subject },
                 _ => subject,
