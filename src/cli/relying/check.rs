@@ -97,8 +97,11 @@ impl Args {
         let invalid = checks.iter().any(|check| check.level == Level::Failed).then_some(Verdict::Lagging);
         let verdict = findings.iter().map(|finding| finding.verdict).chain(invalid).max().unwrap_or(Verdict::Silent);
         let is_dns_blocked = findings.iter().all(|finding| finding.verdict == Verdict::Silent);
-        let dns = || dns_refusal(&findings).unwrap_or_else(no_dns_answer).trouble().filter(|_| is_dns_blocked);
-        let local = survey.isolation().map(|problem| problem.trouble).or_else(dns);
+        let local = match survey.isolation() {
+            Some(problem) => Some(problem.trouble),
+            None if is_dns_blocked => dns_refusal(&findings).await.unwrap_or_else(no_dns_answer).trouble(),
+            None => None,
+        };
         let troubles: Vec<_> = local.into_iter().chain(checks.iter().filter_map(Check::trouble)).collect();
         let names = client.names_in(&survey);
         let mut json = to_json(&self.zone, verdict, &findings, &checks, now);

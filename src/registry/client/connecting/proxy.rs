@@ -27,10 +27,27 @@ use crate::limits::{MAX_HTTP_HEAD, PROXY_TIMEOUT_MS};
 use torrens_link::connect;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_millis(PROXY_TIMEOUT_MS);
-const BAD_CREDENTIALS: &str = "missing or wrong credentials (407)";
-const FORBIDDEN: &str = "the proxy answered 403 Forbidden";
 
 static CONFIGURED: LazyLock<Option<Proxy>> = LazyLock::new(|| Proxy::from_variables(|name| std::env::var(name).ok()));
+
+pub(crate) struct TunnelError {
+    pub message: String,
+    /// The proxy's answer, if it declined the request.
+    status: Option<StatusCode>,
+}
+
+impl TunnelError {
+    /// Whether the status is 403 or 407. Neither says anything about the target's health.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self.status, Some(StatusCode::FORBIDDEN | StatusCode::PROXY_AUTHENTICATION_REQUIRED))
+    }
+}
+
+impl From<String> for TunnelError {
+    fn from(message: String) -> Self {
+        Self { message, status: None }
+    }
+}
 
 impl Proxy {
     /// The proxy that the environment names for `target`, which is `host:port`.
@@ -40,24 +57,20 @@ impl Proxy {
 
     /// Opens a tunnel to `target`, which is `host:port`. The proxy resolves the host name.
     pub(crate) async fn tunnel(&self, target: &str) -> Result<TcpStream, String> {
-        let opened = timeout(TIMEOUT, self.open(target)).await.unwrap_or_else(|_| Err("timed out".into()));
-        opened.map_err(|cause| self.error(cause))
+        self.probe(target).await.map_err(|error| error.message)
+    }
+
+    /// Like [`Self::tunnel`], for callers that act on the cause of a failure.
+    pub(crate) async fn probe(&self, target: &str) -> Result<TcpStream, TunnelError> {
+        let opened = timeout(TIMEOUT, self.open(target)).await.unwrap_or_else(|_| Err("timed out".to_owned().into()));
+        opened.map_err(|cause| TunnelError { message: self.error(&cause.message), ..cause })
     }
 
     /// The proxy's error if its policy forbids a tunnel to `target`. Other errors, such as 502, may be the target's fault.
     pub(crate) async fn refusal(target: SocketAddr) -> Option<String> {
         let target = target.to_string();
-        let error = Self::for_target(&target)?.tunnel(&target).await.err()?;
-        error.ends_with(FORBIDDEN).then_some(error)
-    }
-
-    /// The proxy's 403 or 407 error, if `message` quotes one. Neither says anything about the target's health.
-    pub(crate) fn refusal_in(message: &str) -> Option<String> {
-        let proxy = CONFIGURED.as_ref()?;
-        [BAD_CREDENTIALS, FORBIDDEN]
-            .into_iter()
-            .map(|cause| proxy.error(cause))
-            .find(|it| message.contains(it.as_str()))
+        let error = Self::for_target(&target)?.probe(&target).await.err()?;
+        (error.status == Some(StatusCode::FORBIDDEN)).then_some(error.message)
     }
 
     /// Names the variable instead of its value, which may contain a password.
@@ -70,7 +83,7 @@ impl Proxy {
         format!("through the proxy in {}{port}: {cause}", self.variable)
     }
 
-    async fn open(&self, target: &str) -> Result<TcpStream, String> {
+    async fn open(&self, target: &str) -> Result<TcpStream, TunnelError> {
         let server = self.server.as_ref().map_err(|error| error.to_string())?;
         let connected = connect::race(&server.address, &[], TcpStream::connect).await;
         let (_, stream) = connected.map_err(|failed| match failed.attempts.last() {
@@ -83,7 +96,7 @@ impl Proxy {
         if let Some(authorization) = server.authorization() {
             request = request.header(header::PROXY_AUTHORIZATION, authorization);
         }
-        let request = request.body(Empty::<Bytes>::new()).map_err(|_| "invalid address")?;
+        let request = request.body(Empty::<Bytes>::new()).map_err(|_| "invalid address".to_owned())?;
         let failed = |error: hyper::Error| error.to_string();
         let mut builder = http1::Builder::new();
         let handshake = builder.title_case_headers(true).max_buf_size(MAX_HTTP_HEAD).handshake(TokioIo::new(stream));
@@ -92,16 +105,18 @@ impl Proxy {
         let mut tasks = JoinSet::new();
         tasks.spawn(connection.with_upgrades());
         let response = sender.send_request(request).await.map_err(failed)?;
-        match response.status() {
-            status if status.is_success() => {}
-            StatusCode::PROXY_AUTHENTICATION_REQUIRED => return Err(BAD_CREDENTIALS.into()),
-            StatusCode::FORBIDDEN => return Err(FORBIDDEN.into()),
-            status => return Err(format!("the proxy answered {status}")),
+        let status = response.status();
+        if !status.is_success() {
+            let message = match status {
+                StatusCode::PROXY_AUTHENTICATION_REQUIRED => "missing or wrong credentials (407)".to_owned(),
+                _ => format!("the proxy answered {status}"),
+            };
+            return Err(TunnelError { message, status: Some(status) });
         }
         match hyper::upgrade::on(response).await.map_err(failed)?.downcast::<TokioIo<TcpStream>>() {
             // The client speaks first in TLS, HTTP and DNS.
             Ok(parts) if parts.read_buf.is_empty() => Ok(parts.io.into_inner()),
-            _ => Err("unexpected data in the tunnel".into()),
+            _ => Err("unexpected data in the tunnel".to_owned().into()),
         }
     }
 }

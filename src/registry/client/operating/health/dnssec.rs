@@ -1,5 +1,7 @@
 //! Validates each zone's SOA, DNSKEY and heartbeat RRsets as a resolver would (RFC 4035 §5.3).
 
+use tokio::task::JoinSet;
+
 use super::{Check, Level, Rank, Subject};
 use crate::connecting::configuration::current::Current;
 use crate::connecting::proxy::Proxy;
@@ -59,12 +61,14 @@ fn forbidden(refusal: &str) -> Check {
     subject.result(Level::Failed, format!("is unreachable from this host, both directly and {refusal}"))
 }
 
-/// Unstable: the result if the proxy refused the DNS port of any server in `findings`.
+/// Unstable: the result if the proxy refuses the DNS port of any server in `findings`.
 #[doc(hidden)]
-pub fn dns_refusal(findings: &[Finding]) -> Option<Check> {
-    // If a replica's API is silent too, its finding quotes the error for the API port.
-    let mut probed = findings.iter().filter(|it| it.word.is_some() || it.server.api.is_none());
-    probed.find_map(|it| Proxy::refusal_in(&it.why)).as_deref().map(forbidden)
+pub async fn dns_refusal(findings: &[Finding]) -> Option<Check> {
+    // A finding has the refusal only as text, and cannot gain a field, so this asks again. If a replica's API is silent
+    // too, the DNS port is not the cause.
+    let is_probed = |it: &&Finding| it.word.is_some() || it.server.api.is_none();
+    let probes: JoinSet<_> = findings.iter().filter(is_probed).map(|it| Proxy::refusal(it.server.dns)).collect();
+    probes.join_all().await.into_iter().flatten().next().as_deref().map(forbidden)
 }
 
 /// Replaces the checks that blame each replica with one about the local network, if all `asked` replicas were silent.

@@ -41,7 +41,8 @@ pub(super) enum Reply {
     Diagnosis(Box<Diagnosis>),
     /// It proved its key, but refused the request.
     Refused(StatusCode, Trouble, Condition),
-    Unreachable(Trouble, Silence),
+    /// With the proxy's error, if it refused the connection.
+    Unreachable(Trouble, Silence, Option<String>),
 }
 
 /// Why a replica gives no authenticated reply.
@@ -99,12 +100,12 @@ async fn ask(transport: Transport, id: ReplicaId) -> (ReplicaId, Reply) {
             Reply::Refused(status, trouble(format!("{what}: {why}"), remedy), condition)
         }
         None => {
-            let (why, remedy, silence) = match connect(transport.cluster().local(id).map(|it| it.api).as_slice()).await
-            {
-                Ok(local) => why_no_answer(local, &replica.api).await,
+            let local = connect(transport.cluster().local(id).map(|it| it.api).as_slice()).await;
+            let ((why, remedy, silence), refusal) = match local {
+                Ok(local) => (why_no_answer(local, &replica.api).await, None),
                 Err(_) => why_unreachable(replica).await,
             };
-            Reply::Unreachable(trouble(format!("does not answer at {}: {why}", replica.api), remedy), silence)
+            Reply::Unreachable(trouble(format!("does not answer at {}: {why}", replica.api), remedy), silence, refusal)
         }
     };
     (id, reply)
@@ -118,8 +119,8 @@ pub(crate) fn message(body: &[u8]) -> Option<String> {
 /// The cause of a failure, its remedy and its class.
 type Cause = (String, &'static str, Silence);
 
-/// Repeats the steps of a failed request one by one, to see which fails.
-async fn why_unreachable(replica: &Replica) -> Cause {
+/// Repeats the steps of a failed request one by one, to see which fails. Also returns the proxy's refusal.
+async fn why_unreachable(replica: &Replica) -> (Cause, Option<String>) {
     let direct = async {
         if let Ok(Ok(sockets)) = timeout(WITHIN, lookup_host(&replica.api)).await {
             return (String::new(), connect(&sockets.collect::<Vec<_>>()).await);
@@ -130,17 +131,21 @@ async fn why_unreachable(replica: &Replica) -> Cause {
         (format!("its host name does not resolve, and at {fallback} "), connect(&[fallback]).await)
     };
     let (mut context, mut stream) = direct.await;
+    let mut refusal = None;
     if let Some(proxy) = Proxy::for_target(&replica.api).filter(|_| stream.is_err()) {
-        match proxy.tunnel(&replica.api).await {
+        match proxy.probe(&replica.api).await {
             Ok(tunnel) => (context, stream) = (proxy.error(""), Ok(tunnel)),
-            Err(error) => context = format!("{error}; without the proxy, {context}"),
+            Err(error) => {
+                context = format!("{}; without the proxy, {context}", error.message);
+                refusal = error.is_refusal().then_some(error.message);
+            }
         }
     }
     let (why, remedy, silence) = match stream {
         Ok(stream) => why_no_answer(stream, &replica.api).await,
         Err(cause) => cause,
     };
-    (context + &why, remedy, silence)
+    ((context + &why, remedy, silence), refusal)
 }
 
 async fn connect(sockets: &[SocketAddr]) -> Result<TcpStream, Cause> {
@@ -186,13 +191,13 @@ impl Survey {
                 Condition::Ready if it.outranked_by.is_some() => Condition::Outranked,
                 condition => condition,
             },
-            Some(Reply::Refused(_, _, condition) | Reply::Unreachable(_, Silence::Keyless(condition))) => *condition,
+            Some(Reply::Refused(_, _, condition) | Reply::Unreachable(_, Silence::Keyless(condition), _)) => *condition,
             Some(Reply::Unreachable(..)) | None => Condition::Unreachable,
         }
     }
 
     pub(crate) fn is_port_closed(&self, id: ReplicaId) -> bool {
-        matches!(self.replies.get(&id), Some(Reply::Unreachable(_, Silence::PortClosed)))
+        matches!(self.replies.get(&id), Some(Reply::Unreachable(_, Silence::PortClosed, _)))
     }
 
     /// Unstable: why there is no quorum, if the replicas' conditions rule one out.
@@ -225,8 +230,11 @@ impl Survey {
                     .into(),
             ),
         };
-        let refusals: Option<Vec<String>> =
-            self.committee.ids().map(|id| Proxy::refusal_in(&self.trouble_of(id)?.what)).collect();
+        let refusal = |id: ReplicaId| match self.replies.get(&id) {
+            Some(Reply::Unreachable(_, _, refusal)) => refusal.clone(),
+            _ => None,
+        };
+        let refusals: Option<Vec<String>> = self.committee.ids().map(refusal).collect();
         let (what, remedy) = match refusals.unwrap_or_default().first() {
             Some(refusal) => {
                 (format!("no replica's API answers this host, directly or {refusal}"), format!("{PROXY}. {otherwise}"))
@@ -287,7 +295,7 @@ impl Survey {
                 let what = format!("is not ready: {}", sanitized(diagnosis.health.not_ready.as_ref()?));
                 Some(Trouble { replica: Some(id), what, remedy: self.condition(id).remedy().into() })
             }
-            Reply::Refused(_, trouble, _) | Reply::Unreachable(trouble, _) => Some(trouble.clone()),
+            Reply::Refused(_, trouble, _) | Reply::Unreachable(trouble, ..) => Some(trouble.clone()),
         }
     }
 
