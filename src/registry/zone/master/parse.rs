@@ -48,6 +48,8 @@ pub(super) struct Reader<'a, 'b> {
     pub budget: Budget,
     /// The error code of the title's limit at which reading stopped.
     pub stopped: Option<&'static str>,
+    /// Whether a range exceeds the title's quota, which has its own error code.
+    pub has_large_range: bool,
 }
 
 /// Who wrote a text. Owners' dialects accept more, and never decide what replicas accept.
@@ -121,6 +123,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             case: Case::Lower,
             budget: Budget::ZONE,
             stopped: None,
+            has_large_range: false,
         }
     }
 
@@ -237,6 +240,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             if let (0, Data::Wire(shortest)) = (index, &record.data) {
                 let mut forecast = self.budget;
                 forecast.spend(count, shortest.len())?;
+                self.has_large_range |= self.budget.is_over_quota(owners);
                 self.budget.check_range(owners, record.name.as_wire().len() + shortest.len())?;
             }
             self.collect(record, file, entry.line, state.dialect)?;

@@ -6,7 +6,7 @@ use crate::limits::{
     MAX_GENESIS, MAX_RRSETS_PER_TITLE, MAX_TITLE_BYTES, MAX_TITLE_FILE_RECORDS, MAX_ZONE_FILE, MAX_ZONE_RECORDS,
 };
 
-/// Marks the error for a range that exceeds a title's quota, which has its own error code.
+/// Part of the errors for records that exceed a title's quota.
 pub const OVER_QUOTA: &str = "the title's quota of";
 
 /// A range of this many names is expanded at once, and the check of the whole change then gives exact figures.
@@ -88,9 +88,13 @@ impl Budget {
         ))
     }
 
+    pub fn is_over_quota(&self, owners: usize) -> bool {
+        owners > self.max_rrsets.max(SMALL_RANGE)
+    }
+
     /// Refuses a range of owner names that alone exceeds a limit. Each has an RRset of at least `bytes_each`.
     pub fn check_range(&self, owners: usize, bytes_each: usize) -> Result<(), String> {
-        let limit = if owners > self.max_rrsets.max(SMALL_RANGE) {
+        let limit = if self.is_over_quota(owners) {
             format!("{OVER_QUOTA} {} RRsets, which `torrens registry quota` can raise", self.max_rrsets)
         } else if owners.saturating_mul(bytes_each) > self.max_encoded {
             format!("the limit of {} MiB", self.max_encoded >> 20)

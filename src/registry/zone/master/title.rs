@@ -1,7 +1,7 @@
 //! Reads an ordinary zone file as the records of a title.
 
 use super::parse::{Dialect, Reader, State};
-use super::{Findings, OVER_QUOTA, check, dnssec, read_record_file, refuse_includes};
+use super::{Findings, check, dnssec, read_record_file, refuse_includes};
 use crate::case::Case;
 use crate::delegation::hidden;
 use crate::name::Name;
@@ -127,13 +127,12 @@ pub(super) fn finish(mut reader: Reader<'_, '_>) -> Result<OwnerRecords, Rejecte
         stated_ttl: it.stated_ttl,
         location: Location { input: reader.files[it.file].clone(), line: it.line },
     });
-    let (rrsets, stopped) = (Vec::from_iter(rrsets), reader.stopped);
+    let (rrsets, stopped, has_large_range) = (Vec::from_iter(rrsets), reader.stopped, reader.has_large_range);
     let skipped = std::mem::take(&mut reader.skipped);
     let (errors, warnings) = reader.findings();
     if errors.is_empty() {
         return Ok(OwnerRecords { rrsets, skipped, warnings });
     }
-    let has_large_range = errors.iter().any(|error| error.message.contains(OVER_QUOTA));
     Err(Rejected { code: stopped.unwrap_or(if has_large_range { "too-many-rrsets" } else { "bad-record" }), errors })
 }
 
@@ -159,6 +158,16 @@ mod tests {
         assert!(read.warnings.omitted() > 0);
         read.warnings.remove(FindingKind::DifferentTtls);
         assert!(matches!(read.warnings.with_kinds(), [(_, FindingKind::Skipped)]), "{}", read.warnings);
+    }
+
+    #[test]
+    fn only_a_range_over_the_quota_gets_its_error_code() {
+        let code = |text: &str| {
+            let quota = FileQuota { rrsets: 10, ..FileQuota::UNLIMITED };
+            read_title_file(text, "f", &Name::root(), 60, quota).unwrap_err().code
+        };
+        assert_eq!(code("$GENERATE 1-5000 h$ A 192.0.2.1"), "too-many-rrsets");
+        assert_eq!(code("h A \"the title's quota of\""), "bad-record");
     }
 
     #[test]
