@@ -104,7 +104,7 @@ impl Host for RegistryHost {
     }
 
     fn kind_in(machine: &Machine, submission: &Submission) -> Kind {
-        placement::kind(submission, Some(machine.directory()))
+        placement::kind(submission, Some(machine))
     }
 
     fn reserve_slot(local: &Local<'_, Self>, submission: &Submission) -> Option<Digest> {

@@ -21,10 +21,10 @@ use torrens_driver::host::{Proposal, Source};
 use torrens_driver::pool::{Link, Placement, Standing, Taken};
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::decide::check_free;
-use torrens_registry::directory::operation::{Action, Operation, SignedOperation, VerifiedOperation};
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation, VerifiedOperation};
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::Role;
-use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::access::{AccessRequest, RecordKind};
 use torrens_registry::protocol::rank::turn_of;
 use torrens_zone::name::Name;
 
@@ -91,11 +91,20 @@ pub(super) fn valid_until(subject: &Subject) -> Option<Timestamp> {
     })
 }
 
-pub(super) fn kind(submission: &Submission, directory: Option<&Directory>) -> Kind {
+pub(super) fn kind(submission: &Submission, machine: Option<&Machine>) -> Kind {
+    let directory = machine.map(Machine::directory);
     let (subject, alone) = (submission.content(), PublicKey(submission.digest().0));
     let Some(valid_until) = valid_until(subject) else { return Kind::Envelope { seen_at: None } };
     let place = match subject {
-        Subject::Operation(verified) => place_of(verified, directory),
+        Subject::Operation(verified) => {
+            let mut place = place_of(verified, directory);
+            // A thief can sign his part of an earlier joint request again and again. Those refused copies, and the owner's
+            // own edits, must not share a lane with her removal.
+            if machine.is_some_and(|machine| has_priority(machine, verified)) {
+                place.signer = PublicKey(hash("torrens pool priority", &[&place.signer.0]).0);
+            }
+            place
+        }
         Subject::Update(update) => {
             // Updates are independent, so small ones need not wait behind a large one that is paced.
             let is_large = submission.bytes().len() >= LARGE_OPERATION;
@@ -140,20 +149,38 @@ fn nowhere(signer: PublicKey) -> Place {
     Place { zone, title, sequence: 0, previous: Digest::ZERO, signer, is_registration: false }
 }
 
-/// Each owner, lock and recovery key has a slot for an operation that the state accepts now. A thief cannot occupy the
-/// slot of a key that it lacks, even by replaying that key's signature without its cosigners. Ordinary edits get no slot, so that
-/// an owner's automation cannot keep out her removal.
+/// Whether the operation controls access to its title, and the state accepts it now. What automation sends in bulk has no
+/// priority, or it could keep out the owner's removal.
+fn has_priority(machine: &Machine, verified: &VerifiedOperation) -> bool {
+    let Operation { title, action, .. } = verified.operation();
+    let Some(title) = machine.directory().title(title) else { return false };
+    let ends_grant = |change: &RecordChange| {
+        let (name, rtype) = change.place();
+        let remaining = if let RecordChange::Put { rrset, .. } = change { rrset.rdatas().len() } else { 0 };
+        RecordKind::of(&name, rtype).is_some_and(RecordKind::is_lasting_grant)
+            && title.records.at(&name).iter().any(|(_, it)| it.rtype == rtype && it.rdatas().len() > remaining)
+    };
+    let controls_access = match action {
+        Action::Set { changes } => AccessRequest::from_action(action).is_some() || changes.iter().any(ends_grant),
+        Action::IssueCertificate { .. }
+        | Action::IssueCertificateFor { .. }
+        | Action::IssueOneSidedCertificate { .. }
+        | Action::Notarise { .. } => false,
+        _ => true,
+    };
+    controls_access && machine.check_next(verified, machine.progress().agreed_time).is_ok()
+}
+
+/// Each position of an owner, lock or recovery key has a slot for one operation with priority. A thief cannot occupy the
+/// slot of a key that it lacks.
 pub(super) fn reserve_slot(machine: &Machine, pool: &Pool, submission: &Submission) -> Option<Digest> {
     let Subject::Operation(verified) = submission.content() else { return None };
-    let Operation { title, action, .. } = verified.operation();
-    let is_edit = matches!(action, Action::Set { .. }) && AccessRequest::from_action(action).is_none();
-    let title = machine.directory().title(title).filter(|_| !is_edit)?;
+    let title = machine.directory().title(&verified.operation().title)?;
     let mut slots = Role::all(title, verified.signers()).into_iter().filter_map(|(_, role)| {
         let Role::Party { requested_by: None, party, index } = role else { return None };
         Some(hash("torrens pool slot", &[&codec::encode(&(&title.name, party, index))]))
     });
-    let slot = slots.find(|slot| pool.is_slot_free(slot))?;
-    machine.check_next(verified, machine.progress().agreed_time).is_ok().then_some(slot)
+    slots.find(|slot| pool.is_slot_free(slot)).filter(|_| has_priority(machine, verified))
 }
 
 /// Selects the operations for a block. A replica that has proposed many refused operations lately checks each one

@@ -224,13 +224,16 @@ fn a_thief_who_fills_the_pools_is_removed() {
     let protect = next(&world, Action::Protect { protection }).sign_by_all(&all).unwrap().to_bytes();
     assert_eq!(execute(&mut world, &protect), "accepted");
 
+    let login = next(&world, set(&["_ssh-user.alice TXT key".into()])).sign(alice.key()).to_bytes();
+    assert_eq!(execute(&mut world, &login), "accepted");
+
     let junk = |count| set(&Vec::from_iter((0..count).map(|at| format!("h{at}.alice TXT {}", "x".repeat(200)))));
     let mut number = 8;
     let mut flood = |world: &mut World, action: &Action, subset: u8| {
         number += 1;
-        let stranger = key(number);
+        let cosigner = key(number);
         let owners = stolen.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1);
-        let signers: Vec<_> = owners.map(|(_, key)| key).chain([&stranger]).collect();
+        let signers: Vec<_> = owners.map(|(_, key)| key).chain([&cosigner]).collect();
         let operation = Operation { sequence: number.into(), ..next(world, action.clone()) };
         offer(world, &operation.sign_by_all(&signers).unwrap().to_bytes())
     };
@@ -247,6 +250,9 @@ fn a_thief_who_fills_the_pools_is_removed() {
     assert!(!offer(&mut world, &Operation { sequence: 0, ..renewal }.sign(alice.key()).to_bytes()), "a replay");
     let edit = next(&world, small.clone()).sign(alice.key()).to_bytes();
     assert!(!offer(&mut world, &edit), "an ordinary edit");
+    let changes = vec![RecordChange::Delete { name: name("_ssh-user.alice"), rtype: Rtype::TXT }];
+    let withdrawal = next(&world, Action::Set { changes }).sign(&stolen[0]).to_bytes();
+    assert!(offer(&mut world, &withdrawal), "an edit that withdraws a key");
     let removal = removal.sign(alice.key()).to_bytes();
     assert!(offer(&mut world, &removal));
     let is_accepted = (0..1200).any(|_| {
@@ -255,4 +261,19 @@ fn a_thief_who_fills_the_pools_is_removed() {
         world.replica(0).machine().accepted(&SignedOperation::digest_of_bytes(&removal))
     });
     assert!(is_accepted);
+}
+
+#[test]
+fn refused_requests_of_the_same_signers_do_not_keep_out_a_removal() {
+    let (mut world, alice) = registered(World::new(3, &[0, 1, 2, 3]));
+    let mut admitted = (0..20).map(|number| {
+        let stale = Operation { previous: hash("stale", &[&[number]]), ..next(&world, Action::Cancel) };
+        offer(&mut world, &stale.sign(alice.key()).to_bytes())
+    });
+    assert_eq!((admitted.next(), admitted.all(|it| it)), (Some(true), false), "the lane fills");
+    let new = SecretKey::from_seed(&[9; 32]);
+    let theft = AccessRequest::Stolen { protection: Box::new(Protection::none(new.public())), kept: [].into() };
+    let theft = next(&world, theft.to_action()).sign_by_all(&[alice.key(), &new]).unwrap().to_bytes();
+    assert!(offer(&mut world, &theft));
+    assert_eq!(execute(&mut world, &theft), "accepted");
 }

@@ -66,6 +66,11 @@ impl RecordKind {
         self != Self::Referral
     }
 
+    /// Whether it is a grant, and not one that every renewal of a certificate writes and deletes.
+    pub fn is_lasting_grant(self) -> bool {
+        self.is_grant() && self != Self::Challenge
+    }
+
     pub fn noun(self) -> &'static str {
         match self {
             Self::Login => "a login key",
