@@ -34,9 +34,11 @@ pub mod access {
     pub use crate::directory::access::alias_targets::AliasTargets;
     pub use crate::directory::access::blocked::{BlockedKey, KeyDigest};
     pub use crate::directory::access::challenges::{AcmeScope, ChallengeAliases};
+    pub use crate::directory::access::details::{Details, Fact};
     pub use crate::directory::access::grant::{Access, Difference, Grant, GrantId, Record, RecordKind};
     pub use crate::directory::access::request::{AccessRequest, Condition, Removal};
     pub use crate::directory::access::store::{ACCESS_ROWS, EndedAccess, RemovedGrants};
+    pub use crate::directory::access::withdrawn::GrantTag;
 }
 
 /// The host names, NS records and CRL URLs that follow the member list.

@@ -158,6 +158,15 @@ pub const MAX_KEPT_GRANTS: usize = 1024;
 pub const MAX_RECENT_CHANGES: usize = 64;
 /// Earlier heads, and earlier protections, that a protected title remembers.
 pub const MAX_RECENT_VERSIONS: usize = 8;
+/// Unstable: withdrawn grants that a title remembers.
+#[doc(hidden)]
+pub const MAX_WITHDRAWN_GRANTS: usize = 2048;
+/// Unstable: added grants that one history entry identifies.
+#[doc(hidden)]
+pub const MAX_GRANTS_PER_ENTRY: usize = 32;
+/// Unstable: history entries whose details share a page of the state tree.
+#[doc(hidden)]
+pub const DETAILS_PAGE: u64 = 64;
 /// Removed ACME consents that a title remembers, and the bytes of RDATA that each can have.
 pub const MAX_REMOVED_CONSENTS: usize = 256;
 pub const MAX_REMOVED_CONSENT: usize = 512;

@@ -147,7 +147,7 @@ impl AccessList {
         let is_delegated =
             delegates.is_empty() && certificates.is_empty() && deletions.all(|it| self.is_delegated(signers, &it));
         let access = self.access();
-        let reached = delegates.iter().flat_map(|key| access.within_reach(Titles::Prefixes, key));
+        let reached = delegates.iter().flat_map(|key| access.within_reach(self.version, Titles::Prefixes, key));
         let removed: BTreeSet<&Record> = reached.filter(|it| !kept.contains(&it.id())).chain(records).collect();
         self.records.retain(|(_, record)| !removed.contains(record));
         for (name, rtype, retained) in cleared {

@@ -177,7 +177,7 @@ impl AccessList {
     /// The records that a delegated key can have written, and the certificates that it can have obtained with them.
     pub fn reach_of_delegate(&self, key: &PublicKey) -> BTreeSet<Grant> {
         let access = self.access();
-        let reached: BTreeSet<&Record> = access.within_reach(Titles::Prefixes, key).into_iter().collect();
+        let reached: BTreeSet<&Record> = access.within_reach(self.version, Titles::Prefixes, key).into_iter().collect();
         let (inside, outside): (Vec<_>, Vec<_>) = self.records.iter().partition(|(_, it)| reached.contains(it));
         let consents = Consents::read(outside.iter().filter_map(|(_, it)| Some((it.name.clone(), consent_text(it)?))));
         let scope = self.aliases().scope(self.protection.delegates.iter().filter(|it| it.key == *key));

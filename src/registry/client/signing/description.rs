@@ -180,8 +180,10 @@ impl Description {
                         values.map(|value| format!("{name} {} {} {value}", rrset.ttl, rrset.rtype)),
                     );
                 }
-                let ttls =
-                    replaced_ttls.iter().map(|(name, rtype, ttl)| format!("{name} {rtype}, if it is still {ttl}"));
+                let ttls = replaced_ttls
+                    .iter()
+                    .filter(|it| !it.0.is_root())
+                    .map(|(name, rtype, ttl)| format!("{name} {rtype}, if it is still {ttl}"));
                 self.list("Change TTL", ttls);
                 self.list("Remove account", accounts.iter().map(|account| account.escape_default().to_string()));
                 let delegate = |key| format!("{key}, with the published keys and ACME records that it can set");

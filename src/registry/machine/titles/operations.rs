@@ -69,7 +69,7 @@ impl Machine {
         coin: &CoinValue,
         executed: &mut Executed,
     ) -> Result<Accepted, Refusal> {
-        let change = decide(&self.directory, verified, self.context(self.core.progress.agreed_time))?;
+        let mut change = decide(&self.directory, verified, self.context(self.core.progress.agreed_time))?;
         self.check_operation_not_suspect(verified.operation())?;
         let certificate = change.certificate();
         let certificate =
@@ -79,6 +79,10 @@ impl Machine {
         if let Some(revocation) = revocation {
             self.check_revocation(&verified.operation().title, revocation)?;
         }
+        change.confirm_revocations(|serial| {
+            self.revocable(serial).is_some_and(|it| it.title == verified.operation().title)
+                && self.revocations.get(serial).is_none()
+        });
         let ended = change.ended_access().clone();
         let applied = self.apply(change, proposer, executed);
         self.end_access(&applied.title, ended, executed);

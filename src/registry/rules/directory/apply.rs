@@ -1,12 +1,13 @@
 //! Changes carried out: the new state, what is to be signed anew, and what is to be written down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::access::details::Fact;
 use super::access::store::{AccessChange, EndedAccess};
 use super::decide::pass::Used;
 use super::operation::Side;
 use super::quota::Quota;
-use super::rules::WITH_PAID_READS;
+use super::rules::{WITH_ACCESS_HISTORY, WITH_PAID_READS};
 use super::safeguards::allowance::Allowances;
 use super::state::Directory;
 use super::sweep::Sweep;
@@ -122,6 +123,27 @@ impl Change {
         Self { access, ..self }
     }
 
+    pub(super) fn with_cosigners(mut self, cosigners: &[PublicKey], rules: u16) -> Self {
+        self.access.cosigners = (rules >= WITH_ACCESS_HISTORY).then(|| cosigners.to_vec());
+        self
+    }
+
+    /// Unstable: makes the history of a removal report only the revocations that happen. The directory cannot tell
+    /// which of the named certificates are the title's, and still valid.
+    #[doc(hidden)]
+    pub fn confirm_revocations(&mut self, is_revocable: impl Fn(&[u8; 20]) -> bool) {
+        let named = &self.access.ended.certificates;
+        if named.is_empty() || self.access.cosigners.is_none() {
+            return;
+        }
+        let revoked = BTreeSet::from_iter(named.iter().copied().filter(is_revocable));
+        if matches!(self.entry.event, Event::CertificateRevoked { .. }) {
+            let unchanged = Event::RecordsChanged { first: Vec::new(), count: 0 };
+            self.entry.event = revoked.first().map_or(unchanged, |&serial| Event::CertificateRevoked { serial });
+        }
+        self.access.facts.extend((!revoked.is_empty()).then_some(Fact::CertificatesRevoked(revoked.len() as u64)));
+    }
+
     /// Unstable: what the CA must end in addition to [`Self::revocation`].
     #[doc(hidden)]
     pub fn ended_access(&self) -> &EndedAccess {
@@ -146,7 +168,7 @@ impl Change {
 impl Directory {
     /// Carries out a change that was decided on this very state. Cannot fail.
     pub fn apply(&mut self, change: Change) -> Applied {
-        let Change { title, entry, certificate, used, edited, in_steps, allowances, access, .. } = change;
+        let Change { title, entry, certificate, used, edited, in_steps, allowances, mut access, .. } = change;
         let mut rows: Vec<Row> = title.rows(&entry).into();
         let before = self.title(&title.name).map(|title| &**title);
         rows.extend(title.protection_row(before));
@@ -156,6 +178,7 @@ impl Directory {
         rows.extend(used.map(|used| self.use_up(&title.zone, used, entry.time)));
         rows.extend(allowances.map(|allowances| self.put_allowances(&title.name, allowances)));
         let (zone, name) = (title.zone.clone(), title.name.clone());
+        self.record_details((&title, &entry, &edited), &mut access, &mut rows);
         self.access.apply(&name, access, &mut rows);
         let dirty = match in_steps.then(|| self.first_of_large_cuts(&title, &edited)).flatten() {
             Some(cut) => self.replace_in_steps(title, &edited, cut, &mut rows),

@@ -32,6 +32,7 @@ use self::removal::{adds_orphan, delete_grants, delete_orphans, sweep_cost};
 use self::succession::is_decision;
 use super::access::challenges::ChallengeAliases;
 use super::access::consents::{Cause, RemovedConsents};
+use super::access::details::Fact;
 use super::access::request::AccessRequest;
 use super::access::store::AccessChange;
 use super::apply::{CertificateRequest, Change, Revocation};
@@ -105,6 +106,10 @@ pub fn verify(signed: SignedOperation) -> Result<VerifiedOperation, Refusal> {
 
 /// What `verified` changes, if the rules let it.
 pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Context) -> Result<Change, Refusal> {
+    Ok(decide_action(directory, verified, context)?.with_cosigners(&verified.signers()[1..], context.rules))
+}
+
+fn decide_action(directory: &Directory, verified: &VerifiedOperation, context: Context) -> Result<Change, Refusal> {
     let (operation, signer) = (verified.operation(), *verified.signer());
     // Not in `verify`, whose result is cached across protocol versions.
     if let Some(signer) = verified.foreign_passkey().filter(|_| context.rules >= WITH_PASSKEY_ORIGINS) {
@@ -297,6 +302,8 @@ impl Step<'_> {
                 Some(_) => Some(RemovedConsents::default()),
                 None => directory.consents_removed_by((title, &next), &places, cause),
             };
+            access.withdraws = cause == Cause::Theft;
+            access.facts.extend(theft.map(|_| Fact::TheftReported));
             access.ended.examined = examined;
             access.ended.all_certificates_except = theft.filter(|_| revocation.is_some()).cloned();
             if let Some(recent) =
@@ -373,7 +380,8 @@ pub(super) fn decide_records(
     Ok(Change::new(next, entry, None, None)
         .editing(edited, quota, context.rules)
         .with_allowances(allowances)
-        .with_access(access))
+        .with_access(access)
+        .with_cosigners(&[], context.rules))
 }
 
 /// The zone cuts to which [`MAX_NAMES_BELOW_CUT`] applies.

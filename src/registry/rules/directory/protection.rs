@@ -130,7 +130,7 @@ use serde::{Deserialize, Serialize};
 use super::access::grant::RecordKind;
 use super::operation::RecordChange;
 use super::rrsets::is_consent;
-use super::rules::{OLDEST, WITH_ACCESS_CONTROL};
+use super::rules::{OLDEST, WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY};
 use super::title::NOBODY;
 use crate::limits::{MAX_DELEGATED_TYPES, MAX_DELEGATES, MAX_KEYS_PER_SET, MAX_PROTECTION_DELAY, MAX_SIGNATURES};
 use torrens_core::crypto::ed25519::PublicKey;
@@ -449,6 +449,11 @@ impl Delegate {
     /// Whether the key could write this RRset in any protocol version.
     pub(super) fn may_have_written(&self, titles: Titles, name: &Name, rtype: Rtype) -> bool {
         self.reaches(OLDEST, titles, name, rtype)
+    }
+
+    /// Whether the grants in this RRset are deleted with the delegation.
+    pub(super) fn sweeps(&self, rules: u16, titles: Titles, name: &Name, rtype: Rtype) -> bool {
+        self.reaches(if rules >= WITH_ACCESS_HISTORY { rules } else { OLDEST }, titles, name, rtype)
     }
 
     pub(super) fn has_type(&self, rtype: Rtype) -> bool {

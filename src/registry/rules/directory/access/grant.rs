@@ -190,7 +190,7 @@ impl Access {
     }
 
     /// The records that are deleted with this delegated key, unless they are kept.
-    pub fn within_reach(&self, titles: Titles, key: &PublicKey) -> Vec<&Record> {
+    pub fn within_reach(&self, rules: u16, titles: Titles, key: &PublicKey) -> Vec<&Record> {
         let delegations = self.grants.iter().filter_map(|grant| match grant {
             Grant::Delegate(delegate) if delegate.key == *key => Some(delegate),
             _ => None,
@@ -200,28 +200,30 @@ impl Access {
             Grant::Record(kind, record) if kind.is_grant() => Some(record),
             _ => None,
         });
-        records.filter(|it| delegations.iter().any(|by| by.may_have_written(titles, &it.name, it.rtype))).collect()
+        records.filter(|it| delegations.iter().any(|by| by.sweeps(rules, titles, &it.name, it.rtype))).collect()
     }
 }
 
-mod hex_in_json {
+pub(super) mod hex_in_json {
     use data_encoding::HEXLOWER;
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub fn serialize<S: Serializer>(id: &[u8; 32], serializer: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<S: Serializer>(id: &(impl AsRef<[u8]> + Serialize), serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            HEXLOWER.encode(id).serialize(serializer)
+            HEXLOWER.encode(id.as_ref()).serialize(serializer)
         } else {
             id.serialize(serializer)
         }
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<[u8; 32], D::Error> {
+    pub fn deserialize<'de, D: Deserializer<'de>, T: Deserialize<'de> + TryFrom<Vec<u8>>>(
+        deserializer: D,
+    ) -> Result<T, D::Error> {
         if !deserializer.is_human_readable() {
             return Deserialize::deserialize(deserializer);
         }
         let bytes = HEXLOWER.decode(String::deserialize(deserializer)?.as_bytes()).map_err(D::Error::custom)?;
-        bytes.try_into().map_err(|_| D::Error::custom("expected 64 hexadecimal digits"))
+        bytes.try_into().map_err(|_| D::Error::custom(format!("expected {} hexadecimal digits", 2 * size_of::<T>())))
     }
 }

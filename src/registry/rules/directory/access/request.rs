@@ -73,6 +73,19 @@ pub struct Removal {
 }
 
 impl Removal {
+    /// A removal whose grants replicas list as withdrawn, unlike those of an ordinary edit. The mark is an entry for the
+    /// root name, which protocol version 18 ignores.
+    pub fn withdrawal(records: Vec<Record>) -> Self {
+        Self { records, replaced_ttls: vec![(Name::root(), Rtype(0), 0)], ..Self::default() }
+    }
+
+    /// Released clients set no mark, but their edits never remove delegates or review certificates.
+    pub fn is_withdrawal(&self) -> bool {
+        self.replaced_ttls.first().is_some_and(|it| it.0.is_root())
+            || !self.delegates.is_empty()
+            || self.reviewed.is_some()
+    }
+
     /// An upper bound on the number of RRsets that the request names.
     pub fn change_count(&self) -> usize {
         self.records.len() + self.added.len() + self.cleared.len()

@@ -12,11 +12,14 @@ use super::Serial;
 use super::blocked::BlockedKey;
 use super::challenges::AcmeScope;
 use super::consents::RemovedConsents;
+use super::details::Fact;
 use super::grant::{GrantId, Record};
 use super::recent::Recent;
+use super::withdrawn::GrantTag;
 use crate::directory::Directory;
 use crate::directory::protection::Party;
 use torrens_core::codec;
+use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
 use torrens_zone::name::Name;
 
@@ -32,6 +35,11 @@ pub(in crate::directory) struct AccessStore {
     pub thefts: ByTitle<Thefts, b't'>,
     pub blocked: ByTitle<Vec<BlockedKey>, b'b'>,
     pub removed_consents: ByTitle<RemovedConsents, b'c'>,
+    pub withdrawn: ByTitle<Vec<GrantTag>, b'w'>,
+    /// The latest page of details, and the number of its rows. Like the history, it outlasts the title.
+    pub details_page: ByTitle<(u64, u8), b'p'>,
+    /// One value for all titles, under the root name.
+    pub details_since: ByTitle<u64, b's'>,
 }
 
 /// New values for one title. `None` leaves a value unchanged.
@@ -42,6 +50,12 @@ pub(in crate::directory) struct AccessChange {
     pub blocked: Option<Vec<BlockedKey>>,
     pub removed_consents: Option<RemovedConsents>,
     pub ended: EndedAccess,
+    /// The signers after the first, if the protocol version records [details](super::details).
+    pub cosigners: Option<Vec<PublicKey>>,
+    /// Those that do not follow from the title's two versions.
+    pub facts: Vec<Fact>,
+    /// Whether the deleted grants count as [withdrawn](super::withdrawn).
+    pub withdraws: bool,
 }
 
 /// What an operation ends in the CA's state.
@@ -115,6 +129,7 @@ impl AccessStore {
         rows.extend(self.thefts.set(title, Thefts::new()));
         rows.extend(self.blocked.set(title, Vec::new()));
         rows.extend(self.removed_consents.set(title, RemovedConsents::default()));
+        rows.extend(self.withdrawn.set(title, Vec::new()));
     }
 }
 
@@ -127,6 +142,9 @@ impl Directory {
             thefts: ByTitle::load(meta)?,
             blocked: ByTitle::load(meta)?,
             removed_consents: ByTitle::load(meta)?,
+            withdrawn: ByTitle::load(meta)?,
+            details_page: ByTitle::load(meta)?,
+            details_since: ByTitle::load(meta)?,
         };
         Some(())
     }

@@ -7,6 +7,7 @@ use super::{Cuts, Step, entry, set_records};
 use crate::directory::access::blocked::KeyDigest;
 use crate::directory::access::challenges::ChallengeAliases;
 use crate::directory::access::consents::{Cause, deleted_consents};
+use crate::directory::access::details::Fact;
 use crate::directory::access::grant::{GrantId, Record, RecordKind};
 use crate::directory::access::recent::Place;
 use crate::directory::access::request::Removal;
@@ -70,7 +71,7 @@ impl Step<'_> {
             let is_delegated = |name: &Name| ChallengeAliases::is_delegated(&removed, name, Rtype::TXT);
             aliases = ChallengeAliases::of_title(&title.records).with_answers(&title.records, is_delegated);
             examined = sweep_cost(&title.records, &aliases);
-            let reaches = |name: &Name, rtype| removed.iter().any(|it| it.may_have_written(titles, name, rtype));
+            let reaches = |name: &Name, rtype| removed.iter().any(|it| it.sweeps(context.rules, titles, name, rtype));
             let swept = delete_grants(&mut next, &aliases, reaches, kept, context.rules);
             edited.extend(swept.keys().map(|(name, _)| name.clone()));
             edited.sort();
@@ -87,6 +88,8 @@ impl Step<'_> {
         };
         let mut access = self.note(&next, &places, false);
         access.removed_consents = directory.consents_removed_by((title, &next), &places, Cause::Edit);
+        access.withdraws = removal.is_withdrawal();
+        access.facts.extend(reviewed.and(accounts.first()).map(|_| Fact::AccountsRemoved));
         access.ended.examined = examined;
         access.ended.certificates.clone_from(certificates);
         if let Some(reviewed) = *reviewed {
@@ -120,6 +123,7 @@ impl Step<'_> {
         protected.void_drafts(signers, sequence);
         next.protect(protected);
         let mut access = self.note(&next, &[], true);
+        access.facts.push(Fact::DraftsVoided);
         if let Some(recent) = access.recent.as_mut().filter(|_| may_change_records) {
             recent.void_record_changes(sequence);
         }
@@ -136,7 +140,8 @@ impl Step<'_> {
             return Err(Refusal::NoChanges);
         }
         let next = self.next();
-        let access = AccessChange { blocked: Some(remaining), ..self.note(&next, &[], false) };
+        let access =
+            AccessChange { blocked: Some(remaining), facts: vec![Fact::KeysUnblocked], ..self.note(&next, &[], false) };
         Ok(self.change(next, access_changed(self.title), access))
     }
 

@@ -12,14 +12,17 @@
 use serde::{Deserialize, Serialize};
 
 use super::{TITLE_ROW, is_subset};
+use crate::directory::access::grant::RecordKind;
+use crate::directory::access::withdrawn::GrantTag;
 use crate::directory::decide::{Context, signers};
 use crate::directory::operation::{Action, RecordChange};
 use crate::directory::refusal::Refusal;
 use crate::directory::rejection::Rejection;
 use crate::directory::rrsets::Rrsets;
+use crate::directory::rules::WITH_ACCESS_HISTORY;
 use crate::directory::state::Directory;
 use crate::directory::title::{Event, Title};
-use crate::limits::HISTORY_ENTRY_OVERHEAD;
+use crate::limits::{HISTORY_ENTRY_OVERHEAD, MAX_GRANTS_PER_ENTRY};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
@@ -89,7 +92,8 @@ impl Directory {
         if allowance.used >= capacity {
             return Err(Rejection::HistoryLimit.into());
         }
-        allowance.used = allowance.used.saturating_add(cost(title, next, changes, event) as u128 * DAY_MS);
+        let details = if context.rules >= WITH_ACCESS_HISTORY { details_cost(title, changes, signers) } else { 0 };
+        allowance.used = allowance.used.saturating_add((cost(title, next, changes, event) + details) as u128 * DAY_MS);
         Ok(Some(allowances))
     }
 
@@ -140,6 +144,22 @@ fn only_removes(changes: &[RecordChange], before: &Rrsets, after: &Rrsets) -> bo
         RecordChange::Delete { .. } => false,
     };
     !changes.iter().any(sets) && changes.iter().any(|change| count(after, change) < count(before, change))
+}
+
+/// An upper bound on the bytes of the entry's [details](crate::directory::access::details).
+fn details_cost(title: &Title, changes: &[RecordChange], signers: &[PublicKey]) -> usize {
+    let grants = changes.iter().map(|change| match change {
+        RecordChange::Put { name, rrset }
+            if RecordKind::of(name, rrset.rtype).is_some_and(RecordKind::is_lasting_grant) =>
+        {
+            rrset.rdatas().len()
+        }
+        _ => 0,
+    });
+    match size_of_val(&signers[1..]) + size_of::<GrantTag>() * grants.sum::<usize>().min(MAX_GRANTS_PER_ENTRY) {
+        0 => 0,
+        bytes => HISTORY_ENTRY_OVERHEAD / 4 + title.name.as_wire().len() + bytes,
+    }
 }
 
 /// The bytes of the change's own entry, and of one entry for each record by which an RRset grows.

@@ -193,7 +193,10 @@ fn a_text_delegation_reaches_a_published_key_only_by_name_and_its_removal_delete
         case.act(set(&["_validation-persist TXT a"]), &[OWNER]).unwrap();
 
         let (before, [gone, kept]) = (access(&case), [text(label, b'a'), text(label, b'b')]);
-        assert_eq!(before.within_reach(Titles::Names, &public(SERVER)), [&gone, &kept]);
+        assert_eq!(
+            before.within_reach(crate::directory::rules::NEWEST, Titles::Names, &public(SERVER)),
+            [&gone, &kept]
+        );
         let removal = Removal { delegates: vec![public(SERVER)], kept: [kept.id()].into(), ..Removal::default() };
         case.act(AccessRequest::Remove(removal).to_action(), &[OWNER]).unwrap();
         let removed = before.difference(&access(&case)).removed;
@@ -417,7 +420,10 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
             for action in [many(others), set(&Vec::from_iter(lines.iter().map(String::as_str)))] {
                 case.act(action, &[OWNER]).unwrap();
             }
-            assert_eq!(access(&case).within_reach(Titles::Names, &public(SERVER)).len(), last + 1);
+            assert_eq!(
+                access(&case).within_reach(crate::directory::rules::NEWEST, Titles::Names, &public(SERVER)).len(),
+                last + 1
+            );
             case.act(removal, &[OWNER, LOCK, NEW_OWNER]).unwrap();
             let records = &title(&case).records;
             assert_eq!(records.get(&below(&format!("h{last}.auth")), Rtype::TXT).unwrap().rdatas(), [vec![1, b'a']]);
