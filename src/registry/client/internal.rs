@@ -10,9 +10,12 @@ pub use crate::operating::health::condition::{Condition, Outage};
 pub use crate::operating::health::problem::{Problem, Rank, Triage};
 pub use crate::operating::health::procedures::{Due, Intent, Procedures, Target};
 pub use crate::operating::safeguards::SafeguardsReport;
-pub use crate::owning::access_state::{AccessState, BlockedKeyLine, PageWithTargets, PendingProtection};
+pub use crate::owning::access_state::{
+    AccessState, BlockedKeyLine, PageWithTargets, PendingProtection, WithdrawnGrants,
+};
 pub use crate::owning::key_titles::{KeyPage, Role, TitleSummary};
 pub use crate::relying::authorities::root_usage::{DependentCertificate, RootUsage};
+pub use crate::report::events::{AccessEvent, EventKind, EventPage, TitleEvent};
 pub use crate::signing::description::{Description, describe, new_owner};
 pub use crate::signing::keyfile::locked::{LOCKED_KEY_LABEL, set_key_unlocker};
 pub use torrens_link::internal::{client_state, durable};

@@ -5,6 +5,7 @@
 //! is compared by its `body`, never by height or time; an [`OutcomeReport`] without `visible`; a [`StatusReport`] by
 //! its `cluster`. Digests are hexadecimal, names and keys in the forms that people use.
 
+pub(crate) mod events;
 pub mod expiry;
 #[doc(hidden)]
 pub mod health;
@@ -248,41 +249,10 @@ impl From<&HistoryEntry> for HistoryLine {
     }
 }
 
-/// How the events begin that others tell from the rest.
-const FROM_FILE: &str = "from the zone's file";
-const REGISTERED: &str = "registered";
-const TRANSFERRED: &str = "transferred";
-const PROTECTED: &str = "keys and protection set";
-const REKEYED: &str = "owner keys changed";
-/// The wording of release 5139d82.
-const FORMERLY_REKEYED: &str = "other owners' keys set";
-const CERTIFICATE: &str = "certificate";
-const WITNESSED: &str = "witnessed";
-
 impl HistoryLine {
     /// Whether anybody asked for it: otherwise it followed from the title's term.
     pub fn is_signed(&self) -> bool {
         self.signer != PublicKey([0; 32])
-    }
-
-    /// Whether a title began with it.
-    pub fn is_registration(&self) -> bool {
-        [REGISTERED, FROM_FILE].iter().any(|begins| self.event.starts_with(begins))
-    }
-
-    pub fn is_transfer(&self) -> bool {
-        self.event.starts_with(TRANSFERRED)
-    }
-
-    /// Whether other owner keys may have taken over with it.
-    pub(crate) fn changes_owner(&self) -> bool {
-        self.is_registration()
-            || [TRANSFERRED, PROTECTED, REKEYED, FORMERLY_REKEYED].iter().any(|begins| self.event.starts_with(begins))
-    }
-
-    /// Whether the title was another afterwards: certificates and documents are only for its owner.
-    pub fn changes_title(&self) -> bool {
-        ![CERTIFICATE, WITNESSED].iter().any(|begins| self.event.starts_with(begins))
     }
 }
 
@@ -302,24 +272,25 @@ fn describe_changes(changes: ChangedRrsets<'_>, [setting, deleting]: [&str; 2]) 
     }
 }
 
+/// Released clients parse this text, so its wording is frozen.
 pub(crate) fn describe(event: &Event) -> String {
     const HEADINGS: [&str; 2] = ["records set", "records deleted"];
     match event {
-        Event::Genesis { owner } => format!("{FROM_FILE}, owner {owner}"),
-        Event::Registered { owner } => format!("{REGISTERED} by {owner}"),
+        Event::Genesis { owner } => format!("from the zone's file, owner {owner}"),
+        Event::Registered { owner } => format!("registered by {owner}"),
         Event::RecordsSet { changed } => {
             describe_changes(ChangedRrsets { set: changed, deleted: &[], unlisted: 0 }, HEADINGS)
         }
         Event::RecordsChanged { count: 0, .. } => "records set, unchanged".into(),
         Event::RecordsChanged { first, count } => describe_changes(ChangedRrsets::read(first, *count), HEADINGS),
         Event::Offered { to } => format!("offered to {to}"),
-        Event::Accepted { from, to } => format!("{TRANSFERRED} from {from} to {to}"),
+        Event::Accepted { from, to } => format!("transferred from {from} to {to}"),
         Event::AcceptedWithCertificates { from, to } => {
-            format!("{TRANSFERRED} from {from} to {to}, with its certificates")
+            format!("transferred from {from} to {to}, with its certificates")
         }
-        Event::CertificateRevoked { serial } => format!("{CERTIFICATE} {} revoked", serial_text(serial)),
-        Event::Protected { owner } => format!("{PROTECTED}, owner {owner}"),
-        Event::ProtectionSet { owner, has_other_owners: true } => format!("{REKEYED}, owner {owner}"),
+        Event::CertificateRevoked { serial } => format!("certificate {} revoked", serial_text(serial)),
+        Event::Protected { owner } => format!("keys and protection set, owner {owner}"),
+        Event::ProtectionSet { owner, has_other_owners: true } => format!("owner keys changed, owner {owner}"),
         Event::ProtectionSet { owner, .. } => format!("protection set, owner {owner} unchanged"),
         Event::AskedToProtect { owner: NOBODY, from } => format!("release requested, possible from {from}"),
         Event::AskedToProtect { owner, from } => {
@@ -329,7 +300,7 @@ pub(crate) fn describe(event: &Event) -> String {
         Event::Cancelled => "pending change cancelled".into(),
         Event::Released => "released".into(),
         Event::Notarised { digest } => {
-            format!("{WITNESSED} the SHA-256 digest {}", data_encoding::HEXLOWER.encode(digest))
+            format!("witnessed the SHA-256 digest {}", data_encoding::HEXLOWER.encode(digest))
         }
         Event::Renewed { ends: Some(ends) } => format!("renewed until {ends}"),
         Event::Renewed { ends: None } => "renewed with no expiry".into(),
@@ -345,7 +316,7 @@ pub(crate) fn describe(event: &Event) -> String {
         }
         Event::CertificateRequested { names } => {
             let names: Vec<String> = names.iter().map(Name::to_string).collect();
-            format!("{CERTIFICATE} for {}", some_of(&names, names.len()))
+            format!("certificate for {}", some_of(&names, names.len()))
         }
     }
 }

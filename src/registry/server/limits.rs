@@ -445,3 +445,6 @@ pub const MAX_DISCARDED_TITLES: usize = 50;
 
 /// Serial numbers in the list of a title's revocations that do not fit into their CRL.
 pub(crate) const MAX_UNLISTED_SHOWN: usize = 4096;
+
+/// Stored bytes of history after which a reply with typed entries ends: about 600 ordinary entries.
+pub(crate) const MAX_EVENT_PAGE_BYTES: usize = 64 * 1024;

@@ -14,6 +14,7 @@ use crate::cli::support::access::Change;
 use crate::cli::support::cluster::title_name;
 use crate::cli::support::operation::{local_time, protection_of};
 use crate::cli::support::output::{Failure, Report};
+use crate::limits::MAX_HISTORY_ENTRIES;
 use torrens_client::internal::grants::rules;
 use torrens_client::internal::public_key::checksummed;
 use torrens_client::internal::{Role, TitleSummary};
@@ -66,7 +67,10 @@ impl Query {
             Self::Names { key } => return found(names(commands, commands.key(key)?).await?),
             Self::Title { name } => return title(commands, &parse(&name)?).await,
             Self::History { name, before } => {
-                return found(json!(commands.cluster.client()?.history(&parse(&name)?, before).await?.body));
+                let mut page =
+                    commands.cluster.client()?.events(&parse(&name)?, before, MAX_HISTORY_ENTRIES).await?.body;
+                page.iter_mut().flat_map(|page| &mut page.entries).for_each(|it| it.line.event = it.description());
+                return found(json!(page));
             }
             Self::Label { id, label } => return found(json!(labels::set(&commands.cluster.client()?, &id, &label)?)),
             Self::Dismiss { name } => {

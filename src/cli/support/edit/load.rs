@@ -19,6 +19,7 @@ use super::reading::View;
 use super::records::{EXPORT_HEADER, Place, Records, Stored};
 use super::{EditError, Notice};
 use crate::cli::support::output::Report;
+use torrens_client::internal::TitleEvent;
 use torrens_client::internal::durable;
 use torrens_client::report::{HistoryLine, TitleReport};
 use torrens_client::{Client, NotConfirmed};
@@ -81,7 +82,7 @@ impl fmt::Display for Baseline {
 }
 
 /// Whether these operations can have changed grants and changed them back. That takes two, and one must add a record.
-fn may_have_reverted(entries: &[HistoryLine]) -> bool {
+fn may_have_reverted(entries: &[TitleEvent]) -> bool {
     entries.iter().filter(|entry| entry.may_change(is_login_or_consent)).count() > 1
         && entries.iter().any(|entry| entry.may_write(is_login_or_consent))
 }

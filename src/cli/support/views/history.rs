@@ -1,30 +1,43 @@
 //! A title's history as a table.
 
 use crate::cli::support::output::{date, table};
+use torrens_client::internal::EventPage;
 use torrens_client::report::HistoryLine;
+use torrens_core::crypto::ed25519::PublicKey;
 
-/// The same with changes of the zone's terms in their places.
-pub fn with_zone(entries: &[HistoryLine], zone: &[HistoryLine]) -> String {
-    if zone.is_empty() {
-        return lines(entries);
-    }
-    let own = entries.iter().map(|entry| (entry, entry.sequence.to_string()));
-    let mut all: Vec<_> = own.chain(zone.iter().map(|entry| (entry, "zone".to_owned()))).collect();
-    all.sort_by_key(|(entry, _)| entry.position);
-    let rows = all.into_iter().map(|(entry, of)| [of, entry.position.to_string(), date(entry.time), event(entry)]);
-    table(["sequence", "position", "consensus time", "event"], rows)
-}
+const HEADER: [&str; 4] = ["sequence", "position", "consensus time", "event"];
 
-/// The signer follows the event, so that the other columns stay where scripts expect them.
-fn event(entry: &HistoryLine) -> String {
-    if entry.is_signed() { format!("{}; signed by {}", entry.event, entry.signer) } else { entry.event.clone() }
-}
-
-/// What was done, a line each.
-pub fn lines(entries: &[HistoryLine]) -> String {
-    let rows = entries.iter().map(|entry| {
-        let position = if entry.is_signed() { entry.position.to_string() } else { "-".into() };
-        [entry.sequence.to_string(), position, date(entry.time), event(entry)]
+/// The title's entries, with the changes of its zone's policy between them.
+pub fn with_zone(EventPage { entries, zone, .. }: &EventPage) -> String {
+    let own = entries.iter().map(|it| (it.line.position, row(&it.line, it.description(), &it.known_signers())));
+    let policies = zone.iter().map(|line| {
+        let [.., time, event] = plain_row(line);
+        (line.position, ["zone".into(), line.position.to_string(), time, event])
     });
-    table(["sequence", "position", "consensus time", "event"], rows)
+    let mut rows = Vec::from_iter(own.chain(policies));
+    rows.sort_by_key(|(position, _)| *position);
+    table(HEADER, rows.into_iter().map(|(_, row)| row))
+}
+
+/// The entries of a receipt, which has only the first signer.
+pub fn lines(entries: &[HistoryLine]) -> String {
+    table(HEADER, entries.iter().map(plain_row))
+}
+
+fn plain_row(line: &HistoryLine) -> [String; 4] {
+    row(line, line.event.clone(), &[line.signer])
+}
+
+/// The signers follow the event, so that the other columns stay where scripts expect them.
+fn row(line: &HistoryLine, event: String, signers: &[PublicKey]) -> [String; 4] {
+    let signers = Vec::from_iter(signers.iter().map(PublicKey::to_string)).join(", ");
+    match line.is_signed() {
+        true => [
+            line.sequence.to_string(),
+            line.position.to_string(),
+            date(line.time),
+            format!("{event}; signed by {signers}"),
+        ],
+        false => [line.sequence.to_string(), "-".into(), date(line.time), event],
+    }
 }

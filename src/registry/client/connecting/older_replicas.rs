@@ -2,6 +2,8 @@
 //!
 //! Released clients look for the same phrases, so replicas must keep them while those clients are supported.
 
+mod history;
+
 use crate::operating::health::condition::Condition;
 use crate::report::health::Finding;
 use torrens_registry::internal::{EpochReply, KeyOwner};

@@ -8,7 +8,7 @@ use crate::connecting::read::escaped;
 use crate::report::pages::CertificatePage;
 use crate::report::protection::ProtectionReport;
 use crate::{Client, NotConfirmed};
-use torrens_registry::internal::access::{AliasTargets, GrantId};
+use torrens_registry::internal::access::{AliasTargets, GrantId, GrantTag};
 use torrens_zone::name::Name;
 
 /// The body of `GET /v1/titles/{name}/certificates/page`.
@@ -54,7 +54,22 @@ pub struct PendingProtection {
     pub kept: Option<Vec<GrantId>>,
 }
 
+/// The body of `GET /v1/titles/{name}/withdrawn`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WithdrawnGrants {
+    /// The title's sequence number.
+    pub sequence: u64,
+    /// Oldest first.
+    pub tags: Vec<GrantTag>,
+}
+
 impl Client {
+    /// `None` if the name is not registered, or the replicas' release has no such list.
+    pub(crate) async fn withdrawn_grants(&self, name: &Name) -> Result<Option<WithdrawnGrants>, NotConfirmed> {
+        let path = format!("/v1/titles/{}/withdrawn", escaped(name));
+        Ok(self.read_if_supported(path, Some::<Option<WithdrawnGrants>>).await?.and_then(|agreed| agreed.body))
+    }
+
     /// Unstable: returns `None` if the name is not registered, or the replicas' release lacks the route.
     #[doc(hidden)]
     pub async fn title_access(&self, name: &Name) -> Result<Option<AccessState>, NotConfirmed> {

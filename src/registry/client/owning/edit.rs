@@ -22,7 +22,6 @@
 pub(crate) mod attempts;
 pub(crate) mod batches;
 pub(crate) mod editor;
-pub(crate) mod history;
 pub(crate) mod records;
 mod run;
 mod staging;

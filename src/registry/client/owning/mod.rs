@@ -3,6 +3,7 @@
 pub(crate) mod access_state;
 pub mod edit;
 pub(crate) mod grants;
+pub(crate) mod history;
 pub(crate) mod key_titles;
 pub(crate) mod listing;
 pub(crate) mod next_operation;

@@ -81,6 +81,7 @@ use torrens_zone::name::Name;
 pub use api::{clients_file, router};
 pub(crate) use api::{found, parse_name};
 pub(crate) use problem::Problem;
+pub(crate) use rates::Budget;
 pub use rates::Rates;
 pub use readers::Readers;
 pub(crate) use reads::{Surcharge, paid_by_length, state_routes};

@@ -37,7 +37,7 @@ pub struct ComeLater(pub u64);
 
 /// A rate limit as an error message names it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Budget {
+pub(crate) enum Budget {
     Submissions,
     Operations,
     Reads,
@@ -48,7 +48,7 @@ pub(super) enum Budget {
 
 /// The content of a 429 response.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Throttled {
+pub(crate) struct Throttled {
     pub seconds: u64,
     /// Names the limit, its value and who can raise it.
     pub detail: String,
@@ -105,7 +105,7 @@ impl Rates {
     }
 
     /// Like [`Self::take`], with an error that describes this limit as `budget`.
-    pub(super) fn admit(&self, client: IpAddr, cost: u32, budget: Budget) -> Result<(), Throttled> {
+    pub(crate) fn admit(&self, client: IpAddr, cost: u32, budget: Budget) -> Result<(), Throttled> {
         self.take(client, cost).map_err(|later| self.explain(later, budget))
     }
 

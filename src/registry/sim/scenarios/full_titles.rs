@@ -15,7 +15,7 @@ use torrens_core::crypto::digest::hash;
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_machine::admission;
 use torrens_machine::host::RegistryReplica;
-use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
+use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
 use torrens_registry::directory::staged::split;
 use torrens_registry::internal::access::{AccessRequest, Record, Removal};
@@ -224,7 +224,7 @@ fn a_thief_who_fills_the_pools_is_removed() {
     let protect = next(&world, Action::Protect { protection }).sign_by_all(&all).unwrap().to_bytes();
     assert_eq!(execute(&mut world, &protect), "accepted");
 
-    let login = next(&world, set(&["_ssh-user.alice TXT key".into()])).sign(alice.key()).to_bytes();
+    let login = next(&world, set(&["_ssh-user.alice TXT key"])).sign(alice.key()).to_bytes();
     assert_eq!(execute(&mut world, &login), "accepted");
 
     let junk = |count| set(&Vec::from_iter((0..count).map(|at| format!("h{at}.alice TXT {}", "x".repeat(200)))));

@@ -233,16 +233,18 @@ impl Poller {
         }
         let mut events = Vec::new();
         let first = before.operations.max(now.operations.saturating_sub(MAX_WATCHED_OPERATIONS));
-        let (mut entries, mut end) = (Vec::<HistoryLine>::new(), now.operations);
+        let (mut entries, mut end) = (Vec::new(), now.operations);
         while end > first {
-            let Some(page) = self.client.history(name, Some(end)).await?.body else { break };
+            let Some(page) = self.client.events(name, Some(end), end - first).await?.body else { break };
             end = page.omitted;
             entries.splice(..0, page.entries);
         }
-        for entry in entries.into_iter().filter(|entry| entry.sequence >= first) {
-            let signer = entry.is_signed().then(|| entry.signer.to_string());
-            let event = Event::new(Kind::Operation, entry.event).at(entry.time);
-            events.push(event.with("sequence", entry.sequence).with("signer", signer));
+        for entry in entries.iter().filter(|entry| entry.line.sequence >= first) {
+            let signer = entry.line.is_signed().then(|| entry.line.signer.to_string());
+            let event = Event::new(Kind::Operation, entry.description()).at(entry.line.time);
+            events.push(
+                event.with("sequence", entry.line.sequence).with("signer", signer).with("signers", &entry.signers),
+            );
         }
         if let Some((known, count)) = before.policies.zip(now.policies).filter(|(known, count)| known < count) {
             let changes = self.client.history(name, None).await?.body.into_iter().flat_map(|page| page.zone);

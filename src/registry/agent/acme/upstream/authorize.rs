@@ -20,6 +20,7 @@ use crate::acme::lock;
 use crate::acme::problem::Problem;
 use crate::limits::GATEWAY_GRANT_CACHE_S;
 use crate::signers::protection_of;
+use torrens_client::internal::TitleEvent;
 use torrens_client::local_time;
 use torrens_client::report::protection::ProtectionReport;
 use torrens_client::report::{HistoryLine, TitleReport};
@@ -204,7 +205,9 @@ impl Upstream {
             let was_removed = match self.consents.get(title, owner).map_err(failed)? {
                 State::Unpublished => self.is_listed_as_removed(title, None).await?,
                 State::Uncertain { after } => {
-                    let is_own = |entry: &HistoryLine| self.signers.contains(&entry.signer) && !entry.is_registration();
+                    let is_own = |entry: &TitleEvent| {
+                        entry.known_signers().iter().any(|it| self.signers.contains(it)) && !entry.is_registration()
+                    };
                     self.may_have_written(title, owner, after, is_own).await?
                         || self.is_listed_as_removed(title, None).await?
                 }
@@ -247,7 +250,7 @@ impl Upstream {
         title: &TitleReport,
         owner: &Name,
         after: Option<u64>,
-        is_selected: impl Fn(&HistoryLine) -> bool,
+        is_selected: impl Fn(&TitleEvent) -> bool,
     ) -> Result<bool, Problem> {
         let entries = self.client().history_since(title, after).await;
         let entries = entries.map_err(|error| Problem::unavailable(error.to_string()))?;

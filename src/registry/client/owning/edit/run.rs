@@ -14,6 +14,7 @@ use super::{Applied, EditError};
 use crate::connecting::submit::Confirmation;
 use crate::limits::{MAX_OPERATION, MAX_STAGED_UPDATE, MAX_UPDATE_TRIES};
 use crate::relying::keys::record::affects_keys;
+use crate::report::events::TitleEvent;
 use crate::report::{HistoryLine, StatusReport};
 use crate::{Agreed, Client, Confirmed, NotConfirmed, Submission};
 use torrens_core::crypto::digest::Digest;
@@ -255,8 +256,8 @@ impl<E: Editor> Run<'_, E> {
             }
             let entries = self.client.history_since(&title, Some(plan.title.sequence)).await?;
             let places: BTreeSet<_> = remaining.iter().flatten().map(RecordChange::place).collect();
-            let is_unrelated = |entry: &HistoryLine| {
-                own.as_ref().is_some_and(|own| own.position == entry.position)
+            let is_unrelated = |entry: &TitleEvent| {
+                own.as_ref().is_some_and(|own| own.position == entry.line.position)
                     || !entry.may_change(|it| places.contains(it))
             };
             if !entries.is_some_and(|entries| entries.iter().all(is_unrelated)) {

@@ -22,10 +22,13 @@ const KINDS = {
 export const role = (kind) => KINDS[kind] ?? kind;
 
 /** An entry of the access list. `who` is what the reader calls its holder. */
-export const grant = ({ kind, id, can, who }, ...more) => el("li", null,
+export const grant = ({ kind, id, can, who, added }, ...more) => el("li", null,
   el("b", null, role(kind)),
-  el("div", null, who && el("b", null, who), el("div", null, `Can ${can.replace(/\.(?=[ ;,]|$)/g, "")}`), el("code.whole.about", null, id)),
+  el("div", null, who && el("b", null, who), el("div", null, `Can ${can.replace(/\.(?=[ ;,]|$)/g, "")}`), el("code.whole.about", null, id), added && addedBy(added)),
   ...more);
+
+const keyList = (keys) => keys.flatMap((key, index) => (index ? [", ", shortKey(key)] : [shortKey(key)]));
+const addedBy = (added) => el("div.about", null, "Added ", time(added.time), " by ", keyList(added.by));
 
 export const grants = (entries) => el("ul.access", null, entries.map((entry) => grant(entry)));
 
@@ -44,7 +47,7 @@ export function historyPage({ entries, omitted }, filter) {
 }
 
 /** Events that nobody signed, such as expiry, have the zero key. */
-const signedBy = ({ signer }) => !/:A{43}=$/.test(signer) && el("div.about", null, "signed by ", shortKey(signer));
+const signedBy = ({ signer, signers }) => !/:A{43}=$/.test(signer) && el("div.about", null, "signed by ", keyList(signers ?? [signer]));
 
 export const timeline = (name, entries) => el("ol.timeline", null, entries.map((entry) =>
   el("li", null, place(entry.position), el("div", null, el("span.what", null, event(entry.event, name)), signedBy(entry)), el("span.when", null, time(entry.time)))));

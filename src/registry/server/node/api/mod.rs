@@ -2,6 +2,7 @@
 
 pub(crate) mod audit_log;
 mod ca_overview;
+mod events;
 pub(crate) mod explorer;
 mod fault_margin;
 pub(crate) mod front;
@@ -61,12 +62,14 @@ use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Table, TableRows};
 use torrens_core::throttle::Limit;
+use torrens_core::time::Timestamp;
 use torrens_dns as dns;
 use torrens_machine::account_keys::Holder;
 use torrens_machine::admission::{self, Submission};
 use torrens_machine::host::Absence;
 use torrens_machine::machine::Snapshot;
 use torrens_order::evidence::{ACCUSATIONS, Accusation, proofs_of};
+use torrens_registry::directory::Directory;
 use torrens_registry::directory::decide;
 use torrens_registry::directory::operation::SignedOperation;
 use torrens_registry::directory::rules::{WITH_DELAYS, WITH_ORDERED_POLICY};
@@ -204,16 +207,35 @@ impl Api {
         })
     }
 
-    /// Reads entries of a title's history, on a thread that may block.
     async fn entries(
         &self,
         client: IpAddr,
         history: &[u8],
         sequences: Range<u64>,
     ) -> Result<Vec<HistoryEntry>, Unreadable> {
+        let history = history.to_vec();
+        self.read_history(client, move |reader| entries(reader, &history, sequences)).await
+    }
+
+    async fn policy_changes(
+        &self,
+        client: IpAddr,
+        history: Option<PolicyHistory>,
+    ) -> Result<Vec<HistoryLine>, Unreadable> {
+        let Some(((history, last), since)) = history else { return Ok(Vec::new()) };
+        let entries = self.entries(client, &history, HistoryReport::page(last, None)).await?;
+        Ok(entries.iter().filter(|entry| entry.time >= since).map(HistoryLine::from).collect())
+    }
+
+    /// Runs `read` on a thread that may block.
+    async fn read_history<T: Send + 'static>(
+        &self,
+        client: IpAddr,
+        read: impl FnOnce(&RocksReader) -> Result<Result<T, Unreadable>, StoreError> + Send + 'static,
+    ) -> Result<T, Unreadable> {
         let permit = self.history_reads.take(client).await.ok_or(Unreadable::Busy)?;
-        let (reader, history) = (self.reader.load_full(), history.to_vec());
-        let read = permit.work(move || entries(&reader, &history, sequences)).await;
+        let reader = self.reader.load_full();
+        let read = permit.work(move || read(&reader)).await;
         read.ok_or(Unreadable::Damaged)?.map_err(|error| {
             tracing::error!(%error, "cannot read history");
             // If the queue is full, the scrubber reports the damage later.
@@ -221,6 +243,14 @@ impl Api {
             Unreadable::Damaged
         })?
     }
+}
+
+/// The key prefix and last number of a zone's history, and the time from which it concerns a title.
+type PolicyHistory = ((Vec<u8>, u64), Timestamp);
+
+fn policy_history(directory: &Directory, title: &Name) -> Option<PolicyHistory> {
+    let title = directory.title(title)?;
+    Some((directory.history_of_zone(&title.zone)?, title.since))
 }
 
 /// Reads one row for each of `sequences` from the history with this key prefix. The store may be ahead of the caller's
@@ -333,22 +363,13 @@ impl Backend for Api {
         name: &Name,
         before: Option<u64>,
     ) -> Result<Answer<Option<HistoryReport>>, Unreadable> {
-        let lasts = self.answer(|snapshot| {
-            let directory = &snapshot.directory;
-            let title = directory.title(name);
-            let of_zone = title.and_then(|title| Some((directory.history_of_zone(&title.zone)?, title.since)));
-            Some((directory.history(name)?, of_zone))
-        });
+        let lasts = self.answer(|it| Some((it.directory.history(name)?, policy_history(&it.directory, name))));
         let Answer { height, agreed_time, body } = lasts;
         let Some(((history, last), of_zone)) = body else { return Ok(Answer { height, agreed_time, body: None }) };
         let page = HistoryReport::page(last, before);
         let entries = self.entries(client, &history, page.clone()).await?;
         let mut report = HistoryReport::new(name.clone(), page.start, &entries);
-        if let Some(((history, last), since)) = of_zone.filter(|_| before.is_none()) {
-            let of_zone = self.entries(client, &history, HistoryReport::page(last, None)).await?;
-            let lately = of_zone.iter().filter(|entry| entry.time >= since);
-            report.zone = lately.map(HistoryLine::from).collect();
-        }
+        report.zone = self.policy_changes(client, of_zone.filter(|_| before.is_none())).await?;
         Ok(Answer { height, agreed_time, body: Some(report) })
     }
 
