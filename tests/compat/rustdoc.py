@@ -43,7 +43,9 @@ class Item:
     def is_unstable(self) -> bool:
         """Whether any release may change the item."""
         is_internal = self.kind == "module" and self.name == "internal"
-        return is_internal or (self.json["docs"] or "").startswith("Unstable:")
+        conditions = (it for it in map(str, self.json["attrs"]) if "CfgTrace(" in it)
+        is_debug_only = any('"debug_assertions"' in it and "Not(" not in it for it in conditions)
+        return is_internal or is_debug_only or (self.json["docs"] or "").startswith("Unstable:")
 
     def children(self, ids: list[int | None]) -> list["Item"]:
         """Omits private and unstable items."""
@@ -53,15 +55,19 @@ class Item:
 
     def key(self, item_id: int | None) -> Key:
         """The key of an item that this one refers to."""
+        if str(item_id) in self.crate["index"] and str(item_id) not in self.crate["paths"]:
+            # A private module has no path, even if a glob re-exports its items.
+            root, item = (Item(self.crate, self.crate["index"][str(it)]) for it in (self.crate["root"], item_id))
+            return item.kind, f"{root.name}::{item_id}::{item.name}"
         summary = self.crate["paths"].get(str(item_id), {"kind": "", "path": []})
         return summary["kind"], "::".join(summary["path"])
 
 
 def document(build: Build, package: str) -> Any:
-    """Documents a library as release builds see it, including its hidden items."""
+    """Documents a library, including its hidden items. Rustdoc always sets `debug_assertions`."""
     library = build.libraries[build.packages[package]]
     name = library["target"]["name"]
-    options = "--edition=2024 -Cdebug-assertions=off --cap-lints=allow"
+    options = "--edition=2024 --cap-lints=allow"
     unstable = "-Zunstable-options --output-format=json --document-hidden-items"
     features = [f'--cfg=feature="{feature}"' for feature in library["features"]]
     folder = str(Path(library["manifest_path"]).parent)
@@ -80,7 +86,7 @@ class Api:
         self.items: dict[Key, Item] = {}
         for crate in crates:
             for item in (Item(crate, it) for it in crate["index"].values()):
-                if item.kind in KINDS and str(item.json["id"]) in crate["paths"]:
+                if item.kind in KINDS and (item.kind == "module" or str(item.json["id"]) in crate["paths"]):
                     self.items[item.key(item.json["id"])] = item
         roots = [Item(crate, crate["index"][str(crate["root"])]) for crate in crates]
         # The public paths of each crate, with the key of the item at each.
