@@ -10,6 +10,7 @@
 #   make test            run the unit tests, and tests with real clients for each subject (options: FILTER=REGEX)
 #   make test-all        also run the simulated clusters, the other integration tests and the doctests (options: FILTER=REGEX)
 #   make lint            run rustfmt and clippy
+#   make lint-api        check that each new stable Rust item is listed (options: WRITE=1 replaces the list)
 #   make lint-release    run clippy on the release build
 #   make lint-builds     run clippy on the release and owner-only builds, and rustdoc
 #   make lint-scripts    run ruff, mypy, shellcheck, ESLint and tsc
@@ -88,7 +89,7 @@ COMPAT_PORT_BASE ?= 25000
 
 .PHONY: help setup demo build release deb dist platforms check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
 .PHONY: forgery forgery-short wear costs test-all test-rest fuzz-signed book
-.PHONY: chaos chaos-short drills drills-short drills-coverage decade hosts lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
+.PHONY: chaos chaos-short drills drills-short drills-coverage decade hosts lint-api lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
 
 help:
 	@sed -n '/^SHELL/q; s/^# \{0,1\}//p' Makefile
@@ -97,7 +98,7 @@ help:
 for = $(if $(filter $(1),$(MAKECMDGOALS) $(GOALS)),$(2))
 WANTED = $(PACKAGES) $(call for,test-all test-rest test-long compat compat-fixture,$(TEST_PACKAGES)) \
   $(call for,test,$(CORE_PACKAGES)) $(call for,test-long,zonemaster-cli) \
-  $(call for,proofs,python3 coq) \
+  $(call for,proofs,python3 coq) $(call for,lint-api,python3) \
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
   $(call for,wear costs,python3 iproute2 faketime mount) \
@@ -284,6 +285,10 @@ golden: setup
 lint: setup
 	cargo fmt --all --check
 	cargo clippy --locked --all-targets -- -D warnings
+
+# The script repeats the Clippy command of `lint`, to reuse its output. Change both together.
+lint-api: setup
+	python3 -B tests/compat/unreleased.py $(if $(WRITE),--write)
 
 deny:
 	.ci/deny

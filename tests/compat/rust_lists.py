@@ -25,13 +25,27 @@ def read_checks(source: str, imports: Iterable[tuple[str, str]]) -> set[str]:
     }
 
 
+def read_members(source: str, imports: Iterable[tuple[str, str]]) -> Iterator[tuple[str, str]]:
+    """The path of a type or trait with each of its members: `::method`, `.field`, `::Variant` or `::Variant.field`."""
+    paths = {alias: path for path, alias in imports}
+    source = source.replace("r#", "")
+    for owner, member in re.findall(r"(?: = |any::<&)<(?:This as )?(\w+).*>(::\w+)", source):
+        yield paths[owner], member
+    for owner, variant, pattern in re.findall(r"^ +(\w+)(::\w+)? \{(.*?)\} =>", source, re.MULTILINE):
+        if variant:
+            yield paths[owner], variant
+        yield from ((paths[owner], f"{variant}.{field}") for field in re.findall(r"(\w+):", pattern))
+
+
 class Listed:
-    """The paths and checks in some generated files."""
+    """The paths, members and checks in some generated files."""
 
     def __init__(self, files: Iterable[Path]) -> None:
         self.paths: set[str] = set()
+        self.members: set[tuple[str, str]] = set()
         self.checks: set[str] = set()
         for source in (file.read_text() for file in files):
             imports = list(read_imports(source))
             self.paths |= {path for path, _ in imports}
+            self.members.update(read_members(source, imports))
             self.checks |= read_checks(source, imports)

@@ -1,4 +1,4 @@
-"""Compiles the libraries of a release, so that rustdoc and rustc can use them."""
+"""Compiles the libraries of a release or the working tree, so that rustdoc and rustc can use them."""
 
 import contextlib
 import json
@@ -10,6 +10,10 @@ from pathlib import Path
 
 from harness import ROOT
 
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+# Selecting a test gives the dependencies the same features as in `make test`.
+COMPILE = "build --lib --test allocations --message-format=json"
+
 
 def git(*arguments: str) -> str:
     return subprocess.check_output(["git", "-C", ROOT, *arguments], text=True)
@@ -18,16 +22,15 @@ def git(*arguments: str) -> str:
 class Build:
     """The debug build of the workspace in `source`."""
 
-    def __init__(self, source: Path, target: Path) -> None:
+    def __init__(self, source: Path, target: Path, command: str = COMPILE) -> None:
         def cargo(words: str) -> str:
             env = os.environ | {"CARGO_TARGET_DIR": str(target)}
             return subprocess.check_output(["cargo", *words.split()], cwd=source, env=env, text=True)
 
-        # Selecting a test gives the dependencies the same features as in `make test`.
-        messages = map(json.loads, cargo("build --lib --test allocations --message-format=json").splitlines())
-        artifacts = [it for it in messages if it["reason"] == "compiler-artifact"]
-        # A build script may have its own copy of a library, with fewer features.
-        artifacts.sort(key=lambda it: len(it["features"]))
+        messages = map(json.loads, cargo(command).splitlines())
+        artifacts = [it for it in messages if it["reason"] == "compiler-artifact" and not it["profile"]["test"]]
+        # A build script may have its own copy of a library, with fewer features. Clippy compiles only that copy.
+        artifacts.sort(key=lambda it: (it["filenames"][0].endswith(".rmeta"), len(it["features"])))
         self.libraries = {it["package_id"]: it for it in artifacts if it["target"]["kind"] in (["lib"], ["proc-macro"])}
         metadata = json.loads(cargo("metadata --format-version=1 --filter-platform=host-tuple"))
         self.dependencies = {node["id"]: node["deps"] for node in metadata["resolve"]["nodes"]}
@@ -56,11 +59,10 @@ class Build:
 @contextlib.contextmanager
 def build(release: str) -> Iterator[Build]:
     """Builds the working tree if its source code is that of the release, and otherwise a checkout of the release."""
-    target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
     if not git("diff", "--name-only", release, "--", "src"):
-        yield Build(ROOT, target)
+        yield Build(ROOT, TARGET)
         return
     with tempfile.TemporaryDirectory() as source:
         archive = subprocess.check_output(["git", "-C", ROOT, "archive", release])
         subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-        yield Build(Path(source), target / "compat" / release / "libraries")
+        yield Build(Path(source), TARGET / "compat" / release / "libraries")
