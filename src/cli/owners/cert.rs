@@ -1,5 +1,6 @@
 //! `torrens cert`
 
+#[path = "../../registry/client/relying/authorities/anchor.rs"]
 mod anchor;
 mod blocked;
 mod chain;

@@ -3,13 +3,21 @@
 //! The registry defines what a grant is. This module turns grants into typed results, from which both the text and the
 //! JSON output are derived.
 
+#[path = "../../registry/client/owning/access/change.rs"]
 mod change;
+#[path = "../../registry/client/owning/access/forecast.rs"]
 mod forecast;
+#[path = "../../registry/client/owning/access/list.rs"]
 mod list;
+#[path = "../../registry/client/owning/access/prediction.rs"]
 mod plan;
+#[path = "../../registry/client/owning/access/selector.rs"]
 mod selector;
+#[path = "../../registry/client/owning/access/target.rs"]
 mod sweep;
+#[path = "../../registry/client/owning/access/timing.rs"]
 mod timing;
+#[path = "../../registry/client/owning/access/unlisted.rs"]
 mod unlisted;
 
 pub use self::change::Change;

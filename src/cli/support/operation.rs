@@ -1,5 +1,6 @@
 //! What all commands that change something share: read the title, sign the next operation, submit, report.
 
+#[path = "../../registry/client/owning/owner/registration.rs"]
 mod registration;
 mod waiting;
 

@@ -15,6 +15,7 @@ mod load;
 mod notice;
 pub mod overtaken;
 mod parse;
+#[path = "preview.rs"]
 mod plan;
 mod prefixes;
 mod reading;

@@ -155,9 +155,9 @@ mod tests {
 
     #[test]
     fn a_new_certificate_is_accepted_if_its_chain_starts_within_the_clock_skew() {
-        let certificate = CertificateDer::from_pem_slice(include_bytes!("../../testdata/ca.pem")).unwrap();
-        let leaf = CertificateDer::from_pem_slice(include_bytes!("../../testdata/leaf.pem")).unwrap();
-        let key = CertificateRequest::parse(include_bytes!("../../testdata/alice.csr")).unwrap().spki_der;
+        let certificate = CertificateDer::from_pem_slice(include_bytes!("../../../../cli/testdata/ca.pem")).unwrap();
+        let leaf = CertificateDer::from_pem_slice(include_bytes!("../../../../cli/testdata/leaf.pem")).unwrap();
+        let key = CertificateRequest::parse(include_bytes!("../../../../cli/testdata/alice.csr")).unwrap().spki_der;
         let anchor = TrustAnchor { certificate, issuer: None, current: None, uses: None };
         let time = |issued: u64| anchor.validation_time(&leaf, Timestamp(issued * 1000));
         let check = |issued: u64| anchor.check(&leaf, &key, &[], time(issued));
