@@ -245,9 +245,7 @@ pub fn server_name() -> ServerName<'static> {
     ServerName::try_from("replica").expect("a host name")
 }
 
-/// The cryptography of every TLS connection.
-///
-/// Unstable: other crates use it through the `internal` module.
+/// Unstable: the cryptography of every TLS connection.
 #[doc(hidden)]
 #[expect(deprecated, reason = "it lacks post-quantum key exchange, a limit that docs/threat-model.md states")]
 pub fn provider() -> Arc<CryptoProvider> {

@@ -165,13 +165,17 @@ pub const MAX_CERTIFICATE_ROW: usize = 16 * 1024;
 
 // --- Serials after a recovery ---
 
-/// What a decision adds to each serial for every five minutes that may be lost: 54 versions a second.
+/// Unstable: what a decision adds to each serial for every five minutes that may be lost: 54 versions a second.
+#[doc(hidden)]
 pub const SERIALS_PER_RECOVERY_INTERVAL: u64 = 1 << 14;
-/// The period to which the time of the restored state is rounded down, in recovery intervals: 57 days.
+/// Unstable: the period to which the time of the restored state is rounded down, in recovery intervals: 57 days.
+#[doc(hidden)]
 pub const SERIAL_STEP_PERIOD: u64 = 1 << 14;
-/// Recovery intervals that are added for wrong clocks: one day.
+/// Unstable: recovery intervals that are added for wrong clocks: one day.
+#[doc(hidden)]
 pub const SERIAL_STEP_MARGIN: u64 = 288;
-/// The largest step, which backups reach after about a year. The rest of 2³¹ is for secondaries that lag.
+/// Unstable: the largest step, which backups reach after about a year. The rest of 2³¹ is for secondaries that lag.
+#[doc(hidden)]
 pub const MAX_SERIAL_STEP: u32 = (1 << 31) - (1 << 26);
 
 // --- Pacing of expensive requests ---
@@ -180,9 +184,11 @@ pub const MAX_SERIAL_STEP: u32 = (1 << 31) - (1 << 26);
 pub(crate) const UNPACED_READS_US: (u64, u64) = (1000, 512);
 /// The same for the rows that it writes and the names that it changes.
 pub(crate) const UNPACED_EFFECTS_US: (u64, u64) = (2000, 4096);
-/// The work beyond those that a key may owe before a replica answers `busy`.
+/// Unstable: the work beyond those that a key may owe before a replica answers `busy`.
+#[doc(hidden)]
 pub const PACING_BURST_US: u64 = 128_000;
-/// The debt that each millisecond repays, divided among the keys that have any.
+/// Unstable: the debt that each millisecond repays, divided among the keys that have any.
+#[doc(hidden)]
 pub const PACING_PER_MS_US: u64 = 125;
 /// Expensive requests that a replica remembers having checked.
 pub(crate) const MAX_PACED_DIGESTS: usize = 4096;

@@ -11,7 +11,7 @@
 //! If all of a client's consecutive requests reach the same correct replicas within that time, and none breaks another
 //! rule, all are accepted under any network schedule. A Byzantine replica that also received them can get a later one
 //! ordered first and refused. So can a pool of more than [`MAX_HOLDING_BYTES`], which waits for no predecessor and
-//! keeps only each signer's order. A client avoids both by waiting for each outcome.
+//! keeps only each lane's order. A client avoids both by waiting for each outcome.
 //!
 //! If one key signs two requests with the same sequence number, the second waits until the first has executed. It would
 //! be refused, and a service may throttle a replica that proposes too many refused requests.

@@ -108,9 +108,12 @@ pub enum AccessEvent {
         count: u64,
     },
     AccountsRemoved,
-    TheftReported,
+    /// A report of a theft, or the removal of a co-owner.
+    GrantsReset,
     DraftsVoided,
     KeysUnblocked,
+    RequestCompleted,
+    RecordsRemoved,
     #[serde(other)]
     Unknown,
 }
@@ -119,7 +122,13 @@ impl TitleEvent {
     /// `is_complete` says that the entry has no details other than these.
     pub fn new(entry: &HistoryEntry, details: Option<&Details>, is_complete: bool) -> Self {
         let mut event = Self::bare(entry.into(), kind_of(&entry.event));
-        match &entry.event {
+        // An entry that nobody signed shares its position with an operation.
+        let details = details.filter(|_| event.line.is_signed());
+        let facts = || details.iter().flat_map(|it| &it.facts);
+        match facts()
+            .find_map(|it| if let Fact::Records(event) = it { Some(&**event) } else { None })
+            .unwrap_or(&entry.event)
+        {
             Event::RecordsSet { changed } => event.set.clone_from(changed),
             Event::RecordsChanged { first, count } => {
                 let super::ChangedRrsets { set, deleted, unlisted } = super::ChangedRrsets::read(first, *count);
@@ -127,13 +136,12 @@ impl TitleEvent {
             }
             _ => {}
         }
-        // An entry that nobody signed shares its position with an operation.
         if !event.line.is_signed() {
             event.signers = Some(Vec::new());
         } else if is_complete || details.is_some() {
             let signers = [&entry.signer].into_iter().chain(details.iter().flat_map(|it| &it.cosigners));
             event.signers = Some(signers.copied().map(KeyText).collect());
-            event.access = details.iter().flat_map(|it| it.facts.clone()).map(AccessEvent::from).collect();
+            event.access = facts().cloned().map(AccessEvent::from).collect();
         }
         event
     }
@@ -174,6 +182,7 @@ impl TitleEvent {
         match self.kind {
             _ if changes.is_empty() => self.line.event.clone(),
             EventKind::AccessChanged => format!("protection set: {changes}"),
+            EventKind::OwnersChanged => format!("owner keys changed: {changes}"),
             EventKind::Cancelled => changes,
             _ => format!("{} ({changes})", self.line.event),
         }
@@ -221,9 +230,11 @@ impl From<Fact> for AccessEvent {
             Fact::GrantsWithdrawn(count) => Self::GrantsWithdrawn { count },
             Fact::CertificatesRevoked(count) => Self::CertificatesRevoked { count },
             Fact::AccountsRemoved => Self::AccountsRemoved,
-            Fact::TheftReported => Self::TheftReported,
+            Fact::TheftReported => Self::GrantsReset,
             Fact::DraftsVoided => Self::DraftsVoided,
             Fact::KeysUnblocked => Self::KeysUnblocked,
+            Fact::RequestCompleted => Self::RequestCompleted,
+            Fact::Records(_) => Self::RecordsRemoved,
         }
     }
 }
@@ -253,9 +264,11 @@ impl fmt::Display for AccessEvent {
             Self::GrantsWithdrawn { count } => write!(f, "{} withdrawn", counted(*count, "grant")),
             Self::CertificatesRevoked { count } => write!(f, "{} revoked", counted(*count, "certificate")),
             Self::AccountsRemoved => f.write_str("ACME account removed"),
-            Self::TheftReported => f.write_str("theft reported"),
+            Self::GrantsReset => f.write_str("grants end unless kept"),
             Self::DraftsVoided => f.write_str("drafts voided"),
             Self::KeysUnblocked => f.write_str("TLS key unblocked"),
+            Self::RequestCompleted => f.write_str("pending request applied"),
+            Self::RecordsRemoved => f.write_str("records removed"),
             Self::Unknown => f.write_str("a change that this release does not know"),
         }
     }

@@ -19,6 +19,7 @@ use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::directory::rules::WITH_ACCESS_HISTORY;
 use torrens_registry::protocol::progress::DamagedState;
 use torrens_registry::signing::keyring::KeyRing;
 use torrens_registry::signing::keyring::parent::ds_of;
@@ -56,6 +57,10 @@ impl Machine {
     ) -> Result<(Self, Vec<Row>), DamagedState> {
         let meta: BTreeMap<Vec<u8>, Vec<u8>> = inheritance.rows(Table::Meta).iter().cloned().collect();
         let mut directory = load_directory(genesis, None, &meta, |table| inheritance.rows(table).clone())?;
+        // Its entries would appear to have every signer.
+        if genesis.rules < WITH_ACCESS_HISTORY && directory.details_since().is_some() {
+            return Err(damaged("its history needs protocol version 19, but the plan has an earlier one"));
+        }
         let is_known = |apex| directory.zones().get(apex).is_some_and(|zone| zone.records.contains_key(&Rtype::SOA));
         if genesis.zones.len() != directory.zones().len() || !genesis.zones.iter().all(|zone| is_known(&zone.apex)) {
             return Err(damaged("its zones differ from those of the genesis"));

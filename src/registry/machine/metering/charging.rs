@@ -1,13 +1,16 @@
 //! Charges proposers for their blocks and defers what exceeds their [budgets](crate::metering::budget). Protocol
 //! versions before 15 use [fixed limits](crate::compat::proposer_limits) instead.
 
+use std::collections::BTreeSet;
+
 use super::budget::{Budget, Clock};
 use super::cost::{self, Demand};
 use super::pacing::{self, Payer};
 use crate::compat::proposer_limits::{self, BlockLimits};
-use crate::limits::CERTIFICATE_SCAN_US;
+use crate::limits::{CERTIFICATE_SCAN_US, MAX_PACED_DIGESTS};
 use crate::machine::{Executed, Machine};
 use torrens_core::committee::ReplicaId;
+use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_order::Commit;
 use torrens_registry::directory::operation::Operation;
@@ -38,6 +41,8 @@ pub(crate) struct Charges {
     pub staged_bytes: usize,
     /// The work in the latest commit that [`super::pacing`] counts.
     pub excess: Vec<(Payer, u64)>,
+    /// The expensive [joint requests](Reads::joint) for whose execution the signers have paid.
+    paid: BTreeSet<Digest>,
     #[cfg(debug_assertions)]
     measured: Vec<Measured>,
 }
@@ -89,7 +94,8 @@ impl Machine {
 
     /// Advances the budgets to a newly ordered commit, and charges for its bytes.
     pub(crate) fn meter_commit(&mut self, commit: &Commit) {
-        self.charges = Charges::default();
+        let paid = Some(std::mem::take(&mut self.charges.paid)).filter(|paid| paid.len() < MAX_PACED_DIGESTS);
+        self.charges = Charges { paid: paid.unwrap_or_default(), ..Charges::default() };
         if !self.is_metered() {
             return;
         }
@@ -171,8 +177,11 @@ impl Machine {
         let read = reads.as_ref().map_or(0, |reads| reads.price);
         if let excess @ 1.. = pacing::excess(read + scans, effects, size) {
             // A Byzantine proposer can repeat a request that gets no outcome, and must not run up its signers' debts.
-            let signers = reads.iter().filter(|_| self.core.progress.position != meter.position).flat_map(Payer::of);
-            self.charges.excess.extend(signers.map(|payer| (payer, excess)));
+            if let Some(reads) = reads.as_ref().filter(|_| self.core.progress.position != meter.position) {
+                let is_copy = reads.joint.is_some_and(|digest| !self.charges.paid.insert(digest));
+                let payer = |signer| if is_copy { Payer::Relayed(Box::new(signer)) } else { signer };
+                self.charges.excess.extend(Payer::of(reads).into_iter().map(|signer| (payer(signer), excess)));
+            }
             self.charges.excess.extend(meter.is_sealed.then_some((Payer::Sealed(proposer), excess)));
         }
         if !self.is_metered() {

@@ -58,6 +58,7 @@ pub(crate) struct Pacing {
 impl Pacing {
     /// Whether a request of `bytes` may be checked now. If not, it may not at any higher price either.
     pub fn allows(&self, reads: &Reads, (digest, bytes): (Digest, usize), source: Source) -> bool {
+        let digest = reads.joint.unwrap_or(digest);
         // Anyone can add to a shared debt, so that must not affect ordinary requests. A key's request can still become
         // expensive before it executes.
         let is_ordinary = excess(reads.price, 0, bytes) == 0 && !self.checked.contains(&digest);
@@ -76,6 +77,7 @@ impl Pacing {
 
     pub fn charge_check(&mut self, reads: &Reads, (digest, bytes): (Digest, usize), source: Source) {
         let work @ 1.. = excess(reads.price, 0, bytes) else { return };
+        let digest = reads.joint.unwrap_or(digest);
         self.payers(reads, &digest, source).iter().for_each(|payer| self.charge(payer, work));
         if self.checked.len() >= MAX_PACED_DIGESTS {
             self.checked.clear();
@@ -123,7 +125,21 @@ mod tests {
     const PRICE: u64 = 50_000;
 
     fn reads(signers: &[usize], purpose: Purpose, price: u64) -> Reads {
-        Reads { title: Name::root(), signers: signers.iter().copied().map(Role::Delegate).collect(), purpose, price }
+        Reads {
+            title: Name::root(),
+            signers: signers.iter().copied().map(Role::Delegate).collect(),
+            purpose,
+            price,
+            joint: None,
+        }
+    }
+
+    #[test]
+    fn copies_of_a_joint_request_cost_its_signers_once() {
+        let (mut pacing, removal) = (Pacing::default(), reads(&[0, 1], EndsAccess, PRICE));
+        let copy = Reads { joint: Some(Digest([0xff; 32])), ..removal.clone() };
+        assert!(!(1..20).all(|number| pacing.admit(&copy, (Digest([number; 32]), 100), Source::Client)));
+        assert!(submit(&mut pacing, &removal));
     }
 
     /// Submits a request that the replica has not seen.

@@ -84,6 +84,6 @@ impl Machine {
         let prices =
             names.chunks(at_once).filter_map(|it| Some(consents::price(title_of(&self.directory, &it[0])?, it)));
         let title = validator.holder(first).ok()?.name().clone();
-        Some(Reads { title, signers: Vec::new(), purpose: Purpose::Other, price: prices.sum() })
+        Some(Reads { title, signers: Vec::new(), purpose: Purpose::Other, price: prices.sum(), joint: None })
     }
 }

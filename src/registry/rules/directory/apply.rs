@@ -138,8 +138,8 @@ impl Change {
         }
         let revoked = BTreeSet::from_iter(named.iter().copied().filter(is_revocable));
         if matches!(self.entry.event, Event::CertificateRevoked { .. }) {
-            let unchanged = Event::RecordsChanged { first: Vec::new(), count: 0 };
-            self.entry.event = revoked.first().map_or(unchanged, |&serial| Event::CertificateRevoked { serial });
+            let otherwise = Event::ProtectionSet { owner: self.title.owner, has_other_owners: false };
+            self.entry.event = revoked.first().map_or(otherwise, |&serial| Event::CertificateRevoked { serial });
         }
         self.access.facts.extend((!revoked.is_empty()).then_some(Fact::CertificatesRevoked(revoked.len() as u64)));
     }

@@ -304,6 +304,8 @@ impl Step<'_> {
             };
             access.withdraws = cause == Cause::Theft;
             access.facts.extend(theft.map(|_| Fact::TheftReported));
+            let completes = matches!(action, Action::Complete | Action::CompleteWithCertificates);
+            access.facts.extend(completes.then_some(Fact::RequestCompleted));
             access.ended.examined = examined;
             access.ended.all_certificates_except = theft.filter(|_| revocation.is_some()).cloned();
             if let Some(recent) =

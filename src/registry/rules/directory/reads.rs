@@ -17,6 +17,7 @@ use super::rrsets::{Entry, Rrsets};
 use super::state::Directory;
 use super::title::Title;
 use crate::limits::MAX_NAMES_BELOW_CUT;
+use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::internal::FixedBug;
 use torrens_zone::name::Name;
@@ -43,6 +44,8 @@ pub struct Reads {
     pub signers: Vec<Role>,
     pub purpose: Purpose,
     pub price: u64,
+    /// What several signers have signed. A thief among them can make any number of copies, each with another digest.
+    pub joint: Option<Digest>,
 }
 
 /// Whether the request may cost the price that has been found so far. Pricing visits records too, so it stops once this
@@ -104,6 +107,7 @@ impl Reads {
         check_network(operation, context.network).and(check_validity(operation, context.now)).ok()?;
         let title = directory.title(&operation.title)?;
         let (mut reads, records) = (Self::by(directory, title, verified.signers())?, &title.records);
+        reads.joint = (verified.signers().len() > 1).then(|| operation.digest_to_sign(verified.signers()));
         let request = AccessRequest::from_action(&operation.action);
         // Whether all grants are swept, or only those of ACME accounts.
         let sweep = match (&request, &operation.action) {
@@ -190,7 +194,7 @@ impl Reads {
             (!title.records.is_split()).then(|| title.records.iter().map(|(_, it)| it.rdatas().len() as u64).sum());
         let blocks = directory.prefix_of(title).map_or(0, |prefix| prefix.blocks().count() as u64);
         let price = inline.unwrap_or(0) * RECORD_BYTES * READ_KIB / 1024 + blocks * NAME;
-        Some(Self { title: title.name.clone(), signers, purpose: Purpose::Other, price })
+        Some(Self { title: title.name.clone(), signers, purpose: Purpose::Other, price, joint: None })
     }
 }
 

@@ -14,6 +14,7 @@ use torrens_machine::inheritance::{FILE, Inheritance};
 use torrens_machine::machine::Machine;
 use torrens_machine::storage::recovery::RecoverError;
 use torrens_registry::governance::HISTORY_PREFIX;
+use torrens_registry::internal::access::Details;
 use torrens_registry::protocol::progress::PROGRESS_ROW;
 use torrens_store::tree::StateTree;
 use torrens_store::{Batch, Durability, Local, Store, StoreError};
@@ -43,7 +44,9 @@ impl StreamedInheritance {
         let (mut bytes, mut history_entries) = (self.rest.to_bytes().len() as u64, 0);
         self.for_each_entry(&mut |key, value| {
             bytes += row_bytes(key, value) as u64;
-            history_entries += 1;
+            if !key.starts_with(Details::PREFIX) {
+                history_entries += 1;
+            }
             Ok(())
         })?;
         Ok(Measured {

@@ -3,11 +3,9 @@
 use super::procedures::{Intent, Target};
 use super::{Check, Level, Subject};
 use crate::report::TitleReport;
-use crate::report::protection::in_words;
 use crate::{Client, NotConfirmed, local_time};
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
-use torrens_registry::directory::protection::Protection;
 use torrens_registry::internal::member_names::{Control, HostReport, NamesReport, host_of};
 
 impl Client {
@@ -43,8 +41,7 @@ impl Client {
 
 /// When the owner can complete the release that it has requested.
 fn pending_release(title: &TitleReport) -> Option<Timestamp> {
-    let release = Some(in_words(&Protection::of_nobody()));
-    title.protection.as_ref()?.waiting.iter().find(|request| request.protection == release).map(|request| request.from)
+    title.protection.as_ref()?.waiting.iter().find(|request| request.is_release()).map(|request| request.from)
 }
 
 /// A newcomer has no findings, because the member that it replaces may still have its host.

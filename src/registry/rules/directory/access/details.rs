@@ -18,9 +18,6 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
 use torrens_zone::name::Name;
 
-/// No name in wire format starts with this byte.
-const PREFIX: &[u8] = b"\xfe";
-
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Details {
     /// That of the entry.
@@ -49,12 +46,19 @@ pub enum Fact {
     TheftReported,
     DraftsVoided,
     KeysUnblocked,
+    /// The signers applied a pending request, which others may have made.
+    RequestCompleted,
+    /// The event for the records that a removal of delegates names.
+    Records(Box<Event>),
 }
 
 impl Details {
+    /// No name in wire format starts with this byte.
+    pub const PREFIX: &[u8] = b"\xfe";
+
     /// The key prefix of the rows for the page that contains this sequence number.
     pub fn page_key(title: &Name, sequence: u64) -> Vec<u8> {
-        [PREFIX, title.as_wire(), &(sequence / DETAILS_PAGE).to_be_bytes()].concat()
+        [Self::PREFIX, title.as_wire(), &(sequence / DETAILS_PAGE).to_be_bytes()].concat()
     }
 }
 
@@ -72,19 +76,18 @@ impl Directory {
         change: &mut AccessChange,
         rows: &mut Vec<Row>,
     ) {
-        // A successor cluster can start with an earlier protocol version.
-        if self.details_since().is_some() != change.cosigners.is_some() {
-            let since = if change.cosigners.is_some() { entry.position } else { 0 };
-            rows.extend(self.access.details_since.set(&Name::root(), since));
-        }
         let Some(cosigners) = change.cosigners.take() else { return };
+        if self.details_since().is_none() {
+            rows.extend(self.access.details_since.set(&Name::root(), entry.position));
+        }
         let (name, mut facts) = (&next.name, std::mem::take(&mut change.facts));
         if let Some(title) = self.title(name).filter(|_| next.is_held()) {
             if matches!(entry.event, Event::ProtectionSet { .. }) {
                 facts.extend(differences(&title.protected().protection, &next.protected().protection));
             }
             let published = only_in(&next.records, &title.records, edited);
-            let ended = only_in(&title.records, &next.records, if change.withdraws { edited } else { &[] });
+            let mut ended = only_in(&title.records, &next.records, if change.withdraws { edited } else { &[] });
+            ended.extend(change.already_deleted.iter().map(|it| (&it.name, it.rtype, it.rdata.as_slice())));
             facts.extend(grants_added(&published));
             facts.extend((!ended.is_empty()).then_some(Fact::GrantsWithdrawn(ended.len() as u64)));
             let withdrawn = self.withdrawn_after(name, &published, ended);

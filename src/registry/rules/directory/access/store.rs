@@ -56,6 +56,8 @@ pub(in crate::directory) struct AccessChange {
     pub facts: Vec<Fact>,
     /// Whether the deleted grants count as [withdrawn](super::withdrawn).
     pub withdraws: bool,
+    /// The grants that a withdrawal names, and that an ordinary edit has deleted first.
+    pub already_deleted: BTreeSet<Record>,
 }
 
 /// What an operation ends in the CA's state.

@@ -12,6 +12,7 @@ use crate::directory::access::grant::{GrantId, Record, RecordKind};
 use crate::directory::access::recent::Place;
 use crate::directory::access::request::Removal;
 use crate::directory::access::store::{AccessChange, RemovedGrants};
+use crate::directory::access::withdrawn::GrantTag;
 use crate::directory::apply::Change;
 use crate::directory::operation::{Action, RecordChange};
 use crate::directory::protection::Delegate;
@@ -66,7 +67,7 @@ impl Step<'_> {
         }
         let mut protected = title.protected();
         let removed = protected.undelegate(|delegate| keys.contains(&delegate.key));
-        let (mut aliases, mut examined) = (ChallengeAliases::default(), 0);
+        let (mut aliases, mut examined, mut replaced) = (ChallengeAliases::default(), 0, None);
         if protected != title.protected() {
             let is_delegated = |name: &Name| ChallengeAliases::is_delegated(&removed, name, Rtype::TXT);
             aliases = ChallengeAliases::of_title(&title.records).with_answers(&title.records, is_delegated);
@@ -78,7 +79,7 @@ impl Step<'_> {
             edited.dedup();
             places.extend(swept.into_keys());
             next.protect(protected);
-            event = Some(access_changed(title));
+            replaced = event.replace(access_changed(title)).filter(|_| !changes.is_empty());
         }
         let event = event.ok_or(Refusal::NoChanges)?;
         let allowances = if matches!(event, Event::RecordsChanged { .. }) {
@@ -89,6 +90,17 @@ impl Step<'_> {
         let mut access = self.note(&next, &places, false);
         access.removed_consents = directory.consents_removed_by((title, &next), &places, Cause::Edit);
         access.withdraws = removal.is_withdrawal();
+        if access.withdraws && added.is_empty() {
+            let is_absent = |it: &&Record| {
+                GrantTag::applies_to(&it.name, it.rtype)
+                    && title
+                        .records
+                        .get(&it.name, it.rtype)
+                        .is_none_or(|old| old.rdatas().binary_search(&it.rdata).is_err())
+            };
+            access.already_deleted = removal.records.iter().filter(is_absent).cloned().collect();
+        }
+        access.facts.extend(replaced.map(|event| Fact::Records(Box::new(event))));
         access.facts.extend(reviewed.and(accounts.first()).map(|_| Fact::AccountsRemoved));
         access.ended.examined = examined;
         access.ended.certificates.clone_from(certificates);

@@ -2,7 +2,8 @@
 //!
 //! - The owners have one allowance, and the delegated keys share another.
 //! - A change is accepted while its bucket is below the limit, so no change is too large to ever fit.
-//! - Removing records is free. Each added record pays in advance for the entry that may remove it; otherwise one large
+//! - Removing records is never refused, and pays only for further signers.
+//!   Each added record pays in advance for the entry that may remove it; otherwise one large
 //!   change would buy thousands of free entries.
 //! - A change of the owners' keys restores both allowances. What it restores goes into a second
 //!   bucket with the same limit, so changing keys in a loop at most doubles the rate.
@@ -82,18 +83,20 @@ impl Directory {
         context: Context,
     ) -> Result<Option<Allowances>, Refusal> {
         let Some((mut allowances, capacity)) = self.allowances(title, context) else { return Ok(None) };
-        if only_removes(changes, &title.records, &next.records) {
+        let details = if context.rules >= WITH_ACCESS_HISTORY { details_cost(title, changes, signers) } else { 0 };
+        let is_prepaid = only_removes(changes, &title.records, &next.records);
+        if is_prepaid && (details == 0 || signers.len() == 1) {
             return Ok(None);
         }
         // No delegation covers an empty change, so this asks whether the signers may change every record.
         let (any_change, titles) = (Action::Set { changes: Vec::new() }, self.titles_of(&title.zone));
         let is_owner = signers::check((title, titles), &any_change, signers, (context.now, context.rules)).is_ok();
         let allowance = if is_owner { &mut allowances.owners } else { &mut allowances.delegates };
-        if allowance.used >= capacity {
+        if allowance.used >= capacity && !is_prepaid {
             return Err(Rejection::HistoryLimit.into());
         }
-        let details = if context.rules >= WITH_ACCESS_HISTORY { details_cost(title, changes, signers) } else { 0 };
-        allowance.used = allowance.used.saturating_add((cost(title, next, changes, event) + details) as u128 * DAY_MS);
+        let entries = if is_prepaid { 0 } else { cost(title, next, changes, event) };
+        allowance.used = allowance.used.saturating_add((entries + details) as u128 * DAY_MS);
         Ok(Some(allowances))
     }
 

@@ -24,6 +24,7 @@ use torrens_client::report::Answer;
 use torrens_core::codec;
 use torrens_core::rows::Table;
 use torrens_registry::internal::access::Details;
+use torrens_store::Read;
 use torrens_zone::name::Name;
 
 pub(super) fn router(api: Arc<Api>, submissions: Arc<Rates>, reads: Arc<Rates>) -> Router {

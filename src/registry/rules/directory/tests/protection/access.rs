@@ -8,11 +8,14 @@ use super::*;
 use crate::directory::access::blocked::{BlockedKey, KeyDigest};
 use crate::directory::access::grant::{Access, Grant, GrantId, Record};
 use crate::directory::access::request::{Condition, Removal};
+use crate::directory::access::withdrawn::GrantTag;
 use crate::directory::decide::decide_records;
 use crate::directory::reads::Reads;
 use crate::directory::rules::WITH_ACCESS_CONTROL;
 use crate::limits::{MAX_BLOCKED_KEYS, MAX_INLINE_RRSETS, MAX_KEPT_GRANTS, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
-use crate::limits::{MAX_CHALLENGE_ALIASES, MAX_NAMES_BELOW_CUT, MAX_REMOVED_CONSENTS, OFFER_PAUSE_S};
+use crate::limits::{
+    MAX_CHALLENGE_ALIASES, MAX_NAMES_BELOW_CUT, MAX_REMOVED_CONSENTS, MAX_WITHDRAWN_GRANTS, OFFER_PAUSE_S,
+};
 use torrens_core::codec;
 use torrens_zone::prefix::Titles;
 
@@ -615,4 +618,30 @@ fn whoever_holds_every_signing_key_of_a_request_can_void_it() {
             assert_eq!(case.submit(draft, signers).is_ok(), applies, "{action:?} {signers:?}");
         }
     }
+}
+
+#[test]
+fn the_list_of_withdrawn_grants_forgets_the_oldest_and_refuses_nothing() {
+    let mut case = Case::new(protected());
+    let login = text("_ssh-user", b'a');
+    let tag = GrantTag::of(&login.name, login.rtype, &login.rdata);
+    let listed = |case: &Case| case.directory.withdrawn_grants(&name(ALICE)).to_vec();
+    let withdraw = |records| AccessRequest::Remove(Removal::withdrawal(records)).to_action();
+    for is_withdrawal in [true, false, true] {
+        case.act(set(&["_ssh-user TXT a"]), &[OWNER]).unwrap();
+        let records = vec![login.clone()];
+        case.act(if is_withdrawal { withdraw(records) } else { remove(&records, &[]) }, &[OWNER]).unwrap();
+        assert_eq!(listed(&case), is_withdrawal.then_some(tag).as_slice());
+    }
+    for action in [set(&["_ssh-user TXT a"]), remove(std::slice::from_ref(&login), &[]), withdraw(vec![login])] {
+        case.act(action, &[OWNER]).unwrap();
+    }
+    for host in 0..MAX_WITHDRAWN_GRANTS / 16 {
+        assert_eq!(listed(&case)[0], tag);
+        let at = format!("_signing.h{host}");
+        let lines = Vec::from_iter(('a'..='p').map(|letter| format!("{at} TXT {letter}")));
+        case.act(set(&Vec::from_iter(lines.iter().map(String::as_str))), &[OWNER]).unwrap();
+        case.act(withdraw((b'a'..=b'p').map(|letter| text(&at, letter)).collect()), &[OWNER]).unwrap();
+    }
+    assert!(listed(&case).len() == MAX_WITHDRAWN_GRANTS && !listed(&case).contains(&tag));
 }
