@@ -26,5 +26,3 @@ pub(crate) const MAX_UI_LABEL: usize = 60;
 
 /// Grants of one kind that a text report lists. The JSON output has all of them.
 pub(crate) const MAX_LISTED_GRANTS: usize = 50;
-/// Certificates that one removal revokes, so that its request fits into an operation.
-pub(crate) const MAX_REMOVED_CERTIFICATES: usize = MAX_OPERATION / 64;

@@ -1,7 +1,5 @@
 //! `torrens cert`
 
-#[path = "../../registry/client/relying/authorities/anchor.rs"]
-mod anchor;
 mod blocked;
 mod chain;
 mod compromise;
@@ -9,19 +7,19 @@ mod crl;
 mod due;
 mod exposure;
 mod fetch;
-mod issue;
+pub(super) mod issue;
 mod issuer_csr;
-mod list;
+pub(super) mod list;
 mod names;
 mod public;
 mod request;
-mod revoke;
+pub(super) mod revoke;
 mod tls_key;
 
-use self::anchor::TrustAnchor;
 pub(super) use self::blocked::blocked_table;
 pub(super) use self::chain::fetch;
 use crate::cli::support::output::{Failure, Report};
+use torrens_client::internal::owner::TrustAnchor;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {

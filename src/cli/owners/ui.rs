@@ -1,7 +1,7 @@
 //! `torrens ui`: a web page for owners, served on loopback.
 //!
-//! The page sends a [`query::Query`] or a [`task::Task`], which this process turns into one of its own commands. The
-//! command reads the keys, votes on the replicas' replies, and waits for the user's approval before it signs.
+//! The page sends a [`query::Query`] or a [`task::Task`], which this process runs with the reports of its commands. It
+//! reads the keys, votes on the replicas' replies, and waits for the user's approval before it signs.
 
 mod assets;
 mod certificate;

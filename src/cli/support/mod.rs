@@ -5,8 +5,6 @@ pub(super) mod access;
 pub(super) mod ca_algorithm;
 pub(super) mod cluster;
 pub(super) mod cluster_source;
-#[path = "../../registry/client/owning/owner/draft.rs"]
-pub(super) mod draft;
 pub(super) mod durations;
 pub(super) mod edit;
 pub(super) mod environment;

@@ -1,39 +1,30 @@
-//! What all commands that change something share: read the title, sign the next operation, submit, report.
+//! The arguments that an owner's commands share, and the reports of their requests.
 
-#[path = "../../registry/client/owning/owner/registration.rs"]
-mod registration;
 mod waiting;
 
 use std::fmt::Write;
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use rand_core::{OsRng, RngCore};
 use serde_json::{Value, json};
 
-pub use self::registration::seals_by_default;
 use super::cluster::{ClusterArgs, public_key, title_name};
-pub use super::draft::Draft;
+use super::edit::{self, EditError};
 use super::output::{Exit, Failure, Report, date};
 use super::replacement::Replacement;
-use crate::limits;
-use torrens_client::came_too_late;
-use torrens_client::internal::Description;
-use torrens_client::internal::edit::backoff;
+use super::review::Terminal;
+pub use torrens_client::internal::owner::protection_of;
+use torrens_client::internal::owner::{Sent, host_reservation};
 pub use torrens_client::local_time;
+use torrens_client::owner::{Draft, Error, Owner, Request};
 use torrens_client::prefixes::Placement;
+use torrens_client::report::OperationResult;
 use torrens_client::report::receipt::{Bytes, Subject};
-use torrens_client::report::{OperationResult, TitleReport};
-use torrens_client::signer::{Signer, sign_by_all};
-use torrens_client::{Client, Cluster, Confirmed, NotConfirmed, Refused, Submission};
-use torrens_core::crypto::digest::Digest;
+use torrens_client::signer::Signer;
+use torrens_client::{Client, Cluster, Confirmed, Refused, Submission};
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_core::time::Timestamp;
-use torrens_registry::directory::invitation::Invitation;
-use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
-use torrens_registry::directory::protection::Protection;
+use torrens_registry::directory::operation::{Action, SignedOperation};
 use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_QUOTAS};
+use torrens_registry::directory::rules::WITH_QUOTAS;
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::access::AccessRequest;
 use torrens_zone::name::Name;
@@ -62,10 +53,10 @@ pub struct OwnerArgs {
 }
 
 impl OwnerArgs {
-    pub fn open(&self) -> Result<Owner, Failure> {
+    pub fn open(&self) -> Result<Session, Failure> {
         let mut keys = self.keys.iter().map(|path| Signer::load(path)).collect::<Result<Vec<_>, _>>()?.into_iter();
         let key = keys.next().ok_or_else(|| Failure::Usage("no signing key: pass --key FILE".into()))?;
-        Ok(Owner {
+        Ok(Session {
             key,
             others: keys.collect(),
             cosigners: self.cosigners.clone(),
@@ -73,7 +64,6 @@ impl OwnerArgs {
             name: self.name.clone(),
             sealed: self.sealed,
             receipt: self.receipt.clone(),
-            invitation: None,
         })
     }
 
@@ -83,38 +73,23 @@ impl OwnerArgs {
     }
 }
 
-/// Somebody about to do something with a name.
-pub struct Owner {
+/// A command's client and loaded keys.
+pub struct Session {
     pub key: Signer,
-    /// That sign beside it.
+    /// Further local keys.
     pub others: Vec<Signer>,
-    /// That sign elsewhere.
     pub cosigners: Vec<PublicKey>,
     pub client: Client,
     pub name: Name,
-    /// Whether nobody is to know of it before it is ordered.
     pub sealed: bool,
-    /// Where its receipt is to be.
     pub receipt: Option<PathBuf>,
-    /// With which a name is registered; its key is among the others.
-    pub invitation: Option<Invitation>,
 }
-
-/// The result of [`Owner::prepare`].
-pub type Prepared = Result<Operation, Report>;
 
 /// How an operation went.
 pub enum Done {
     Accepted(Accepted),
     /// The report says it all: it was refused, or others have to sign first.
     Told(Report),
-}
-
-impl Done {
-    /// Whether a concurrent operation took the sequence number.
-    pub fn came_too_late(&self) -> bool {
-        matches!(self, Self::Told(report) if report.json["code"].as_str().is_some_and(came_too_late))
-    }
 }
 
 pub struct Accepted {
@@ -126,194 +101,69 @@ pub struct Accepted {
     receipt: Option<PathBuf>,
 }
 
-impl Owner {
-    /// Signs `action` as the title's next operation, submits it, waits for the outcome. If others were faster it is
-    /// tried again, where that does no harm.
-    pub async fn act(&self, action: Action) -> Result<Done, Failure> {
-        let prepared = self.prepare(action.clone()).await?;
-        self.act_prepared(action, prepared).await
+impl Session {
+    pub fn api(&self) -> Owner<'_> {
+        let keys = Vec::from_iter([&self.key].into_iter().chain(&self.others));
+        self.client.owner(&self.name, &keys).cosigners(&self.cosigners).sealed(self.sealed).observed_by(&Terminal)
     }
 
-    /// Like [`Self::act`], but the first attempt uses an earlier result of [`Self::prepare`].
-    pub async fn act_prepared(&self, action: Action, mut prepared: Prepared) -> Result<Done, Failure> {
-        let tries = if is_safe_to_retry(&action) { limits::MAX_UPDATE_TRIES } else { 1 };
-        for attempt in 1..tries {
-            let done = self.act_once(prepared).await?;
-            if !done.came_too_late() {
-                return Ok(done);
-            }
-            self.back_off(attempt).await;
-            prepared = self.prepare(action.clone()).await?;
-        }
-        self.act_once(prepared).await
-    }
-
-    /// Waits before the next attempt, after a concurrent operation took the sequence number.
-    async fn back_off(&self, attempt: usize) {
-        if attempt.is_multiple_of(8) {
-            let (name, tries) = (&self.name, limits::MAX_UPDATE_TRIES);
-            tracing::warn!("other clients keep changing {name}: attempt {attempt} of {tries} came too late");
-        }
-        tokio::time::sleep(backoff(attempt, OsRng.next_u64())).await;
-    }
-
-    /// The zone in which the name is a title.
-    pub async fn zone(&self) -> Result<Name, Failure> {
-        self.client.refresh_unless_title(&self.name).await;
-        self.known_zone()
-    }
-
-    /// Like [`Self::zone`], but does not look for added zones.
-    pub fn known_zone(&self) -> Result<Name, Failure> {
-        let cluster = self.client.cluster();
-        // The delegation of one of the cluster's zones is a title in the zone above it.
-        let above = self.name.parent().and_then(|parent| cluster.zone_for(&parent));
-        let Some(zone) = above.or_else(|| cluster.zone_for(&self.name)).map(|zone| zone.name.clone()) else {
-            let zones: Vec<String> = cluster.zones.iter().map(|zone| zone.name.to_string()).collect();
-            let prefix = Prefix::of_title(&self.name).map(|prefix| format!(" ({prefix})")).unwrap_or_default();
-            let (name, zones) = (&self.name, zones.join(" "));
-            return Err(Failure::Usage(format!("{name}{prefix} is not in any of this cluster's zones: {zones}")));
-        };
-        Ok(zone)
-    }
-
-    async fn act_once(&self, prepared: Prepared) -> Result<Done, Failure> {
-        match prepared {
-            Ok(operation) => self.sign_and_submit(operation).await,
-            Err(refusal) => Ok(Done::Told(refusal)),
-        }
-    }
-
-    /// The title's next operation, ready to be signed, or the report of why there is none.
-    pub async fn prepare(&self, action: Action) -> Result<Prepared, Failure> {
-        let zone = self.zone().await?;
-        if action == Action::Register {
-            if let Some(prefix) =
-                Prefix::of_title(&self.name).filter(|_| self.name.label_count() > zone.label_count() + 1)
-                && self.client.prefix_zones().await?.iter().all(|it| it.zone != zone)
-            {
-                let reason =
-                    format!("{prefix} cannot be a title, because the policy of {zone} lacks `titles = \"prefixes\"`");
-                return Ok(Err(Report::refused("not-one-label-below", &reason)));
-            }
-            return self.registration(&zone).await;
-        }
-        let title = self.client.title_for(&self.name, &action).await?;
-        let Some(last) = &title.body else { return Ok(Err(missing_title(&self.client, &self.name).await?)) };
-        Ok(Ok(self.next_operation(last, title.agreed_time, action)))
-    }
-
-    /// Like [`Self::act`], but the operation is valid only if the title is still as it was read at `agreed_time`.
-    pub async fn act_on(&self, title: &TitleReport, agreed_time: Timestamp, action: Action) -> Result<Done, Failure> {
-        self.sign_and_submit(self.next_operation(title, agreed_time, action)).await
-    }
-
-    pub fn next_operation(&self, title: &TitleReport, agreed_time: Timestamp, action: Action) -> Operation {
-        self.operation(&title.zone, (title.sequence.saturating_add(1), title.head), agreed_time, action)
-    }
-
-    fn operation(&self, zone: &Name, place: (u64, Digest), agreed_time: Timestamp, action: Action) -> Operation {
-        let mut operation = self.client.operation(zone, &self.name, place, agreed_time, action);
-        if !self.cosigners.is_empty() {
-            // Co-signers need time. The margin below the replicas' limit allows for a fast local clock.
-            let more = limits::MAX_OPERATION_VALIDITY_MS - 2 * limits::OPERATION_VALIDITY_MS;
-            operation.valid_until = Timestamp(operation.valid_until.0.saturating_add(more) / 1000 * 1000);
-        }
-        operation
-    }
-
-    /// The public keys of all who sign, here or elsewhere.
     pub fn signers(&self) -> Vec<PublicKey> {
-        let local = [&self.key].into_iter().chain(&self.others).map(Signer::public);
-        local.chain(self.cosigners.iter().copied()).collect()
+        self.api().signers()
     }
 
-    pub fn local_keys(&self) -> Vec<&Signer> {
-        [&self.key].into_iter().chain(&self.others).collect()
+    pub async fn zone(&self) -> Result<Name, Failure> {
+        Ok(self.api().zone().await?)
     }
 
-    /// Shows an operation to the person who must approve it before it is signed, if there is one.
-    pub async fn approve(&self, operation: &Operation) -> Result<(), Failure> {
-        let description = || Description::of(operation, &self.signers());
-        super::review::before_signing(description).await?;
-        show_for_agent(&self.local_keys(), || description().to_string());
-        Ok(())
+    /// Submits an action that changes no access.
+    pub async fn act(&self, action: Action) -> Result<Done, Failure> {
+        self.send(&mut self.api().plain_request(action)).await
     }
 
-    /// Signs exactly this operation with the local keys. Submits it, unless co-signers have yet to sign.
-    pub async fn sign_and_submit(&self, operation: Operation) -> Result<Done, Failure> {
-        self.approve(&operation).await?;
-        let keys = self.local_keys();
-        if self.cosigners.is_empty() {
-            let signed = sign_by_all(operation, &keys)?.expect("one key at least");
-            return submit(&self.client, signed, self.sealed, self.receipt.as_deref()).await;
-        }
-        let mut draft = Draft::new(operation, self.signers());
-        for key in keys {
-            draft.sign(key)?;
-        }
-        Ok(Done::Told(draft.report(self.sealed)))
+    /// Submits a request, and writes its receipt.
+    pub async fn send(&self, request: &mut Request<'_>) -> Result<Done, Failure> {
+        let receipt = self.receipt.as_deref().filter(|_| self.cosigners.is_empty());
+        report_of(&self.client, Box::pin(request.send()), self.sealed, receipt).await
     }
+}
 
-    /// Like [`Self::act`], for an action that contains an edited copy of the protection of `basis`.
-    pub async fn act_on_protection(&self, basis: &TitleReport, version: u16, action: Action) -> Result<Done, Failure> {
-        let (seen, mut attempt) = (protection_of(basis)?, 1);
-        // A rescue names all that it keeps, so the thief's activity does not change its meaning.
-        let tries = if AccessRequest::from_action(&action).is_some() { limits::MAX_UPDATE_TRIES } else { 1 };
-        loop {
-            let answer = self.client.title_at(&self.name, &[]).await?;
-            let Some(title) = &answer.body else {
-                return Ok(Done::Told(missing_title(&self.client, &self.name).await?));
-            };
-            let current = protection_of(title)?;
-            let read = if current == seen {
-                title
-            } else if version >= WITH_ACCESS_CONTROL && current.delegates_otherwise(&seen) {
-                // The older sequence number tells replicas which delegations the signers did not see.
-                basis
-            } else {
-                let message =
-                    "the title's keys or protection have just changed: check them, then run the command again";
-                return Ok(Done::Told(Report::refused("wrong-sequence", message)));
-            };
-            let done = self.sign_and_submit(self.next_operation(read, answer.agreed_time, action.clone())).await?;
-            if attempt == tries || current != seen || !done.came_too_late() {
-                return Ok(done);
-            }
-            attempt += 1;
+/// The report of a refusal. Any other error is a failure.
+pub async fn refusal(client: &Client, error: Error) -> Result<Report, Failure> {
+    match error {
+        Error::NoSuchTitle(name) => missing_title(client, &name).await,
+        error => edit::finish(Err(EditError::from(error))),
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Unavailable(cause) => cause.into(),
+            Error::OutcomeUnknown { cause, title, digest, valid_until } => Self::NotConfirmed(format!(
+                "{cause}\nOperation {digest} may still be executed until {}; check with `torrens title history {title}`.",
+                date(valid_until)
+            )),
+            error => Self::Usage(error.to_string()),
         }
     }
 }
 
-pub fn protection_of(title: &TitleReport) -> Result<Protection, Failure> {
-    let Some(report) = &title.protection else { return Ok(Protection::none(title.owner)) };
-    let unknown = "this release does not support the title's protection settings: upgrade torrens";
-    report.meant().ok_or_else(|| Failure::Usage(unknown.into()))
-}
-
-/// Shows a person what the SSH agent is about to sign, because a security key has no display.
-pub fn show_for_agent(keys: &[&Signer], description: impl FnOnce() -> String) {
-    if keys.iter().any(|key| matches!(key, Signer::Agent(_))) && std::io::stderr().is_terminal() {
-        eprintln!("{}Signing with the SSH agent. Touch your security key only if this is right.", description());
-    }
-}
-
-/// Whether the action can be signed again after a concurrent change to the title. A decision over the title cannot,
-/// because the owner made it for the state that they saw.
-fn is_safe_to_retry(action: &Action) -> bool {
-    match action {
-        // RRsets must be computed again, which `edit::apply` does.
-        Action::Set { .. } => AccessRequest::from_action(action).is_some(),
-        Action::Renew | Action::Notarise { .. } | Action::Accept => true,
-        Action::IssueCertificate { .. }
-        | Action::IssueCertificateFor { .. }
-        | Action::IssueOneSidedCertificate { .. } => true,
-        Action::RevokeCertificate { .. } => true,
-        Action::Register | Action::RegisterWith { .. } | Action::Release | Action::AcceptWithCertificates => false,
-        Action::Transfer { .. } | Action::Protect { .. } | Action::ProtectWithCertificates { .. } => false,
-        Action::Cancel | Action::CancelOf { .. } => false,
-        Action::Complete | Action::CompleteWithCertificates => false,
-    }
+/// `sealed` asks the last signer to seal the operation.
+pub fn draft_report(draft: &Draft, sealed: bool) -> Report {
+    let sealed = if sealed { " --sealed" } else { "" };
+    let missing = Vec::from_iter(draft.missing().iter().map(PublicKey::to_string));
+    let note = match AccessRequest::from_action(&draft.operation().action) {
+        Some(_) => {
+            "Each signer needs a release that supports protocol version 18: older ones misdescribe this request.\n"
+        }
+        None => "",
+    };
+    let text = format!(
+        "{}{note}Not submitted yet. Missing signatures: {}\nSend this command to the next signer:\n  torrens title sign {draft} --key KEY{sealed}\n",
+        draft.describe(),
+        missing.join(", ")
+    );
+    Report::accepted(text, json!({ "result": "to-be-signed", "operation": draft.to_string(), "missing": missing }))
 }
 
 /// With the operation in it, which replicas need not keep.
@@ -356,33 +206,36 @@ pub async fn submit(
     sealed: bool,
     receipt: Option<&Path>,
 ) -> Result<Done, Failure> {
-    let bytes = signed.to_bytes();
-    if bytes.len() > limits::MAX_OPERATION {
-        let refusal = Refusal::TooLarge { bytes: bytes.len() };
-        return Ok(Done::Told(Report::refused(refusal.code(), &refusal.to_string())));
-    }
+    report_of(client, client.send(&signed, sealed), sealed, receipt).await
+}
+
+/// Opens the receipt's file before anything is sent.
+async fn report_of(
+    client: &Client,
+    send: impl Future<Output = Result<Sent, Error>>,
+    sealed: bool,
+    receipt: Option<&Path>,
+) -> Result<Done, Failure> {
     let file = receipt.map(Replacement::open).transpose()?;
-    let submission = if sealed { client.submit_sealed(&signed).await } else { client.submit(&signed).await };
-    let (digest, Operation { title, valid_until, .. }) = (SignedOperation::digest_of_bytes(&bytes), &signed.operation);
-    let submission = submission.map_err(|cause| outcome_unknown(&cause, title, digest, *valid_until))?;
-    conclude(client, bytes, submission, file.zip(receipt)).await
+    match send.await {
+        Ok(sent) => conclude(client, sent, sealed, file.zip(receipt)).await,
+        Err(error) => refusal(client, error).await.map(Done::Told),
+    }
 }
 
-pub fn outcome_unknown(cause: &NotConfirmed, title: &Name, digest: Digest, valid_until: Timestamp) -> Failure {
-    Failure::NotConfirmed(format!(
-        "{cause}\nOperation {digest} may still be executed until {}; check with `torrens title history {title}`.",
-        date(valid_until)
-    ))
-}
-
-/// Writes the receipt of the submitted request `bytes`, if one is wanted, and reports its result.
+/// Writes the receipt of a submitted request, if one is wanted, and reports its result.
 pub async fn conclude(
     client: &Client,
-    bytes: Vec<u8>,
-    submission: Submission,
+    sent: Sent,
+    sealed: bool,
     receipt: Option<(Replacement, &Path)>,
 ) -> Result<Done, Failure> {
     let (file, receipt) = receipt.unzip();
+    let (bytes, submission) = match sent {
+        Sent::Submitted { request, submission } => (request, *submission),
+        Sent::Draft(draft) => return Ok(Done::Told(draft_report(&draft, sealed))),
+        Sent::Unchanged => return Ok(Done::Told(Report::accepted("", json!({ "result": "unchanged" })))),
+    };
     let confirmed = match submission {
         Submission::Confirmed(confirmed) => confirmed,
         Submission::Refused(Refused { code, message }) => {
@@ -456,7 +309,7 @@ fn refused_at(confirmed: &Confirmed, code: &str, message: &str) -> Report {
 /// Like [`no_such_title`], but also for prefixes.
 pub async fn missing_title(client: &Client, name: &Name) -> Result<Report, Failure> {
     let Some(Placement { prefix: Some(prefix), overlaps, .. }) = client.prefix_of(name).await? else {
-        if let Some(reason) = registration::host_reservation(client, name).await {
+        if let Some(reason) = host_reservation(client, name).await {
             return Ok(Report::refused("no-such-title", &reason));
         }
         return Ok(no_such_title(client.cluster(), name));

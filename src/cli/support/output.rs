@@ -94,6 +94,11 @@ impl Report {
         Self { exit: Exit::Accepted, text: text.into(), json }
     }
 
+    /// Whether it is a refusal with this stable code.
+    pub fn has_code(&self, code: &str) -> bool {
+        self.json["code"] == code
+    }
+
     /// A refusal that has no place in the order: found here, or on admission.
     pub fn refused(code: &str, message: &str) -> Self {
         let json = json!({ "result": "refused", "code": code, "message": message });

@@ -1,21 +1,22 @@
 //! Lets the caller of a command approve each request before it is signed.
 
-use std::cell::Cell;
+use std::io::IsTerminal;
 use std::time::Duration;
 
+use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
 use super::access::Change;
-use super::output::Failure;
 use crate::limits::OPERATION_VALIDITY_MS;
 use torrens_client::internal::Description;
+use torrens_client::internal::owner::{Approval, Observer, Signing};
+use torrens_client::owner::Error;
+use torrens_client::signer::Signer;
 
 tokio::task_local! {
     static REVIEWER: Reviewer;
-    /// The effect of the next request on access.
-    static FORECAST: Cell<Option<Change>>;
 }
 
 /// What the user is asked to approve.
@@ -39,27 +40,44 @@ pub struct Reviewer(pub mpsc::Sender<Review>);
 impl Reviewer {
     /// Runs a command, which then signs only what this reviewer approves.
     pub async fn supervise<T>(&self, command: impl Future<Output = T>) -> T {
-        REVIEWER.scope(self.clone(), FORECAST.scope(Cell::new(None), command)).await
+        REVIEWER.scope(self.clone(), command).await
     }
 
-    pub async fn ask(&self, subject: Subject) -> Result<(), Failure> {
+    pub async fn ask(&self, subject: Subject) -> Result<(), Error> {
         let (approval, approved) = oneshot::channel();
         // A failed send drops the review.
         let _ = self.0.send(Review { subject, approval }).await;
         // An abandoned command may hold a lock or an unused key.
         let answer = tokio::time::timeout(Duration::from_millis(OPERATION_VALIDITY_MS), approved).await;
-        let answer = answer.map_err(|_| Failure::Usage("the request expired unsigned: review it again".into()))?;
-        answer.map_err(|_| Failure::Usage("the request was declined and not signed".into()))
+        let answer = answer.map_err(|_| Error::Invalid("the request expired unsigned: review it again".into()))?;
+        answer.map_err(|_| Error::Invalid("the request was declined and not signed".into()))
     }
 }
 
-/// Adds `change` to the next review, if the command has a reviewer.
-pub fn forecast(change: &Change) {
-    let _ = FORECAST.try_with(|forecast| forecast.set(Some(change.clone())));
+/// Shows progress, and waits for the approval of the command's reviewer, if it has one.
+pub struct Terminal;
+
+impl Observer for Terminal {
+    fn approve<'a>(&self, Signing { operation, signers, local_keys, change }: Signing<'a>) -> Approval<'a> {
+        Box::pin(async move {
+            let description = || Description::of(operation, &signers);
+            if let Ok(reviewer) = REVIEWER.try_with(Reviewer::clone) {
+                reviewer.ask(Subject { request: description(), access: change.cloned(), records: None }).await?;
+            }
+            show_for_agent(local_keys, || description().to_string());
+            Ok(())
+        })
+    }
+
+    fn progress(&self, length: Option<u64>) -> ProgressBar {
+        let style = ProgressStyle::with_template("{elapsed:>4} [{bar:30}] {wide_msg}").expect("a valid template");
+        length.map_or_else(super::spinner::spinner, |length| ProgressBar::new(length).with_style(style))
+    }
 }
 
-/// Waits for the approval of the command's reviewer, if it has one.
-pub async fn before_signing(describe: impl FnOnce() -> Description) -> Result<(), Failure> {
-    let Ok(reviewer) = REVIEWER.try_with(Reviewer::clone) else { return Ok(()) };
-    reviewer.ask(Subject { request: describe(), access: FORECAST.with(Cell::take), records: None }).await
+/// Shows a person what the SSH agent is about to sign, because a security key has no display.
+pub fn show_for_agent(keys: &[&Signer], description: impl FnOnce() -> String) {
+    if keys.iter().any(|key| matches!(key, Signer::Agent(_))) && std::io::stderr().is_terminal() {
+        eprintln!("{}Signing with the SSH agent. Touch your security key only if this is right.", description());
+    }
 }

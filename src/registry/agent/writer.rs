@@ -22,6 +22,7 @@ use crate::titles::TitleFinder;
 use torrens_client::cluster::Zone;
 use torrens_client::edit::{Applied, EditError};
 use torrens_client::internal::edit::{Editor, Ended, Options, Place, Plan, Reading};
+use torrens_client::owner::Kind;
 use torrens_client::report::TitleReport;
 use torrens_client::{Client, Refused};
 use torrens_core::crypto::digest::Digest;
@@ -29,6 +30,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Action, Operation, SignedOperation};
 use torrens_registry::directory::update::{Records, names};
+use torrens_registry::internal::access::RecordKind;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 use torrens_zone::update::{Change, Prerequisite, Refusal, Update};
@@ -89,6 +91,12 @@ impl From<EditError> for Stopped {
             EditError::TooLarge { .. } => {
                 Self::Refused(Refused { code: "too-large".into(), message: error.to_string() })
             }
+            EditError::Withdrawn(_) => Self::Refused(Refused {
+                code: "withdrawn".into(),
+                message: format!(
+                    "{error}. Delete it from the tool's configuration, or restore it with `torrens key publish` or `torrens title add --apply-access`"
+                ),
+            }),
             error => Self::Failed(Refusal::new(Rcode::SERVFAIL, error.to_string())),
         }
     }
@@ -266,7 +274,10 @@ impl Editor for Group<'_> {
         let (snapshot, (title, time)) =
             self.writer.read(self.zone, self.title, &updates).await.map_err(Stopped::Failed)?;
         let is_protected = title.as_ref().is_some_and(|title| title.protection.is_some());
-        let before = if is_protected { snapshot.records.clone() } else { Records::new() };
+        let is_needed =
+            |(name, rtype): &Place| is_protected || *rtype == Rtype::CNAME || RecordKind::of(name, *rtype).is_some();
+        let before =
+            snapshot.records.iter().filter(|it| is_needed(it.0)).map(|it| (it.0.clone(), it.1.clone())).collect();
         let batch = self.batch.insert(self.merger.next_batch(updates.iter().copied(), snapshot));
         let (changes, intent) = (batch.changes(), batch.intent());
         let title = match title {
@@ -283,9 +294,21 @@ impl Editor for Group<'_> {
         Ok(signed.ok_or(EditError::NoSigner)?)
     }
 
-    async fn committed(&mut self, _: &Plan, applied: Applied) {
+    async fn committed(&mut self, plan: &Plan, applied: Applied) {
         let caveat = if applied.is_guarded { "" } else { "; this can overwrite a concurrent change" };
         tracing::info!("updated {}{caveat}", self.title);
+        let change = plan.access_change();
+        for (verb, tense, entries) in [("removed", "could", change.removed), ("added", "can", change.added)] {
+            for entry in entries {
+                let message = format!("access {verb}: {entry}, which {tense} {}", entry.can);
+                // Every renewal adds and removes an answer to a challenge.
+                if entry.kind == Kind::AcmeChallenge {
+                    tracing::info!("{message}")
+                } else {
+                    tracing::warn!("{message}")
+                }
+            }
+        }
         *self.latest = Some(Arc::new(Accepted { digest: applied.confirmed.digest, served: OnceCell::new() }));
     }
 }

@@ -31,7 +31,18 @@ pub mod edit {
     pub use crate::owning::edit::attempts::{Attempts, Intent, backoff};
     pub use crate::owning::edit::batches::fits_one_operation;
     pub use crate::owning::edit::editor::{Editor, Ended, Options, Plan, Reading};
-    pub use crate::owning::edit::records::{Place, change, contains, with, without};
+    pub use crate::owning::edit::records::{Place, Verb, change, contains, without};
+}
+
+/// The steps of an owner's request, for programs that present more than its result.
+pub mod owner {
+    pub use crate::owning::access::{
+        AccessList, Notes, Prediction, Setting, granting_records, pending_request, protection_of, unlisted_warning,
+    };
+    pub use crate::owning::owner::observer::{Approval, Observer, Signing};
+    pub use crate::owning::owner::registration::host_reservation;
+    pub use crate::owning::owner::request::Sent;
+    pub use crate::relying::authorities::anchor::TrustAnchor;
 }
 
 /// The PEM bundle of roots that other programs trust.

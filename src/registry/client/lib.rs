@@ -7,6 +7,9 @@
 //! limits, so a crashed, slow or Byzantine replica cannot block a result. If a direct connection fails or is slow, the client
 //! also tries the proxy in `HTTPS_PROXY`, unless `NO_PROXY` excludes the replica.
 //!
+//! - [`Client::owner`] registers and transfers a name, issues and revokes certificates, publishes keys and ends access.
+//!   Each request has a preview, and can have co-signers; see [`owner`].
+//! - [`Client::access`] lists who can act for a name, and [`Client::look_up_keys`] returns its published keys.
 //! - [`Client::edit`] changes a title's records atomically, and keeps the concurrent changes of other clients.
 //! - [`Client::submit`] sends a signed operation and waits for its outcome. [`Client::submit_sealed`] also keeps the
 //!   operation encrypted until it is ordered, which prevents front-running.
@@ -25,9 +28,8 @@
 //! This example looks up a name's owner and saves a receipt that proves it:
 //!
 //! ```no_run
-//! use torrens_client::{Client, Cluster, seen::Seen};
+//! use torrens_client::{Client, Cluster, Name, seen::Seen};
 //! use torrens_client::report::receipt::Subject;
-//! use torrens_zone::name::Name;
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let cluster = Cluster::load("cluster.toml".as_ref())?;
@@ -47,6 +49,12 @@
 //! Replies are compared without their height and consensus time, because replicas answer at different moments. The
 //! returned height is the greatest that f + 1 replicas report for the accepted reply. Agreement does not depend on the
 //! local clock, which is used for timeouts, the expiry of new operations, and validity checks on signatures and CRLs.
+//!
+//! # Stability
+//!
+//! Everything that this documentation shows is stable, and so are the codes in [`Refused`]. Types marked
+//! `#[non_exhaustive]` can gain fields and variants. The wording of messages can change, as can the hidden `internal`
+//! module and every hidden item whose comment starts with "Unstable". Warnings go to the `tracing` crate.
 
 mod connecting;
 #[doc(hidden)]
@@ -79,7 +87,7 @@ pub use operating::{denial, health};
 pub use operating::{diagnosis, probe};
 #[doc(hidden)]
 pub use owning::prefixes;
-pub use owning::{edit, progress, work};
+pub use owning::{edit, owner, progress, work};
 #[doc(hidden)]
 pub use relying::authorities;
 pub use relying::{check, receipt};
@@ -96,7 +104,14 @@ pub use connecting::transport::Transport;
 #[doc(hidden)]
 pub use owning::listing::Listing;
 pub use owning::next_operation::local_time;
+pub use relying::keys::lookup::{LookupError, PublishedKey};
+pub use relying::keys::pin::Pin;
+pub use relying::keys::record::Purpose;
+pub use torrens_core::crypto::ed25519::PublicKey;
+pub use torrens_core::time::Timestamp;
 pub use torrens_state::vote::Agreed;
+pub use torrens_zone::name::Name;
+pub use torrens_zone::rrset::{Rrset, Rtype};
 
 // Deprecated path from releases 5139d82 and a0e7fcb1.
 #[doc(hidden)]

@@ -84,6 +84,10 @@ pub(crate) const CONFLICT_BACKOFF: torrens_core::internal::Backoff =
 /// After this many of those attempts, the agent stops merging updates. Under protocol version 17, an edit that removes
 /// records also allows others to overtake it.
 pub const MAX_STRICT_TRIES: usize = 8;
+/// Certificates that one removal revokes, so that its request fits into an operation.
+pub(crate) const MAX_REMOVED_CERTIFICATES: usize = MAX_OPERATION / 64;
+/// Pages of a title's history in which a client looks for the authors of its records and grants.
+pub(crate) const MAX_AUTHOR_PAGES: usize = 4;
 /// Pages of a title's history in which a client looks for changes to an RRset. Beyond them, it assumes a change.
 pub(crate) const MAX_TITLE_HISTORY_PAGES: usize = 40;
 /// Pages of the proposal history in which a client looks for the addresses of former members.

@@ -387,7 +387,7 @@ fn access_asked_for(request: &AccessRequest) -> String {
 }
 
 /// Lists the first few of `count` items, so that a history entry stays short.
-fn some_of(items: &[String], count: usize) -> String {
+pub(crate) fn some_of(items: &[String], count: usize) -> String {
     let shown = &items[..items.len().min(limits::MAX_EVENT_ITEMS)];
     let more = count.saturating_sub(shown.len());
     let more = if more == 0 { String::new() } else { format!(" and {more} more") };

@@ -72,7 +72,7 @@ pub fn unreviewed_and_invalid_tasks_change_nothing(bed: &Testbed, ui: &Ui) {
         ("renew", json!({ "keys": [] }), "select a key"),
         ("renew", json!({ "keys": [9] }), "there is no key 9"),
         ("renew", json!({ "name": "--help" }), "not in any of this cluster's zones"),
-        ("transfer", json!({ "to": "--help" }), "--to"),
+        ("transfer", json!({ "to": "--help" }), "invalid recipient"),
         ("transfer", json!({ "to": key }), "not shown"),
         ("register", json!({ "invitation": "alice.key" }), "no invitation"),
         ("edit", json!({ "remove": [], "add": ["$INCLUDE alice.key"] }), "bad-record"),
@@ -84,8 +84,8 @@ pub fn unreviewed_and_invalid_tasks_change_nothing(bed: &Testbed, ui: &Ui) {
         ("publish", json!({ "key": key, "owner": "", "purpose": "ssh-user" }), "key: this is a secret"),
         ("publish", json!({ "key": "alice.key", "owner": "", "purpose": "ssh-user" }), "expected an SSH public key"),
         ("remove-access", json!({ "id": "--help", "keep": [] }), "no-such-key"),
-        ("issue", json!({ "name": "../../x" }), "invalid value"),
-        ("issue", json!({ "days": "48" }), "--days"),
+        ("issue", json!({ "name": "../../x" }), "invalid name"),
+        ("issue", json!({ "days": "48" }), "1 to 47 days"),
         ("issue", json!({ "csr": key }), "request.csr"),
     ] {
         let step = start(kind, more);

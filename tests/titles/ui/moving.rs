@@ -178,7 +178,10 @@ fn the_replica_lists_the_same_access(bed: &Testbed, ui: &Ui, user: &mut User) {
 fn end_access(bed: &Testbed, user: &mut User) {
     assert!(server_writes(bed, &format!("app SSHFP 4 2 {}", "ab".repeat(32))));
     user.activate("Remove Delegated key web server");
-    user.sees(&["Loses access", "laptop", "SSH host key", "ssh-keygen -lf"]);
+    user.review(&["Loses access", "SSH host key", "Keeps access", "laptop", "Records to check"]);
+    user.activate("Back");
+    user.activate("Keep the access that only");
+    user.review(&["Loses access", "laptop", "SSH host key", "ssh-keygen -lf"]);
     user.activate("Keep SSH login key laptop");
     user.sees(&["Keeps access"]);
     user.inspect("removal-review");

@@ -8,14 +8,15 @@ use serde_json::json;
 
 use super::wrong;
 use crate::cli::support::cluster::{ClusterArgs, public_key};
-use crate::cli::support::edit::{self, Edit, EditError, Outcome};
-use crate::cli::support::operation::{Owner, OwnerArgs, no_such_title};
+use crate::cli::support::edit::{self, EditError, Input, Outcome};
+use crate::cli::support::operation::{OwnerArgs, Session, no_such_title};
 use crate::cli::support::output::{Exit, Failure, Report};
 use torrens_ceremony::Plan;
 use torrens_ceremony::hosts::{self, Authorized, MemberHost};
 use torrens_ceremony::internal::{founders, held_hosts};
 use torrens_client::Client;
 use torrens_client::cluster::Replica;
+use torrens_client::edit::Edit;
 use torrens_client::internal::edit::without;
 use torrens_client::report::TitleReport;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -149,7 +150,12 @@ async fn accounts(client: &Client) -> Result<Vec<Accounts>, Failure> {
 }
 
 /// Appends the changed records to `difference`. Returns a report if the edit was refused or needs more signatures.
-async fn submit(owner: &Owner, edit: &Edit, dry_run: bool, difference: &mut String) -> Result<Option<Report>, Failure> {
+async fn submit(
+    owner: &Session,
+    edit: &Input,
+    dry_run: bool,
+    difference: &mut String,
+) -> Result<Option<Report>, Failure> {
     let result = match dry_run {
         true => edit::plan(owner, edit).await.map(|plan| plan.diff),
         false => match edit::apply(owner, edit).await {
@@ -173,7 +179,7 @@ fn changes(
     check_address: bool,
     remove: bool,
     results: &mut BTreeMap<u8, Result<Name, String>>,
-) -> Result<Edit, Failure> {
+) -> Result<Input, Failure> {
     let mut zone = excerpt(title, hosts.iter().map(|(_, host)| host))?;
     let (before, mut changed) = (zone.records.clone(), BTreeMap::new());
     for (replica, host) in hosts {
@@ -196,13 +202,13 @@ fn changes(
     // Single records, so that a concurrent change to another account's authorization is kept.
     let only_in =
         |one: Option<&Rrset>, other: Option<&Rrset>| other.map_or_else(|| one.cloned(), |other| without(one?, other));
-    let mut edit = Edit::default();
+    let mut edit = Edit::default().restoring();
     for (name, after) in changed {
         let (before, after) = (before.get(&(name.clone(), Rtype::TXT)), after.as_ref());
         edit = only_in(before, after).into_iter().fold(edit, |edit, removed| edit.remove(name.clone(), removed));
         edit = only_in(after, before).into_iter().fold(edit, |edit, added| edit.add(name.clone(), added));
     }
-    Ok(edit)
+    Ok(edit.into())
 }
 
 /// The address and authorization records of these hosts.

@@ -181,7 +181,7 @@ impl Args {
 async fn publish(client: &Client, note: &str) {
     let Some(note) = SignedNote::parse(note).filter(|it| matches!(it.note, Note::KeyProof { .. })) else { return };
     let why = match notes::submit(client, &note).await {
-        Ok(report) if report.exit == Exit::Accepted || report.json["code"] == "already-signed" => return,
+        Ok(report) if report.exit == Exit::Accepted || report.has_code("already-signed") => return,
         Ok(report) => report.text,
         Err(Failure::Usage(why) | Failure::NotConfirmed(why)) => why,
     };

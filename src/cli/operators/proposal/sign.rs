@@ -357,7 +357,7 @@ pub(super) async fn approve(
 /// The proposal stands without its reason, so a failure is only a warning.
 async fn submit_reason(client: &Client, id: Digest, reason: &SignedNote) {
     match notes::submit(client, reason).await {
-        Ok(report) if report.exit == Exit::Accepted || report.json["code"] == Rejection::ProposalClosed.code() => {}
+        Ok(report) if report.exit == Exit::Accepted || report.has_code(Rejection::ProposalClosed.code()) => {}
         Ok(Report { text, .. }) | Err(Failure::Usage(text) | Failure::NotConfirmed(text)) => eprintln!(
             "warning: the reason was not stored: {}\nGive it again with `torrens proposal approve {id} --why TEXT`.",
             readable(text.trim_end())
@@ -382,7 +382,7 @@ async fn submit(client: &Client, signed: &SignedAction, reason: Option<&SignedNo
         Ok(position) => position,
         Err(refusal) => {
             // Other members may have completed the quorum meanwhile.
-            let is_late = refusal.json["code"] == Rejection::ProposalClosed.code();
+            let is_late = refusal.has_code(Rejection::ProposalClosed.code());
             let late = found.filter(|_| is_late && !matches!(signed.action, Action::Withdraw(_)));
             return Ok(late.and_then(|found| without_approval(client, &found, signed.member)).unwrap_or(refusal));
         }

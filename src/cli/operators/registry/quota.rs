@@ -75,7 +75,7 @@ impl Args {
         let position = match position_if_accepted(submission) {
             Ok(position) => position,
             Err(mut refusal) => {
-                if refusal.json["code"] == "bad-signature" {
+                if refusal.has_code("bad-signature") {
                     refusal.text += "Only the zone's registry key can change a title's quota.\n";
                 }
                 return Ok(refusal);

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{compromise, names};
-use crate::cli::support::access::Preview;
+use crate::cli::support::access::DryRun;
 use crate::cli::support::cluster::{ClusterArgs, title_name};
 use crate::cli::support::operation::{Done, OwnerArgs, missing_title};
 use crate::cli::support::output::{Failure, Report, table};
@@ -44,7 +44,7 @@ pub struct UnblockArgs {
     #[arg(value_name = "TLS_KEY")]
     tls_key: String,
     #[command(flatten)]
-    preview: Preview,
+    preview: DryRun,
 }
 
 pub(super) async fn blocked_keys(client: &Client, title: &Name) -> Result<Vec<BlockedKeyLine>, Failure> {

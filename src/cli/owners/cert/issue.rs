@@ -9,15 +9,16 @@ use super::names::{self, AltName};
 use super::request::Request;
 use super::tls_key::KeyFile;
 use super::{TrustAnchor, chain, compromise, due};
-use crate::cli::support::access::Preview;
-use crate::cli::support::operation::{Done, Owner, OwnerArgs, Prepared, local_time};
+use crate::cli::support::access::DryRun;
+use crate::cli::support::operation::{Done, OwnerArgs, Session, local_time, refusal};
 use crate::cli::support::output::{Exit, Failure, Report, date};
 use crate::cli::support::replacement::Replacement;
 use crate::limits::MAX_CERTIFICATE_DAYS;
+use torrens_client::owner::{self, Order};
 use torrens_client::{Client, input};
 use torrens_registry::ca::certificate::public_key_of;
 use torrens_registry::ca::crl::{Serial, serial_of};
-use torrens_registry::directory::operation::{Action, Operation, Side};
+use torrens_registry::directory::operation::Side;
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::protocol::uses_of;
 use torrens_zone::name::Name;
@@ -48,35 +49,35 @@ Examples:
   torrens cert issue 192.0.2.70 --key alice.key --csr router.csr --out router.pem")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     /// Certificate signing request (PKCS#10, PEM or DER)
     #[arg(long, value_name = "FILE", required_unless_present = "new_key", conflicts_with = "new_key")]
-    csr: Option<PathBuf>,
+    pub csr: Option<PathBuf>,
     /// Create a P-256 key in this file. An existing file is never overwritten; with --if-due, its key is used
     #[arg(long, value_name = "FILE")]
-    new_key: Option<PathBuf>,
+    pub new_key: Option<PathBuf>,
     /// Output file for the certificate and its issuer's certificate (PEM)
     #[arg(long, value_name = "FILE")]
-    out: PathBuf,
+    pub out: PathBuf,
     /// Another name or address in the title; a single label, such as www, is relative to the title. Repeatable
     #[arg(long, value_name = "NAME")]
-    san: Vec<AltName>,
+    pub san: Vec<AltName>,
     /// Validity in days, from 1 to 47 [default: 7]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=i64::from(MAX_CERTIFICATE_DAYS)))]
-    days: Option<u8>,
+    pub days: Option<u8>,
     /// Extended key usage: `server`, `client` or `both`
     #[arg(long = "purpose", alias = "for", value_name = "PURPOSE")]
     #[arg(value_enum, default_value_t = For::Both, hide_possible_values = true)]
-    sides: For,
+    pub sides: For,
     /// Issue only if the certificate in --out is missing, mismatched, revoked or in the last third of its lifetime
     #[arg(long)]
-    if_due: bool,
+    pub if_due: bool,
     #[command(flatten)]
-    preview: Preview,
+    pub preview: DryRun,
 }
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-enum For {
+pub enum For {
     Server,
     Client,
     Both,
@@ -93,12 +94,12 @@ impl For {
 }
 
 /// What the command has found out before it signs anything.
-struct Plan {
-    names: Vec<Name>,
+struct Prepared<'a> {
+    order: Order,
     key: Option<KeyFile>,
     warnings: Vec<String>,
-    /// The operation, or the report of why none is signed.
-    prepared: Result<Prepared, Failure>,
+    /// The request, or the report of why none is signed.
+    prepared: Result<Result<owner::Request<'a>, Report>, Failure>,
 }
 
 impl Args {
@@ -118,17 +119,17 @@ impl Args {
             owner.name = names::title_of(&owner.client, host).await?;
             plan = self.plan(&owner).await?;
         }
-        let Plan { names, key, warnings, prepared } = plan;
+        let Prepared { order, key, warnings, prepared } = plan;
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let mut report = match prepared? {
-            Ok(operation) => self.issue(&owner, operation, &names, key).await?,
+            Ok(request) => self.issue(&owner, request, &order, key).await?,
             Err(report) => report,
         };
         report.json["warnings"] = json!(warnings);
         Ok(report)
     }
 
-    async fn plan(&self, owner: &Owner) -> Result<Plan, Failure> {
+    async fn plan<'a>(&self, owner: &'a Session) -> Result<Prepared<'a>, Failure> {
         let names = names::covered(&owner.client, &owner.name, &self.owner.name, &self.san).await?;
         // The key is created first, so that no output file can take its place.
         let key = self.new_key.as_deref().map(|path| KeyFile::open(path, self.if_due)).transpose()?;
@@ -151,18 +152,26 @@ impl Args {
             }
             if is_renewal { self.reason_not_to_renew(owner, &public_key, &names).await } else { Ok(None) }
         };
-        let action = self.action(public_key.clone(), names.clone());
-        let prepare = OptionFuture::from((!self.preview.dry_run).then(|| owner.prepare(action)));
+        let mut order = Order::new(public_key.clone(), names.clone());
+        (order.days, order.side) = (self.days, self.sides.side());
+        let mut request = owner.api().issue_certificate(&order);
+        let prepare = OptionFuture::from((!self.preview.dry_run).then(|| request.prepare()));
         let prepared = match tokio::join!(check, prepare) {
             (Err(failure), _) => Err(failure),
             (Ok(Some(skipped)), _) => Ok(Err(skipped)),
             (Ok(None), None) => Ok(Err(dry_run(&names))),
-            (Ok(None), Some(prepared)) => prepared,
+            (Ok(None), Some(Ok(_))) => Ok(Ok(request)),
+            (Ok(None), Some(Err(error))) => refusal(&owner.client, error).await.map(Err),
         };
-        Ok(Plan { names, key, warnings, prepared })
+        Ok(Prepared { order, key, warnings, prepared })
     }
 
-    async fn reason_not_to_renew(&self, owner: &Owner, key: &[u8], names: &[Name]) -> Result<Option<Report>, Failure> {
+    async fn reason_not_to_renew(
+        &self,
+        owner: &Session,
+        key: &[u8],
+        names: &[Name],
+    ) -> Result<Option<Report>, Failure> {
         let (client, title) = (&owner.client, &owner.name);
         let mut authority = TrustAnchor::new(client.cluster(), self.sides.side().map(uses_of))?;
         let leaf = input::read_der(&self.out, &["CERTIFICATE"]).ok();
@@ -190,28 +199,19 @@ impl Args {
         format!("{evidence}. {remedy}.")
     }
 
-    fn action(&self, public_key: Vec<u8>, names: Vec<Name>) -> Action {
-        match (self.days, self.sides.side()) {
-            (days, Some(side)) => Action::IssueOneSidedCertificate { public_key, names, days, side },
-            (None, None) => Action::IssueCertificate { public_key, names },
-            (Some(days), None) => Action::IssueCertificateFor { public_key, names, days },
-        }
-    }
-
     async fn issue(
         &self,
-        owner: &Owner,
-        operation: Operation,
-        names: &[Name],
+        owner: &Session,
+        mut request: owner::Request<'_>,
+        order: &Order,
         key: Option<KeyFile>,
     ) -> Result<Report, Failure> {
         // Fail on an unwritable file before a certificate is issued.
         let file = Replacement::open(&self.out)?;
-        let action = operation.action.clone();
-        let done = match owner.act_prepared(action.clone(), Ok(operation)).await? {
+        let done = match owner.send(&mut request).await? {
             Done::Told(mut refusal) if refusal.exit != Exit::Accepted => {
-                if refusal.json["code"] == Rejection::AddressNotCertified.code() {
-                    refusal.text += &address_remedy(&owner.client, names).await.unwrap_or_default();
+                if refusal.has_code(Rejection::AddressNotCertified.code()) {
+                    refusal.text += &address_remedy(&owner.client, &order.names).await.unwrap_or_default();
                 }
                 return Ok(refusal);
             }
@@ -220,7 +220,7 @@ impl Args {
         let created = key.and_then(KeyFile::keep);
         let mut report = match done {
             Done::Accepted(accepted) => {
-                chain::fetch(&owner.client, &self.owner.cluster, &accepted, &action, (file, &self.out)).await?
+                chain::fetch(&owner.client, &self.owner.cluster, &accepted, order, (file, &self.out)).await?
             }
             Done::Told(mut draft) => {
                 draft.text +=

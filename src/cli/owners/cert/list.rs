@@ -26,9 +26,9 @@ Example:
 pub struct Args {
     /// Registered name, or one of its subdomains
     #[arg(value_parser = title_name)]
-    name: Name,
+    pub name: Name,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub cluster: ClusterArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -125,8 +125,7 @@ impl Args {
         let rows = all.iter().map(Listed::row);
         let mut report = Report::accepted(table(["position", "expires", "names", "ordered by", "serial"], rows), json);
         if all.iter().any(|listed| listed.line.revoked.is_some()) {
-            report.json["missing_from_crl"] =
-                crate::cli::support::access::warn_of_unlisted(&client, &title).await.into();
+            report.json["missing_from_crl"] = client.warn_of_unlisted(&title).await.into();
         }
         Ok(report)
     }

@@ -6,15 +6,12 @@ use serde_json::json;
 
 use super::exposure::Exposure;
 use super::{compromise, names};
-use crate::cli::support::access::{AccessList, Preview};
-use crate::cli::support::operation::{Done, Owner, OwnerArgs, position_if_accepted};
+use crate::cli::support::access::{AccessList, ChangeReport, DryRun};
+use crate::cli::support::operation::{Done, OwnerArgs, Session, refusal};
 use crate::cli::support::output::{Exit, Failure, Report};
 use torrens_client::input::{self, InputError};
 use torrens_client::shell::shell_word;
 use torrens_registry::ca::crl::{Reason, Serial, serial_from_text, serial_of, serial_text};
-use torrens_registry::directory::operation::Action;
-use torrens_registry::directory::refusal::Refusal;
-use torrens_registry::directory::rules::WITH_LOST_CERTIFICATES;
 use torrens_registry::internal::LostCertificate;
 
 #[derive(Debug, clap::Args)]
@@ -31,25 +28,25 @@ Examples:
   torrens cert revoke alice.names.example. --key alice.key --serial 5C0F…")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     /// Certificate to revoke (PEM or DER)
     #[arg(long, value_name = "FILE", required_unless_present = "serial", conflicts_with = "serial")]
-    cert: Option<PathBuf>,
+    pub cert: Option<PathBuf>,
     /// Serial number of the certificate to revoke, in hexadecimal
     #[arg(long, value_name = "HEX", value_parser = parse_serial)]
-    serial: Option<Serial>,
+    pub serial: Option<Serial>,
     /// Revocation reason: unspecified, keyCompromise, affiliationChanged, superseded or cessationOfOperation
     #[arg(long, value_name = "REASON", default_value = "unspecified", value_parser = parse_reason)]
-    reason: Reason,
+    pub reason: Reason,
     #[command(flatten)]
-    preview: Preview,
+    pub preview: DryRun,
 }
 
-fn parse_serial(text: &str) -> Result<Serial, String> {
+pub fn parse_serial(text: &str) -> Result<Serial, String> {
     serial_from_text(text).ok_or_else(|| "expected a serial number of 40 hexadecimal digits".to_owned())
 }
 
-fn parse_reason(text: &str) -> Result<Reason, String> {
+pub fn parse_reason(text: &str) -> Result<Reason, String> {
     let found = Reason::ALL.into_iter().find(|reason| reason.to_string().eq_ignore_ascii_case(text));
     found.ok_or_else(|| format!("expected one of {}", Reason::ALL.map(|reason| reason.to_string()).join(", ")))
 }
@@ -67,18 +64,20 @@ impl Args {
             (None, None) => return Err(Failure::Usage("specify the certificate with --cert or --serial".to_owned())),
         };
         owner.name = names::title_of(&owner.client, &owner.name).await?;
-        owner.zone().await?;
         let (client, title) = (&owner.client, &owner.name);
-        let action = Action::RevokeCertificate { serial, reason: self.reason.code() };
-        let plan = match AccessList::signers(client, title).await? {
-            Ok(list) => self.preview.plan(client, list, &action, owner.signers()).await?,
-            Err(missing) => return Ok(missing),
+        let mut request = match owner.api().revoke_certificate(&serial_text(&serial), self.reason).await {
+            Ok(request) => request.with_certificate(certificate),
+            Err(error) => return refusal(client, error).await,
         };
-        let done = if self.preview.dry_run { None } else { Some(revoke(&owner, action, certificate).await?) };
+        self.preview.check(request.prediction())?;
+        let done = if self.preview.dry_run { None } else { Some(owner.send(&mut request).await?) };
         let is_refused = matches!(&done, Some(Done::Told(report)) if report.exit != Exit::Accepted);
         // The search can be long, so it follows the revocation.
-        let exposure = if is_refused { None } else { self.exposure(&owner, &plan.before, &serial).await };
-        let mut predicted = plan.change.clone();
+        let exposure = match request.prediction() {
+            Some(prediction) if !is_refused => self.exposure(&owner, &prediction.before, &serial).await,
+            _ => None,
+        };
+        let mut predicted = request.preview().clone();
         predicted.removed.extend(exposure.iter().filter(|it| it.blocked).flat_map(|it| it.certificates.clone()));
         predicted.removed.sort();
         let mut report = match done {
@@ -92,7 +91,7 @@ impl Args {
                     "Certificate {serial} is revoked. An updated CRL will be available within a minute:\n  \
                      torrens cert crl --out ca.crl{cluster}\n"
                 ));
-                plan.observe(client, &accepted).await.add_to(report)
+                request.observe(&accepted.confirmed).await.add_to(report)
             }
         };
         if let Some(exposure) = exposure {
@@ -102,7 +101,7 @@ impl Args {
         Ok(report)
     }
 
-    async fn exposure(&self, owner: &Owner, list: &AccessList, serial: &Serial) -> Option<Exposure> {
+    async fn exposure(&self, owner: &Session, list: &AccessList, serial: &Serial) -> Option<Exposure> {
         if self.reason != Reason::KeyCompromise {
             return None;
         }
@@ -114,26 +113,4 @@ impl Args {
         }
         found
     }
-}
-
-/// Revokes a certificate of the title `owner.name`. `certificate` is needed only if the cluster has lost it.
-async fn revoke(owner: &Owner, action: Action, certificate: Option<LostCertificate>) -> Result<Done, Failure> {
-    let mut done = owner.act(action.clone()).await?;
-    let is_unknown = matches!(&done, Done::Told(report) if report.json["code"] == Refusal::NoSuchCertificate.code());
-    // The last co-signer submits a draft without the certificate, so it must be reported now.
-    if let Some(certificate) = certificate.filter(|_| is_unknown || !owner.cosigners.is_empty())
-        && report_lost(owner, &certificate).await?
-        && is_unknown
-    {
-        done = owner.act(action).await?;
-    }
-    Ok(done)
-}
-
-/// Returns whether the cluster had lost the certificate, and has now recorded it.
-async fn report_lost(owner: &Owner, certificate: &LostCertificate) -> Result<bool, Failure> {
-    if owner.client.status().await?.cluster.body.rules < WITH_LOST_CERTIFICATES {
-        return Ok(false);
-    }
-    Ok(position_if_accepted(owner.client.commit_request(certificate.to_request(), &owner.name).await?).is_ok())
 }

@@ -8,8 +8,9 @@ mod withdraw;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 pub use self::list::Inventory;
+pub use self::publish::Publication;
 use crate::cli::support::edit::{self, EditError};
-use crate::cli::support::operation::{Owner, OwnerArgs};
+use crate::cli::support::operation::{OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report};
 use torrens_client::internal::keys::Purpose;
 use torrens_registry::directory::primary::ZoneSource;
@@ -47,14 +48,14 @@ fn purpose() -> impl TypedValueParser<Value = Purpose> {
 }
 
 /// Opens the title that contains the name.
-async fn open_title(args: &OwnerArgs) -> Result<Owner, EditError> {
+async fn open_title(args: &OwnerArgs) -> Result<Session, EditError> {
     let mut owner = args.open()?;
     owner.name = owner.client.title_of(&args.name).await??;
     Ok(owner)
 }
 
 /// Refuses to change a zone from a hidden primary, and lists the records to `verb` there.
-async fn refuse_primary(owner: &Owner, verb: &str, records: Vec<String>) -> Result<(), EditError> {
+async fn refuse_primary(owner: &Session, verb: &str, records: Vec<String>) -> Result<(), EditError> {
     let zone = owner.zone().await?;
     let mut zones = owner.client.settings().await?.into_iter().flat_map(|settings| settings.zones);
     if !zones.any(|it| it.zone == zone && it.source == ZoneSource::Primary) {

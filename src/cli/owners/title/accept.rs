@@ -1,15 +1,14 @@
 //! `torrens title accept`
 
 use crate::cli::owners::key::published::Inventory;
-use crate::cli::support::access::Preview;
+use crate::cli::support::access::{ChangeReport, DryRun};
 use crate::cli::support::edit::{self, EditError};
-use crate::cli::support::operation::{Done, Owner, OwnerArgs};
-use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::operation::{Done, OwnerArgs, Session};
+use crate::cli::support::output::{Exit, Failure, Report};
 use crate::cli::support::pasted::find;
 use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
 use torrens_registry::directory::claim::ClaimCode;
-use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -25,18 +24,18 @@ Examples:
   torrens title accept 192.0.2.64/27 --key bob.key --code torrens-claim:…")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     /// Do not revoke the name's certificates, for example if both keys are yours or the server moves with the name
     #[arg(long)]
-    keep_certificates: bool,
+    pub keep_certificates: bool,
     /// After accepting, withdraw all keys that the previous owner published
     #[arg(long)]
-    clear_keys: bool,
+    pub clear_keys: bool,
     /// Claim code from the registry, or a file that contains it; --key becomes the owner
     #[arg(long, value_name = "CODE")]
-    code: Option<String>,
+    pub code: Option<String>,
     #[command(flatten)]
-    preview: Preview,
+    pub preview: DryRun,
 }
 
 impl Args {
@@ -48,24 +47,16 @@ impl Args {
             Signer::Agent(key) => format!("{} (the identifier of your SSH key)", key.public()),
             Signer::Passkey(key) => format!("{} (the identifier of your passkey)", key.public()),
         };
-        if !owner.others.is_empty() || !owner.cosigners.is_empty() {
-            return Err(Failure::Usage(
-                "one key accepts a title: add others afterwards with `torrens title protect`".into(),
-            ));
-        }
-        if let Some(code) = &self.code {
-            let code = Signer::File(find(code, "claim code", ClaimCode::parse)?.into_key());
-            owner.others.push(std::mem::replace(&mut owner.key, code));
-        }
-        let action = if self.keep_certificates { Action::AcceptWithCertificates } else { Action::Accept };
-        let (done, mut change) = self.preview.run(&owner, action).await?;
+        let claim = self.code.as_ref().map(|code| find(code, "claim code", ClaimCode::parse)).transpose()?;
+        let request = owner.api().accept(claim, self.keep_certificates).await;
+        let (done, mut change) = self.preview.submit(&owner, request).await?;
         Ok(match done {
-            Done::Told(report) if self.clear_keys && report.json["result"] == "dry-run" => {
+            Done::Told(report) if self.clear_keys && self.preview.dry_run && report.exit == Exit::Accepted => {
                 change.remove_published_keys();
                 change.dry_run()
             }
             Done::Told(mut report) => {
-                if report.json["code"] == "not-offered-to-you" {
+                if report.has_code("not-offered-to-you") {
                     report.text += match self.code {
                         Some(_) => "This claim code is for another title, or the registry has replaced it.\n",
                         None => "If the registry sent you a claim code, add --code CODE.\n",
@@ -79,10 +70,7 @@ impl Args {
                     "{name} belongs to {new_owner}. Any ACME authorizations and challenge records were deleted. To review its other \
                      records:\n  torrens title show {name}{cluster}\n"
                 ));
-                // A claim code's key has no further rights, and the receipt is for the acceptance.
-                if let Some(key) = owner.others.pop() {
-                    owner.key = key;
-                }
+                // The receipt is for the acceptance.
                 owner.receipt = None;
                 super::owned::remember(&owner.client, &owner.key.public(), name);
                 let summary_end = report.text.len();
@@ -101,13 +89,13 @@ impl Args {
     }
 
     /// Lists or clears the previous owner's keys. They are read after the transfer, when that owner can add no more.
-    async fn handle_keys(&self, owner: &Owner, report: &mut Report) -> Result<(), EditError> {
+    async fn handle_keys(&self, owner: &Session, report: &mut Report) -> Result<(), EditError> {
         let keys = Inventory::read(&owner.client, &owner.name).await?;
         report.json["previous_keys"] = keys.json();
         match (keys.0.is_empty(), self.clear_keys) {
             (true, _) => {}
             (false, true) => {
-                edit::apply(owner, &keys.deletion()).await?;
+                edit::apply(owner, &keys.deletion().into()).await?;
                 report.text += &format!("Withdrew the previous owner's keys:\n{}", keys.text());
             }
             (false, false) => {

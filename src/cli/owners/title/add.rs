@@ -1,9 +1,10 @@
 //! `torrens title add` and `torrens title remove`
 
 use super::set::Mode;
-use crate::cli::support::edit::Edit;
+use crate::cli::support::edit::Input;
 use crate::cli::support::operation::OwnerArgs;
 use crate::cli::support::output::{Failure, Report};
+use torrens_client::edit::Edit;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -27,12 +28,16 @@ pub struct AddArgs {
     records: Vec<String>,
     #[command(flatten)]
     mode: Mode,
+    /// Add a record even if it restores access that was withdrawn
+    #[arg(long)]
+    apply_access: bool,
 }
 
 impl AddArgs {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
-        let edit = Edit::default().add_lines(&self.records, &owner.name);
+        let edit = if self.apply_access { Edit::default().restoring() } else { Edit::default() };
+        let edit = Input::from(edit).add_lines(&self.records, &owner.name);
         self.mode.run(&owner, edit, |applied| applied.report("")).await
     }
 }
@@ -58,7 +63,7 @@ pub struct RemoveArgs {
 impl RemoveArgs {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
-        let edit = Edit::default().remove_lines(&self.records, &owner.name);
+        let edit = Input::default().remove_lines(&self.records, &owner.name);
         self.mode.run(&owner, edit, |applied| applied.report("")).await
     }
 }

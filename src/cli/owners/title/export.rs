@@ -19,9 +19,9 @@ Example:
 pub struct Args {
     /// Domain name, with or without its trailing dot, or address prefix
     #[arg(value_parser = title_name)]
-    name: Name,
+    pub name: Name,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub cluster: ClusterArgs,
 }
 
 impl Args {

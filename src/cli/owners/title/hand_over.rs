@@ -1,7 +1,7 @@
 //! `torrens title hand-over`
 
 use super::release::pending_text;
-use crate::cli::support::access::Preview;
+use crate::cli::support::access::{ChangeReport, DryRun};
 use crate::cli::support::operation::{Done, OwnerArgs};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::prompt::{confirm, declined, is_interactive};
@@ -26,7 +26,7 @@ pub struct Args {
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
-    preview: Preview,
+    preview: DryRun,
 }
 
 impl Args {

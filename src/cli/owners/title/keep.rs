@@ -1,6 +1,6 @@
 //! `--keep-certificates` of `torrens title rekey`, `protect` and `complete`.
 
-use crate::cli::support::access::{Change, Kind};
+use crate::cli::support::access::{Change, ChangeReport, Kind};
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::rules::WITH_REKEY_REVOKING;
 use torrens_zone::name::Name;

@@ -2,7 +2,7 @@
 
 use super::keep::{Keep, losses};
 use super::release::reserved_text;
-use crate::cli::support::access::{AccessList, Preview};
+use crate::cli::support::access::{ChangeReport, DryRun, read_signers};
 use crate::cli::support::operation::{Done, OwnerArgs};
 use crate::cli::support::output::{Failure, Report, date};
 use torrens_client::report::protection::{WaitingReport, of_party};
@@ -27,15 +27,15 @@ Examples:
   torrens title cancel alice.names.example. --key alice.key --key bob.key --drafts")]
 pub struct CancelArgs {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     /// Cancel only the change requested by this party: `owners`, `lock` or `recovery`
     #[arg(long = "requested-by", alias = "asked-by", value_name = "PARTY", value_parser = party)]
-    asked_by: Option<Party>,
+    pub asked_by: Option<Party>,
     /// Void all drafts that these keys could authorize, and leave pending changes
     #[arg(long, conflicts_with = "asked_by")]
-    drafts: bool,
+    pub drafts: bool,
     #[command(flatten)]
-    preview: Preview,
+    pub preview: DryRun,
 }
 
 #[derive(Debug, clap::Args)]
@@ -47,14 +47,14 @@ Example:
   torrens title complete alice.names.example. --key new.key")]
 pub struct CompleteArgs {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     #[command(flatten)]
-    keep: Keep,
+    pub keep: Keep,
     #[command(flatten)]
-    preview: Preview,
+    pub preview: DryRun,
 }
 
-fn party(text: &str) -> Result<Party, String> {
+pub fn party(text: &str) -> Result<Party, String> {
     let all = [Party::Owners, Party::Lock, Party::Recovery];
     all.into_iter().find(|party| of_party(*party) == text).ok_or_else(|| "expected owners, lock or recovery".into())
 }
@@ -63,7 +63,7 @@ impl CancelArgs {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
         owner.zone().await?;
-        let list = match AccessList::signers(&owner.client, &owner.name).await? {
+        let list = match read_signers(&owner.client, &owner.name).await? {
             Ok(list) => list,
             Err(missing) => return Ok(missing),
         };

@@ -2,7 +2,7 @@
 
 use super::keep::{Keep, losses};
 use super::pins::warn_of_pins;
-use crate::cli::support::access::{AccessList, Preview};
+use crate::cli::support::access::{ChangeReport, DryRun, read_signers};
 use crate::cli::support::cluster::public_key;
 use crate::cli::support::operation::{Done, OwnerArgs};
 use crate::cli::support::output::{Failure, Report};
@@ -40,7 +40,17 @@ Examples:
   torrens title protect alice.names.example. --key alice.key --key bob.key --owner ed25519:… --owner ed25519:… --threshold 2")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
+    #[command(flatten)]
+    pub settings: Settings,
+    #[command(flatten)]
+    pub keep: Keep,
+    #[command(flatten)]
+    pub preview: DryRun,
+}
+
+#[derive(Default, Debug, clap::Args)]
+pub struct Settings {
     /// Public key of an owner; repeat for several. Replaces the current owners
     #[arg(long = "owner", value_name = "PUBKEY", value_parser = public_key)]
     owners: Vec<PublicKey>,
@@ -76,10 +86,11 @@ pub struct Args {
     /// Remove all delegated keys, except those given with --delegate
     #[arg(long)]
     no_delegates: bool,
-    #[command(flatten)]
-    keep: Keep,
-    #[command(flatten)]
-    preview: Preview,
+    #[arg(skip)]
+    new_delegate: Option<Delegate>,
+    /// Joins the current recovery keys.
+    #[arg(skip)]
+    new_recovery: Option<PublicKey>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +105,7 @@ fn delay(text: &str) -> Result<Delay, String> {
         .ok_or_else(|| "expected a duration such as 7d, 12h or 90s, or never".into())
 }
 
-fn yes_or_no(text: &str) -> Result<bool, String> {
+pub(super) fn yes_or_no(text: &str) -> Result<bool, String> {
     match text {
         "yes" => Ok(true),
         "no" => Ok(false),
@@ -105,12 +116,12 @@ fn yes_or_no(text: &str) -> Result<bool, String> {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
-        let list = match AccessList::signers(&owner.client, &owner.name).await? {
+        let list = match read_signers(&owner.client, &owner.name).await? {
             Ok(list) => list,
             Err(missing) => return Ok(missing),
         };
         let before = &list.protection;
-        let protection = match self.change(before.clone(), &owner.name) {
+        let protection = match self.settings.change(before.clone(), &owner.name) {
             Ok(protection) => protection,
             Err(what) => return Ok(Report::refused("bad-protection", &what)),
         };
@@ -136,6 +147,16 @@ impl Args {
         report.json["warnings"] = warnings.into();
         Ok(report)
     }
+}
+
+impl Settings {
+    pub fn adding_delegate(delegate: Delegate) -> Self {
+        Self { new_delegate: Some(delegate), ..Self::default() }
+    }
+
+    pub fn adding_recovery(key: PublicKey, period: Option<&str>) -> Result<Self, String> {
+        Ok(Self { new_recovery: Some(key), delay: period.map(delay).transpose()?, ..Self::default() })
+    }
 
     fn change(&self, before: Protection, title: &Name) -> Result<Protection, String> {
         let fault = |error: torrens_registry::directory::protection::ProtectionFault| error.to_string();
@@ -151,6 +172,10 @@ impl Args {
         }
         if !self.recovery.is_empty() {
             next.recovery = Some(KeySet::new(self.recovery_needed, self.recovery.clone()).map_err(fault)?);
+        } else if let Some(new) = self.new_recovery {
+            let others = next.recovery.iter().flat_map(KeySet::keys).copied().filter(|key| *key != new);
+            let needed = next.recovery.as_ref().map_or(1, KeySet::needed);
+            next.recovery = Some(KeySet::new(needed, others.chain([new]).collect()).map_err(fault)?);
         } else if self.no_recovery {
             next.recovery = None;
         }
@@ -163,8 +188,10 @@ impl Args {
         if self.no_delegates {
             next.delegates.clear();
         }
-        for text in &self.delegate {
-            let delegate = parse_delegate(text, title)?;
+        for delegate in
+            self.delegate.iter().map(|text| parse_delegate(text, title)).chain(self.new_delegate.clone().map(Ok))
+        {
+            let delegate = delegate?;
             next.delegates.retain(|other| (other.key, &other.name) != (delegate.key, &delegate.name));
             next.delegates.push(delegate);
         }
@@ -188,7 +215,7 @@ fn warn_of_threshold(role: &str, option: &str, before: &KeySet, after: &KeySet) 
 
 /// Prints and returns a warning if a new co-owner can act alone, and no second party can overrule her.
 fn warn_of_coowner(before: &KeySet, Protection { owners, lock, recovery, .. }: &Protection) -> Option<String> {
-    const WARNING: &str = "each owner can cancel her own removal while it is pending. To prevent that, add a recovery key that \
+    const WARNING: &str = "each owner can cancel her own removal during its delay. To prevent that, add a recovery key that \
                            only you hold with --recovery, and sign the removal with both keys";
     let has_new_coowner = owners.keys().len() > before.count(owners.keys()).max(1);
     (has_new_coowner && owners.needed() == 1 && lock.is_none() && recovery.is_none()).then(|| {

@@ -3,17 +3,17 @@
 use serde_json::json;
 
 use super::renew::end_of_term;
-use crate::cli::support::operation::{Done, Owner, OwnerArgs, seals_by_default};
+use crate::cli::support::operation::{Done, OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::pasted::find;
+use crate::cli::support::prompt::is_interactive;
 use crate::limits::MAX_PROTECTION_DELAY;
 use torrens_client::prefixes::Placement;
 use torrens_client::shell::shell_word;
-use torrens_client::signer::Signer;
+use torrens_client::{Client, Name, local_time};
 use torrens_registry::directory::invitation::InvitationCode;
-use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::rejection::Rejection;
-use torrens_registry::directory::terms::Period;
+use torrens_registry::directory::terms::{OpenTo, Period};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -29,28 +29,25 @@ Examples:
   torrens title register 192.0.2.64/27 --key alice.key --cluster cluster.toml")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     /// Invitation code from the zone's registry, or a file that contains one
     #[arg(long, value_name = "CODE")]
-    invitation: Option<String>,
+    pub invitation: Option<String>,
     /// Do not seal the request, even at a terminal
     #[arg(long, conflicts_with = "sealed")]
-    no_sealed: bool,
+    pub no_sealed: bool,
 }
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let mut owner = self.owner.open()?;
-        if let Some(code) = &self.invitation {
-            let (invitation, key) = find(code, "invitation", InvitationCode::parse)?.open();
-            owner.invitation = Some(invitation);
-            owner.others.push(Signer::File(key));
-        }
+        let invitation =
+            self.invitation.as_ref().map(|code| find(code, "invitation", InvitationCode::parse)).transpose()?;
         if !owner.sealed && !self.no_sealed {
             owner.sealed = seals_by_default(&owner.client, &owner.zone().await?).await?;
         }
         // The replicas have decrypted a sealed request by the time it has an outcome, so later reads reveal nothing.
-        let accepted = match owner.act(Action::Register).await? {
+        let accepted = match owner.send(&mut owner.api().register(invitation)?).await? {
             Done::Told(report) => return Ok(self.explain(&owner, report).await),
             Done::Accepted(accepted) => accepted,
         };
@@ -71,15 +68,15 @@ impl Args {
     }
 
     /// Adds to a refusal what holds the name.
-    async fn explain(&self, owner: &Owner, mut report: Report) -> Report {
+    async fn explain(&self, owner: &Session, mut report: Report) -> Report {
         let (name, key) = (&owner.name, owner.key.public());
-        if report.json["code"] == Rejection::PrefixOverlap.code()
+        if report.has_code(Rejection::PrefixOverlap.code())
             && let Ok(Some(Placement { overlaps: Some(held), .. })) = owner.client.prefix_of(name).await
         {
             report.text += &format!("The registered prefix is {held}.\n");
             report.json["overlaps"] = json!(held);
         }
-        if report.json["code"] == "name-taken"
+        if report.has_code("name-taken")
             && let Some(title) = owner.client.title_at(name, &[]).await.ok().and_then(|answer| answer.body)
         {
             let is_co_owner = title.protection.is_some_and(|it| it.owners.keys.contains(&key.to_string()));
@@ -104,7 +101,7 @@ impl Args {
 }
 
 /// That its owner had better name a second key, while that need not wait.
-async fn second_key(owner: &Owner, repeated: &str) -> String {
+async fn second_key(owner: &Session, repeated: &str) -> String {
     let title = owner.client.title_at(&owner.name, &[]).await.ok().and_then(|answer| answer.body);
     let Some((delay, from)) = title.and_then(|title| title.wait_of_one_key()) else { return String::new() };
     let later = Period(delay.unwrap_or(MAX_PROTECTION_DELAY));
@@ -114,4 +111,14 @@ async fn second_key(owner: &Owner, repeated: &str) -> String {
         date(from),
         owner.name
     )
+}
+
+/// Whether to seal a registration without being asked: a person runs the command, and anyone could take the name first.
+async fn seals_by_default(client: &Client, zone: &Name) -> Result<bool, Failure> {
+    if !is_interactive() {
+        return Ok(false);
+    }
+    let zones = client.status().await?.cluster.body.zones;
+    let terms = zones.iter().find(|status| status.zone == *zone).and_then(|status| status.terms.as_deref());
+    Ok(terms.is_none_or(|terms| terms.at(local_time()).0.open_to == OpenTo::Anyone))
 }

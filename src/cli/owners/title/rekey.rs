@@ -4,10 +4,12 @@ use std::path::PathBuf;
 
 use super::keep::{Keep, losses};
 use super::pins::warn_of_pins;
-use crate::cli::support::access::{AccessList, Change, Preview, Sweep, SweepArgs, without_signer};
+use crate::cli::support::access::{AccessList, Change, ChangeReport, DryRun, SweepArgs, read_signers};
 use crate::cli::support::cluster::public_key;
-use crate::cli::support::operation::{Done, OwnerArgs};
+use crate::cli::support::operation::{Done, OwnerArgs, refusal};
 use crate::cli::support::output::{Failure, Report};
+use torrens_client::Refused;
+use torrens_client::owner::Error;
 use torrens_client::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::Action;
@@ -54,7 +56,7 @@ pub struct Args {
     #[command(flatten)]
     certificates: Keep,
     #[command(flatten)]
-    preview: Preview,
+    preview: DryRun,
 }
 
 impl Args {
@@ -65,18 +67,17 @@ impl Args {
         if !owner.signers().contains(&public) {
             owner.others.push(new);
         }
-        let list = match AccessList::signers(&owner.client, &owner.name).await? {
+        let list = match read_signers(&owner.client, &owner.name).await? {
             Ok(list) => list,
             Err(missing) => return Ok(missing),
         };
         let protection = match self.protection(&list, public) {
             Ok(protection) => protection,
-            Err(why) => return Ok(Report::refused("bad-protection", &why)),
+            Err(error) => return refusal(&owner.client, error).await,
         };
         let warnings = warn_of_pins(&owner.name, &list.protection.owners, &protection.owners);
         let outcome = if self.stolen {
-            list.require_access_control("--stolen")?;
-            Box::pin(self.sweep.run(&owner, list, &Sweep::Owner(protection, [].into()), self.preview)).await?
+            Box::pin(self.sweep.run(&owner, owner.api().rescue(list, protection)?, self.preview)).await?
         } else {
             let action = self.certificates.action(Action::Protect { protection: Box::new(protection) }, list.version);
             self.preview.run_on(&owner, list, action).await?
@@ -89,31 +90,22 @@ impl Args {
         Ok(report)
     }
 
-    fn protection(&self, list: &AccessList, new: PublicKey) -> Result<Protection, String> {
-        let Protection { owners, lock, recovery, .. } = &list.protection;
-        let keys = owners.keys();
-        let next = match self.replace {
-            Some(old) if !keys.contains(&old) => return Err(format!("--replace: {old} is not an owner")),
-            Some(_) if keys.contains(&new) => return Err(format!("--new-key: {new} is already an owner")),
-            None if self.stolen && keys == [new] => return Err("--new-key is the stolen key: generate another".into()),
-            Some(old) => {
-                KeySet::new(owners.needed(), keys.iter().map(|&key| if key == old { new } else { key }).collect())
-                    .map_err(|fault| fault.to_string())?
+    fn protection(&self, list: &AccessList, new: PublicKey) -> Result<Protection, Error> {
+        let refused = |message| Err(Error::Refused(Refused { code: "bad-protection".into(), message }));
+        let owners = match (self.replace, list.protection.owners.keys()) {
+            (Some(old), _) => list.replace_owner(old, new)?,
+            (None, keys) if self.stolen && keys == [new] => {
+                return refused("--new-key is the stolen key: generate another".into());
             }
-            None if keys.len() == 1 || self.sole_owner => KeySet::one(new),
-            None => {
+            (None, keys) if keys.len() == 1 || self.sole_owner => KeySet::one(new),
+            (None, keys) => {
                 let keys: String = keys.iter().map(|key| format!("\n  {key}")).collect();
-                return Err(format!(
+                return refused(format!(
                     "the name has several owners. Choose one with --replace PUBKEY, or replace all with --sole-owner:{keys}"
                 ));
             }
         };
-        let has_role =
-            |key: &&PublicKey| lock.iter().chain(recovery).chain([owners]).any(|set| set.keys().contains(key));
-        if let Some(key) = self.remove.iter().find(|key| !has_role(key)) {
-            return Err(format!("--remove: {key} is not an owner, lock or recovery key"));
-        }
-        without_signer(list, &Protection { owners: next, ..list.protection.clone() }, &self.remove)
+        list.rekeyed(owners, &self.remove)
     }
 
     fn summary(&self, new: PublicKey, change: &Change) -> String {

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use crate::cli::support::access::Preview;
+use crate::cli::support::access::{ChangeReport, DryRun};
 use crate::cli::support::file_digest::digest_of;
-use crate::cli::support::operation::{Done, Owner, OwnerArgs};
+use crate::cli::support::operation::{Done, OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report};
 use torrens_registry::directory::operation::Action;
 use torrens_registry::internal::member_names::Control;
@@ -21,7 +21,7 @@ pub struct ReleaseArgs {
     #[command(flatten)]
     owner: OwnerArgs,
     #[command(flatten)]
-    preview: Preview,
+    preview: DryRun,
 }
 
 #[derive(Debug, clap::Args)]
@@ -61,7 +61,7 @@ impl ReleaseArgs {
 }
 
 /// The next steps after a delayed release or hand-over.
-pub(super) fn pending_text(request: &str, owner: &Owner, args: &OwnerArgs) -> String {
+pub(super) fn pending_text(request: &str, owner: &Session, args: &OwnerArgs) -> String {
     let name = &owner.name;
     format!(
         "The {request} of {name} is pending and can be cancelled. To see when the delay ends, and then apply it:\n  \
@@ -72,7 +72,7 @@ pub(super) fn pending_text(request: &str, owner: &Owner, args: &OwnerArgs) -> St
 }
 
 /// A note if the title has ended and the cluster keeps its label for a member.
-pub(super) async fn reserved_text(owner: &Owner) -> Option<String> {
+pub(super) async fn reserved_text(owner: &Session) -> Option<String> {
     let names = owner.client.settings().await.ok()??.member_names?;
     let host = names.hosts.iter().find(|host| host.label == owner.name)?;
     let has_ended = !matches!(host.control, Control::AwaitsHandOver | Control::Owner);

@@ -1,6 +1,6 @@
 //! `torrens title renew`
 
-use crate::cli::support::operation::{Done, Owner, OwnerArgs};
+use crate::cli::support::operation::{Done, OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report, date};
 use torrens_registry::directory::operation::Action;
 
@@ -13,7 +13,7 @@ Example:
   torrens title renew alice.names.example. --key alice.key")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
 }
 
 impl Args {
@@ -27,7 +27,7 @@ impl Args {
 }
 
 /// Until when the owner has the name, if it has an end; nothing if nobody says so.
-pub async fn end_of_term(owner: &Owner) -> String {
+pub async fn end_of_term(owner: &Session) -> String {
     let title = owner.client.title_at(&owner.name, &[]).await.ok().and_then(|answer| answer.body);
     let ends = title.and_then(|title| title.expiry).map(|expiry| date(expiry.ends));
     ends.map_or_else(String::new, |ends| {

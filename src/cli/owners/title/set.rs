@@ -3,12 +3,13 @@
 use std::path::{Path, PathBuf};
 
 pub(super) use crate::cli::support::edit::doubled_title;
-use crate::cli::support::edit::{self, AccessChanges, Applied, Edit, EditError, Outcome};
-use crate::cli::support::operation::{Owner, OwnerArgs};
+use crate::cli::support::edit::{self, AccessChanges, Applied, EditError, Input, Outcome};
+use crate::cli::support::operation::{OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::views::title::query_argument;
 use crate::limits::MAX_RECORD_FILE;
 use torrens_client::Client;
+use torrens_client::edit::Edit;
 use torrens_client::input::{self, InputError};
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::owner_of;
@@ -37,6 +38,7 @@ In a prefix, an owner name may be an address or a prefix. NS records at @ delega
 
 A file adds or removes login keys and ACME consents only if it is the title's first, or an export since
 which nothing else has changed them. Otherwise, choose --apply-access or --skip-access.
+Only --apply-access restores a key, consent or challenge alias that was withdrawn.
 
 A change of up to 1 MiB is atomic (with --sealed, 70 KiB). A larger one is split, although each owner
 name changes at once. If it is interrupted, run the same command again to apply the rest.
@@ -64,10 +66,10 @@ pub struct Args {
     /// Delete the RRsets that are not in the file
     #[arg(long, requires = "file", conflicts_with = "records")]
     prune: bool,
-    /// Let the file add and remove login keys and ACME consents, even if it may be outdated
-    #[arg(long, requires = "file", conflicts_with = "records")]
+    /// Let the file add and remove login keys and ACME consents, even if it may be outdated; also restore withdrawn access
+    #[arg(long)]
     apply_access: bool,
-    /// Leave login keys and ACME consents as they are, whatever the file has
+    /// Leave login keys, ACME consents and withdrawn access as they are, whatever the file has
     #[arg(long, requires = "file", conflicts_with_all = ["records", "apply_access"])]
     skip_access: bool,
     #[command(flatten)]
@@ -81,7 +83,7 @@ impl Args {
         self.mode.run(&owner, edit, |applied| report(&owner, applied)).await
     }
 
-    async fn edit(&self, owner: &Owner) -> Result<Edit, EditError> {
+    async fn edit(&self, owner: &Session) -> Result<Input, EditError> {
         let edit = match &self.file {
             Some(path) => {
                 let text = read(path).map_err(Failure::from)?;
@@ -90,9 +92,12 @@ impl Args {
                     (_, true) => AccessChanges::Skip,
                     _ => AccessChanges::Check,
                 };
-                Edit::from_zone_file(owner, &text, path, self.prune, access).await?
+                Input::from_zone_file(owner, &text, path, self.prune, access).await?
             }
-            None => Edit::default().even_if_unchanged().set_lines(&self.records, &owner.name)?,
+            None => {
+                let edit = if self.apply_access { Edit::default().restoring() } else { Edit::default() };
+                Input::from(edit).even_if_unchanged().set_lines(&self.records, &owner.name)?
+            }
         };
         self.delete.chunks_exact(2).try_fold(edit, |edit, pair| edit.delete_text(&pair[0], &pair[1], &owner.name))
     }
@@ -105,18 +110,18 @@ pub struct Mode {
     dry_run: bool,
     /// Refuse unless the change is still the one for which --dry-run printed this fingerprint
     #[arg(long, value_name = "FINGERPRINT", conflicts_with = "dry_run")]
-    only_if: Option<String>,
+    pub only_if: Option<String>,
 }
 
 impl Mode {
     /// Previews or applies an edit, and prints its warnings.
     pub async fn run(
         &self,
-        owner: &Owner,
-        edit: Result<Edit, EditError>,
+        owner: &Session,
+        edit: Result<Input, EditError>,
         report: impl FnOnce(&Applied) -> Report,
     ) -> Result<Report, Failure> {
-        match edit.map(|edit| self.only_if.iter().cloned().fold(edit, Edit::only_if)) {
+        match edit.map(|edit| self.only_if.iter().cloned().fold(edit, Input::only_if)) {
             Ok(edit) if self.dry_run => edit::finish(edit::plan(owner, &edit).await.map(|plan| plan.report())),
             Ok(edit) => edit::finish(edit::apply(owner, &edit).await.map(|applied| report(&applied))),
             Err(error) => edit::finish(Err(error)),
@@ -124,7 +129,7 @@ impl Mode {
     }
 }
 
-fn report(owner: &Owner, applied: &Applied) -> Report {
+fn report(owner: &Session, applied: &Applied) -> Report {
     let Outcome::Accepted(accepted) = &applied.outcome else { return applied.report("") };
     // The other RRsets at these names remain, so show them too.
     let names = applied.names();

@@ -24,15 +24,15 @@ Examples:
 pub struct Args {
     /// Domain name; the trailing dot is optional
     #[arg(value_parser = title_name)]
-    name: Name,
+    pub name: Name,
     /// Show only the records at this owner name, which is relative to NAME, and no certificates; repeat for several
     #[arg(long, value_name = "OWNER")]
-    at: Vec<String>,
+    pub at: Vec<String>,
     /// Show the owner and quota, but no records or certificates
     #[arg(long, conflicts_with = "at")]
-    summary: bool,
+    pub summary: bool,
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub cluster: ClusterArgs,
 }
 
 impl Args {

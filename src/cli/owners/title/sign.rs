@@ -9,17 +9,20 @@ use tokio::time::timeout;
 use super::set::warn_of_occlusion;
 use super::warnings;
 use crate::cli::owners::cert;
-use crate::cli::support::access::{AccessList, Plan, Preview};
+use crate::cli::support::access::{ChangeReport, DryRun, dry_run, read_signers};
 use crate::cli::support::cluster::ClusterArgs;
 use crate::cli::support::edit::overtaken;
-use crate::cli::support::operation::{Done, Draft, show_for_agent, submit};
+use crate::cli::support::operation::{Done, draft_report, submit};
 use crate::cli::support::output::{Failure, Report, readable};
 use crate::cli::support::pasted::find;
 use crate::cli::support::prompt::{confirm_signing, declined};
 use crate::cli::support::replacement::Replacement;
+use crate::cli::support::review::show_for_agent;
 use crate::limits::ALERT_CHECK_MS;
 use torrens_client::Client;
 use torrens_client::internal::new_owner;
+use torrens_client::internal::owner::Prediction;
+use torrens_client::owner::{Draft, Order};
 use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -62,7 +65,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
     #[command(flatten)]
-    preview: Preview,
+    preview: DryRun,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -78,7 +81,7 @@ impl Args {
         };
         if self.preview.dry_run {
             let client = self.cluster.client()?;
-            let mut report = self.plan(&client, &draft).await?.map_or_else(|it| it, |it| it.report());
+            let mut report = self.plan(&client, &draft).await?.map_or_else(|it| it, |it| dry_run(&it));
             if !changes.is_empty() {
                 report.json["warnings"] = warn_of_occlusion(&client, title, changes).await.into();
             }
@@ -125,10 +128,10 @@ impl Args {
             return Ok(declined());
         }
         draft.sign(&signer)?;
-        let Some(signed) = draft.complete() else { return Ok(draft.report(self.sealed)) };
+        let Some(signed) = draft.complete() else { return Ok(draft_report(&draft, self.sealed)) };
         let accepted = match submit(&client, signed, self.sealed, self.receipt.as_deref()).await? {
             Done::Told(report) => {
-                if report.json["code"] == "wrong-sequence" {
+                if report.has_code("wrong-sequence") {
                     tracing::warn!("this draft was voided, or conflicts with a later change: ask for a new one");
                 }
                 return Ok(report);
@@ -136,7 +139,7 @@ impl Args {
             Done::Accepted(accepted) => accepted,
         };
         let mut report = match out {
-            Some(out) => cert::fetch(&client, &self.cluster, &accepted, action, out).await?,
+            Some((order, out)) => cert::fetch(&client, &self.cluster, &accepted, &order, out).await?,
             None => accepted.decision(&client, title, &description).await,
         };
         if let Some(position) = accepted.certificate {
@@ -157,18 +160,18 @@ impl Args {
         }
         report.json["warnings"] = warnings.into();
         Ok(match plan {
-            Some(plan) => plan.observe(&client, &accepted).await.add_to(report),
+            Some(plan) => plan.observe(&client, &accepted.confirmed).await.add_to(report),
             None => report,
         })
     }
 
     /// The draft's effect on the title as it is now.
-    async fn plan(&self, client: &Client, draft: &Draft) -> Result<Result<Plan, Report>, Failure> {
+    async fn plan(&self, client: &Client, draft: &Draft) -> Result<Result<Prediction, Report>, Failure> {
         let Operation { title, action, sequence, .. } = draft.operation();
         if action.is_registration() {
             return Err(Failure::Usage("a registration changes nobody's access: review it with --show".into()));
         }
-        let list = match AccessList::signers(client, title).await? {
+        let list = match read_signers(client, title).await? {
             Ok(list) => list,
             Err(missing) => return Ok(Err(missing)),
         };
@@ -179,18 +182,16 @@ impl Args {
                 "{title} has changed since this draft was made, so the resulting delegations can differ from it"
             );
         }
-        Box::pin(self.preview.plan(client, list, action, draft.signers())).await.map(Ok)
+        let prediction = Box::pin(Prediction::new(client, list, action, draft.signers())).await;
+        self.preview.check(Some(&prediction))?;
+        Ok(Ok(prediction))
     }
 }
 
 /// Opens the output file before the certificate is issued.
-fn open_chain<'a>(action: &Action, path: &'a Path) -> Result<(Replacement, &'a Path), Failure> {
-    match action {
-        Action::IssueCertificate { .. }
-        | Action::IssueCertificateFor { .. }
-        | Action::IssueOneSidedCertificate { .. } => Ok((Replacement::open(path)?, path)),
-        _ => Err(Failure::Usage("--out: this operation requests no certificate; nothing was signed".into())),
-    }
+fn open_chain<'a>(action: &Action, path: &'a Path) -> Result<(Order, (Replacement, &'a Path)), Failure> {
+    let none = || Failure::Usage("--out: this operation requests no certificate; nothing was signed".into());
+    Ok((Order::of_action(action).ok_or_else(none)?, (Replacement::open(path)?, path)))
 }
 
 /// Why the key in `file` must not sign the draft, even if its user would confirm.

@@ -1,13 +1,12 @@
 //! `torrens title transfer`
 
 use crate::cli::owners::recipient::Recipient;
-use crate::cli::support::access::{AccessList, Preview};
-use crate::cli::support::operation::{Accepted, Done, Owner, OwnerArgs};
+use crate::cli::support::access::{ChangeReport, DryRun};
+use crate::cli::support::operation::{Accepted, Done, OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::prompt::{confirm_signing, declined, is_interactive};
 use torrens_client::internal::describe;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -20,42 +19,30 @@ Examples:
       --to \"$(torrens key show bob.key)\" --cluster cluster.toml")]
 pub struct Args {
     #[command(flatten)]
-    owner: OwnerArgs,
+    pub owner: OwnerArgs,
     /// New owner: a public key from `torrens key show`, an SSH public key, a key file, or a name that they own
     #[arg(long, value_name = "PUBKEY|NAME", value_parser = Recipient::from_argument)]
-    to: Recipient,
+    pub to: Recipient,
     /// Do not ask to confirm the key that a name stands for
     #[arg(long)]
-    yes: bool,
+    pub yes: bool,
     #[command(flatten)]
-    preview: Preview,
+    pub preview: DryRun,
 }
 
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
         let to = self.to.resolve(&owner.client).await?;
-        let action = Action::Transfer { to };
-        owner.zone().await?;
-        let plan = match AccessList::signers(&owner.client, &owner.name).await? {
-            Ok(list) => self.preview.plan(&owner.client, list, &action, owner.signers()).await?,
-            Err(missing) => return Ok(missing),
-        };
-        if self.preview.dry_run {
-            return Ok(plan.report());
-        }
-        let operation = match owner.prepare(action).await? {
-            Ok(operation) => operation,
-            Err(refusal) => return Ok(refusal),
-        };
-        if let Recipient::OwnerOf(name) = &self.to {
+        let mut request = owner.api().transfer(to).await;
+        if let (Recipient::OwnerOf(name), Ok(request), false) = (&self.to, &mut request, self.preview.dry_run) {
             eprintln!("{name} belongs to {to}");
-            if !self.yes && is_interactive() && !confirm_signing(&describe(&operation, &owner.signers()))? {
+            if !self.yes && is_interactive() && !confirm_signing(&describe(request.prepare().await?, &owner.signers()))?
+            {
                 return Ok(declined());
             }
         }
-        let done = owner.sign_and_submit(operation).await?;
-        Ok(match plan.conclude(&owner.client, done).await {
+        Ok(match self.preview.submit(&owner, request).await? {
             (Done::Told(report), _) => report,
             (Done::Accepted(accepted), change) => {
                 change.add_to(report(&owner, &accepted, to, &self.owner.cluster.option()).await)
@@ -65,7 +52,7 @@ impl Args {
 }
 
 /// Reports the outcome of an offer to `to`. `cluster` is the option to repeat in suggested commands.
-async fn report(owner: &Owner, accepted: &Accepted, to: PublicKey, cluster: &str) -> Report {
+async fn report(owner: &Session, accepted: &Accepted, to: PublicKey, cluster: &str) -> Report {
     let name = &owner.name;
     let next = format!(
         "{name} is offered to {to}. You remain the owner until the recipient runs:\n  torrens title accept {name} --key NEW{cluster}\n"

@@ -7,8 +7,11 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::commands::Line;
+use crate::cli::owners::cert::issue::{Args, For};
+use crate::cli::support::access::DryRun;
+use crate::cli::support::operation::OwnerArgs;
 use crate::cli::support::output::{Failure, Report};
+use crate::limits::MAX_CERTIFICATE_DAYS;
 use torrens_client::input::InputError;
 use torrens_client::internal::durable;
 
@@ -25,19 +28,23 @@ pub(super) struct Order {
 }
 
 impl Order {
-    pub(super) async fn issue(self, line: Line, host: &str, parent: &Path) -> Result<Report, Failure> {
+    pub(super) async fn issue(self, owner: OwnerArgs, host: &str, parent: &Path) -> Result<Report, Failure> {
+        let san = self.san.iter().map(|name| super::form::parse("name", name, str::parse)).collect::<Result<_, _>>()?;
+        let days = self.days.map(|days| days.parse().ok().filter(|days| (1..=MAX_CERTIFICATE_DAYS).contains(days)));
+        let invalid = || Failure::Usage(format!("a certificate is valid for 1 to {MAX_CERTIFICATE_DAYS} days"));
+        let days = days.map(|days| days.ok_or_else(invalid)).transpose()?;
         let unwritable = |error| InputError::new(parent, None, format!("cannot be written: {error}"));
         let directory = new_directory(parent, host).map_err(unwritable)?;
         let csr_file = directory.join("request.csr");
-        let line = match &self.csr {
+        let (csr, new_key) = match &self.csr {
             Some(csr) => {
                 durable::create(&csr_file, csr.as_bytes(), 0o600).map_err(unwritable)?;
-                line.option("csr", &csr_file)
+                (Some(csr_file.clone()), None)
             }
-            None => line.option("new-key", directory.join("tls.key")),
+            None => (None, Some(directory.join("tls.key"))),
         };
-        let line = self.san.iter().fold(line, |line, name| line.option("san", name));
-        let result = line.optional("days", self.days).option("out", directory.join("chain.pem")).run().await;
+        let (out, preview) = (directory.join("chain.pem"), DryRun::default());
+        let result = Args { owner, csr, new_key, out, san, days, sides: For::Both, if_due: false, preview }.run().await;
         let _ = fs::remove_file(csr_file);
         // This succeeds only if the command left neither a key nor a certificate.
         let _ = fs::remove_dir(directory);

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use serde_json::json;
 
 use crate::cli::support::output::{Failure, Report, readable};
+use torrens_core::text::secret;
 use torrens_zone::confusable;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles, parse_owner};
@@ -53,6 +54,15 @@ impl Errors {
     pub(super) fn finish<T>(self, value: Option<T>) -> Result<T, Invalid> {
         value.filter(|_| self.0.is_empty()).ok_or(Invalid::Fields(self.0))
     }
+}
+
+/// Reads a field with the parser of a command's argument, whose errors can quote their input.
+pub(super) fn parse<T>(label: &str, text: &str, parser: fn(&str) -> Result<T, String>) -> Result<T, Failure> {
+    if secret::is_recognized(text) {
+        return Err(Failure::Usage(format!("invalid {label} (possible secret, not shown)")));
+    }
+    confusable::warning(text).iter().for_each(|warning| tracing::warn!("{warning}"));
+    parser(text).map_err(|why| Failure::Usage(format!("invalid {label}: {why}")))
 }
 
 fn absolute(text: &str) -> Result<Name, String> {

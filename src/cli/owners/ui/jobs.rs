@@ -12,7 +12,6 @@ use serde_json::Value;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
-use super::work::without_uploads;
 use crate::cli::support::output::{Exit, Failure, Report, readable};
 use crate::cli::support::review::{Review, Reviewer, Subject};
 use crate::limits::MAX_UI_REVIEWS;
@@ -46,7 +45,7 @@ impl Step {
             Err(Failure::Usage(text)) => (Status::Failed, text, Value::Null),
             Err(Failure::NotConfirmed(text)) => (Status::Unconfirmed, text, Value::Null),
         };
-        Self::Done { status, text: without_uploads(&readable(&text)), json, warnings }
+        Self::Done { status, text: readable(&text).into_owned(), json, warnings }
     }
 
     fn failed(failure: Failure) -> Self {
@@ -142,7 +141,7 @@ impl Warnings {
 
 impl Write for Warnings {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        let _ = self.0.send(without_uploads(&readable(String::from_utf8_lossy(event).trim())));
+        let _ = self.0.send(readable(String::from_utf8_lossy(event).trim()).into_owned());
         Ok(event.len())
     }
 

@@ -7,9 +7,11 @@ use serde_json::{Value, json};
 
 use super::commands::{Commands, Key};
 use super::{labels, losses};
+use crate::cli::owners::cert;
+use crate::cli::owners::title::access::overview::Overview;
 use crate::cli::owners::title::alerts::Viewer;
 use crate::cli::owners::title::list::{self, Entry};
-use crate::cli::owners::title::owned;
+use crate::cli::owners::title::{export, owned, show};
 use crate::cli::support::access::Change;
 use crate::cli::support::cluster::title_name;
 use crate::cli::support::operation::{local_time, protection_of};
@@ -62,26 +64,25 @@ impl Query {
     pub(super) async fn run(self, commands: &Commands) -> Result<Report, Failure> {
         let parse = |name: &str| title_name(name).map_err(Failure::Usage);
         let found = |json| Ok(Report::accepted("", json));
-        let (subcommand, name) = match self {
-            Self::Session => return found(session(commands)?),
-            Self::Names { key } => return found(names(commands, commands.key(key)?).await?),
-            Self::Title { name } => return title(commands, &parse(&name)?).await,
+        let cluster = commands.cluster.clone();
+        match self {
+            Self::Session => found(session(commands)?),
+            Self::Names { key } => found(names(commands, commands.key(key)?).await?),
+            Self::Title { name } => title(commands, &parse(&name)?).await,
             Self::History { name, before } => {
-                let mut page =
-                    commands.cluster.client()?.events(&parse(&name)?, before, MAX_HISTORY_ENTRIES).await?.body;
+                let mut page = cluster.client()?.events(&parse(&name)?, before, MAX_HISTORY_ENTRIES).await?.body;
                 page.iter_mut().flat_map(|page| &mut page.entries).for_each(|it| it.line.event = it.description());
-                return found(json!(page));
+                found(json!(page))
             }
-            Self::Label { id, label } => return found(json!(labels::set(&commands.cluster.client()?, &id, &label)?)),
-            Self::Dismiss { name } => {
-                return losses::dismiss(commands, &parse(&name)?).and_then(|()| found(Value::Null));
+            Self::Label { id, label } => found(json!(labels::set(&cluster.client()?, &id, &label)?)),
+            Self::Dismiss { name } => losses::dismiss(commands, &parse(&name)?).and_then(|()| found(Value::Null)),
+            Self::Records { name } => {
+                show::Args { name: parse(&name)?, at: Vec::new(), summary: false, cluster }.run().await
             }
-            Self::Records { name } => ("title show", name),
-            Self::Export { name } => ("title export", name),
-            Self::Access { name } => ("title access", name),
-            Self::Certificates { name } => ("cert list", name),
-        };
-        commands.line(subcommand)?.name(&name).run().await
+            Self::Export { name } => export::Args { name: parse(&name)?, cluster }.run().await,
+            Self::Access { name } => Overview::report(&cluster.client()?, &parse(&name)?).await,
+            Self::Certificates { name } => cert::list::Args { name: parse(&name)?, cluster }.run().await,
+        }
     }
 }
 

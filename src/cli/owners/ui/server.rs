@@ -98,7 +98,7 @@ impl Server {
             Call::Start(task) => {
                 let run = move |reviewer| async move {
                     match task.prepare(&commands) {
-                        Ok((line, work)) => work.run(line, &commands, &reviewer).await,
+                        Ok(work) => work.run(&reviewer).await,
                         Err(invalid) => invalid.finish(),
                     }
                 };

@@ -1,149 +1,83 @@
 //! Runs a checked task. Every task waits for a review before it signs.
 
-use std::io::Write;
+use std::path::Path;
+use std::pin::Pin;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::certificate::Order;
-use super::commands::{Commands, Line};
-use super::form::Invalid;
+use crate::cli::owners::key::published::Publication;
 use crate::cli::support::access::Change;
 use crate::cli::support::edit::undo::{self, Target};
-use crate::cli::support::edit::{self, Edit, EditError};
-use crate::cli::support::operation::{Owner, protection_of};
-use crate::cli::support::output::{Exit, Failure, Report, readable};
+use crate::cli::support::edit::{self, AccessChanges, EditError, Input, Preview};
+use crate::cli::support::operation::{OwnerArgs, Session};
+use crate::cli::support::output::{Failure, Report, readable};
 use crate::cli::support::review::{Reviewer, Subject};
 use crate::limits::OPERATION_VALIDITY_MS;
 use torrens_client::internal::Description;
-use torrens_core::crypto::ed25519::PublicKey;
-use torrens_zone::name::Name;
 
-const UPLOAD_PREFIX: &str = "torrens-upload-";
-
-/// What to do with a task's command line.
+#[expect(clippy::large_enum_variant, reason = "a task has one, and runs it at once")]
 pub(super) enum Work {
-    /// Run it, with a review of each request.
-    Request,
-    /// Add the key to the title's recovery keys.
-    AddRecovery(Name, PublicKey),
-    /// `field` gets the reader's errors.
-    Edit {
-        remove: Vec<String>,
-        add: Vec<String>,
-        field: &'static str,
+    /// The user reviews each operation.
+    Request(Pin<Box<dyn Future<Output = Result<Report, Failure>>>>),
+    /// The user reviews the effect on the records.
+    Edit(OwnerArgs, Source),
+}
+
+pub(super) enum Source {
+    /// With the field that gets their errors.
+    Lines(Result<Box<Input>, EditError>, &'static str),
+    File {
+        text: String,
+        prune: bool,
+        access: AccessChanges,
     },
+    Keys(Publication),
     Undo {
         by_anyone: bool,
     },
-    /// Pass it these bytes as a file. `signers` is a line with only the title and the keys.
-    Upload {
-        upload: Upload,
-        bytes: Vec<u8>,
-        signers: Line,
-    },
-    Issue {
-        order: Order,
-        host: String,
-    },
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum Upload {
-    ZoneFile,
-    PublicKey,
 }
 
 impl Work {
-    pub(super) async fn run(self, line: Line, commands: &Commands, reviewer: &Reviewer) -> Result<Report, Failure> {
-        match self {
-            Self::Request => reviewer.supervise(line.run()).await,
-            Self::AddRecovery(title, key) => {
-                let title = commands.cluster.client()?.title_at(&title, &[]).await?.body;
-                let current = title.as_ref().map(protection_of).transpose()?.and_then(|it| it.recovery);
-                let others = current.iter().flat_map(|set| set.keys()).filter(|other| **other != key);
-                let line = others.chain([&key]).fold(line, |line, key| line.option("recovery", key.to_string()));
-                let threshold = current.as_ref().map(|set| set.needed().to_string());
-                reviewer.supervise(line.optional("recovery-threshold", threshold).run()).await
+    pub(super) fn request(command: impl Future<Output = Result<Report, Failure>> + 'static) -> Self {
+        Self::Request(Box::pin(command))
+    }
+
+    pub(super) async fn run(self, reviewer: &Reviewer) -> Result<Report, Failure> {
+        let (args, source) = match self {
+            Self::Request(command) => return reviewer.supervise(command).await,
+            Self::Edit(args, source) => (args, source),
+        };
+        let field = match source {
+            Source::Lines(Err(EditError::Refused(report)), field) => return Ok(blame(report, field)),
+            Source::Lines(_, field) => field,
+            Source::Keys(_) => "key",
+            Source::File { .. } | Source::Undo { .. } => "file",
+        };
+        match preview_and_apply(&args, source, reviewer).await {
+            Err(EditError::Refused(report)) if report.json["line"].is_u64() || report.has_code("bad-record") => {
+                // A form's valid data is refused because of its name's other records or permissions.
+                let is_about_name = !["file", "records"].contains(&field) && !report.has_code("bad-record-data");
+                Ok(blame(report, if is_about_name { "owner" } else { field }))
             }
-            Self::Edit { remove, add, field } => {
-                let owner = line.owner()?;
-                let edit = Edit::default().remove_lines(&remove, &owner.name);
-                match edit.and_then(|edit| edit.add_lines(&add, &owner.name)) {
-                    Err(EditError::Refused(report)) => Ok(blame(report, field)),
-                    edit => match preview_and_apply(&owner, edit, reviewer).await {
-                        Err(EditError::Refused(report)) if report.json["line"].is_u64() => {
-                            // Valid data is refused because of its name's other records or permissions.
-                            let is_about_name = field != "records" && report.json["code"] != "bad-record-data";
-                            Ok(blame(report, if is_about_name { "owner" } else { field }))
-                        }
-                        result => edit::finish(result),
-                    },
-                }
-            }
-            Self::Undo { by_anyone } => {
-                let (owner, target) = (line.owner()?, if by_anyone { Target::Latest } else { Target::Mine });
-                let edit = undo::prepare(&owner, target, by_anyone).await;
-                edit::finish(preview_and_apply(&owner, edit, reviewer).await)
-            }
-            Self::Upload { upload, bytes, signers } => upload.run(line, &bytes, signers, reviewer).await,
-            Self::Issue { order, host } => reviewer.supervise(order.issue(line, &host, &commands.certificates)).await,
+            result => edit::finish(result),
         }
     }
 }
 
-impl Upload {
-    pub(super) fn add_to(self, line: Line, path: &str) -> Line {
-        match self {
-            Self::ZoneFile => line.option("file", path),
-            Self::PublicKey => line.name(path),
-        }
-    }
-
-    /// Runs the command with `--dry-run`, and after the review with `--only-if`.
-    async fn run(self, line: Line, bytes: &[u8], signers: Line, reviewer: &Reviewer) -> Result<Report, Failure> {
-        let file = tempfile::Builder::new()
-            .prefix(UPLOAD_PREFIX)
-            .tempfile()
-            .and_then(|mut file| file.write_all(bytes).map(|()| file));
-        let file = file.map_err(|error| Failure::Usage(format!("cannot write a temporary file: {error}")))?;
-        let path = file.path().display().to_string();
-        let field = match self {
-            Self::ZoneFile => "file",
-            Self::PublicKey => "key",
-        };
-        let line = self.add_to(line, &path);
-        let preview = match line.clone().flag("dry-run", true).run().await {
-            Ok(preview) if preview.exit == Exit::Accepted => preview,
-            Ok(report) if report.json["line"].is_u64() || report.json["code"] == "bad-record" => {
-                return Ok(blame(report, field));
+impl Source {
+    async fn open(self, args: &OwnerArgs) -> Result<(Session, Input), EditError> {
+        let owner = args.open()?;
+        let input = match self {
+            Self::Lines(input, _) => *input?,
+            Self::File { text, prune, access } => {
+                Input::from_zone_file(&owner, &text, Path::new(""), prune, access).await?
             }
-            Err(Failure::Usage(text)) if text.contains(&path) => {
-                return Invalid::field(field, without_uploads(&text)).finish();
-            }
-            failed => return failed,
+            Self::Keys(keys) => return keys.open(args).await,
+            Self::Undo { by_anyone: true } => undo::prepare(&owner, Target::Latest, true).await?,
+            Self::Undo { by_anyone: false } => undo::prepare(&owner, Target::Mine, false).await?,
         };
-        let fingerprint = preview.json["fingerprint"].as_str().unwrap_or_default().to_owned();
-        if !changes_records(&preview.json) {
-            return Ok(preview);
-        }
-        review(&signers.owner()?, preview.json, reviewer).await?;
-        line.option("only-if", fingerprint).run().await
+        Ok((owner, input))
     }
-}
-
-/// Rewrites the references to temporary files, which the user has never seen.
-pub(super) fn without_uploads(text: &str) -> String {
-    let start = std::env::temp_dir().join(UPLOAD_PREFIX).display().to_string();
-    let mut parts = text.split(&start);
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.map(|part| part.trim_start_matches(|c: char| c.is_ascii_alphanumeric())).fold(first, |text, rest| match rest
-        .strip_prefix(": ")
-        .or_else(|| rest.strip_prefix(", "))
-    {
-        Some(message) => text + message,
-        None if rest.starts_with(':') => text + "line " + &rest[1..],
-        None => text + "the file" + rest,
-    })
 }
 
 /// Shows a refusal beside `field`. Only a file and the text box have lines.
@@ -155,17 +89,9 @@ fn blame(mut report: Report, field: &str) -> Report {
     report
 }
 
-fn lines(preview: &Value, part: &str) -> Vec<String> {
-    preview[part].as_array().into_iter().flatten().filter_map(|line| Some(line.as_str()?.to_owned())).collect()
-}
-
-fn changes_records(preview: &Value) -> bool {
-    ["removed", "added"].iter().any(|part| preview[part].get(0).is_some())
-}
-
 /// The user approves an edit's effect, because its operations do not say which records they replace, and there can be
 /// many of them. Each gets its sequence number and deadline when it is signed.
-async fn review(owner: &Owner, preview: Value, reviewer: &Reviewer) -> Result<(), Failure> {
+async fn review(owner: &Session, preview: &Preview, reviewer: &Reviewer) -> Result<(), Failure> {
     let labels = ["Signers"].into_iter().chain(std::iter::repeat(""));
     let mut fields: Vec<_> = labels.zip(owner.signers().iter().map(ToString::to_string)).collect();
     let minutes = OPERATION_VALIDITY_MS / 60_000;
@@ -175,20 +101,20 @@ async fn review(owner: &Owner, preview: Value, reviewer: &Reviewer) -> Result<()
     fields
         .push(("Sequence", "Set at signing: the next number in the name's history, after its latest operation".into()));
     let request = Description { summary: format!("{}: to change these records", owner.name), fields };
-    let access = Change::of_records(&lines(&preview, "removed"), &lines(&preview, "added"));
-    reviewer.ask(Subject { request, access: Some(access), records: Some(preview) }).await
+    let access = Change::of_records(&preview.diff.removed, &preview.diff.added);
+    let records = Some(edit::finish(Ok(preview.report()))?.json);
+    Ok(reviewer.ask(Subject { request, access: Some(access), records }).await?)
 }
 
-async fn preview_and_apply(
-    owner: &Owner,
-    edit: Result<Edit, EditError>,
-    reviewer: &Reviewer,
-) -> Result<Report, EditError> {
-    let edit = edit?;
-    let plan = edit::plan(owner, &edit).await?;
-    let edit = edit.only_if(plan.fingerprint());
-    if !plan.diff.is_empty() {
-        review(owner, edit::finish(Ok(plan.report()))?.json, reviewer).await?;
+async fn preview_and_apply(args: &OwnerArgs, source: Source, reviewer: &Reviewer) -> Result<Report, EditError> {
+    let is_file = matches!(source, Source::File { .. });
+    let (owner, input) = source.open(args).await?;
+    let preview = edit::plan(&owner, &input).await?;
+    if !preview.diff.is_empty() {
+        review(&owner, &preview, reviewer).await?;
+    } else if is_file {
+        // Applying a file can sign an operation even if no record changes.
+        return Ok(preview.report());
     }
-    Ok(edit::apply(owner, &edit).await?.report(""))
+    Ok(edit::apply(&owner, &input.only_if(preview.fingerprint())).await?.report(""))
 }

@@ -9,20 +9,22 @@ use serde_json::json;
 
 use super::diff::{self, Diff, Effects};
 use super::journal::Journal;
-use super::plan::{Context, Plan};
+use super::preview::{Context, Preview};
 use super::reading::{SMALL_TITLE, View};
 use super::records::Place;
-use super::{Edit, EditError, Notice, check, grants, hidden, overtaken};
-use crate::cli::support::operation::{Accepted, Done, Owner, conclude};
+use super::{EditError, Input, Notice, Verb, check, grants, hidden, overtaken};
+use crate::cli::support::operation::{Accepted, Done, Session, conclude};
 use crate::cli::support::output::{Exit, Failure, Report};
 use crate::cli::support::replacement::Replacement;
 use crate::limits::MAX_OPERATION;
 use torrens_client::edit as library;
 use torrens_client::input::fingerprint;
-use torrens_client::internal::edit::{self as edit_loop, Editor, Ended, Options, Reading, fits_one_operation};
+use torrens_client::internal::edit::{Editor, Intent, Options, Plan, Reading, fits_one_operation};
+use torrens_client::internal::owner::Sent;
 use torrens_client::report::TitleReport;
-use torrens_client::signer::sign_by_all;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
+use torrens_registry::directory::rules::WITH_ACCESS_HISTORY;
+use torrens_registry::internal::access::GrantTag;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
@@ -92,6 +94,13 @@ impl Applied {
     }
 }
 
+fn needs_one_operation() -> EditError {
+    EditError::Failed(Failure::Usage(format!(
+        "the change exceeds one operation ({MAX_OPERATION} bytes), but --cosigner and --receipt apply to a single \
+         operation: split the records into smaller parts"
+    )))
+}
+
 fn add_to(report: &mut Report, diff: &Diff, tally: Option<Tally>) {
     report.json["removed"] = json!(diff.removed);
     report.json["added"] = json!(diff.added);
@@ -101,7 +110,7 @@ fn add_to(report: &mut Report, diff: &Diff, tally: Option<Tally>) {
 }
 
 /// Previews an edit, with the checks that the client can make. Nothing is signed.
-pub async fn plan(owner: &Owner, edit: &Edit) -> Result<Plan, EditError> {
+pub async fn plan(owner: &Session, edit: &Input) -> Result<Preview, EditError> {
     let mut run = Run::new(owner, edit, Journal::open_if_free(&owner.client, &owner.name), true);
     let result = owner.client.plan_edit(&owner.name, &mut run).await;
     run.journal.save();
@@ -113,7 +122,7 @@ pub async fn plan(owner: &Owner, edit: &Edit) -> Result<Plan, EditError> {
 }
 
 /// Applies an edit to the title's current records, and journals it.
-pub async fn apply(owner: &Owner, edit: &Edit) -> Result<Applied, EditError> {
+pub async fn apply(owner: &Session, edit: &Input) -> Result<Applied, EditError> {
     let mut run = Run::new(owner, edit, Journal::open(&owner.client, &owner.name).await, false);
     let result = run.until_done().await;
     run.progress.finish_and_clear();
@@ -130,15 +139,15 @@ pub async fn apply(owner: &Owner, edit: &Edit) -> Result<Applied, EditError> {
 
 /// What one edit has done so far.
 struct Run<'a> {
-    owner: &'a Owner,
+    owner: &'a Session,
     /// Adapted to the cluster's protocol version.
-    edit: Edit,
+    input: Input,
     /// Read on first use.
     context: Option<Context>,
     is_preview: bool,
     journal: Journal,
     /// The latest plan, those of its effects that are not yet committed, and the operations that they take.
-    plan: Option<Plan>,
+    plan: Option<Preview>,
     pending: Effects,
     pending_operations: usize,
     changes: Vec<RecordChange>,
@@ -155,12 +164,20 @@ impl Editor for Run<'_> {
     type Error = EditError;
 
     fn options(&self) -> Options {
-        let Owner { cosigners, sealed, .. } = self.owner;
-        Options { is_draft: !cosigners.is_empty(), is_sealed: *sealed, may_split: true, waits_until_served: true }
+        Options { may_split: true, ..self.owner.api().edit_options(&self.input.edit) }
+    }
+
+    fn skip_withdrawn(&mut self, places: Vec<Place>) -> bool {
+        let Input { load, reversal, withheld, .. } = &mut self.input;
+        let known = withheld.len();
+        if reversal.is_some() || load.as_ref().is_some_and(|load| load.skips_access()) {
+            withheld.extend(places);
+        }
+        withheld.len() > known
     }
 
     fn scope(&self) -> Option<Vec<Place>> {
-        self.edit.prune.is_none().then(|| self.edit.items.iter().map(|(_, change)| change.place()).collect())
+        self.input.prune.is_none().then(|| self.input.edit.places().collect())
     }
 
     async fn prepare(&mut self) -> Result<(), EditError> {
@@ -169,7 +186,7 @@ impl Editor for Run<'_> {
 
     async fn plan(&mut self) -> Result<Reading<EditError>, EditError> {
         let context = self.context().await?;
-        let view = Plan::read(self.owner, &self.edit, &context, &mut self.journal).await;
+        let view = Preview::read(self.owner, &self.input, &context, &mut self.journal).await;
         let sequence = view.as_ref().ok().map(|view| view.title.sequence);
         match async { self.plan_for(view?, &context).await }.await {
             Err(failure @ EditError::Failed(_)) => Err(failure),
@@ -179,6 +196,10 @@ impl Editor for Run<'_> {
 
     async fn begin(&mut self, operations: usize) -> Result<(), EditError> {
         self.pending_operations = operations;
+        if operations > 1 && self.owner.receipt.is_some() {
+            return Err(needs_one_operation());
+        }
+        self.check_fingerprint()?;
         let Some(plan) = self.plan.as_ref().filter(|plan| !fits_one_operation(&plan.changes)) else { return Ok(()) };
         check::before_submitting(self.owner, plan).await?;
         let rrsets = plan.changes.len();
@@ -195,19 +216,18 @@ impl Editor for Run<'_> {
     }
 
     async fn approve(&self, operation: &Operation) -> Result<(), EditError> {
-        Ok(self.owner.approve(operation).await?)
+        Ok(self.owner.api().approve(operation, None).await?)
     }
 
     fn sign(&self, operation: Operation) -> Result<SignedOperation, EditError> {
-        let signed = sign_by_all(operation, &self.owner.local_keys()).map_err(Failure::from)?;
-        Ok(signed.ok_or(library::EditError::NoSigner)?)
+        Ok(self.owner.api().sign(operation)?)
     }
 
     fn staged(&self, parts: usize, total: usize) {
         self.progress.set_position(self.progress.length().unwrap_or(0) * parts as u64 / total as u64);
     }
 
-    async fn committed(&mut self, base: &edit_loop::Plan, applied: library::Applied) {
+    async fn committed(&mut self, base: &Plan, applied: library::Applied) {
         let library::Applied { changes, confirmed, is_guarded, .. } = applied;
         let sequence = *self.sequence.insert(base.title.sequence.saturating_add(1));
         if !is_guarded && self.overtaken.is_none() {
@@ -228,10 +248,10 @@ impl Editor for Run<'_> {
 }
 
 impl<'a> Run<'a> {
-    fn new(owner: &'a Owner, edit: &Edit, journal: Journal, is_preview: bool) -> Self {
+    fn new(owner: &'a Session, edit: &Input, journal: Journal, is_preview: bool) -> Self {
         Self {
             owner,
-            edit: edit.clone(),
+            input: edit.clone(),
             context: None,
             is_preview,
             journal,
@@ -250,19 +270,22 @@ impl<'a> Run<'a> {
     async fn context(&mut self) -> Result<Context, EditError> {
         match self.context {
             Some(context) => Ok(context),
-            None => Ok(*self.context.insert(Context::read(self.owner, &mut self.edit).await?)),
+            None => Ok(*self.context.insert(Context::read(self.owner, &mut self.input).await?)),
         }
     }
 
     async fn until_done(&mut self) -> Result<Outcome, EditError> {
-        let owner @ Owner { client, name, .. } = self.owner;
+        let owner @ Session { client, name, .. } = self.owner;
         let receipt = owner.receipt.as_deref().map(Replacement::open).transpose()?.zip(owner.receipt.as_deref());
         let ended = client.run_edit(name, self).await?;
-        let View { title, agreed_time, .. } = &self.plan.as_ref().expect("a run succeeds only with a plan").view;
-        let done = match ended {
-            Ended::Unchanged => None,
-            Ended::Draft(operation) => Some(owner.act_on(title, *agreed_time, operation.action).await?),
-            Ended::Submitted { request, submission } => Some(conclude(client, request, *submission, receipt).await?),
+        let Preview { changes, view: View { agreed_time, .. }, .. } =
+            self.plan.as_ref().expect("a run succeeds only with a plan");
+        if changes.is_empty() {
+            self.check_fingerprint()?;
+        }
+        let done = match owner.api().finish_edit(ended).await? {
+            Sent::Unchanged => None,
+            sent => Some(conclude(client, sent, owner.sealed, receipt).await?),
         };
         let outcome = match done {
             Some(Done::Told(draft)) if draft.exit == Exit::Accepted => return Ok(Outcome::Draft(draft)),
@@ -275,12 +298,18 @@ impl<'a> Run<'a> {
     }
 
     /// Plans the edit, and journals the intent.
-    async fn plan_for(&mut self, view: View, context: &Context) -> Result<edit_loop::Plan, EditError> {
-        let removal = self.edit.removal_fingerprint(&view.title);
+    async fn plan_for(&mut self, view: View, context: &Context) -> Result<Plan, EditError> {
+        let removal = self.input.removal_fingerprint(&view.title);
         // The records existed at the preview or the last attempt. A delegate must not save the others by deleting one.
-        self.edit.ignores_absent = removal.is_some() && (self.plan.is_some() || self.edit.fingerprint.is_some());
-        let (owner, edit) = (self.owner, &self.edit);
-        let mut plan = Plan::new(edit, view, &owner.signers(), context)?;
+        self.input.ignores_absent = self.input.selection.is_some()
+            || removal.is_some() && (self.plan.is_some() || self.input.fingerprint.is_some());
+        // A withdrawal also names the records that an ordinary edit has just deleted, so that replicas list them.
+        let names_absent = self.input.selection.is_some()
+            && self.input.intent() == Intent::Removal
+            && context.version >= WITH_ACCESS_HISTORY;
+        self.input.submits_unchanged |= names_absent;
+        let (owner, edit) = (self.owner, &self.input);
+        let mut plan = Preview::new(edit, view, &owner.signers(), context)?;
         // A new plan omits the changes that are committed.
         for earlier in self.plan.iter().filter(|_| self.operations > 0).flat_map(|earlier| &earlier.warnings) {
             if hidden::CODES.contains(&earlier.code) && !plan.warnings.iter().any(|it| it.name == earlier.name) {
@@ -291,61 +320,64 @@ impl<'a> Run<'a> {
         if let Some(load) = &edit.load {
             load.check(&owner.client, plan).await?;
         }
-        if let Some(previewed) = &edit.fingerprint {
-            let mut effects = self.effects.clone();
-            diff::compose(&mut effects, plan.effects.clone());
-            let message = match fingerprint::matches(previewed, &removal.unwrap_or_else(|| diff::fingerprint(&effects)))
-            {
-                Ok(true) => None,
-                Ok(false) => Some("the edit no longer has the effect that the preview showed: preview it again".into()),
-                Err(malformed) => Some(malformed.to_string()),
-            };
-            if let Some(message) = message {
-                return Err(Report::refused("preview-outdated", &message).into());
-            }
-        }
         if !self.is_preview {
             // The edit loop may find a shorter form for a removal.
-            let may_shrink = edit.intent() == edit_loop::Intent::Removal && plan.view.title.protection.is_some();
+            let may_shrink = edit.intent() == Intent::Removal && plan.view.title.protection.is_some();
             if !fits_one_operation(&plan.changes)
-                && (!owner.cosigners.is_empty() && !may_shrink || owner.receipt.is_some())
+                && !may_shrink
+                && (!owner.cosigners.is_empty() || owner.receipt.is_some())
             {
-                return Err(EditError::Failed(Failure::Usage(format!(
-                    "the change exceeds one operation ({MAX_OPERATION} bytes), but --cosigner and --receipt apply to a single \
-                     operation: split the records into smaller parts"
-                ))));
+                return Err(needs_one_operation());
             }
             self.pending = plan.effects.clone();
             self.journal.intend(plan.effects.clone(), edit.reversal.as_ref().map(|reversal| reversal.steps.clone()));
         }
         let View { title, agreed_time, records } = &plan.view;
-        let places = plan.changes.iter().filter(|_| title.protection.is_some()).map(RecordChange::place);
+        let places = plan.changes.iter().map(RecordChange::place);
+        let places = places.filter(|it| title.protection.is_some() || GrantTag::applies_to(&it.0, it.1));
         let existing = places.filter_map(|place| records.get_key_value(&place));
         let before: Option<_> =
             existing.map(|(place, stored)| Some((place.clone(), stored.to_rrset(place).ok()?))).collect();
-        let mut next =
-            edit_loop::Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before.unwrap_or_default());
+        let mut next = Plan::new(title.clone(), *agreed_time, plan.changes.clone(), before.unwrap_or_default());
+        for step in edit.changes().filter(|_| names_absent) {
+            let rrset = Verb::Add.apply(next.before.remove(&step.place()), step.clone());
+            next.before.extend(rrset.map(|rrset| (step.place(), rrset)));
+        }
         next.intent = edit.intent();
         next.is_costly |= records.len() as u64 > SMALL_TITLE && context.prefix.is_none();
         Ok(next)
     }
 
-    fn tally(&self, plan: &Plan, pending: usize) -> Option<Tally> {
+    /// Checks the final plan, which can lack withdrawn grants that an earlier one had.
+    fn check_fingerprint(&self) -> Result<(), Report> {
+        let (Some(previewed), Some(plan)) = (&self.input.fingerprint, &self.plan) else { return Ok(()) };
+        let mut effects = self.effects.clone();
+        diff::compose(&mut effects, plan.effects.clone());
+        let current = self.input.removal_fingerprint(&plan.view.title).unwrap_or_else(|| diff::fingerprint(&effects));
+        let message = match fingerprint::matches(previewed, &current) {
+            Ok(true) => return Ok(()),
+            Ok(false) => "the edit no longer has the effect that the preview showed: preview it again".into(),
+            Err(malformed) => malformed.to_string(),
+        };
+        Err(Report::refused("preview-outdated", &message))
+    }
+
+    fn tally(&self, plan: &Preview, pending: usize) -> Option<Tally> {
         let (applied, operations) = (self.changes.len(), self.operations);
         let rrsets = plan.large.or((operations > 1).then_some(applied))?;
         Some(Tally { rrsets, unchanged: rrsets.saturating_sub(applied + pending), applied, operations })
     }
 
-    fn finish(self, mut plan: Plan, outcome: Outcome) -> Applied {
+    fn finish(self, mut plan: Preview, outcome: Outcome) -> Applied {
         let is_draft = matches!(outcome, Outcome::Draft(_));
-        if let Some(load) = self.edit.load.as_ref().filter(|_| !is_draft) {
+        if let Some(load) = self.input.load.as_ref().filter(|_| !is_draft) {
             let sequence = self.sequence.unwrap_or(plan.view.title.sequence);
             let unsaved = load.record(&self.owner.client, &plan, sequence).err();
             plan.warnings.extend(unsaved.map(|message| Notice::new("local-state", message)));
         }
         let (tally, title) = (self.tally(&plan, 0).filter(|_| !is_draft), plan.served());
         let Self { owner, journal, changes, effects, overtaken, .. } = self;
-        let Plan { mut warnings, max_ttl, .. } = plan;
+        let Preview { mut warnings, max_ttl, .. } = plan;
         warnings.extend(journal.warnings().iter().map(|message| Notice::new("local-state", message)));
         warnings.extend(overtaken.map(|message| Notice::new("overtaken", message)));
         if matches!(outcome, Outcome::Unchanged) && owner.receipt.is_some() {
@@ -356,12 +388,12 @@ impl<'a> Run<'a> {
     }
 
     /// Adds to an error what was changed before it.
-    fn stopped(&self, mut error: EditError, plan: Option<&Plan>) -> EditError {
+    fn stopped(&self, mut error: EditError, plan: Option<&Preview>) -> EditError {
         if let EditError::Refused(report) = &mut error {
-            Notice::add_all(plan.map_or(&self.edit.warnings, |plan| &plan.warnings), report);
+            Notice::add_all(plan.map_or(&self.input.warnings, |plan| &plan.warnings), report);
         }
         let Some(plan) = plan else { return error };
-        let mut error = check::explain(error, &self.edit, plan, &self.owner.signers());
+        let mut error = check::explain(error, &self.input, plan, &self.owner.signers());
         let done: BTreeSet<(Name, Rtype)> = self.changes.iter().map(RecordChange::place).collect();
         let pending = plan.changes.iter().filter(|change| !done.contains(&change.place())).count();
         let diff = Diff::new(&self.effects, plan.max_ttl);

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::notice::{Notice, locate};
-use super::plan::Plan;
-use super::{Edit, EditError, records};
-use crate::cli::support::operation::Owner;
+use super::preview::Preview;
+use super::{EditError, Input, records};
+use crate::cli::support::operation::Session;
 use crate::cli::support::output::Report;
 use torrens_client::report::TitleReport;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -19,7 +19,7 @@ use torrens_zone::prefix::Titles;
 use torrens_zone::records::{RecordsError, check_relations, check_spelling, why_not_allowed};
 use torrens_zone::rrset::{Rrset, Rtype};
 
-pub(super) async fn before_submitting(owner: &Owner, plan: &Plan) -> Result<(), EditError> {
+pub(super) async fn before_submitting(owner: &Session, plan: &Preview) -> Result<(), EditError> {
     changes(plan, &owner.signers())?;
     let count = |it: &super::diff::Effect| i64::from(it.after.is_some()) - i64::from(it.before.is_some());
     let (name, growth) = (&owner.name, plan.effects.values().map(count).sum::<i64>());
@@ -37,7 +37,7 @@ pub(super) async fn before_submitting(owner: &Owner, plan: &Plan) -> Result<(), 
     Ok(())
 }
 
-pub(super) fn changes(plan: &Plan, signers: &[PublicKey]) -> Result<(), Refusal> {
+pub(super) fn changes(plan: &Preview, signers: &[PublicKey]) -> Result<(), Refusal> {
     let title = &plan.view.title;
     let delegated = delegated(title, signers);
     for change in &plan.changes {
@@ -65,9 +65,9 @@ pub(super) fn changes(plan: &Plan, signers: &[PublicKey]) -> Result<(), Refusal>
 }
 
 /// Adds the line of input and a remedy to a refusal, by the replicas or by [`changes`], of one record.
-pub(super) fn explain(error: EditError, edit: &Edit, plan: &Plan, signers: &[PublicKey]) -> EditError {
+pub(super) fn explain(error: EditError, edit: &Input, plan: &Preview, signers: &[PublicKey]) -> EditError {
     let EditError::Refused(mut report) = error else { return error };
-    let Some(refusal) = changes(plan, signers).err().filter(|it| report.json["code"] == it.code()) else {
+    let Some(refusal) = changes(plan, signers).err().filter(|it| report.has_code(it.code())) else {
         return report.into();
     };
     let title = &plan.view.title.name;

@@ -14,14 +14,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::grants::{Difference, is_login_or_consent};
-use super::plan::Plan;
+use super::preview::Preview;
 use super::reading::View;
 use super::records::{EXPORT_HEADER, Place, Records, Stored};
 use super::{EditError, Notice};
 use crate::cli::support::output::Report;
 use torrens_client::internal::TitleEvent;
 use torrens_client::internal::durable;
-use torrens_client::report::{HistoryLine, TitleReport};
+use torrens_client::report::TitleReport;
 use torrens_client::{Client, NotConfirmed};
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
@@ -121,6 +121,10 @@ impl Load {
         self.exempt.insert(place);
     }
 
+    pub(super) fn skips_access(&self) -> bool {
+        self.access == AccessChanges::Skip
+    }
+
     fn guards(&self, place: &Place) -> bool {
         is_login_or_consent(place) && !self.exempt.contains(place)
     }
@@ -129,7 +133,7 @@ impl Load {
     pub(super) fn skip(&self, wanted: &mut BTreeMap<Place, Option<Rrset>>, current: &Records) -> Vec<Notice> {
         let mut warnings = Vec::new();
         wanted.retain(|place @ (name, rtype), rrset| {
-            let is_skipped = self.access == AccessChanges::Skip && self.guards(place);
+            let is_skipped = self.skips_access() && self.guards(place);
             if is_skipped && rrset.as_ref().map(Stored::from).as_ref() != current.get(place) {
                 let message = format!("skipped the change to {name} {rtype}, which grants access");
                 warnings.push(Notice::new("access-skipped", message).about(name));
@@ -140,13 +144,13 @@ impl Load {
     }
 
     /// The changes to grants that the user has not explicitly allowed. If there are any, the plan has read all records.
-    fn unapproved(&self, plan: &Plan) -> Difference {
+    fn unapproved(&self, plan: &Preview) -> Difference {
         Difference::of(
             plan.effects.iter().filter(|(place, _)| self.access == AccessChanges::Check && self.guards(place)),
         )
     }
 
-    pub(super) async fn check(&self, client: &Client, plan: &Plan) -> Result<(), EditError> {
+    pub(super) async fn check(&self, client: &Client, plan: &Preview) -> Result<(), EditError> {
         let difference = self.unapproved(plan);
         if difference.is_empty() || self.is_current(client, &plan.view).await? {
             return Ok(());
@@ -157,8 +161,8 @@ impl Load {
         };
         let message = format!(
             "the file would change login keys or ACME consents, and {reason}:\n{}Nothing was changed. To apply these \
-             changes too, add --apply-access. To load only the other records, add --skip-access.",
-            difference.text()
+             changes too, even if they restore withdrawn access, add --apply-access. To load only the other records, add --skip-access.",
+            Difference::of(&plan.effects).text()
         );
         let mut report = Report::refused("changes-access", &message);
         report.json["grants"] = json!(difference);
@@ -180,7 +184,7 @@ impl Load {
     }
 
     /// Notes that the plan is in place from `sequence` on. The error is a warning.
-    pub(super) fn record(&self, client: &Client, plan: &Plan, sequence: u64) -> Result<(), String> {
+    pub(super) fn record(&self, client: &Client, plan: &Preview, sequence: u64) -> Result<(), String> {
         let Some(path) = note_path(client, &plan.view.title) else { return Ok(()) };
         let describes_grants = !self.exempt.iter().any(is_login_or_consent) && !self.unapproved(plan).is_empty();
         let export = self.export.clone().filter(|export| describes_grants && export.path.is_some());

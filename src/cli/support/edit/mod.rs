@@ -1,4 +1,4 @@
-//! Edits a title's records: an [`Edit`] says what the owner wants, [`plan()`] works out its effect on the current
+//! Edits a title's records: an [`Input`] says what the owner wants, [`plan()`] works out its effect on the current
 //! records, and [`apply()`] submits it.
 //!
 //! The loop that reads, submits and retries is that of [`torrens_client::edit`]. This module adds zone files, previews and
@@ -15,9 +15,8 @@ mod load;
 mod notice;
 pub mod overtaken;
 mod parse;
-#[path = "preview.rs"]
-mod plan;
 mod prefixes;
+mod preview;
 mod reading;
 mod records;
 mod targets;
@@ -25,7 +24,7 @@ mod targets;
 mod tests;
 pub mod undo;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
@@ -35,11 +34,13 @@ pub use self::hidden::foresee;
 pub use self::load::AccessChanges;
 pub use self::notice::Notice;
 pub use self::parse::doubled_title;
+pub use self::preview::Preview;
 pub use self::reading::{read, remember};
 pub use self::records::export;
 use super::output::{Failure, Report};
 use torrens_client::NotConfirmed;
-use torrens_client::internal::edit::Intent;
+use torrens_client::edit::Edit;
+use torrens_client::internal::edit::{Intent, Verb};
 use torrens_client::report::TitleReport;
 use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
@@ -47,12 +48,12 @@ use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_zone::internal::Location;
 use torrens_zone::name::Name;
-use torrens_zone::rrset::{Rrset, Rtype};
+use torrens_zone::rrset::Rtype;
 
-/// A change of records that does not depend on the title's state. Its parts apply in order.
+/// An edit as a person gave it: from arguments, a file or the journal. It is refused if a record to remove does not exist.
 #[derive(Clone, Default, Debug)]
-pub struct Edit {
-    items: Vec<(Verb, RecordChange)>,
+pub struct Input {
+    edit: Edit,
     is_from_file: bool,
     /// Where each RRset starts in the user's text.
     locations: Arc<BTreeMap<records::Place, Location>>,
@@ -61,40 +62,24 @@ pub struct Edit {
     reversal: Option<undo::Reversal>,
     submits_unchanged: bool,
     fingerprint: Option<String>,
+    selection: Option<Vec<u8>>,
     /// Whether a record to remove may be gone already.
     ignores_absent: bool,
+    /// The RRsets that stay as they are, because the edit would restore withdrawn grants in them.
+    withheld: BTreeSet<records::Place>,
     warnings: Vec<Notice>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Verb {
-    Replace,
-    /// The TTL applies only to a new RRset.
-    Add,
-    AddWithTtl,
-    Remove,
+impl From<Edit> for Input {
+    fn from(edit: Edit) -> Self {
+        Self { edit, ..Self::default() }
+    }
 }
 
-impl Edit {
-    /// Adds these records. An existing RRset keeps its TTL.
-    pub fn add(self, name: Name, rrset: Rrset) -> Self {
-        self.push(Verb::Add, name, rrset)
-    }
-
-    /// Removes these records, whatever their TTL. The edit is refused if one does not exist.
-    pub fn remove(self, name: Name, rrset: Rrset) -> Self {
-        self.push(Verb::Remove, name, rrset)
-    }
-
-    /// Replaces the RRset.
-    pub fn set(self, name: Name, rrset: Rrset) -> Self {
-        self.push(Verb::Replace, name, rrset)
-    }
-
-    /// Deletes the RRset, with a warning if it does not exist.
-    pub fn delete(mut self, name: Name, rtype: Rtype) -> Self {
-        self.items.push((Verb::Replace, RecordChange::Delete { name, rtype }));
-        self
+impl Input {
+    /// Changes the edit, and keeps what is known about its source.
+    pub fn map(self, change: impl FnOnce(Edit) -> Edit) -> Self {
+        Self { edit: change(self.edit), ..self }
     }
 
     /// Also submits RRsets that are already in place, if all fit in one operation. Scripts expect the position and the
@@ -108,6 +93,11 @@ impl Edit {
         Self { fingerprint: Some(fingerprint), ..self }
     }
 
+    /// Identifies a removal by what the user named. A delegated key can change which records match that.
+    pub fn selected_by(self, selection: &impl serde::Serialize) -> Self {
+        Self { selection: Some(codec::encode(selection)), ..self }
+    }
+
     /// Adds these warnings to the report.
     pub fn warn(mut self, warnings: Vec<Notice>) -> Self {
         self.warnings.extend(warnings);
@@ -115,15 +105,18 @@ impl Edit {
     }
 
     fn intent(&self) -> Intent {
-        let only_removes = self.prune.is_none() && self.items.iter().all(|(verb, _)| *verb == Verb::Remove);
-        if only_removes { Intent::Removal } else { Intent::Change }
+        if self.prune.is_some() { Intent::Change } else { self.edit.intent() }
+    }
+
+    fn changes(&self) -> impl Iterator<Item = &RecordChange> + Clone {
+        self.edit.steps().iter().map(|(_, change)| change)
     }
 
     /// The fingerprint of a removal of named records, if `title` has delegated keys. It depends on nothing that they write.
     fn removal_fingerprint(&self, title: &TitleReport) -> Option<String> {
         let has_delegates = title.protection.as_ref().is_some_and(|it| !it.delegates.is_empty());
         (has_delegates && self.intent() == Intent::Removal).then(|| {
-            let records = codec::encode(&Vec::from_iter(self.items.iter().map(|(_, change)| change)));
+            let records = self.selection.clone().unwrap_or_else(|| codec::encode(&Vec::from_iter(self.changes())));
             HEXLOWER.encode(&hash("torrens removal preview", &[&records]).0[..16])
         })
     }
@@ -135,16 +128,11 @@ impl Edit {
             .min_by_key(|((_, other), location)| (Some(*other) != rtype, location.line))
             .map(|(_, location)| location)
     }
-
-    fn push(mut self, verb: Verb, name: Name, rrset: Rrset) -> Self {
-        self.items.push((verb, RecordChange::Put { name, rrset }));
-        self
-    }
 }
 
-/// The edit that removes and adds these record lines.
-pub fn exchange(title: &Name, removed: &[String], added: &[String]) -> Result<Edit, EditError> {
-    Edit::default().even_if_unchanged().remove_lines(removed, title)?.add_lines(added, title)
+/// The edit that removes and adds these record lines, for a command whose purpose is to grant or end access.
+pub fn exchange(title: &Name, removed: &[String], added: &[String]) -> Result<Input, EditError> {
+    Input::from(Edit::default().restoring()).even_if_unchanged().remove_lines(removed, title)?.add_lines(added, title)
 }
 
 #[derive(Debug)]
@@ -182,12 +170,15 @@ impl From<torrens_client::edit::EditError> for EditError {
     fn from(error: torrens_client::edit::EditError) -> Self {
         use torrens_client::edit::EditError as Cause;
         match error {
-            Cause::Unavailable(cause) => cause.into(),
-            Cause::OutcomeUnknown { cause, title, digest, valid_until } => {
-                super::operation::outcome_unknown(&cause, &title, digest, valid_until).into()
-            }
+            Cause::Refused(refused) => Report::refused(&refused.code, &refused.message).into(),
             Cause::TooLarge { bytes, .. } => Refusal::TooLarge { bytes }.into(),
-            other => Failure::Usage(other.to_string()).into(),
+            Cause::Withdrawn(ref grants) => {
+                let remedy = "Nothing was changed. To restore it, add --apply-access. To load the rest of a file, add --skip-access.";
+                let mut report = Report::refused("changes-access", &format!("{error}\n{remedy}"));
+                report.json["withdrawn"] = serde_json::json!(grants);
+                report.into()
+            }
+            other => Failure::from(other).into(),
         }
     }
 }

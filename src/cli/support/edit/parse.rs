@@ -10,9 +10,10 @@ use serde_json::json;
 use super::load::{AccessChanges, Load};
 use super::notice::locate;
 use super::records::{EXPORT_HEADER, Place};
-use super::{Edit, EditError, Notice, Verb, hosts};
-use crate::cli::support::operation::{Owner, missing_title};
+use super::{EditError, Input, Notice, Verb, hosts};
+use crate::cli::support::operation::{Session, missing_title};
 use crate::cli::support::output::{Failure, Report};
+use torrens_client::edit::Edit;
 use torrens_client::shell::shell_word;
 use torrens_registry::directory::quota::Quota;
 use torrens_zone::confusable;
@@ -47,11 +48,11 @@ impl Prune {
     }
 }
 
-impl Edit {
+impl Input {
     /// Replaces the RRsets of these records.
     pub fn set_lines(mut self, lines: &[String], title: &Name) -> Result<Self, EditError> {
         let rrsets = self.accept(read_lines(lines, title)?);
-        Ok(rrsets.into_iter().fold(self, |edit, it| edit.set(it.name, it.rrset)))
+        Ok(rrsets.into_iter().fold(self, |input, it| input.map(|edit| edit.set(it.name, it.rrset))))
     }
 
     /// Adds these records. A line with a TTL sets that of its whole RRset.
@@ -64,7 +65,7 @@ impl Edit {
             let (verb, ttl) = stated_ttl.map_or((Verb::Add, DEFAULT_TTL), |ttl| (Verb::AddWithTtl, ttl));
             // Adding them one by one merges records that differ only in case.
             for rdata in rrset.rdatas() {
-                self = self.push(verb, name.clone(), Rrset::new(rrset.rtype, ttl, vec![rdata.clone()]));
+                self.edit = self.edit.push(verb, name.clone(), Rrset::new(rrset.rtype, ttl, vec![rdata.clone()]));
             }
         }
         Ok(self)
@@ -87,7 +88,7 @@ impl Edit {
         }
         // Advice on how to write a record is of no use for one that is being removed.
         let rrsets = self.accept(OwnerRecords { warnings: Findings::default(), ..read_lines(lines, title)? });
-        Ok(rrsets.into_iter().fold(self, |edit, it| edit.remove(it.name, it.rrset)))
+        Ok(rrsets.into_iter().fold(self, |input, it| input.map(|edit| edit.remove(it.name, it.rrset))))
     }
 
     /// Deletes the RRset with this owner name and type.
@@ -98,18 +99,19 @@ impl Edit {
         self.warnings.extend(confusable::warning(owner).map(|warning| Notice::new("look-alike-name", warning)));
         let rtype = rtype_from_text(rtype).ok_or_else(unknown)?;
         self.load.iter_mut().for_each(|load| load.exempt((name.clone(), rtype)));
-        Ok(self.delete(name, rtype))
+        Ok(self.map(|edit| edit.delete(name, rtype)))
     }
 
     /// Replaces the RRsets that are in a zone file. With `prune`, also deletes the others.
     pub async fn from_zone_file(
-        owner: &Owner,
+        owner: &Session,
         text: &str,
         path: &Path,
         prune: bool,
         access: AccessChanges,
     ) -> Result<Self, EditError> {
         let edit = Self::read_file(text, &owner.name, prune, quota(owner, text).await?)?;
+        let edit = if access == AccessChanges::Apply { edit.map(Edit::restoring) } else { edit };
         Ok(Self { load: Some(Load::new(text, path, &owner.name, access)), ..edit })
     }
 
@@ -144,7 +146,7 @@ impl Edit {
         if !is_export {
             edit.warnings.extend(hosts::notices(text, &rrsets));
         }
-        Ok(rrsets.into_iter().fold(edit, |edit, it| edit.set(it.name, it.rrset)))
+        Ok(rrsets.into_iter().fold(edit, |input, it| input.map(|edit| edit.set(it.name, it.rrset))))
     }
 
     /// Keeps the reader's warnings, and the line of each RRset.
@@ -209,11 +211,11 @@ fn check_memory(rrsets: &[ReadRrset]) -> Result<(), Failure> {
 }
 
 /// The most that the title can hold. It is not looked up for a file that is cheap to read whole.
-async fn quota(owner: &Owner, text: &str) -> Result<FileQuota, EditError> {
+async fn quota(owner: &Session, text: &str) -> Result<FileQuota, EditError> {
     if text.len() <= SMALL_FILE && !text.contains("$G") && !text.contains("$g") {
         return Ok(FileQuota::UNLIMITED);
     }
-    let Owner { client, name, .. } = owner;
+    let Session { client, name, .. } = owner;
     let size = |used: u64| usize::try_from(used).unwrap_or(usize::MAX);
     let (quota, rrsets, bytes) = match client.title_quota(name).await?.map(|agreed| agreed.body) {
         Some(report) => (report.quota, size(report.used.rrsets), size(report.used.bytes)),

@@ -11,10 +11,10 @@ use super::parse::doubled_title_notice;
 use super::prefixes::Classless;
 use super::reading::{SMALL_TITLE, View};
 use super::records::{self, Place, Records, Stored};
-use super::{Edit, EditError, Verb, check, grants, hidden, targets};
-use crate::cli::support::operation::Owner;
+use super::{EditError, Input, Verb, check, grants, hidden, targets};
+use crate::cli::support::operation::Session;
 use crate::cli::support::output::Report;
-use torrens_client::internal::edit::{self as rrsets, change, contains, fits_one_operation, with};
+use torrens_client::internal::edit::{change, contains, fits_one_operation};
 use torrens_client::report::TitleReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
@@ -25,7 +25,7 @@ use torrens_zone::prefix::{Prefix, Titles};
 use torrens_zone::rrset::{Rrset, Rtype};
 
 /// An edit's effect on one version of a title.
-pub struct Plan {
+pub struct Preview {
     pub diff: Diff,
     pub warnings: Vec<Notice>,
     pub(super) view: View,
@@ -53,13 +53,13 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// Also adapts the records of `edit` to the protocol version.
-    pub(super) async fn read(owner: &Owner, edit: &mut Edit) -> Result<Self, EditError> {
-        let Owner { client, name, .. } = owner;
+    /// Also adapts the records of `input` to the protocol version.
+    pub(super) async fn read(owner: &Session, input: &mut Input) -> Result<Self, EditError> {
+        let Session { client, name, .. } = owner;
         // Only a classless label needs any adaptation, and a request for it.
         let classless = Prefix::of_title(name).filter(|prefix| !prefix.is_aligned());
         // A request for the names of a sealed operation or a draft would reveal them.
-        let reads_all = owner.sealed || !owner.cosigners.is_empty() || edit.prune.is_some();
+        let reads_all = owner.sealed || !owner.cosigners.is_empty() || input.prune.is_some();
         let layout = async {
             if classless.is_some() && client.prefix_of(name).await?.is_some() {
                 return Ok((classless, None));
@@ -68,43 +68,39 @@ impl Context {
             Ok((None, quota.map(|quota| quota.body.used.rrsets)))
         };
         let (max_ttl, (prefix, size)) = tokio::try_join!(Self::read_max_ttl(owner), layout)?;
-        let rrsets = edit.items.iter_mut().filter_map(|(_, change)| match change {
-            RecordChange::Put { rrset, .. } => Some(rrset),
-            RecordChange::Delete { .. } => None,
-        });
-        client.adapt_case(rrsets.collect::<Vec<_>>().into_iter()).await?;
+        input.edit.adapt_case(client).await?;
         // The reply with the TTL also had the version, so this sends no request.
         Ok(Self { prefix, max_ttl, size, version: client.protocol_version(0).await? })
     }
 
-    async fn read_max_ttl(owner: &Owner) -> Result<u32, EditError> {
-        let mut zone = match owner.known_zone() {
+    async fn read_max_ttl(owner: &Session) -> Result<u32, EditError> {
+        let mut zone = match owner.api().known_zone() {
             Ok(zone) => zone,
             Err(_) => owner.zone().await?,
         };
         loop {
             let max_ttl = owner.client.max_ttl(&zone).await?;
             // The read has updated the configuration, which may have a new zone for the title.
-            if std::mem::replace(&mut zone, owner.known_zone()?) == zone {
+            if std::mem::replace(&mut zone, owner.api().known_zone()?) == zone {
                 return Ok(max_ttl.unwrap_or(u32::MAX));
             }
         }
     }
 }
 
-impl Plan {
+impl Preview {
     /// Reads the records that the edit depends on.
     pub(super) async fn read(
-        owner: &Owner,
-        edit: &Edit,
+        owner: &Session,
+        input: &Input,
         context: &Context,
         journal: &mut Journal,
     ) -> Result<View, EditError> {
-        let Owner { client, name, .. } = owner;
-        let changes = edit.items.iter().map(|(_, change)| change);
+        let Session { client, name, .. } = owner;
+        let changes = input.changes();
         let loads_grants =
-            edit.load.is_some() && changes.clone().any(|change| grants::is_login_or_consent(&change.place()));
-        if edit.prune.is_some() || context.prefix.is_some() || loads_grants {
+            input.load.is_some() && changes.clone().any(|change| grants::is_login_or_consent(&change.place()));
+        if input.prune.is_some() || context.prefix.is_some() || loads_grants {
             return View::read(client, name, None, journal).await;
         }
         let glue = changes.clone().flat_map(|change| targets::inside(name, change, Rtype::NS));
@@ -118,24 +114,24 @@ impl Plan {
         View::read(client, name, None, journal).await
     }
 
-    pub(super) fn new(edit: &Edit, view: View, signers: &[PublicKey], context: &Context) -> Result<Self, EditError> {
+    pub(super) fn new(input: &Input, view: View, signers: &[PublicKey], context: &Context) -> Result<Self, EditError> {
         let &Context { prefix, version, max_ttl, .. } = context;
         let (title, current) = (&view.title, &view.records);
-        let mut warnings = edit.warnings.clone();
+        let mut warnings = input.warnings.clone();
         // Replacing an RRset is possible without knowing its records.
         let is_blind = title.omitted > 0;
-        if !edit.submits_unchanged || edit.items.iter().any(|(verb, _)| *verb != Verb::Replace) {
+        if !input.submits_unchanged || input.edit.steps().iter().any(|(verb, _)| *verb != Verb::Set) {
             view.require_complete()?;
         } else if is_blind {
             let message = "the replicas are too old to list this title, so removed records may not be shown";
             warnings.push(Notice::new("incomplete-preview", message));
         }
         let classless = prefix.map(|prefix| Classless::new(prefix, version, current));
-        let mut wanted = wanted(edit, current, classless.as_ref(), &mut warnings)?;
-        if let Some(reversal) = &edit.reversal {
+        let mut wanted = wanted(input, current, classless.as_ref(), &mut warnings)?;
+        if let Some(reversal) = &input.reversal {
             reversal.check(current, &wanted)?;
         }
-        if let Some(prune) = &edit.prune {
+        if let Some(prune) = &input.prune {
             let delegated = check::delegated(title, signers);
             for place in current.keys().filter(|place| !prune.was_skipped(place)) {
                 if delegated
@@ -146,8 +142,12 @@ impl Plan {
                 }
             }
         }
-        if let Some(load) = &edit.load {
+        if let Some(load) = &input.load {
             warnings.extend(load.skip(&mut wanted, current));
+        }
+        for place @ (name, rtype) in &input.withheld {
+            let message = format!("skipped the change to {name} {rtype}, which would restore withdrawn access");
+            warnings.extend(wanted.remove(place).map(|_| Notice::new("access-skipped", message).about(name)));
         }
         // A delegated key could otherwise keep the owners from deleting NS records, by adding a DS record.
         if version >= WITH_ACCESS_CONTROL && check::overrules_delegates(title, signers) {
@@ -163,7 +163,7 @@ impl Plan {
         }
         let requested: Vec<RecordChange> = wanted.iter().map(|(place, rrset)| change(place, rrset.clone())).collect();
         let large = (!fits_one_operation(&requested)).then_some(requested.len());
-        let submits_all = edit.submits_unchanged && (large.is_none() || is_blind);
+        let submits_all = input.submits_unchanged && (large.is_none() || is_blind);
 
         let mut edits: BTreeMap<Place, Option<Stored>> =
             wanted.into_iter().map(|(place, rrset)| (place, rrset.as_ref().map(Stored::from))).collect();
@@ -179,14 +179,14 @@ impl Plan {
         let changes = requested.into_iter().filter(|change| submits_all || effects.contains_key(&change.place()));
         let changes: Vec<RecordChange> = changes.collect();
 
-        let is_set = |change: &&RecordChange| !edit.is_from_file || matches!(change, RecordChange::Put { .. });
+        let is_set = |change: &&RecordChange| !input.is_from_file || matches!(change, RecordChange::Put { .. });
         let names: BTreeSet<Name> = changes.iter().filter(is_set).map(|change| change.name().clone()).collect();
         match doubled_title_notice(&Vec::from_iter(names), &title.name) {
             // One missing dot in a file can misplace thousands of records.
-            Some(Notice { message, name: Some(name), .. }) if edit.is_from_file => {
+            Some(Notice { message, name: Some(name), .. }) if input.is_from_file => {
                 let report =
                     Report::refused("bad-record", &format!("{message}. Also check that $ORIGIN ends with a dot"));
-                return Err(locate(report, edit.location(&name, None)).into());
+                return Err(locate(report, input.location(&name, None)).into());
             }
             doubled => warnings.extend(doubled),
         }
@@ -196,7 +196,7 @@ impl Plan {
             warnings.push(Notice::new("ttl-capped", message));
         }
         let diff = Diff::new(&effects, max_ttl);
-        let removal_fingerprint = edit.removal_fingerprint(title);
+        let removal_fingerprint = input.removal_fingerprint(title);
         let mut plan = Self { diff, warnings, view, changes, effects, large, version, max_ttl, removal_fingerprint };
         let after = plan.after();
         if !is_blind {
@@ -208,7 +208,7 @@ impl Plan {
         }
         plan.warnings.extend(hidden::notices(&plan.changes, &after));
         for notice in plan.warnings.iter_mut().filter(|notice| notice.location.is_none()) {
-            notice.location = notice.name.as_ref().and_then(|name| edit.location(name, Some(Rtype::NS))).cloned();
+            notice.location = notice.name.as_ref().and_then(|name| input.location(name, Some(Rtype::NS))).cloned();
         }
         Ok(plan)
     }
@@ -227,7 +227,7 @@ impl Plan {
         TitleReport { records, ..self.view.title.clone() }
     }
 
-    /// For [`Edit::only_if`].
+    /// For [`Input::only_if`].
     pub fn fingerprint(&self) -> String {
         self.removal_fingerprint.clone().unwrap_or_else(|| diff::fingerprint(&self.effects))
     }
@@ -262,7 +262,7 @@ impl Plan {
 
 /// Each RRset that the edit mentions, as it should be afterwards.
 fn wanted(
-    edit: &Edit,
+    input: &Input,
     current: &Records,
     classless: Option<&Classless>,
     warnings: &mut Vec<Notice>,
@@ -270,40 +270,39 @@ fn wanted(
     let mut wanted = BTreeMap::<Place, Option<Rrset>>::new();
     let puts_or_servers =
         |change: &&RecordChange| matches!(change, RecordChange::Put { .. }) || change.place().1 == Rtype::NS;
-    let changes = edit.items.iter().filter(|_| classless.is_some()).map(|(_, change)| change);
+    let changes = input.changes().filter(|_| classless.is_some());
     let written: BTreeSet<Place> = changes.filter(puts_or_servers).map(RecordChange::place).collect();
-    for (verb, change) in &edit.items {
-        let changes = match classless.filter(|_| edit.reversal.is_none()) {
+    for (verb, change) in input.edit.steps() {
+        let changes = match classless.filter(|_| input.reversal.is_none()) {
             Some(classless) => classless.adapt(change, &written, current),
             None => vec![change.clone()],
         };
         for change in changes {
             let place = change.place();
             let earlier = wanted.remove(&place);
-            let located = |report| locate(report, edit.location(&place.0, Some(place.1)));
+            let located = |report| locate(report, input.location(&place.0, Some(place.1)));
             let rrset = match change {
-                _ if *verb == Verb::Replace && earlier.is_some() => {
+                _ if *verb == Verb::Set && earlier.is_some() => {
                     let refusal = Refusal::ChangedTwice { name: place.0.clone(), rtype: place.1 };
                     return Err(located(Report::refused(refusal.code(), &refusal.to_string())).into());
                 }
                 RecordChange::Delete { .. } => {
-                    if !current.contains_key(&place) && edit.reversal.is_none() {
+                    if !current.contains_key(&place) && input.reversal.is_none() {
                         let message = format!("nothing to delete: {}", no_rrset(&place, current));
                         warnings.push(Notice::new("nothing-to-delete", message).about(&place.0));
                     }
                     None
                 }
-                RecordChange::Put { rrset, .. } if *verb == Verb::Replace => Some(rrset),
-                RecordChange::Put { rrset, .. } => {
+                RecordChange::Put { rrset, .. } if *verb == Verb::Set => Some(rrset),
+                RecordChange::Put { ref rrset, .. } => {
                     let existing = match earlier {
                         Some(earlier) => earlier,
                         None => current.get(&place).map(|stored| stored.to_rrset(&place)).transpose()?,
                     };
-                    match verb {
-                        Verb::Remove if edit.ignores_absent => existing.and_then(|it| rrsets::without(&it, &rrset)),
-                        Verb::Remove => without(existing, &rrset, &place, current).map_err(located)?,
-                        _ => Some(with(existing, rrset, *verb == Verb::AddWithTtl)),
+                    if *verb == Verb::Remove && !input.ignores_absent {
+                        require_present(existing.as_ref(), rrset, &place, current).map_err(located)?;
                     }
+                    verb.apply(existing, change)
                 }
             };
             wanted.insert(place, rrset);
@@ -312,20 +311,15 @@ fn wanted(
     Ok(wanted)
 }
 
-fn without(
-    existing: Option<Rrset>,
-    removed: &Rrset,
-    place: &Place,
-    current: &Records,
-) -> Result<Option<Rrset>, Report> {
+fn require_present(existing: Option<&Rrset>, removed: &Rrset, place: &Place, current: &Records) -> Result<(), Report> {
     let absent = |why: String| Report::refused("no-such-record", &format!("nothing was changed, because {why}"));
     let existing = existing.ok_or_else(|| absent(no_rrset(place, current)))?;
-    if let Some(rdata) = removed.rdatas().iter().find(|rdata| !contains(&existing, rdata)) {
+    if let Some(rdata) = removed.rdatas().iter().find(|rdata| !contains(existing, rdata)) {
         let ((name, rtype), data) = (place, torrens_zone::rdata::rdata_to_text(place.1, rdata));
-        let lines: String = Stored::from(&existing).lines(place, u32::MAX).map(|line| format!("\n  {line}")).collect();
+        let lines: String = Stored::from(existing).lines(place, u32::MAX).map(|line| format!("\n  {line}")).collect();
         return Err(absent(format!("{name} has no record {rtype} {data}. It has:{lines}")));
     }
-    Ok(rrsets::without(&existing, removed))
+    Ok(())
 }
 
 fn no_rrset((name, rtype): &Place, current: &Records) -> String {

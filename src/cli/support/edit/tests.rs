@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::journal::Journal;
-use super::plan::{Context, Plan};
+use super::preview::{Context, Preview};
 use super::reading::View;
 use super::records::{Records, Stored};
 use super::undo::{Target, reverse};
@@ -19,6 +19,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::NEWEST;
 use torrens_zone::internal::FileQuota;
+use torrens_zone::rrset::Rrset;
 
 const OWNER: PublicKey = PublicKey([1; 32]);
 const NOW: Timestamp = Timestamp(0);
@@ -32,21 +33,21 @@ fn strings(texts: &[&str]) -> Vec<String> {
     texts.iter().map(ToString::to_string).collect()
 }
 
-fn set(lines: &[&str], delete: &[&str]) -> Edit {
-    let edit = Edit::default().set_lines(&strings(lines), &name("@")).unwrap();
+fn set(lines: &[&str], delete: &[&str]) -> Input {
+    let edit = Input::default().set_lines(&strings(lines), &name("@")).unwrap();
     delete.chunks(2).fold(edit, |edit, pair| edit.delete_text(pair[0], pair[1], &name("@")).unwrap())
 }
 
-fn add(lines: &[&str]) -> Edit {
-    Edit::default().add_lines(&strings(lines), &name("@")).unwrap()
+fn add(lines: &[&str]) -> Input {
+    Input::default().add_lines(&strings(lines), &name("@")).unwrap()
 }
 
-fn remove(lines: &[&str]) -> Edit {
-    Edit::default().remove_lines(&strings(lines), &name("@")).unwrap()
+fn remove(lines: &[&str]) -> Input {
+    Input::default().remove_lines(&strings(lines), &name("@")).unwrap()
 }
 
-fn file(text: &str, prune: bool) -> Result<Edit, EditError> {
-    Edit::read_file(text, &name("@"), prune, FileQuota::UNLIMITED)
+fn file(text: &str, prune: bool) -> Result<Input, EditError> {
+    Input::read_file(text, &name("@"), prune, FileQuota::UNLIMITED)
 }
 
 fn refusal<T>(result: Result<T, EditError>) -> String {
@@ -88,20 +89,20 @@ impl World {
         }
     }
 
-    fn plan(&self, edit: &Edit) -> Result<Plan, EditError> {
+    fn plan(&self, edit: &Input) -> Result<Preview, EditError> {
         let view = View { title: self.title(), agreed_time: NOW, records: self.records.clone() };
-        Plan::new(edit, view, &[OWNER], &Context { prefix: None, version: NEWEST, max_ttl: MAX_TTL, size: None })
+        Preview::new(edit, view, &[OWNER], &Context { prefix: None, version: NEWEST, max_ttl: MAX_TTL, size: None })
     }
 
     /// Plans and checks an edit, as a preview does.
-    fn preview(&self, edit: Result<Edit, EditError>) -> Result<Plan, EditError> {
+    fn preview(&self, edit: Result<Input, EditError>) -> Result<Preview, EditError> {
         let edit = edit?;
         let plan = self.plan(&edit)?;
         check::changes(&plan, &[OWNER]).map_err(|refusal| check::explain(refusal.into(), &edit, &plan, &[OWNER]))?;
         Ok(plan)
     }
 
-    fn diff(&self, edit: &Edit) -> String {
+    fn diff(&self, edit: &Input) -> String {
         self.plan(edit).unwrap().diff.text().replace(".a.example.", "").replace("a.example.", "@").replace(" IN", "")
     }
 
@@ -111,26 +112,26 @@ impl World {
     }
 
     /// Applies an edit elsewhere.
-    fn other(&mut self, edit: &Edit) {
+    fn other(&mut self, edit: &Input) {
         self.records = self.plan(edit).unwrap().after();
         self.sequence += 1;
     }
 
     /// Signs an edit here, without seeing its outcome.
-    fn draft(&mut self, edit: &Edit) {
+    fn draft(&mut self, edit: &Input) {
         self.show();
         let effects = self.plan(edit).unwrap().effects;
         self.journal.intend(effects, edit.reversal.as_ref().map(|reversal| reversal.steps.clone()));
     }
 
-    fn own(&mut self, edit: &Edit) {
+    fn own(&mut self, edit: &Input) {
         self.draft(edit);
         self.journal.commit(&self.title(), NOW, self.plan(edit).unwrap().effects);
         self.journal.complete(NOW);
         self.other(edit);
     }
 
-    fn prepare(&mut self, target: Target, force: bool) -> Result<Edit, EditError> {
+    fn prepare(&mut self, target: Target, force: bool) -> Result<Input, EditError> {
         self.show();
         reverse(&self.journal, &self.records, target, force)
     }
@@ -167,13 +168,13 @@ fn each_kind_of_edit_reports_what_it_removes_and_adds() {
 #[test]
 fn mistakes_are_explained() {
     let world = World::with(&["www CNAME x", "@ TXT spf"]);
-    let lines = |lines: &[&str]| Edit::default().set_lines(&strings(lines), &name("@"));
-    let checked = |edit: &Edit| world.plan(edit).and_then(|plan| Ok(check::changes(&plan, &[OWNER])?));
+    let lines = |lines: &[&str]| Input::default().set_lines(&strings(lines), &name("@"));
+    let checked = |edit: &Input| world.plan(edit).and_then(|plan| Ok(check::changes(&plan, &[OWNER])?));
     for (refusal, expected) in [
         (refusal(lines(&["blog", "A", "192.0.2.3"])), "as in 'blog A 192.0.2.3'"),
         (refusal(lines(&["@", "TXT", "a b"])), "as in '@ TXT \"a b\"'"),
         (refusal(lines(&["@ A 192.0.2.1.7"])), "(bad-record)"),
-        (refusal(Edit::default().delete_text("@", "NOTYPE", &name("@"))), "NOTYPE"),
+        (refusal(Input::default().delete_text("@", "NOTYPE", &name("@"))), "NOTYPE"),
         (refusal(file("a A 192.0.2.1\nb A 192.0.2", false)), "line 2: "),
         (refusal(file("a A 192.0.2.1\n$INCLUDE other", true)), "line 2: "),
         (refusal(file("a A 192.0.2.1\nb NSEC c A", true)), "line 2: "),

@@ -10,10 +10,11 @@ pub use super::journal::Author;
 use super::journal::{Journal, Step};
 use super::reading::View;
 use super::records::{Place, Records, Stored};
-use super::{Edit, EditError, Notice, grants};
-use crate::cli::support::operation::Owner;
+use super::{EditError, Input, Notice, grants};
+use crate::cli::support::operation::Session;
 use crate::cli::support::output::Report;
 use torrens_client::Client;
+use torrens_client::edit::Edit;
 use torrens_core::time::Timestamp;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rrset;
@@ -65,7 +66,7 @@ impl Reversal {
 }
 
 /// The edit that reverts to `target`. Without `force`, refuses to revert a change that this client did not make.
-pub async fn prepare(owner: &Owner, target: Target, force: bool) -> Result<Edit, EditError> {
+pub async fn prepare(owner: &Session, target: Target, force: bool) -> Result<Input, EditError> {
     owner.zone().await?;
     // A stale read could show a withdrawn key as present, or hide one that the undo should remove.
     owner.client.catch_up(&owner.name).await?;
@@ -98,7 +99,7 @@ async fn refresh(client: &Client, name: &Name) -> Result<(Journal, View), EditEr
     Ok((journal, view))
 }
 
-pub(super) fn reverse(journal: &Journal, current: &Records, target: Target, force: bool) -> Result<Edit, EditError> {
+pub(super) fn reverse(journal: &Journal, current: &Records, target: Target, force: bool) -> Result<Input, EditError> {
     let undone = journal.undone();
     let active = || journal.steps().iter().filter(|step| !undone.contains(&step.state));
     let steps = select(journal, active(), current, target)?;
@@ -124,14 +125,14 @@ pub(super) fn reverse(journal: &Journal, current: &Records, target: Target, forc
 
     let expected = effects.iter().map(|(place, effect)| (place.clone(), effect.before.clone())).collect();
     let reversal = Reversal { steps: steps.iter().map(|step| step.state).collect(), expected };
-    let mut edit = Edit { reversal: Some(reversal), warnings, ..Edit::default() };
+    let mut edit = Edit::default();
     for (place, Effect { after, .. }) in effects {
         edit = match after {
             Some(stored) => edit.set(place.0.clone(), stored.to_rrset(&place)?),
             None => edit.delete(place.0, place.1),
         };
     }
-    Ok(edit)
+    Ok(Input { reversal: Some(reversal), warnings, ..edit.into() })
 }
 
 /// The steps to revert, oldest first.

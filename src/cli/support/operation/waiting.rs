@@ -2,23 +2,17 @@
 
 use super::Accepted;
 use crate::cli::support::output::{Report, date};
-use crate::limits::MAX_PROTECTION_DELAY;
 use torrens_client::Client;
-use torrens_client::report::TitleReport;
-use torrens_client::report::protection::{ProtectionReport, WaitingReport};
+use torrens_client::internal::owner::pending_request;
+use torrens_client::report::protection::WaitingReport;
 use torrens_zone::name::Name;
 
 impl Accepted {
-    /// The seconds for which this operation waits, if `title` lists it as pending.
-    pub fn delay(&self, title: &TitleReport) -> Option<u32> {
-        let (_, waiting) = asked_for(title, self)?;
-        (waiting.from.0.saturating_sub(self.confirmed.outcome.agreed_time.0) / 1000).try_into().ok()
-    }
-
     /// The report of what may be a decision over the title `name`. If it waits, that comes first, with how it need not.
     pub async fn decision(&self, client: &Client, name: &Name, next: &str) -> Report {
         let title = client.title_at(name, &[]).await.ok().and_then(|answer| answer.body);
-        let Some((protection, waiting)) = title.as_ref().and_then(|title| asked_for(title, self)) else {
+        let pending = title.as_ref().and_then(|it| it.protection.as_deref().zip(pending_request(it, &self.confirmed)));
+        let Some((protection, (waiting, _))) = pending else {
             return self.report(next);
         };
         let WaitingReport { by, from, owners, .. } = waiting;
@@ -50,17 +44,4 @@ impl Accepted {
         report.json["waits_until"] = from.0.into();
         report
     }
-}
-
-/// What waits since this was accepted.
-fn asked_for<'t>(title: &'t TitleReport, accepted: &Accepted) -> Option<(&'t ProtectionReport, &'t WaitingReport)> {
-    let protection = title.protection.as_deref()?;
-    // As the title's protection says, or the zone's policy of one key alone. Where that never decides, it can name another.
-    let of_one_key = title.wait_of_one_key().map(|(delay, _)| delay.unwrap_or(MAX_PROTECTION_DELAY));
-    let delays = [protection.delay, of_one_key];
-    let since = accepted.confirmed.outcome.agreed_time;
-    let is_ours = |waiting: &&WaitingReport| {
-        delays.into_iter().flatten().any(|delay| waiting.from == since.later_by(delay.into()))
-    };
-    Some((protection, protection.waiting.iter().find(is_ours)?))
 }

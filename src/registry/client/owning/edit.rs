@@ -6,9 +6,7 @@
 //!
 //! ```no_run
 //! use torrens_client::edit::{Edit, EditError, Edited};
-//! use torrens_client::{Client, signer::Signer};
-//! use torrens_zone::name::Name;
-//! use torrens_zone::rrset::{Rrset, Rtype};
+//! use torrens_client::{Client, Name, Rrset, Rtype, signer::Signer};
 //!
 //! # async fn example(client: Client, title: Name, key: Signer) -> Result<(), EditError> {
 //! let edit = Edit::default().add(title.clone(), Rrset::new(Rtype::A, 300, vec![vec![192, 0, 2, 1]]));
@@ -25,11 +23,14 @@ pub(crate) mod editor;
 pub(crate) mod records;
 mod run;
 mod staging;
+mod withdrawn;
 
 use self::editor::{Editor, Ended, Options, Plan, Reading};
 pub use self::records::Edit;
 use crate::limits::MAX_STAGED_UPDATE;
-use crate::signing::signer::{Signer, SignerError, sign_by_all};
+use crate::owner::{Entry, Owner};
+use crate::report::some_of;
+use crate::signing::signer::{Signer, SignerError};
 use crate::{Agreed, Client, Confirmed, NotConfirmed, Refused};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
@@ -55,7 +56,7 @@ pub struct Applied {
     pub is_guarded: bool,
 }
 
-/// Why an edit failed. Nothing was changed, except possibly after [`Self::OutcomeUnknown`].
+/// Why an edit or another request failed. Nothing was changed, except possibly after [`Self::OutcomeUnknown`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum EditError {
@@ -68,15 +69,35 @@ pub enum EditError {
     TooLarge { bytes: usize, limit: usize },
     #[error("cannot read the records of {title}: {reason}")]
     Unreadable { title: Name, reason: String },
+    /// See [`Edit::restoring`].
+    #[error("the edit would restore withdrawn access: {}", describe_grants(.0))]
+    Withdrawn(Vec<Entry>),
+    /// The holder with this index matches no entry of the access list.
+    #[error("holder number {} has no access", .0 + 1)]
+    NoAccess(usize),
+    /// The arguments are wrong, or the cluster cannot execute such a request.
+    #[error("{0}")]
+    Invalid(String),
     #[error("no signing key was given")]
     NoSigner,
     #[error(transparent)]
     Signer(#[from] SignerError),
     #[error(transparent)]
     Unavailable(#[from] NotConfirmed),
-    /// The operation was submitted. It is safe to repeat the edit.
+    /// The operation was submitted. It is safe to repeat an edit.
     #[error("{cause}; operation {digest} on {title} may still be executed until {valid_until}")]
     OutcomeUnknown { cause: NotConfirmed, title: Name, digest: Digest, valid_until: Timestamp },
+}
+
+impl EditError {
+    /// A refusal by the client.
+    pub(crate) fn refused(code: &str, message: impl Into<String>) -> Self {
+        Self::Refused(Refused { code: code.into(), message: message.into() })
+    }
+}
+
+fn describe_grants(entries: &[Entry]) -> String {
+    some_of(&Vec::from_iter(entries.iter().map(|entry| format!("{entry} could {}", entry.can))), entries.len())
 }
 
 impl Client {
@@ -84,9 +105,8 @@ impl Client {
     ///
     /// An edit that can affect a published key is read from and confirmed by n − f replicas, and any other by f + 1.
     pub async fn edit(&self, title: &Name, edit: &Edit, signers: &[&Signer]) -> Result<Edited, EditError> {
-        let mut edit = edit.clone();
-        self.adapt_case(edit.rrsets_mut().into_iter()).await?;
-        let mut editor = Direct { client: self, title, edit, signers, result: Edited::Unchanged };
+        let owner = self.owner(title, signers);
+        let mut editor = Direct::new(&owner, edit.clone());
         if let Ended::Submitted { submission, .. } = self.run_edit(title, &mut editor).await? {
             submission.accepted().map_err(EditError::Refused)?;
         }
@@ -95,30 +115,40 @@ impl Client {
 }
 
 /// The editor behind [`Client::edit`].
-struct Direct<'a> {
-    client: &'a Client,
-    title: &'a Name,
+pub(super) struct Direct<'a> {
+    owner: &'a Owner<'a>,
     edit: Edit,
-    signers: &'a [&'a Signer],
     result: Edited,
+}
+
+impl<'a> Direct<'a> {
+    pub(super) fn new(owner: &'a Owner<'a>, edit: Edit) -> Self {
+        Self { owner, edit, result: Edited::Unchanged }
+    }
 }
 
 impl Editor for Direct<'_> {
     type Error = EditError;
 
     fn options(&self) -> Options {
-        Options { waits_until_served: true, ..Options::default() }
+        self.owner.edit_options(&self.edit)
     }
 
     fn scope(&self) -> Option<Vec<records::Place>> {
         Some(self.edit.places().collect())
     }
 
+    async fn prepare(&mut self) -> Result<(), EditError> {
+        Ok(self.edit.adapt_case(self.owner.client).await?)
+    }
+
     async fn plan(&mut self) -> Result<Reading<EditError>, EditError> {
         let names: Vec<Name> = self.edit.places().map(|(name, _)| name).collect();
-        let Agreed { agreed_time, body, .. } = self.client.title_at(self.title, &names).await?;
+        // A request for the names of a sealed operation or a draft would reveal them.
+        let names = (!self.options().is_sealed && !self.options().is_draft).then_some(names.as_slice());
+        let Agreed { agreed_time, body, .. } = self.owner.client.list_title(&self.owner.name, names).await?.title;
         let Some(title) = body else {
-            return Ok(Reading { sequence: None, plan: Err(EditError::NoSuchTitle(self.title.clone())) });
+            return Ok(Reading { sequence: None, plan: Err(EditError::NoSuchTitle(self.owner.name.clone())) });
         };
         let before = records::records_of(&title)?;
         let (sequence, changes) = (Some(title.sequence), self.edit.changes(&before));
@@ -127,7 +157,7 @@ impl Editor for Direct<'_> {
     }
 
     fn sign(&self, operation: Operation) -> Result<SignedOperation, EditError> {
-        sign_by_all(operation, self.signers)?.ok_or(EditError::NoSigner)
+        self.owner.sign(operation)
     }
 
     async fn committed(&mut self, _: &Plan, applied: Applied) {

@@ -3,5 +3,5 @@
 mod entry;
 mod rules;
 
-pub use self::entry::{Entry, Kind, Scope, consent_text, key_record};
+pub use self::entry::{Entry, Kind, Origin, Scope, consent_text, key_record};
 pub use self::rules::{Rule, Timing, rules, single_key_timing};

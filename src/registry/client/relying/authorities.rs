@@ -5,6 +5,7 @@
 //! It saves that proof for offline use and never returns to a lower revision. A root that is in neither the cluster file
 //! nor a proven row is never trusted.
 
+pub(crate) mod anchor;
 mod crl;
 pub(crate) mod root_bundle;
 pub(crate) mod root_usage;

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::cli::support::cluster::{ClusterArgs, absolute_name};
-use crate::cli::support::edit::{Edit, EditError};
+use crate::cli::support::edit::EditError;
 use crate::cli::support::operation::missing_title;
 use crate::cli::support::output::{Failure, Report, table};
 use torrens_client::Client;
+use torrens_client::edit::Edit;
 use torrens_client::internal::keys::{KeyRecord, Purpose, Slot};
 use torrens_zone::name::Name;
 
@@ -50,7 +51,7 @@ impl Inventory {
     /// The edit that deletes their RRsets.
     pub fn deletion(&self) -> Edit {
         let places: BTreeSet<_> = self.0.iter().map(|record| (record.slot.owner.clone(), record.rtype)).collect();
-        places.into_iter().fold(Edit::default(), |edit, (owner, rtype)| edit.delete(owner, rtype))
+        places.into_iter().fold(Edit::default().withdrawing(), |edit, (owner, rtype)| edit.delete(owner, rtype))
     }
 
     /// The two records of a host key share a row.

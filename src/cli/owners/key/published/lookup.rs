@@ -6,10 +6,10 @@ use super::purpose;
 use crate::cli::support::cluster::{ClusterArgs, absolute_name};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::views::recoveries;
-use torrens_client::Client;
 use torrens_client::internal::keys::{LookupError, Pin, Purpose, Slot};
 use torrens_client::seen::Seen;
 use torrens_client::shell::shell_word;
+use torrens_client::{Client, PublishedKey};
 use torrens_zone::name::Name;
 
 const SSH_PORT: u16 = 22;
@@ -50,15 +50,15 @@ impl Args {
             return Err(Failure::Usage("--port applies only to ssh-host and tls".into()));
         }
         let slot = Slot::new(self.name.clone(), self.purpose, self.port).map_err(Failure::Usage)?;
-        let records = match client(&self.cluster)?.published_keys(&slot, self.pin).await {
+        let records = match client(&self.cluster)?.look_up_keys(&self.name, self.purpose, self.port, self.pin).await {
             Ok(records) => records,
             Err(error) => return refusal(error, &self.cluster),
         };
         let (mut text, mut keys, purpose) = (String::new(), Vec::new(), self.purpose.as_str());
-        for (key, fingerprint) in records.iter().filter_map(|record| record.key_text().zip(record.fingerprint())) {
+        for PublishedKey { key, fingerprint, .. } in records {
             let line = self.line(&key);
             text.extend([line.as_str(), "\n"]);
-            keys.push(json!({ "key": key, "fingerprint": fingerprint.to_string(), "line": line }));
+            keys.push(json!({ "key": key, "fingerprint": fingerprint, "line": line }));
         }
         if keys.is_empty() {
             return Ok(Report::refused(
@@ -75,7 +75,7 @@ impl Args {
             (Purpose::SshUser, _) => format!("{key} {host}"),
             (Purpose::SshHost, Some(port)) if port != SSH_PORT => format!("[{host}]:{port} {key}"),
             (Purpose::SshHost | Purpose::Signing, _) => format!("{host} {key}"),
-            (Purpose::Tls, _) => key.into(),
+            _ => key.into(),
         }
     }
 }
@@ -150,5 +150,6 @@ fn refusal(error: LookupError, cluster: &ClusterArgs) -> Result<Report, Failure>
             );
             Report::refused("pin-mismatch", &message)
         }
+        _ => return Err(Failure::Usage(message)),
     })
 }

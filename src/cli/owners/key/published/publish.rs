@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use super::{open_title, purpose, refuse_primary};
 use crate::cli::owners::title::set::Mode;
-use crate::cli::support::edit::{Edit, EditError, Notice};
-use crate::cli::support::operation::{OwnerArgs, protection_of};
+use crate::cli::support::edit::{EditError, Input, Notice};
+use crate::cli::support::operation::{OwnerArgs, Session, protection_of};
 use crate::cli::support::output::{Failure, Report};
+use torrens_client::edit::Edit;
 use torrens_client::input::{self, InputError};
 use torrens_client::internal::keys::{Choice, Purpose, Slot};
 use torrens_client::report::lines;
@@ -14,12 +15,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
-use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
-use torrens_zone::rrset::Rrset;
-
-/// The TTL of a new RRset, in seconds. Resolvers can return a withdrawn key for this long.
-const TTL: u32 = 300;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -57,31 +53,9 @@ impl Args {
             return Err(Failure::Usage("--port applies only to tls".into()).into());
         }
         let slot = Slot::new(self.owner.name.clone(), self.purpose, self.port).map_err(Failure::Usage)?;
-        let (mut identities, mut records, mut doubts) = (Vec::new(), Vec::new(), Vec::new());
-        for file in &self.files {
-            let choice = input::read(file).and_then(|bytes| Choice::new(file, &bytes, &slot));
-            let Choice { keys, doubt } = choice.map_err(Failure::from)?;
-            doubts.extend(doubt.map(|doubt| Notice::new("doubtful-key", doubt).about(&slot.name)));
-            for key in keys {
-                records.extend(slot.records(&key, TTL).map_err(|why| Failure::from(InputError::new(file, None, why)))?);
-                identities.extend(key.as_owner());
-            }
-        }
-        let owner = open_title(&self.owner).await?;
-        let listed = records.iter().flat_map(|(name, rrset)| lines(name, rrset)).collect();
-        refuse_primary(&owner, "add", listed).await?;
-        let version = owner.client.protocol_version(WITH_ACCESS_CONTROL).await?;
-        let title = owner.client.title_at(&owner.name, &[]).await?.body;
-        let warnings = title
-            .as_ref()
-            .map(protection_of)
-            .transpose()?
-            .map(|it| warnings(&it, version, &identities, &records))
-            .unwrap_or_default();
-        let edit = records
-            .into_iter()
-            .fold(Edit::default().warn(doubts).warn(warnings), |edit, (name, rrset)| edit.add(name, rrset));
-
+        let read = |file: &PathBuf| Ok((file.clone(), input::read(file)?));
+        let files = self.files.iter().map(read).collect::<Result<Vec<_>, Failure>>()?;
+        let (owner, edit) = Publication::read(&slot, &files).map_err(Failure::from)?.open(&self.owner).await?;
         let (name, purpose, cluster) = (&slot.name, self.purpose.as_str(), self.owner.cluster.option());
         let port = self.port.map(|port| format!(" --port {port}")).unwrap_or_default();
         let next = format!(
@@ -92,7 +66,43 @@ impl Args {
     }
 }
 
-fn warnings(protection: &Protection, version: u16, published: &[PublicKey], records: &[(Name, Rrset)]) -> Vec<Notice> {
+/// Keys that were read from files.
+#[derive(Default)]
+pub struct Publication {
+    edit: Edit,
+    /// Those that could also sign for a title.
+    identities: Vec<PublicKey>,
+    doubts: Vec<Notice>,
+}
+
+impl Publication {
+    pub fn read(slot: &Slot, files: &[(PathBuf, impl AsRef<[u8]>)]) -> Result<Self, InputError> {
+        let mut all = Self::default();
+        for (file, bytes) in files {
+            let Choice { keys, doubt } = Choice::new(file, bytes.as_ref(), slot)?;
+            all.doubts.extend(doubt.map(|doubt| Notice::new("doubtful-key", doubt).about(&slot.name)));
+            all.identities.extend(keys.iter().filter_map(|key| key.as_owner()));
+            all.edit = slot.publish(all.edit, &keys).map_err(|why| InputError::new(file, None, why))?;
+        }
+        Ok(all)
+    }
+
+    /// Opens the title that contains the host, and adds the warnings that depend on it.
+    pub async fn open(self, args: &OwnerArgs) -> Result<(Session, Input), EditError> {
+        let (owner, changes) = (open_title(args).await?, self.edit.changes(&[].into()));
+        let listed = changes.iter().filter_map(|change| match change {
+            RecordChange::Put { name, rrset } => Some(lines(name, rrset)),
+            RecordChange::Delete { .. } => None,
+        });
+        refuse_primary(&owner, "add", Vec::from_iter(listed.flatten())).await?;
+        let version = owner.client.protocol_version(WITH_ACCESS_CONTROL).await?;
+        let protection = owner.client.title_at(&owner.name, &[]).await?.body.as_ref().map(protection_of).transpose()?;
+        let warnings = protection.map(|it| warnings(&it, version, &self.identities, &changes)).unwrap_or_default();
+        Ok((owner, Input::from(self.edit).warn(self.doubts).warn(warnings)))
+    }
+}
+
+fn warnings(protection: &Protection, version: u16, published: &[PublicKey], changes: &[RecordChange]) -> Vec<Notice> {
     let Protection { owners, lock, recovery, delegates, .. } = protection;
     let mut warnings = Vec::new();
     for (role, keys) in [("owns", Some(owners)), ("locks", lock.as_ref()), ("can recover", recovery.as_ref())] {
@@ -105,11 +115,7 @@ fn warnings(protection: &Protection, version: u16, published: &[PublicKey], reco
         }
     }
     for key in delegates.iter().map(|delegate| delegate.key) {
-        let may_change = |(name, rrset): &(Name, Rrset)| {
-            let change = RecordChange::Delete { name: name.clone(), rtype: rrset.rtype };
-            protection.is_delegated_under(version, Titles::Prefixes, &[key], &change)
-        };
-        if records.iter().any(may_change) {
+        if changes.iter().any(|change| protection.is_delegated_under(version, Titles::Prefixes, &[key], change)) {
             let message = format!("the delegated key {key} can change these records, and so publish keys of its own");
             warnings.push(Notice::new("delegate-can-publish", message));
         }

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use super::{Inventory, open_title, purpose, refuse_primary};
 use crate::cli::owners::title::set::Mode;
-use crate::cli::support::edit::{Edit, EditError, Notice};
+use crate::cli::support::edit::{EditError, Input, Notice};
 use crate::cli::support::operation::OwnerArgs;
 use crate::cli::support::output::{Failure, Report};
+use torrens_client::edit::Edit;
 use torrens_client::input;
 use torrens_client::internal::keys::{Choice, Fingerprint, Key, KeyRecord, Purpose, Slot};
 use torrens_zone::prefix::Titles;
@@ -19,7 +20,7 @@ use torrens_zone::rrset::Rrset;
 #[command(after_help = "\
 Once this command succeeds, no `torrens key lookup` returns the keys. Resolvers may cache SSHFP and
 TLSA records until their TTL ends. If you no longer have a key's file, `torrens key list` shows its
-fingerprint.
+fingerprint. Zone files and the agent do not restore a withdrawn key; `torrens key publish` does.
 
 Examples:
   torrens key withdraw alice.names.example --key alice.key --for ssh-user id_ed25519.pub
@@ -75,7 +76,12 @@ impl Args {
         let (mut selected, others): (Vec<_>, Vec<_>) =
             published.0.iter().cloned().partition(|it| self.covers(&it.slot, self.subdomains));
         selected.retain(|record| self.all || is_wanted(record));
-        if let Some(Wanted { label, .. }) = wanted.iter().find(|key| !selected.iter().any(|it| key.matches(it))) {
+        for Wanted { label, .. } in wanted.iter().filter(|key| !selected.iter().any(|it| key.matches(it))) {
+            // After a preview, a delegated key must not save the other keys by deleting one.
+            if self.mode.only_if.is_some() && !selected.is_empty() {
+                tracing::warn!("{label} is already gone, so this request does not list it as withdrawn");
+                continue;
+            }
             let purpose = self.purpose.map(|it| format!(" for {}", it.as_str())).unwrap_or_default();
             let (name, keys) = (&self.owner.name, published.text());
             let message = format!("nothing was changed, because {name} does not publish {label}{purpose}.\n{keys}");
@@ -92,9 +98,17 @@ impl Args {
         let warnings = copies.map(warning).chain(self.subdomain_warning(&others));
         let warnings = warnings.map(|message| Notice::new("key-remains", message)).collect();
         let remove = |edit: Edit, it: KeyRecord| edit.remove(it.slot.owner, Rrset::new(it.rtype, 0, vec![it.rdata]));
-        let edit =
-            if self.all { Inventory(selected).deletion() } else { selected.into_iter().fold(Edit::default(), remove) };
-        Ok(self.mode.run(&owner, Ok(edit.warn(warnings)), |applied| applied.report("")).await?)
+        let edit = if self.all {
+            Inventory(selected).deletion()
+        } else {
+            selected.into_iter().fold(Edit::default().withdrawing(), remove)
+        };
+        let keys = Vec::from_iter(wanted.iter().filter_map(|key| Some(key.fingerprints.first()?.to_string())));
+        let selection = (&self.owner.name, self.purpose.map(Purpose::as_str), self.port, self.subdomains, keys);
+        Ok(self
+            .mode
+            .run(&owner, Ok(Input::from(edit).selected_by(&selection).warn(warnings)), |applied| applied.report(""))
+            .await?)
     }
 
     /// A warning if `--all` leaves keys that `--subdomains` would withdraw.

@@ -4,8 +4,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::cli::owners::cert::blocked_table;
-use crate::cli::support::access::unlisted_warning;
-use crate::cli::support::access::{AccessList, Entry, Rule};
+use crate::cli::support::access::{Entry, Rule};
+use crate::cli::support::access::{read_signers, unlisted_warning};
 use crate::cli::support::output::{Failure, Report};
 use torrens_client::Client;
 use torrens_client::internal::BlockedKeyLine;
@@ -14,7 +14,7 @@ use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_zone::name::Name;
 
 #[derive(Serialize)]
-pub(super) struct Overview {
+pub(crate) struct Overview {
     name: Name,
     grants: Vec<Entry>,
     /// When key changes and transfers take effect.
@@ -39,8 +39,8 @@ struct Pending {
 
 impl Overview {
     pub async fn report(client: &Client, name: &Name) -> Result<Report, Failure> {
-        let mut list = match AccessList::signers(client, name).await? {
-            Ok(list) => list,
+        let mut list = match read_signers(client, name).await? {
+            Ok(list) => list.with_history(),
             Err(missing) => return Ok(missing),
         };
         list.complete(client).await?;
@@ -53,7 +53,7 @@ impl Overview {
         let delegation_waits = list.protection.lock.is_some() && list.protection.delay != Some(0);
         let overview = Self {
             name: name.clone(),
-            grants: list.entries(&list.access().grants),
+            grants: list.with_origins(&list.access().grants),
             decisions: list.rules(),
             records_locked: list.protection.locks_records,
             delegation_waits,

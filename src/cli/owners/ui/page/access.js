@@ -1,6 +1,6 @@
 // The access list, and the tasks that change it. The program decides what is on the list.
 import { session } from "./client.js";
-import { actions, button, field, markErrors, onSubmit, optional, options, submit } from "./controls.js";
+import { actions, button, checkbox, field, markErrors, onSubmit, optional, options, submit } from "./controls.js";
 import { Dialog, announceChange, openTask } from "./dialog.js";
 import { isOwn, setLabel } from "./keys.js";
 import { el } from "./page/dom.js";
@@ -113,7 +113,8 @@ function remove(target, { kind, id }) {
     restart();
   }, { "aria-label": `Keep ${role(entry.kind)} ${entry.who ?? entry.id}` }));
   openTask("Remove access to", target, {
-    build: () => ({ kind: "remove-access", id, keep }),
+    fields: ["owner", "delegate"].includes(kind) ? [checkbox("own", "Keep the access that only the remaining owners have granted", { checked: true })] : [],
+    build: (data) => ({ kind: "remove-access", id, keep, keep_own: data.has("own") }),
     intent: (_, access) => removalIntent({ kind, id }, access?.removed ?? []),
     extra: keeper,
     outcome: ({ access: { removed } }) => ({ text: removed.length > 1 ? `${removed.length} entries were removed from the access list.` : "The entry was removed from the access list." }),

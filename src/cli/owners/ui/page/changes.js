@@ -3,8 +3,8 @@ import { named, withNames } from "./keys.js";
 import { el, table } from "./page/dom.js";
 import { List, local } from "./page/list.js";
 import { grant } from "./page/title.js";
-import { broken, digits, keyNames, span } from "./page/words.js";
-import { parts } from "./record.js";
+import { broken, digits, keyNames, span, time } from "./page/words.js";
+import { parts, shortened } from "./record.js";
 
 export function paged(label, items, text, draw) {
   const list = new List(label, local(() => items, text), draw);
@@ -30,7 +30,7 @@ const SETTINGS = {
 };
 
 /** `extra` gives the controls for an entry that loses access. */
-export function accessChanges({ added, removed, surviving, settings, ended_requests: ended }, names = keyNames, extra = () => null) {
+export function accessChanges({ added, removed, surviving, written, history_has_gaps: hasGaps, settings, ended_requests: ended }, names = keyNames, extra = () => null) {
   const part = (heading, tag, entries, more = () => null) => {
     const draw = (page) => el("ul.access", null, page.map((entry) => grant(entry, more(entry))));
     return entries.length > 0 && [el(tag, null, heading), paged(heading.toLowerCase(), named(entries, names), ({ who, id, can }) => `${who ?? ""} ${id} ${can}`, draw)];
@@ -40,8 +40,13 @@ export function accessChanges({ added, removed, surviving, settings, ended_reque
     part("Gains access", "h3.gains", added),
     settings.map(({ setting, value }) => el("p", null, SETTINGS[setting](value))),
     ended.map(({ by }) => el("p", null, `The pending request by the ${party(by)} ends.`)),
-    part("Keeps access", "h3", surviving));
+    part("Keeps access", "h3", surviving),
+    hasGaps && el("p", null, "The history does not list every change, so removed keys may have deleted records."),
+    written.length > 0 && [el("h3", null, "Records to check"), paged("records to check", written, ({ name, rtype, data }) => `${name} ${rtype} ${data}`, writtenTable)]);
 }
+
+const writtenTable = (page) => table("Records to check", ["Name", "Type", "Data", "Changed by a removed key"], page.map((rrset) =>
+  [broken(rrset.name), rrset.rtype, shortened(rrset.data.join(", ") || "deleted"), rrset.time ? time(rrset.time) : "possibly"]));
 
 export const party = (by) => (by === "owners" ? "owner’s key" : `${by} key`);
 

@@ -78,3 +78,7 @@ export function recordFields(title, values = { type: title.endsWith(".arpa.") ? 
 }
 
 export const recordOf = (data) => Object.fromEntries([...data].filter(([name]) => name !== "keys"));
+
+/** A longer value, such as a DKIM key, shows two lines until it has the focus. */
+const SHORT_VALUE = 120;
+export const shortened = (value) => (value.length > SHORT_VALUE ? el("span.shortened", { tabindex: "0" }, value) : value);

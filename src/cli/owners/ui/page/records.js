@@ -53,7 +53,7 @@ export function importZone(target) {
   const fields = [
     field("input", "file", "Zone file", "Your provider’s export in BIND format. Its records replace those with the same name and type. You see the changes first.", { type: "file", required: true }),
     checkbox("prune", "Also remove the records that are not in the file"),
-    checkbox("access", "Let the file add and remove SSH login keys and ACME accounts"),
+    checkbox("access", "Let the file add and remove SSH login keys and ACME accounts, and restore withdrawn access"),
   ];
   open("Import records into", target, fields, async (data) => ({ kind: "import", file_base64: await base64(data.get("file")), prune: data.has("prune"), apply_access: data.has("access") }));
 }

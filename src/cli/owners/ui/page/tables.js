@@ -2,7 +2,7 @@
 import { button } from "./controls.js";
 import { el, table } from "./page/dom.js";
 import { date } from "./page/words.js";
-import { parts, relative } from "./record.js";
+import { parts, relative, shortened } from "./record.js";
 import { editRecord, removeRecord } from "./records.js";
 import * as tasks from "./tasks.js";
 
@@ -11,10 +11,6 @@ const rowButton = (verb, subject, action) => button(verb, action, { "aria-label"
 
 const withActions = (target, cells, last) => (target.key === undefined ? cells : [...cells, last]);
 const actionsHeader = () => el("span.unseen", null, "Actions");
-
-/** A longer value, such as a DKIM key, shows two lines until it has the focus. */
-const SHORT_VALUE = 120;
-const shortened = (value) => (value.length > SHORT_VALUE ? el("span.shortened", { tabindex: "0" }, value) : value);
 
 export function records(target, lines) {
   return table("Records", withActions(target, ["Name", "Type", "TTL", "Data"], actionsHeader()), lines.map((line) => {

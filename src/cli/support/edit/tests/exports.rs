@@ -98,7 +98,7 @@ fn what_cannot_be_loaded_names_its_line_and_a_remedy() {
 #[test]
 fn reading_stops_at_the_quota() {
     let quota = FileQuota { rrsets: 5000, bytes: 600_000 };
-    let read = |text: String| Edit::read_file(&text, &name("@"), false, quota);
+    let read = |text: String| Input::read_file(&text, &name("@"), false, quota);
     let hosts = |count: usize| (0..count).map(|host| format!("h{host} A 192.0.2.1\n")).collect::<String>();
     assert!(read(format!("{GOOGLE}{}", hosts(4999).repeat(2))).is_ok());
     for (text, expected) in [

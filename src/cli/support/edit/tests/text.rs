@@ -8,8 +8,8 @@ use torrens_zone::case::Case;
 use torrens_zone::internal::read_arguments;
 use torrens_zone::master::check_records_with;
 
-fn added(arguments: &[&str]) -> Result<Edit, EditError> {
-    Edit::default().add_lines(&strings(arguments), &name("@"))
+fn added(arguments: &[&str]) -> Result<Input, EditError> {
+    Input::default().add_lines(&strings(arguments), &name("@"))
 }
 
 #[test]

@@ -51,7 +51,8 @@ impl HistoryLine {
 
 impl From<HistoryReport> for EventPage {
     fn from(HistoryReport { name, omitted, entries, zone }: HistoryReport) -> Self {
-        let typed = |line: HistoryLine| record_change(&line).unwrap_or_else(|| TitleEvent::bare(line.clone(), line.kind()));
+        let typed =
+            |line: HistoryLine| record_change(&line).unwrap_or_else(|| TitleEvent::bare(line.clone(), line.kind()));
         Self { name, omitted, entries: entries.into_iter().map(typed).collect(), zone }
     }
 }
@@ -88,7 +89,8 @@ mod tests {
     const KEY: PublicKey = PublicKey([1; 32]);
 
     fn typed(event: Event) -> TitleEvent {
-        let entry = HistoryEntry { sequence: 1, position: 1, time: Timestamp(0), digest: Digest::ZERO, signer: KEY, event };
+        let entry =
+            HistoryEntry { sequence: 1, position: 1, time: Timestamp(0), digest: Digest::ZERO, signer: KEY, event };
         TitleEvent::new(&entry, None, false)
     }
 

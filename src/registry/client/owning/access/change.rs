@@ -3,15 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use serde_json::json;
 
-use super::{AccessList, Entry, Kind, granting_record};
-use crate::cli::support::output::{Failure, Report};
-use crate::limits::MAX_LISTED_GRANTS;
-use torrens_client::Client;
-use torrens_client::internal::PendingProtection;
-use torrens_client::internal::grants::Timing;
-use torrens_client::report::protection::{WaitingReport, in_units};
+use super::{AccessList, Entry, Written, granting_record};
+use crate::Client;
+use crate::internal::PendingProtection;
+use crate::internal::grants::Timing;
+use crate::owner::Error;
+use crate::report::protection::WaitingReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::internal::access::{ChallengeAliases, Grant, RecordKind};
@@ -19,31 +17,48 @@ use torrens_zone::name::Name;
 use torrens_zone::prefix::Titles;
 use torrens_zone::rrset::Rtype;
 
+/// How a request changes access to a title.
 #[derive(Clone, Default, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Change {
     #[serde(flatten)]
-    pub(super) timing: Timing,
+    pub timing: Timing,
     /// Whether it was read from the cluster after the request, rather than predicted.
     pub applied: bool,
+    /// Whether a failed read may have shortened the lists. The request does not depend on them.
+    #[serde(skip)]
+    pub is_partial: bool,
     pub added: Vec<Entry>,
     pub removed: Vec<Entry>,
-    /// The new values of the settings that change.
-    settings: Vec<Setting>,
-    /// Pending requests that are completed, cancelled or replaced.
-    pub(super) ended_requests: Vec<WaitingReport>,
     /// What stays in force although a removed key can have granted it.
     pub surviving: Vec<Entry>,
+    /// The other records that a removed key has changed.
+    pub written: Vec<Written>,
+    /// Unstable: for the command line.
+    #[doc(hidden)]
+    #[serde(flatten)]
+    pub notes: Notes,
+}
+
+#[derive(Clone, Default, Debug, Serialize)]
+pub struct Notes {
+    /// The new values of the settings that change.
+    pub settings: Vec<Setting>,
+    /// Pending requests that are completed, cancelled or replaced.
+    pub ended_requests: Vec<WaitingReport>,
     /// The ended delegations that could answer the challenges of any other title with an alias into them.
-    possible_alias_targets: BTreeSet<Name>,
+    pub possible_alias_targets: BTreeSet<Name>,
+    /// Whether removed keys can have deleted RRsets that are not listed as written.
+    pub history_has_gaps: bool,
     /// After a revocation, the serial numbers of the title's revoked certificates that do not fit into the CRL.
-    pub(super) missing_from_crl: Vec<String>,
+    pub missing_from_crl: Vec<String>,
     /// `lock` or `recovery`, if the request named such keys and the title now has none.
-    pub(super) missing_parties: Vec<&'static str>,
+    pub missing_parties: Vec<&'static str>,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
 #[serde(tag = "setting", content = "value", rename_all = "kebab-case")]
-enum Setting {
+pub enum Setting {
     LockRecords(bool),
     Delay(Option<u32>),
 }
@@ -53,13 +68,6 @@ impl Setting {
         let delay = (lock.is_some() || recovery.is_some()).then_some(Self::Delay(*delay));
         [Self::LockRecords(*locks_records)].into_iter().chain(delay).collect()
     }
-
-    fn text(self) -> String {
-        match self {
-            Self::LockRecords(is_set) => format!("  * records are {}\n", if is_set { "locked" } else { "unlocked" }),
-            Self::Delay(delay) => format!("  * delay: {}\n", delay.map_or_else(|| "never".into(), in_units)),
-        }
-    }
 }
 
 impl Change {
@@ -67,18 +75,21 @@ impl Change {
         let difference = before.access().difference(&after.access());
         let unchanged = Setting::all(&before.protection);
         let stays = |old: &WaitingReport| after.pending.iter().any(|new| (&new.by, new.from) == (&old.by, old.from));
-        Self {
-            added: after.entries(&difference.added),
-            removed: before.entries(&difference.removed),
+        let (removed, surviving) =
+            (before.with_origins(&difference.removed), after.entries(&survivors(before, after, signers)));
+        let (written, history_has_gaps) = after.written_by_removed(before, removed.iter().chain(&surviving));
+        let notes = Notes {
             settings: Setting::all(&after.protection).into_iter().filter(|it| !unchanged.contains(it)).collect(),
             ended_requests: before.pending.iter().filter(|it| !stays(it)).cloned().collect(),
-            surviving: after.entries(&survivors(before, after, signers)),
             possible_alias_targets: possible_alias_targets(before, after),
-            ..Self::default()
-        }
+            history_has_gaps,
+            ..Notes::default()
+        };
+        Self { added: after.entries(&difference.added), removed, surviving, written, notes, ..Self::default() }
     }
 
-    /// The grants among removed and added record lines. A new TTL changes no access.
+    /// Unstable: the grants among removed and added record lines. A new TTL changes no access.
+    #[doc(hidden)]
     pub fn of_records(removed: &[String], added: &[String]) -> Self {
         let entries = |lines: &[String]| -> BTreeSet<Entry> {
             let records = lines.iter().filter_map(|line| granting_record(line, &ChallengeAliases::default()));
@@ -88,105 +99,19 @@ impl Change {
         Self { added: Vec::from_iter(&added - &removed), removed: Vec::from_iter(&removed - &added), ..Self::default() }
     }
 
-    /// What each pending request would change of the title's keys and settings, by the party that made it.
-    pub async fn pending(client: &Client, name: &Name) -> Result<BTreeMap<String, Self>, Failure> {
-        let Ok(before) = AccessList::signers(client, name).await? else { return Ok(BTreeMap::new()) };
+    /// Unstable: what each pending request would change of the title's keys and settings, by the party that made it.
+    #[doc(hidden)]
+    pub async fn pending(client: &Client, name: &Name) -> Result<BTreeMap<String, Self>, Error> {
+        let before = AccessList::signers(client, name, &()).await?;
         let requests = client.title_access(name).await?.into_iter().flat_map(|state| state.waiting);
         let change = |request: PendingProtection| {
             let after = AccessList { protection: request.protection.meant()?, ..before.clone() };
-            Some((
-                request.by,
-                Self {
-                    surviving: Vec::new(),
-                    possible_alias_targets: BTreeSet::new(),
-                    ..Self::between(&before, &after, &[])
-                },
-            ))
+            let mut change = Self { surviving: Vec::new(), ..Self::between(&before, &after, &[]) };
+            change.notes.possible_alias_targets.clear();
+            Some((request.by, change))
         };
         Ok(requests.filter_map(change).collect())
     }
-
-    pub fn is_delayed(&self) -> bool {
-        matches!(self.timing, Timing::Delayed { .. })
-    }
-
-    pub fn count_removed(&self, kind: Kind) -> usize {
-        self.removed.iter().filter(|entry| entry.kind == kind).count()
-    }
-
-    /// Empty if access does not change.
-    pub fn text(&self) -> String {
-        let mut text = lines(&self.removed, "-") + &lines(&self.added, "+");
-        text.extend(self.settings.iter().map(|setting| setting.text()));
-        for WaitingReport { by, protection, .. } in &self.ended_requests {
-            text += &format!("  - pending request by {by}: {}\n", protection.as_deref().unwrap_or("a transfer"));
-        }
-        if !text.is_empty() {
-            let heading = match self.timing {
-                Timing::Immediate if self.applied => "Access changed".into(),
-                Timing::Immediate => "Access changes at once".into(),
-                Timing::Delayed { seconds } => format!("Access changes after a delay of {}", in_units(seconds)),
-                Timing::Never => "These keys are not enough for this change of access".into(),
-            };
-            text = format!("{heading}:\n{text}");
-        }
-        for party in &self.missing_parties {
-            text += &format!(
-                "The name now has no {party} key, because another request removed the one that this request names. Set \
-                 one at once with `torrens title protect --{party}`.\n"
-            );
-        }
-        if !self.surviving.is_empty() {
-            text += "This access remains. End any that you do not recognize with `torrens title access --remove`:\n";
-            text += &lines(&self.surviving, "");
-        }
-        if !self.possible_alias_targets.is_empty() {
-            let names: Vec<String> = self.possible_alias_targets.iter().map(Name::to_string).collect();
-            text += &format!(
-                "If another title has had a challenge alias into {}, check the TXT and CNAME records there, and tell that \
-                 title's owners to review its certificates with `torrens title access`. This request cannot revoke them.\n",
-                names.join(" or ")
-            );
-        }
-        text
-    }
-
-    /// Accounts for a second request that withdraws all published keys.
-    pub fn remove_published_keys(&mut self) {
-        self.removed.extend(self.surviving.extract_if(.., |entry| matches!(entry.kind, Kind::PublishedKey(_))));
-        self.removed.sort();
-    }
-
-    pub fn dry_run(&self) -> Report {
-        let mut report = self.add_to(Report::accepted("", json!({ "result": "dry-run" })));
-        if report.text.is_empty() {
-            report.text += match self.timing {
-                Timing::Never => "The request would be refused.\n",
-                _ => "The access list would not change.\n",
-            };
-        }
-        report.text += "This was a dry run: nothing was signed.\n";
-        report
-    }
-
-    /// Appends the difference to both forms of a report.
-    pub fn add_to(&self, mut report: Report) -> Report {
-        report.text += &self.text();
-        report.json["access"] = json!(self);
-        report
-    }
-}
-
-/// Abridges each kind separately, so that a flood of one kind hides no other.
-fn lines(entries: &[Entry], marker: &str) -> String {
-    let mut text = String::new();
-    for group in entries.chunk_by(|one, other| one.kind == other.kind) {
-        text.extend(group.iter().take(MAX_LISTED_GRANTS).map(|entry| entry.text(marker)));
-        if let more @ 1.. = group.len().saturating_sub(MAX_LISTED_GRANTS) {
-            text += &format!("{marker:>3} and {more} more of this kind; --json lists them all\n");
-        }
-    }
-    text
 }
 
 /// The names of the ended delegations for TXT or CNAME records.

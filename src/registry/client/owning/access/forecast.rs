@@ -1,13 +1,13 @@
-//! Predicts the access list after a request. A table in the integration tests compares this with what replicas do.
+//! Computes the access list after a request. A table in the integration tests compares this with what replicas do.
 
 use std::collections::BTreeSet;
 
 use super::AccessList;
-use crate::cli::support::output::Failure;
-use torrens_client::Client;
-use torrens_client::internal::grants::Timing;
-use torrens_client::internal::new_owner;
-use torrens_client::report::protection::{Keys, WaitingReport, of_party};
+use crate::Client;
+use crate::internal::grants::Timing;
+use crate::internal::new_owner;
+use crate::owner::Error;
+use crate::report::protection::{Keys, WaitingReport, of_party};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::protection::{Consent, KeySet, Party, Protection};
@@ -32,6 +32,18 @@ impl AccessList {
         }
     }
 
+    /// Whether the action can remove a key that is no longer trusted.
+    pub(super) fn needs_history(&self, action: &Action) -> bool {
+        match (AccessRequest::from_action(action), action) {
+            (Some(AccessRequest::Remove(removal)), _) => !removal.delegates.is_empty(),
+            (Some(AccessRequest::Stolen { .. }), _) | (_, Action::Complete | Action::CompleteWithCertificates) => true,
+            (_, Action::Protect { protection } | Action::ProtectWithCertificates { protection }) => {
+                self.protection.delegates.iter().any(|it| !protection.delegates.contains(it))
+            }
+            _ => false,
+        }
+    }
+
     /// Whether an owner, lock or recovery key loses its role, or a quorum of owners its control.
     pub(super) fn loses_signer(&self, next: &Protection) -> bool {
         let now = &self.protection;
@@ -50,7 +62,7 @@ impl AccessList {
         client: &Client,
         action: &Action,
         signers: &[PublicKey],
-    ) -> Result<(Self, Timing), Failure> {
+    ) -> Result<(Self, Timing), Error> {
         let mut next = self.clone();
         let timing = match (AccessRequest::from_action(action), action) {
             (Some(AccessRequest::Remove(removal)), _) => next.remove(&removal, signers),
@@ -207,7 +219,7 @@ impl AccessList {
         client: &Client,
         action: &Action,
         signers: &[PublicKey],
-    ) -> Result<Timing, Failure> {
+    ) -> Result<Timing, Error> {
         let is_signed =
             |set: &Keys| signers.iter().filter(|key| set.keys.contains(&key.to_string())).count() >= set.needed.into();
         let is_ours = |it: &&WaitingReport| {
@@ -222,7 +234,7 @@ impl AccessList {
             let state = client.title_access(&self.title.name).await?;
             let details = state.into_iter().flat_map(|it| it.waiting).find(|it| it.by == request.by);
             let unknown =
-                || Failure::Usage("the replicas do not describe the pending change: see `torrens title show`".into());
+                || Error::Invalid("the replicas do not describe the pending change: see `torrens title show`".into());
             match details.and_then(|it| Some((it.protection.meant()?, it.kept))).ok_or_else(unknown)? {
                 (protection, Some(kept)) => self.rescue(&protection, &kept.into_iter().collect()),
                 (protection, None) => self.protect(&protection, action),

@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use crate::cli::support::operation::{missing_title, protection_of};
-use crate::cli::support::output::{Failure, Report};
-use crate::cli::support::spinner::spinner;
-use torrens_client::internal::grants::{Entry, consent_text};
-use torrens_client::limits::MAX_CERTIFICATE_PAGE;
-use torrens_client::report::TitleReport;
-use torrens_client::report::pages::ListedCertificate;
-use torrens_client::report::protection::WaitingReport;
-use torrens_client::{Client, local_time};
+use super::authors::History;
+use crate::internal::grants::{Entry, consent_text};
+use crate::limits::MAX_CERTIFICATE_PAGE;
+use crate::owner::Error;
+use crate::owner::observer::Observer;
+use crate::relying::keys::record::split;
+use crate::report::TitleReport;
+use crate::report::pages::ListedCertificate;
+use crate::report::protection::WaitingReport;
+use crate::{Client, local_time};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::acme::consent::Consents;
@@ -23,7 +25,6 @@ use torrens_zone::case::Case;
 use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles};
-use torrens_zone::rdata::rtype_from_text;
 use torrens_zone::rrset::Rtype;
 
 #[derive(Clone)]
@@ -48,20 +49,50 @@ pub struct AccessList {
     pub(super) reviewed: u64,
     /// Whether the records and certificates have been read. That takes many requests for a large title.
     pub(super) is_complete: bool,
+    /// All records, in presentation format.
+    pub(super) lines: Arc<Vec<String>>,
+    /// `None` unless it is wanted.
+    pub(super) history: Option<Arc<History>>,
+    pub(super) observer: &'static dyn Observer,
+}
+
+impl Client {
+    /// Every key, ACME account, record and certificate that can act for a title.
+    pub async fn access(&self, title: &Name) -> Result<Vec<Entry>, Error> {
+        let mut list = AccessList::signers(self, title, &()).await?.with_history();
+        list.complete(self).await?;
+        Ok(list.with_origins(&list.access().grants))
+    }
+}
+
+pub fn protection_of(title: &TitleReport) -> Result<Protection, Error> {
+    let Some(report) = &title.protection else { return Ok(Protection::none(title.owner)) };
+    let unknown = "this release does not support the title's protection settings: upgrade torrens";
+    report.meant().ok_or_else(|| Error::Invalid(unknown.into()))
 }
 
 impl AccessList {
-    /// Reads the signers, with every change that a quorum has confirmed. The report explains a missing title.
-    pub async fn signers(client: &Client, name: &Name) -> Result<Result<Self, Report>, Failure> {
+    /// Reads the signers, with every change that a quorum has confirmed.
+    pub async fn signers(client: &Client, name: &Name, observer: &'static dyn Observer) -> Result<Self, Error> {
         client.catch_up(name).await?;
-        if let Some(list) = Self::read(client, name, client.active_version().await?).await? {
-            return Ok(Ok(list));
+        if let Some(list) = Self::read(client, name, client.active_version().await?, observer).await? {
+            return Ok(list);
         }
         client.confirm_read(name, None).await?;
-        Ok(Err(missing_title(client, name).await?))
+        Err(Error::NoSuchTitle(name.clone()))
     }
 
-    async fn read(client: &Client, name: &Name, version: u16) -> Result<Option<Self>, Failure> {
+    /// Makes [`Self::complete`] read the history too.
+    pub fn with_history(self) -> Self {
+        Self { history: self.history.or_else(|| Some(Arc::default())), ..self }
+    }
+
+    async fn read(
+        client: &Client,
+        name: &Name,
+        version: u16,
+        observer: &'static dyn Observer,
+    ) -> Result<Option<Self>, Error> {
         let answer = client.title_at(name, &[]).await?;
         let Some(title) = answer.body else { return Ok(None) };
         Ok(Some(Self {
@@ -77,25 +108,30 @@ impl AccessList {
             alias_targets: BTreeMap::new(),
             reviewed: 0,
             is_complete: false,
+            lines: Arc::default(),
+            history: None,
+            observer,
         }))
     }
 
     /// Adds the records and certificates.
-    pub async fn complete(&mut self, client: &Client) -> Result<(), Failure> {
+    pub async fn complete(&mut self, client: &Client) -> Result<(), Error> {
         let delegates = self.protection.delegates.clone();
         self.complete_for(client, &delegates).await
     }
 
-    async fn complete_for(&mut self, client: &Client, delegates: &[Delegate]) -> Result<(), Failure> {
+    async fn complete_for(&mut self, client: &Client, delegates: &[Delegate]) -> Result<(), Error> {
         if self.is_complete {
             return Ok(());
         }
-        let (name, progress) = (&self.title.name, spinner());
+        let (name, progress) = (&self.title.name, self.observer.progress(None));
         progress.set_message(format!("reading the records and certificates of {name}"));
-        let (title, (mut certificates, mut targets)) =
-            tokio::try_join!(client.title(name), client.certificates_with_targets(name))?;
+        let history =
+            async { Ok(if self.history.is_some() { Some(History::read(client, &self.title).await) } else { None }) };
+        let (title, (mut certificates, mut targets), history) =
+            tokio::try_join!(client.title(name), client.certificates_with_targets(name), history)?;
         if title.body.as_ref().is_some_and(|title| title.omitted > 0) {
-            return Err(Failure::Usage(format!("the replicas are too old to list all records of {name}")));
+            return Err(Error::Invalid(format!("the replicas are too old to list all records of {name}")));
         }
         self.reviewed = certificates.iter().map(|it| it.line.position).max().unwrap_or(0);
         // Pages are ordered by expiry, so a certificate that was ordered between two of them can be missing.
@@ -116,6 +152,7 @@ impl AccessList {
         let valid = certificates.into_iter().filter(|it| it.line.revoked.is_none());
         self.certificates = valid.filter_map(|it| Some((serial_from_text(&it.line.serial)?, it))).collect();
         self.alias_targets = targets;
+        (self.lines, self.history) = (Arc::new(title.body.map(|it| it.records).unwrap_or_default()), history);
         self.is_complete = true;
         Ok(())
     }
@@ -132,11 +169,12 @@ impl AccessList {
     }
 
     /// Reads the same parts again.
-    pub(super) async fn reread(&self, client: &Client) -> Result<Self, Failure> {
-        let Some(mut list) = Self::read(client, &self.title.name, self.version).await? else {
+    pub(super) async fn reread(&self, client: &Client) -> Result<Self, Error> {
+        let Some(mut list) = Self::read(client, &self.title.name, self.version, self.observer).await? else {
             return Ok(self.released());
         };
         if self.is_complete {
+            list.history.clone_from(&self.history);
             // What a removed delegate left must not be reported as deleted.
             list.complete_for(client, &self.protection.delegates).await?;
         }
@@ -153,10 +191,10 @@ impl AccessList {
     }
 
     /// Fails if the cluster does not yet accept the requests that `option` needs.
-    pub fn require_access_control(&self, option: &str) -> Result<(), Failure> {
+    pub fn require_access_control(&self, option: &str) -> Result<(), Error> {
         match self.version {
             WITH_ACCESS_CONTROL.. => Ok(()),
-            version => Err(Failure::Usage(format!(
+            version => Err(Error::Invalid(format!(
                 "{option} needs protocol version {WITH_ACCESS_CONTROL}, but the cluster runs version {version}. Until \
                  it is upgraded, end access with `torrens title rekey`, `title protect --no-delegates`, `key withdraw`, \
                  `title allow-acme --remove` and `cert revoke`"
@@ -213,7 +251,7 @@ impl AccessList {
 }
 
 /// The domain name for a certificate's host, wildcard or address.
-fn subject_name(host: &str) -> Option<Name> {
+pub(super) fn subject_name(host: &str) -> Option<Name> {
     match host.parse::<IpAddr>() {
         Ok(address) => Some(Prefix::from(address).title()),
         Err(_) => Name::parse(host, None).ok(),
@@ -234,10 +272,9 @@ pub fn granting_record(line: &str, aliases: &ChallengeAliases) -> Option<(Record
 }
 
 fn parse_if(line: &str, is_selected: impl Fn(&Name, Rtype) -> bool) -> Option<Record> {
-    let mut fields = line.splitn(5, ' ');
-    let (name, rtype) = (Name::parse(fields.next()?, None).ok()?, rtype_from_text(fields.nth(2)?)?);
+    let (name, rtype, data) = split(line)?;
     is_selected(&name, rtype).then_some(())?;
-    let text = format!(". 0 IN {rtype} {}", fields.next().unwrap_or_default());
+    let text = format!(". 0 IN {rtype} {data}");
     let parsed = check_records_with(Case::Preserved, &[text], &Name::root(), 0).ok();
     // A record that this release cannot parse is still listed.
     let rdata = parsed.and_then(|(rrsets, _)| rrsets.first()?.1.rdatas().first().cloned()).unwrap_or_default();

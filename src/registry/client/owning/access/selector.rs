@@ -1,18 +1,38 @@
-//! Finds the grants that an argument of `--remove` or `--keep` stands for.
+//! Finds the grants that a key, ACME account or certificate has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::AccessList;
-use crate::cli::support::cluster::public_key;
-use crate::cli::support::output::Failure;
-use torrens_client::internal::grants::key_record;
-use torrens_client::internal::keys::{Fingerprint, Key, SshKey};
-use torrens_client::internal::public_key::has_prefix;
-use torrens_client::{Client, input};
+use crate::internal::grants::key_record;
+use crate::internal::keys::{Fingerprint, Key, SshKey};
+use crate::internal::public_key;
+use crate::owner::Error;
+use crate::{Client, input};
 use torrens_registry::ca::acme::{Account, account};
 use torrens_registry::ca::crl::{serial_from_text, serial_of, serial_text};
 use torrens_registry::internal::access::Grant;
+
+/// A key, ACME account, record or certificate, which stands for all its entries in an access list.
+#[derive(Clone)]
+pub struct Holder {
+    text: Option<String>,
+    ids: BTreeSet<String>,
+}
+
+impl Holder {
+    /// From an entry's id, a public key, an SSH key or fingerprint, a serial number or an ACME account's URL.
+    pub fn new(text: &str) -> Self {
+        Self { text: Some(text.into()), ids: public_key::parse(text).iter().map(ToString::to_string).collect() }
+    }
+
+    /// From a file with a key, a certificate or an ACME account's key.
+    pub async fn load(client: &Client, path: &Path) -> Result<Self, Error> {
+        let mut ids = if path.is_file() { ids_in_file(client, path).await? } else { BTreeSet::new() };
+        ids.extend(public_key::load(path).ok().map(|key| key.to_string()));
+        Ok(Self { text: None, ids })
+    }
+}
 
 /// Some holders' access.
 #[derive(Default)]
@@ -67,20 +87,18 @@ impl Selector {
         selector
     }
 
-    /// `argument` is an entry's id, or a key, certificate or account in a form that users have.
-    pub async fn select(&self, client: &Client, argument: &str) -> Result<Selection, Failure> {
-        // A file cannot shadow a literal key.
-        let mut ids = match Path::new(argument) {
-            path if !has_prefix(argument) && path.is_file() => ids_in_file(client, path).await?,
+    pub fn select(&self, Holder { text, ids }: &Holder) -> Selection {
+        let mut ids = ids.clone();
+        match text {
             // Another key may have written this id, with somebody else's fingerprint in it.
-            _ if self.holders.contains_key(argument) => [argument.to_owned()].into(),
-            _ => ids_in_text(argument),
-        };
-        ids.extend(public_key(argument).ok().map(|key| key.to_string()));
+            Some(text) if self.holders.contains_key(text) => _ = ids.insert(text.clone()),
+            Some(text) => ids.extend(ids_in_text(text)),
+            None => {}
+        }
         let mut selection = Selection::default();
         let others = ids.iter().filter_map(|id| self.other_fingerprints.get(id));
         ids.iter().chain(others).filter_map(|id| self.holders.get(id)).for_each(|holder| selection.add(holder));
-        Ok(selection)
+        selection
     }
 }
 
@@ -96,8 +114,8 @@ fn ids_in_text(text: &str) -> BTreeSet<String> {
     ids.into_iter().flatten().collect()
 }
 
-async fn ids_in_file(client: &Client, path: &Path) -> Result<BTreeSet<String>, Failure> {
-    let bytes = input::read(path)?;
+async fn ids_in_file(client: &Client, path: &Path) -> Result<BTreeSet<String>, Error> {
+    let bytes = input::read(path).map_err(|error| Error::Invalid(error.to_string()))?;
     let keys = Key::read(path, &bytes).unwrap_or_default();
     let mut ids: BTreeSet<String> = keys.iter().flat_map(Key::fingerprints).map(|it| it.to_string()).collect();
     if let [Key::Tls { certificate: Some(der), .. }] = keys.as_slice() {

@@ -1,110 +1,83 @@
-//! Requests that remove a key together with its grants, except those that the owner keeps.
+//! Builds the action that removes some holders together with their grants.
 
 use std::collections::BTreeSet;
 
-use super::{AccessList, Change, Preview, Selection, Selector};
-use crate::cli::support::operation::{Done, Owner};
-use crate::cli::support::output::{Failure, readable};
-use crate::cli::support::prompt::{ask, declined, is_interactive};
+use super::{AccessList, Selection};
 use crate::limits::{MAX_KEPT_GRANTS, MAX_REMOVED_CERTIFICATES};
+use crate::owner::Error;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::ca::crl::Serial;
 use torrens_registry::directory::operation::Action;
-use torrens_registry::directory::protection::{KeySet, Protection};
-use torrens_registry::internal::access::{AccessRequest, Grant, Removal};
+use torrens_registry::directory::protection::{KeySet, Party, Protection};
+use torrens_registry::directory::rules::WITH_ACCESS_HISTORY;
+use torrens_registry::internal::access::{AccessRequest, Grant, GrantId, RecordKind, Removal};
 use torrens_zone::prefix::Titles;
 
-#[derive(Debug, clap::Args)]
-pub struct SweepArgs {
-    /// Keep this key, ACME account or certificate: its file, or its id in `torrens title access`; repeat for several
-    #[arg(long, value_name = "KEY", allow_hyphen_values = true, requires = "sweep")]
-    keep: Vec<String>,
-    /// Do not ask for confirmation at a terminal
-    #[arg(long, requires = "sweep")]
-    yes: bool,
-}
-
-pub enum Sweep {
+pub(super) enum Target {
     /// Sets this protection, and ends everything that an owner can have granted. These grants cannot be kept.
-    Owner(Protection, BTreeSet<Grant>),
+    Owner(Protection, Selection),
     /// Sets a protection that lacks a lock or recovery key. Such a key grants nothing by itself.
     SecondKey(Protection),
     /// Ends these delegations, records and certificates, and what their holder can have granted.
     Grants(Selection),
 }
 
-impl SweepArgs {
-    /// Like [`Preview::run_on`]. At a terminal, the owner first reviews the change and can keep more.
-    pub async fn run(
-        &self,
-        owner: &Owner,
-        mut list: AccessList,
-        sweep: &Sweep,
-        preview: Preview,
-    ) -> Result<(Done, Change), Failure> {
-        list.list_answers_if(matches!(sweep, Sweep::Owner(..)));
-        let asks = !self.yes && !preview.dry_run && is_interactive();
-        // Unless something is to be kept, a failed read must not stop a rescue. The plan warns of it.
-        if asks || !self.keep.is_empty() {
-            list.complete(&owner.client).await.or_else(|failure| self.keep.is_empty().then_some(()).ok_or(failure))?;
+/// The request that ends the selected grants, and a warning for each role that needs another request.
+pub(super) fn target_of(list: &AccessList, mut selection: Selection) -> Result<(Target, Vec<String>), Error> {
+    let (roles, grants): (BTreeSet<_>, _) =
+        selection.grants.into_iter().partition(|grant| matches!(grant, Grant::Signer { .. } | Grant::Offer(_)));
+    selection.grants = grants;
+    // Grants go first, because they never wait. But a co-owner could keep granting itself more.
+    let is_coowner = matches!(roles.first(), Some(Grant::Signer { party: Party::Owners, .. }))
+        && list.protection.owners.keys().len() > 1;
+    if !selection.is_empty() && !is_coowner {
+        let warning = |role| {
+            format!(
+                "the key remains listed as {}: to remove that too, repeat the command for that key",
+                list.entry(role)
+            )
+        };
+        let mut warnings: Vec<String> = roles.iter().map(warning).collect();
+        let is_challenge =
+            |grant: &Grant| matches!(grant, Grant::Record(RecordKind::Challenge | RecordKind::ChallengeAlias, _));
+        if !selection.accounts.is_empty() {
+            let challenges = list.entries(list.access().grants.iter().filter(|grant| is_challenge(grant)));
+            warnings
+                .extend(challenges.iter().map(|entry| format!("{entry} remains, and may authorize the account again")));
         }
-        let (selector, reach, mut kept) = (Selector::new(&list), sweep.reach(&list), BTreeSet::new());
-        for (index, argument) in self.keep.iter().enumerate() {
-            let selection = selector.select(&owner.client, argument).await?;
-            let found = &selection.with_certificates() & &reach;
-            // A grant beyond the key's reach stays anyway.
-            if selection.is_empty() {
-                // The argument is not repeated, because it may be a secret.
-                return Err(Failure::Usage(format!(
-                    "--keep number {} matches no grant: see the ids in `torrens title access {}`",
-                    index + 1,
-                    owner.name
-                )));
-            }
-            if selection.grants.len() > 1 && !found.is_empty() {
-                let grants: String = list.entries(&found).iter().map(|entry| entry.text("")).collect();
-                tracing::warn!(
-                    "one --keep matches several grants; check that you made each:\n{}",
-                    readable(grants.trim_end())
-                );
-            }
-            kept.extend(found);
-        }
-        if asks && !review(owner, &list, sweep, &mut kept).await? {
-            return Ok((Done::Told(declined()), Change::default()));
-        }
-        let action = sweep.action(&list, &kept)?;
-        preview.run_on(owner, list, action).await
+        return Ok((Target::Grants(selection), warnings));
     }
+    let name = &list.title.name;
+    let Some(Grant::Signer { party, .. }) = roles.first() else {
+        let message = format!("{name} is only offered to this key: withdraw the offer with `torrens title cancel`");
+        return Err(Error::refused("no-such-key", message));
+    };
+    let keys = roles.iter().filter_map(|it| if let Grant::Signer { key, .. } = it { Some(*key) } else { None });
+    let protection = without_signer(list, &list.protection, &Vec::from_iter(keys))
+        .map_err(|why| Error::refused("bad-protection", why))?;
+    // A change of keys deletes no referral, and one party's request leaves a joint offer.
+    let offers = roles.iter().filter(|it| matches!(it, Grant::Offer(_)));
+    let beyond_reach = &selection.grants - &list.reach_of_owners();
+    let warning = |grant| format!("{} may remain: remove it with another command", list.entry(grant));
+    let warnings = beyond_reach.iter().chain(offers).map(warning).collect();
+    let target =
+        if *party == Party::Owners { Target::Owner(protection, selection) } else { Target::SecondKey(protection) };
+    Ok((target, warnings))
 }
 
-/// Shows the change until the user signs or declines it, and adds their choices to `kept`.
-async fn review(owner: &Owner, list: &AccessList, sweep: &Sweep, kept: &mut BTreeSet<Grant>) -> Result<bool, Failure> {
-    let (selector, reach) = (Selector::new(list), sweep.reach(list));
-    loop {
-        let action = sweep.action(list, kept)?;
-        let plan = Preview { dry_run: false }.plan(&owner.client, list.clone(), &action, owner.signers()).await?;
-        eprint!("{}", readable(&plan.change.text()));
-        let option = if reach == *kept { "" } else { " To keep a grant, enter its id or file instead." };
-        let answer = ask(&format!("Sign this?{option} [y/N]"))?;
-        match answer.to_lowercase().as_str() {
-            "y" | "yes" => return Ok(true),
-            "" | "n" | "no" => return Ok(false),
-            _ => {}
-        }
-        let found = &selector.select(&owner.client, &answer).await?.with_certificates() & &reach;
-        if found.is_empty() {
-            eprintln!("That matches no grant that can be kept.");
-        }
-        kept.extend(found);
-    }
-}
-
-impl Sweep {
-    /// The grants that end unless they are kept.
-    fn reach(&self, list: &AccessList) -> BTreeSet<Grant> {
+impl Target {
+    /// The holders' own grants and certificates.
+    pub(super) fn named(&self) -> BTreeSet<Grant> {
         match self {
-            Self::Owner(_, named) => &list.reach_of_owners() - named,
+            Self::Owner(_, selection) | Self::Grants(selection) => selection.with_certificates(),
+            Self::SecondKey(_) => BTreeSet::new(),
+        }
+    }
+
+    /// The grants that end unless they are kept.
+    pub(super) fn reach(&self, list: &AccessList) -> BTreeSet<Grant> {
+        match self {
+            Self::Owner(_, named) => &list.reach_of_owners() - &named.grants,
             Self::SecondKey(_) => BTreeSet::new(),
             Self::Grants(selection @ Selection { grants, .. }) => {
                 let mut reach = selection.with_certificates();
@@ -114,11 +87,8 @@ impl Sweep {
         }
     }
 
-    fn action(&self, list: &AccessList, kept: &BTreeSet<Grant>) -> Result<Action, Failure> {
-        let ids: BTreeSet<_> = kept.iter().filter_map(Grant::id).collect();
-        if ids.len() > MAX_KEPT_GRANTS {
-            return Err(Failure::Usage(format!("at most {MAX_KEPT_GRANTS} records and certificates can be kept")));
-        }
+    pub(super) fn action(&self, list: &AccessList, kept: &BTreeSet<Grant>) -> Result<Action, Error> {
+        let ids = kept_ids(kept)?;
         Ok(match self {
             Self::SecondKey(protection) => Action::Protect { protection: Box::new(protection.clone()) },
             Self::Owner(protection, _) => {
@@ -137,7 +107,8 @@ impl Sweep {
 /// Removes the selection, and revokes the certificates among `swept`. Replicas find the swept records themselves.
 fn removal(list: &AccessList, Selection { grants, accounts, .. }: &Selection, swept: &BTreeSet<Grant>) -> Removal {
     let delegates = delegated_keys(grants).into_iter().collect();
-    let mut removal = Removal { delegates, accounts: accounts.clone(), ..Removal::default() };
+    let empty = if list.version >= WITH_ACCESS_HISTORY { Removal::withdrawal(Vec::new()) } else { Removal::default() };
+    let mut removal = Removal { delegates, accounts: accounts.clone(), ..empty };
     let mut may_order = !removal.delegates.is_empty() || !accounts.is_empty();
     for grant in grants.union(swept) {
         match grant {
@@ -162,6 +133,11 @@ fn removal(list: &AccessList, Selection { grants, accounts, .. }: &Selection, sw
         );
     }
     removal
+}
+
+pub(super) fn kept_ids(kept: &BTreeSet<Grant>) -> Result<BTreeSet<GrantId>, Error> {
+    let ids = Some(BTreeSet::from_iter(kept.iter().filter_map(Grant::id))).filter(|ids| ids.len() <= MAX_KEPT_GRANTS);
+    ids.ok_or_else(|| Error::Invalid(format!("at most {MAX_KEPT_GRANTS} records and certificates can be kept")))
 }
 
 fn delegated_keys(grants: &BTreeSet<Grant>) -> BTreeSet<PublicKey> {

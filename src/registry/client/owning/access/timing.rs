@@ -1,9 +1,9 @@
 //! Which changes of a title wait, and who can cancel them.
 
 use super::AccessList;
+use crate::internal::grants::{Rule, Timing, rules, single_key_timing};
 use crate::limits::MAX_PROTECTION_DELAY;
-use torrens_client::internal::grants::{Rule, Timing, rules, single_key_timing};
-use torrens_client::report::protection::WaitingReport;
+use crate::report::protection::WaitingReport;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::protection::{Consent, Protection};

@@ -12,13 +12,14 @@
 use std::time::Duration;
 
 use super::batches::{ONE_OPERATION, fits_one_operation};
+use super::records::removed;
 use crate::came_too_late;
 use crate::limits::{CONFLICT_BACKOFF, MAX_STRICT_TRIES, MAX_UPDATE_TRIES};
 use torrens_registry::directory::operation::{Action, Operation, RecordChange};
-use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_STRICT_SUCCESSION};
+use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY, WITH_STRICT_SUCCESSION};
 use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::{AccessRequest, Record, Removal};
+use torrens_registry::internal::access::{AccessRequest, Condition, RecordKind, Removal};
 use torrens_registry::internal::strictly_after;
 use torrens_zone::rrset::Rtype;
 
@@ -45,6 +46,8 @@ pub struct Attempts {
     pub(super) conflicts: usize,
     /// Whether the title may have delegated keys.
     pub(super) has_delegates: bool,
+    /// Whether the edit ends access on purpose, so that replicas are to list its grants as withdrawn.
+    pub(super) withdraws: bool,
     is_draft: bool,
     /// Whether the last attempt was a removal that a delegated key can obstruct: see [`deletes_cut`].
     can_be_obstructed: bool,
@@ -58,16 +61,18 @@ impl Attempts {
             max_bytes: ONE_OPERATION,
             conflicts: 0,
             has_delegates: true,
+            withdraws: false,
             is_draft,
             can_be_obstructed: false,
         }
     }
 
-    /// Turns a `Set` operation on a protected title, computed from `before`, into the one to sign. Returns whether
+    /// Turns a `Set` operation, computed from `before`, into the one to sign. Returns whether
     /// replicas will keep it from overwriting a concurrent change.
     pub fn bind(&mut self, operation: &mut Operation, intent: Intent, before: &Records) -> bool {
         let Action::Set { changes } = &operation.action else { return true };
-        let is_removal = intent == Intent::Removal && self.has_delegates;
+        let withdraws = self.withdraws && self.version >= WITH_ACCESS_HISTORY;
+        let is_removal = withdraws || intent == Intent::Removal && self.has_delegates;
         self.can_be_obstructed = is_removal && self.conflicts == 0 && changes.iter().any(deletes_cut);
         let records = || Vec::from_iter(changes.iter().flat_map(|change| removed(change, before)));
         if self.version < WITH_ACCESS_CONTROL {
@@ -80,15 +85,31 @@ impl Attempts {
         }
         // The first attempt remains a `Set`: its refusal reveals an outdated read, and every release can display it.
         // But a `Set` repeats the remaining records, which a delegated key can inflate.
-        let is_contested = self.is_draft || self.conflicts > 0 || !fits_one_operation(changes);
+        // And a full pool refuses an outdated `Set` as busy, so one that ends access would never be restated.
+        let ends_access =
+            |it: &RecordChange| RecordKind::of(it.name(), it.place().1).is_some_and(RecordKind::is_lasting_grant);
+        let is_contested =
+            changes.iter().any(ends_access) || self.is_draft || self.conflicts > 0 || !fits_one_operation(changes);
         if is_removal
-            && is_contested
+            && (is_contested || withdraws)
             && let records = records()
             && !records.is_empty()
         {
-            let action = AccessRequest::Remove(Removal { records, ..Removal::default() }).to_action();
+            let mut removal =
+                if withdraws { Removal::withdrawal(records) } else { Removal { records, ..Removal::default() } };
+            // The withdrawal of whole RRsets must not leave what a delegated key adds meanwhile.
+            if intent != Intent::Removal && self.has_delegates {
+                let rrsets = changes.iter().filter_map(|change| before.get_key_value(&change.place()));
+                removal.conditions =
+                    rrsets.map(|(at, old)| Condition::Equal(at.0.clone(), at.1, old.rdatas().to_vec())).collect();
+            }
+            let action = AccessRequest::Remove(removal).to_action();
             if matches!(&action, Action::Set { changes } if staged::size(changes) <= self.max_bytes) {
                 operation.action = action;
+            } else if withdraws {
+                tracing::warn!(
+                    "too many keys to list as withdrawn in one request: an old copy of the records can restore them"
+                );
             }
         } else if intent == Intent::Conditional {
             operation.previous = strictly_after(operation.previous);
@@ -115,13 +136,6 @@ pub fn backoff(conflicts: usize, random: u64) -> Duration {
 /// delegated key can add. They accept it from the owners as a removal.
 pub(super) fn deletes_cut(change: &RecordChange) -> bool {
     matches!(change, RecordChange::Delete { rtype: Rtype::NS, .. })
-}
-
-fn removed(change: &RecordChange, before: &Records) -> Vec<Record> {
-    let Some(((name, rtype), old)) = before.get_key_value(&change.place()) else { return Vec::new() };
-    let kept = if let RecordChange::Put { rrset, .. } = change { rrset.rdatas() } else { &[] };
-    let gone = old.rdatas().iter().filter(|rdata| !kept.contains(rdata));
-    gone.map(|rdata| Record { name: name.clone(), rtype: *rtype, rdata: rdata.clone() }).collect()
 }
 
 #[cfg(test)]
@@ -160,6 +174,11 @@ mod tests {
             (18, "draft", 0, &delete, "set"),
             (18, "draft", 0, &subset, "set"),
             (18, "draft", 0, &replace, "set"),
+            (18, "", 0, &remove.clone().withdrawing(), "set"),
+            (19, "", 0, &remove, "set"),
+            (19, "", 0, &delete.clone().withdrawing(), "remove if unchanged"),
+            (19, "", 0, &remove.clone().withdrawing(), "remove 1"),
+            (18, "draft", 0, &delete.clone().withdrawing(), "set"),
             (18, "conditional", 0, &add, "strict"),
             (18, "conditional", last, &remove, "strict"),
         ] {
@@ -173,12 +192,14 @@ mod tests {
                 action: Action::Set { changes: edit.changes(&before) },
             };
             let intent = if mode == "conditional" { Intent::Conditional } else { edit.intent() };
-            let mut attempts = Attempts { conflicts, ..Attempts::new(version, mode == "draft") };
+            let mut attempts =
+                Attempts { conflicts, withdraws: edit.withdraws(), ..Attempts::new(version, mode == "draft") };
             let is_guarded = attempts.bind(&mut operation, intent, &before);
             let form = match AccessRequest::from_action(&operation.action) {
                 _ if !is_guarded => "unguarded".into(),
-                Some(AccessRequest::Remove(removal)) => format!("remove {}", removal.change_count()),
                 _ if operation.previous != Digest::ZERO => "strict".into(),
+                Some(AccessRequest::Remove(it)) if !it.conditions.is_empty() => "remove if unchanged".into(),
+                Some(AccessRequest::Remove(removal)) => format!("remove {}", removal.change_count()),
                 _ => "set".into(),
             };
             assert_eq!(form, expected, "{version} {mode} {conflicts} {edit:?}");

@@ -1,13 +1,15 @@
 //! What a program supplies to the edit loop: the changes that it wants, and signatures.
 
 use super::attempts::Intent;
-use super::records::Place;
+use super::records::{Place, added, removed};
 use super::{Applied, EditError};
 use crate::Submission;
+use crate::owner::{Change, Entry};
 use crate::report::TitleReport;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::update::Records;
+use torrens_registry::internal::access::{Record, RecordKind};
 
 #[allow(async_fn_in_trait, reason = "callers use concrete editors, whose futures are `Send` where they need that")]
 pub trait Editor {
@@ -25,6 +27,11 @@ pub trait Editor {
 
     /// Reads the title and computes the changes. Called again after a conflict.
     async fn plan(&mut self) -> Result<Reading<Self::Error>, Self::Error>;
+
+    /// Called if a plan would restore withdrawn grants in these RRsets. Returns whether the next plan leaves them alone.
+    fn skip_withdrawn(&mut self, _places: Vec<Place>) -> bool {
+        false
+    }
 
     /// Called before a plan is carried out in this many operations. More than one are not atomic.
     async fn begin(&mut self, _operations: usize) -> Result<(), Self::Error> {
@@ -54,6 +61,10 @@ pub struct Options {
     /// Splits an edit that is too large to be atomic, instead of refusing it.
     pub may_split: bool,
     pub waits_until_served: bool,
+    /// Lets the edit publish withdrawn grants.
+    pub restores: bool,
+    /// Has replicas list the deleted grants as withdrawn.
+    pub withdraws: bool,
 }
 
 /// What an editor concludes from one read.
@@ -80,6 +91,18 @@ impl Plan {
     pub fn new(title: TitleReport, agreed_time: Timestamp, changes: Vec<RecordChange>, before: Records) -> Self {
         let is_costly = !super::batches::fits_one_operation(&changes);
         Self { title, agreed_time, changes, before, intent: Intent::Change, is_costly }
+    }
+
+    /// The grants that the plan adds and removes.
+    pub fn access_change(&self) -> Change {
+        let entries = |difference: fn(&RecordChange, &Records) -> Vec<Record>| {
+            let changes = self.changes.iter().filter_map(|it| Some((RecordKind::of(it.name(), it.place().1)?, it)));
+            let of = |(kind, change)| {
+                difference(change, &self.before).into_iter().map(move |it| Entry::of_record(kind, &it))
+            };
+            changes.flat_map(of).collect()
+        };
+        Change { added: entries(added), removed: entries(removed), ..Change::default() }
     }
 }
 

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use super::EditError;
 use super::attempts::Intent;
 use crate::report::TitleReport;
+use crate::{Client, NotConfirmed};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::Records;
+use torrens_registry::internal::access::Record;
 use torrens_zone::case::{Case, canonical};
 use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
@@ -17,13 +19,33 @@ pub type Place = (Name, Rtype);
 
 /// A change of records that does not depend on the title's state. Its steps apply in order.
 #[derive(Clone, Default, Debug)]
-pub struct Edit(Vec<(Verb, Name, Rrset)>);
+pub struct Edit {
+    steps: Vec<(Verb, RecordChange)>,
+    withdraws: bool,
+    restores: bool,
+}
 
-#[derive(Clone, Copy, Debug)]
-enum Verb {
+/// What a step does with its records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verb {
+    /// The TTL applies only to a new RRset.
     Add,
+    AddWithTtl,
     Remove,
     Set,
+}
+
+impl Verb {
+    /// The RRset after a step.
+    pub fn apply(self, existing: Option<Rrset>, step: RecordChange) -> Option<Rrset> {
+        let RecordChange::Put { rrset, .. } = step else { return None };
+        let result = match self {
+            Self::Add | Self::AddWithTtl => with(existing, rrset, self == Self::AddWithTtl),
+            Self::Remove => without(&existing?, &rrset)?,
+            Self::Set => rrset,
+        };
+        (!result.rdatas().is_empty()).then_some(result)
+    }
 }
 
 impl Edit {
@@ -43,44 +65,99 @@ impl Edit {
     }
 
     /// Deletes the RRset, if it exists.
-    pub fn delete(self, name: Name, rtype: Rtype) -> Self {
-        self.set(name, Rrset::new(rtype, 0, Vec::new()))
+    pub fn delete(mut self, name: Name, rtype: Rtype) -> Self {
+        self.steps.push((Verb::Set, RecordChange::Delete { name, rtype }));
+        self
+    }
+
+    /// Lets the edit publish grants that were withdrawn. It otherwise fails with [`EditError::Withdrawn`].
+    pub fn restoring(self) -> Self {
+        Self { restores: true, ..self }
+    }
+
+    /// Unstable: has replicas list the deleted grants as withdrawn. The edit must add nothing.
+    #[doc(hidden)]
+    pub fn withdrawing(self) -> Self {
+        Self { withdraws: true, ..self }
+    }
+
+    pub(crate) fn restores(&self) -> bool {
+        self.restores
+    }
+
+    pub(crate) fn withdraws(&self) -> bool {
+        self.withdraws
+    }
+
+    /// Unstable: in order.
+    #[doc(hidden)]
+    pub fn steps(&self) -> &[(Verb, RecordChange)] {
+        &self.steps
     }
 
     /// The changes that the edit makes to `current`, which must include the RRsets that the edit names.
     pub fn changes(&self, current: &BTreeMap<(Name, Rtype), Rrset>) -> Vec<RecordChange> {
         let mut after = BTreeMap::new();
-        for (verb, name, rrset) in &self.0 {
-            let slot = after.entry((name.clone(), rrset.rtype)).or_insert_with_key(|place| current.get(place).cloned());
-            let result = match verb {
-                Verb::Add => Some(with(slot.take(), rrset.clone(), false)),
-                Verb::Remove => slot.take().and_then(|existing| without(&existing, rrset)),
-                Verb::Set => Some(rrset.clone()),
-            };
-            *slot = result.filter(|rrset| !rrset.rdatas().is_empty());
+        for (verb, step) in &self.steps {
+            let slot = after.entry(step.place()).or_insert_with_key(|place| current.get(place).cloned());
+            *slot = verb.apply(slot.take(), step.clone());
         }
         after.retain(|place, rrset| current.get(place) != rrset.as_ref());
         after.into_iter().map(|(place, rrset)| change(&place, rrset)).collect()
     }
 
-    pub(super) fn places(&self) -> impl Iterator<Item = Place> {
-        self.0.iter().map(|(_, name, rrset)| (name.clone(), rrset.rtype))
+    /// Unstable: the RRsets that the edit names.
+    #[doc(hidden)]
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        self.steps.iter().map(|(_, step)| step.place())
     }
 
     /// Unstable: how the edit loop treats a race.
     #[doc(hidden)]
     pub fn intent(&self) -> Intent {
-        if self.0.iter().all(|(verb, ..)| matches!(verb, Verb::Remove)) { Intent::Removal } else { Intent::Change }
+        match self.steps.iter().all(|(verb, _)| *verb == Verb::Remove) {
+            true => Intent::Removal,
+            false => Intent::Change,
+        }
     }
 
-    pub(super) fn rrsets_mut(&mut self) -> Vec<&mut Rrset> {
-        self.0.iter_mut().map(|(_, _, rrset)| rrset).collect()
+    /// Unstable: converts names in RDATA to lower case, if the cluster's protocol version requires it.
+    #[doc(hidden)]
+    pub async fn adapt_case(&mut self, client: &Client) -> Result<(), NotConfirmed> {
+        let mut rrsets = Vec::new();
+        for (_, step) in &mut self.steps {
+            if let RecordChange::Put { rrset, .. } = step {
+                rrsets.push(rrset);
+            }
+        }
+        client.adapt_case(rrsets.into_iter()).await
     }
 
-    fn push(mut self, verb: Verb, name: Name, rrset: Rrset) -> Self {
-        self.0.push((verb, name, rrset));
+    /// Unstable: appends a step.
+    #[doc(hidden)]
+    pub fn push(mut self, verb: Verb, name: Name, rrset: Rrset) -> Self {
+        self.steps.push((verb, RecordChange::Put { name, rrset }));
         self
     }
+}
+
+/// The records that `change` deletes from `before`.
+pub(super) fn removed(change: &RecordChange, before: &Records) -> Vec<Record> {
+    only_in(change.name(), before.get(&change.place()), new_rrset(change))
+}
+
+pub(super) fn added(change: &RecordChange, before: &Records) -> Vec<Record> {
+    only_in(change.name(), new_rrset(change), before.get(&change.place()))
+}
+
+fn new_rrset(change: &RecordChange) -> Option<&Rrset> {
+    if let RecordChange::Put { rrset, .. } = change { Some(rrset) } else { None }
+}
+
+fn only_in(name: &Name, one: Option<&Rrset>, other: Option<&Rrset>) -> Vec<Record> {
+    let Some(one) = one else { return Vec::new() };
+    let missing = one.rdatas().iter().filter(|rdata| other.is_none_or(|other| !other.rdatas().contains(rdata)));
+    missing.map(|rdata| Record { name: name.clone(), rtype: one.rtype, rdata: rdata.clone() }).collect()
 }
 
 /// The change that replaces an RRset, or with `None` deletes it.
@@ -97,7 +174,7 @@ pub fn contains(rrset: &Rrset, rdata: &[u8]) -> bool {
 }
 
 /// The union of two RRsets. It has the TTL of `existing`, unless `sets_ttl`.
-pub fn with(existing: Option<Rrset>, added: Rrset, sets_ttl: bool) -> Rrset {
+fn with(existing: Option<Rrset>, added: Rrset, sets_ttl: bool) -> Rrset {
     let Some(existing) = existing else { return added };
     let new = added.rdatas().iter().filter(|rdata| !contains(&existing, rdata));
     let ttl = if sets_ttl { added.ttl } else { existing.ttl };

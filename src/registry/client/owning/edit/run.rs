@@ -14,12 +14,14 @@ use super::{Applied, EditError};
 use crate::connecting::submit::Confirmation;
 use crate::limits::{MAX_OPERATION, MAX_STAGED_UPDATE, MAX_UPDATE_TRIES};
 use crate::relying::keys::record::affects_keys;
+use crate::report::StatusReport;
 use crate::report::events::TitleEvent;
-use crate::report::{HistoryLine, StatusReport};
 use crate::{Agreed, Client, Confirmed, NotConfirmed, Submission};
 use torrens_core::crypto::digest::Digest;
 use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
-use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_LARGE_UPDATES, WITH_STRICT_SUCCESSION};
+use torrens_registry::directory::rules::{
+    WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY, WITH_LARGE_UPDATES, WITH_STRICT_SUCCESSION,
+};
 use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
 use torrens_registry::internal::access::AccessRequest;
@@ -46,7 +48,7 @@ impl Client {
         // If both fail, the editor's error is the more specific one.
         let ((), confirmed) = tokio::try_join!(editor.prepare(), catch_up)?;
         let confirmed = confirmed.map_err(EditError::from)?;
-        let Reading { sequence, plan } = editor.plan().await?;
+        let Reading { sequence, plan } = self.plan_guarded(title, editor).await?;
         // Unless a quorum is going to confirm an operation, the caller learns from this read alone that a key is gone.
         let is_confirmed_later =
             matches!(&plan, Ok(Some(it)) if Confirmation::of_changes(&it.changes) == Confirmation::Quorum);
@@ -156,14 +158,24 @@ impl<E: Editor> Run<'_, E> {
         let (next, action) =
             ((title.sequence.saturating_add(1), title.head), Action::Set { changes: changes.to_vec() });
         let mut operation = self.client.operation(&title.zone, &title.name, next, *agreed_time, action);
-        let Some(protection) = &title.protection else { return Ok((operation, true)) };
-        let is_routine = self.attempts.conflicts == 0 && fits_one_operation(changes);
+        let withdraws =
+            self.options.withdraws && self.client.protocol_version(WITH_ACCESS_HISTORY).await? >= WITH_ACCESS_HISTORY;
+        if title.protection.is_none() && !withdraws {
+            return Ok((operation, true));
+        }
+        let is_routine = !withdraws && self.attempts.conflicts == 0 && fits_one_operation(changes);
         // The older guard works in every later version, so a routine edit does not look for an upgrade.
         let wanted = if is_routine { WITH_STRICT_SUCCESSION } else { WITH_ACCESS_CONTROL };
         self.attempts.version = self.client.protocol_version(wanted).await?;
         let can_stage = !is_routine && self.can_stage().await?;
         self.attempts.max_bytes = if can_stage { MAX_STAGED_UPDATE } else { ONE_OPERATION };
-        let delegates = protection.meant().map(|protection| protection.delegates).unwrap_or_default();
+        let delegates = title
+            .protection
+            .as_ref()
+            .and_then(|it| it.meant())
+            .map(|protection| protection.delegates)
+            .unwrap_or_default();
+        self.attempts.withdraws = withdraws;
         self.attempts.has_delegates = !delegates.is_empty();
         let is_delegated = |change: &RecordChange| {
             delegates.iter().any(|it| {
@@ -172,8 +184,11 @@ impl<E: Editor> Run<'_, E> {
             })
         };
         // Unless a delegated key could void it, a draft remains a `Set`, which co-signers can review with any release.
-        let before =
-            if self.options.is_draft && !changes.iter().any(is_delegated) { &Records::new() } else { &plan.before };
+        let before = if self.options.is_draft && !withdraws && !changes.iter().any(is_delegated) {
+            &Records::new()
+        } else {
+            &plan.before
+        };
         let is_guarded = self.attempts.bind(&mut operation, plan.intent, before);
         Ok((operation, is_guarded))
     }

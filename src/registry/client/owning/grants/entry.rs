@@ -18,8 +18,10 @@ use torrens_zone::prefix::Titles;
 use torrens_zone::rdata::rdata_to_text;
 use torrens_zone::rrset::Rtype;
 
+/// How a holder can act for a title.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(into = "&str")]
+#[non_exhaustive]
 pub enum Kind {
     Owner,
     Lock,
@@ -52,7 +54,9 @@ impl From<Kind> for &str {
     }
 }
 
+/// One entry of a title's access list.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Entry {
     pub kind: Kind,
     /// What `--remove` and `--keep` take: a public key, fingerprint, account, serial number, or a record's data.
@@ -61,10 +65,29 @@ pub struct Entry {
     pub scope: Scope,
     /// Completes the sentence "Its holder can".
     pub can: String,
+    /// Set by [`Client::access`](crate::Client::access) and by removals, where the history can tell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub added: Option<Origin>,
 }
 
+/// The operation that made a grant.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Origin {
+    /// Every signer.
+    #[serde(serialize_with = "keys_as_text")]
+    pub by: Vec<PublicKey>,
+    pub time: Timestamp,
+}
+
+fn keys_as_text<S: serde::Serializer>(keys: &[PublicKey], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(keys.iter().map(PublicKey::to_string))
+}
+
+/// What an entry applies to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(untagged)]
+#[non_exhaustive]
 pub enum Scope {
     /// The number of the party's keys that must sign.
     Title {
@@ -94,11 +117,17 @@ impl fmt::Display for Entry {
 }
 
 impl Entry {
-    /// Two lines, of which the first starts with `marker`.
+    /// Unstable: a few lines, of which the first starts with `marker`.
+    #[doc(hidden)]
     pub fn text(&self, marker: &str) -> String {
-        format!("{marker:>3} {self}\n      can {}\n", self.can)
+        let added = self.added.iter().map(|Origin { by, time }| {
+            format!("      added {time} by {}\n", Vec::from_iter(by.iter().map(PublicKey::to_string)).join(", "))
+        });
+        format!("{marker:>3} {self}\n      can {}\n{}", self.can, String::from_iter(added))
     }
 
+    /// Unstable: describes a record.
+    #[doc(hidden)]
     pub fn of_record(kind: RecordKind, record: &Record) -> Self {
         let (name, rtype, data) = (&record.name, record.rtype, rdata_to_text(record.rtype, &record.rdata));
         let key = key_record(record);
@@ -122,7 +151,7 @@ impl Entry {
         };
         let id = key.and_then(|key| Some(key.fingerprint()?.to_string())).or_else(|| account_of(record));
         let id = id.unwrap_or_else(|| data.clone());
-        Self { kind, id, scope: Scope::Record { name: name.clone(), rtype: rtype.to_string(), data }, can }
+        Self { kind, id, scope: Scope::Record { name: name.clone(), rtype: rtype.to_string(), data }, can, added: None }
     }
 }
 
@@ -148,7 +177,8 @@ pub fn consent_text(record: &Record) -> Option<Vec<u8>> {
 }
 
 impl Entry {
-    /// `version` is the active protocol version. If `grant` is a certificate, `certificates` must contain it.
+    /// Unstable: `version` is the active protocol version. If `grant` is a certificate, `certificates` must contain it.
+    #[doc(hidden)]
     pub fn of(
         grant: &Grant,
         protection: &Protection,
@@ -163,6 +193,7 @@ impl Entry {
                 id: key.to_string(),
                 scope: Scope::Title { threshold: 1 },
                 can: "accept the name and become its only owner".into(),
+                added: None,
             },
             Grant::Delegate(delegate) => Self::of_delegate(delegate, version, &aliases()),
             Grant::Record(kind, record) => Self::of_record(*kind, record),
@@ -170,7 +201,7 @@ impl Entry {
         }
     }
 
-    fn of_signer(protection: &Protection, party: Party, key: &PublicKey, threshold: u8) -> Self {
+    pub(crate) fn of_signer(protection: &Protection, party: Party, key: &PublicKey, threshold: u8) -> Self {
         let (kind, can) = match party {
             Party::Owners if protection.locks_records => (
                 Kind::Owner,
@@ -185,7 +216,7 @@ impl Entry {
             }
         };
         let can = if threshold > 1 { format!("{can} ({threshold} keys must sign)") } else { can.into() };
-        Self { kind, id: key.to_string(), scope: Scope::Title { threshold }, can }
+        Self { kind, id: key.to_string(), scope: Scope::Title { threshold }, can, added: None }
     }
 
     fn of_delegate(delegate: &Delegate, version: u16, aliases: &ChallengeAliases) -> Self {
@@ -203,9 +234,17 @@ impl Entry {
         if aliases.scope([delegate]).includes_any_host() {
             can += "; get certificates through ACME";
         }
-        Self { kind: Kind::Delegate, id: key.to_string(), scope: Scope::Subtree { name: name.clone(), types }, can }
+        Self {
+            kind: Kind::Delegate,
+            id: key.to_string(),
+            scope: Scope::Subtree { name: name.clone(), types },
+            can,
+            added: None,
+        }
     }
 
+    /// Unstable: describes a certificate.
+    #[doc(hidden)]
     pub fn of_certificate(listed: &ListedCertificate) -> Self {
         let (names, account) = (listed.names.clone().unwrap_or_default(), listed.line.account.clone());
         let hosts = if names.is_empty() { "a host".into() } else { Vec::from_iter(names.clone()).join(", ") };
@@ -216,6 +255,7 @@ impl Entry {
             id: listed.line.serial.clone(),
             can: format!("authenticate as {hosts} until {expires}; ordered by {by}"),
             scope: Scope::Certificate { names, account, expires },
+            added: None,
         }
     }
 }

@@ -12,6 +12,7 @@ use torrens_registry::directory::protection::{Party, Protection};
 /// When a request takes effect.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize)]
 #[serde(tag = "effect", rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum Timing {
     #[default]
     Immediate,
@@ -22,7 +23,7 @@ pub enum Timing {
 }
 
 impl Timing {
-    pub fn after(delay: Option<u32>) -> Self {
+    pub(crate) fn after(delay: Option<u32>) -> Self {
         match delay {
             Some(0) => Self::Immediate,
             Some(seconds) => Self::Delayed { seconds },
@@ -30,7 +31,7 @@ impl Timing {
         }
     }
 
-    pub fn immediate_if(is_allowed: bool) -> Self {
+    pub(crate) fn immediate_if(is_allowed: bool) -> Self {
         if is_allowed { Self::Immediate } else { Self::Never }
     }
 }

@@ -4,21 +4,18 @@ use std::fmt;
 
 use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
-use super::output::Report;
+use crate::internal::describe;
 use crate::limits::MAX_OPERATION;
-use torrens_client::internal::describe;
-use torrens_client::signer::{Signer, SignerError};
+use crate::signer::{Signer, SignerError};
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::{PublicKey, Signature};
 use torrens_core::crypto::p256::HardwareKey;
 use torrens_registry::directory::operation::{Operation, SignedOperation};
-use torrens_registry::internal::access::AccessRequest;
 
 const PREFIX: &str = "torrens-operation:";
 
-/// With the signatures that it has so far.
+/// An operation with the signatures that it has so far. Its text form is what `torrens title sign` takes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Draft {
     operation: Operation,
@@ -27,7 +24,7 @@ pub struct Draft {
 }
 
 impl Draft {
-    pub fn new(operation: Operation, signers: impl IntoIterator<Item = PublicKey>) -> Self {
+    pub(super) fn new(operation: Operation, signers: impl IntoIterator<Item = PublicKey>) -> Self {
         let signers = signers.into_iter().map(|signer| (signer, None)).collect();
         Self { operation, signers, hardware: Vec::new() }
     }
@@ -46,7 +43,12 @@ impl Draft {
         self.signers.iter().map(|(signer, _)| *signer).collect()
     }
 
-    /// Adds the signature of this key, if it is to sign.
+    /// The keys that have yet to sign.
+    pub fn missing(&self) -> Vec<PublicKey> {
+        self.signers.iter().filter(|(_, signature)| signature.is_none()).map(|(signer, _)| *signer).collect()
+    }
+
+    /// Adds the signature of this key. Returns false if it is not among the signers.
     pub fn sign(&mut self, key: &Signer) -> Result<bool, SignerError> {
         let (signers, public, about) = (self.signers(), key.public(), self.describe());
         let Some((_, place)) = self.signers.iter_mut().find(|(signer, _)| *signer == public) else { return Ok(false) };
@@ -57,34 +59,16 @@ impl Draft {
         Ok(true)
     }
 
-    /// The operation, if everybody has signed.
+    /// The operation for [`Client::submit`](crate::Client::submit), once everybody has signed.
     pub fn complete(&self) -> Option<SignedOperation> {
         let signatures = self.signers.iter().map(|(signer, signature)| Some((*signer, (*signature)?)));
         let signed = self.operation.clone().signed_by(signatures.collect::<Option<_>>()?)?;
         Some(signed.with_hardware(self.hardware.clone()))
     }
 
+    /// What a signer approves, for people.
     pub fn describe(&self) -> String {
         describe(&self.operation, &self.signers())
-    }
-
-    /// `sealed` asks the last signer to seal the operation.
-    pub fn report(&self, sealed: bool) -> Report {
-        let sealed = if sealed { " --sealed" } else { "" };
-        let missing = self.signers.iter().filter(|(_, signature)| signature.is_none());
-        let missing: Vec<String> = missing.map(|(signer, _)| signer.to_string()).collect();
-        let note = match AccessRequest::from_action(&self.operation.action) {
-            Some(_) => {
-                "Each signer needs a release that supports protocol version 18: older ones misdescribe this request.\n"
-            }
-            None => "",
-        };
-        let text = format!(
-            "{}{note}Not submitted yet. Missing signatures: {}\nSend this command to the next signer:\n  torrens title sign {self} --key KEY{sealed}\n",
-            self.describe(),
-            missing.join(", ")
-        );
-        Report::accepted(text, json!({ "result": "to-be-signed", "operation": self.to_string(), "missing": missing }))
     }
 }
 

@@ -4,21 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
-
-use super::{Failure, Owner, Prepared, Report};
-use crate::cli::support::prompt::is_interactive;
+use super::Owner;
 use crate::limits::{OPERATION_VALIDITY_MS, TRIES_PER_SECOND};
-use torrens_client::report::terms::TermsReport;
-use torrens_client::work::search;
-use torrens_client::{Client, local_time};
+use crate::owner::Error;
+use crate::report::terms::TermsReport;
+use crate::work::search;
+use crate::{Client, NotConfirmed, local_time};
 use torrens_core::crypto::digest::Digest;
+use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, Operation, Pass};
 use torrens_registry::directory::rejection::Rejection;
 use torrens_registry::directory::rules::WITH_BEACONS;
 use torrens_registry::directory::terms::OpenTo;
 use torrens_registry::directory::work::{paid, paid_by, to_be_paid};
 use torrens_zone::name::Name;
+use torrens_zone::prefix::Prefix;
 
 /// Work is begun anew so often, at the price of then: nothing is lost by that, since every try is as good as the one
 /// before.
@@ -28,80 +28,76 @@ const ROUND: Duration = Duration::from_millis(OPERATION_VALIDITY_MS / 2);
 const MAX_ASKED: u32 = 60;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Whether to seal a registration without being asked: a person runs the command, and anyone could take the name first.
-pub async fn seals_by_default(client: &Client, zone: &Name) -> Result<bool, Failure> {
-    if !is_interactive() {
-        return Ok(false);
-    }
-    let zones = client.status().await?.cluster.body.zones;
-    let terms = zones.iter().find(|status| status.zone == *zone).and_then(|status| status.terms.as_deref());
-    Ok(terms.is_none_or(|terms| terms.at(local_time()).0.open_to == OpenTo::Anyone))
-}
-
 /// Why nobody can register `name`, if it is known to be reserved for a member. The request does not reveal the name.
-pub(super) async fn host_reservation(client: &Client, name: &Name) -> Option<String> {
+pub async fn host_reservation(client: &Client, name: &Name) -> Option<String> {
     let (settings, parent) = (client.settings().await.ok()??, name.parent()?);
     let is_reserved = settings.zones.iter().any(|it| it.zone == parent)
         && settings.reserved_hosts.iter().any(|host| host.is_within(name));
     is_reserved.then(|| format!("{name} is reserved for a member's host: choose another name"))
 }
 
-impl Owner {
+impl Owner<'_> {
     /// The registration of the name, which is still to be signed.
-    pub(super) async fn registration(&self, zone: &Name) -> Result<Prepared, Failure> {
+    pub(super) async fn registration(&self, invitation: Option<&Invitation>) -> Result<Operation, Error> {
+        let zone = &self.zone().await?;
+        if let Some(prefix) = Prefix::of_title(&self.name).filter(|_| self.name.label_count() > zone.label_count() + 1)
+            && self.client.prefix_zones().await?.iter().all(|it| it.zone != *zone)
+        {
+            let reason =
+                format!("{prefix} cannot be a title, because the policy of {zone} lacks `titles = \"prefixes\"`");
+            return Err(Error::refused("not-one-label-below", reason));
+        }
         let mut asked = 0;
         loop {
             // Not the title: to ask for a free name would tell the replicas which one is about to be taken.
             let status = self.client.status().await?.cluster;
             let place = (0, Digest::ZERO);
-            let operation = |action| self.operation(zone, place, status.agreed_time, action);
-            if let Some(invitation) = &self.invitation {
-                return Ok(Ok(operation(Action::RegisterWith { pass: Pass::Invitation(invitation.clone()) })));
+            let operation =
+                |action| self.with_validity(self.client.operation(zone, &self.name, place, status.agreed_time, action));
+            if let Some(invitation) = invitation {
+                return Ok(operation(Action::RegisterWith { pass: Pass::Invitation(invitation.clone()) }));
             }
             let terms = status.body.zones.iter().find(|status| status.zone == *zone);
             let tries = terms.and_then(|status| status.terms.as_deref()).map_or(0, |terms| self.due(terms));
             if tries == 0 {
-                return Ok(Ok(operation(Action::Register)));
+                return Ok(operation(Action::Register));
             }
             let beacon = status.body.beacon;
             if beacon.is_none() && status.body.rules >= WITH_BEACONS {
                 // It is drawn with the next commit, for which the replicas wake.
                 asked += 1;
                 if asked > MAX_ASKED {
-                    return Err(Failure::NotConfirmed(
-                        "the cluster has not published a proof-of-work challenge yet: try again".into(),
-                    ));
+                    let why = "the cluster has not published a proof-of-work challenge yet: try again".into();
+                    return Err(NotConfirmed { timeout: PAUSE * MAX_ASKED, why }.into());
                 }
                 tokio::time::sleep(PAUSE).await;
                 continue;
             }
             let registration = operation(beacon.map_or_else(|| paid_by(0), |beacon| to_be_paid(beacon.time)));
-            if let Some(reason) = host_reservation(&self.client, &self.name).await {
-                return Ok(Err(Report::refused(Rejection::NameReserved.code(), &reason)));
+            if let Some(reason) = host_reservation(self.client, &self.name).await {
+                return Err(Error::refused(Rejection::NameReserved.code(), reason));
             }
             if let Some(work) = self.work(registration.clone(), beacon.map(|beacon| beacon.value), tries).await? {
-                return Ok(Ok(paid(registration, work)));
+                return Ok(paid(registration, work));
             }
         }
     }
 
     /// Tries that the name costs whoever signs here.
     fn due(&self, terms: &TermsReport) -> u64 {
-        let signs = [&self.key].into_iter().chain(&self.others).map(|key| key.public());
-        let is_let_in = signs.chain(self.cosigners.iter().copied()).any(|signer| signer == terms.registry);
+        let is_let_in = self.signers().contains(&terms.registry);
         let (terms, tries) = terms.at(local_time());
         if is_let_in || terms.open_to != OpenTo::Anyone { 0 } else { tries }
     }
 
     /// Works on all cores for a while. For a quarter more than the name costs: the price may rise until it is
     /// registered.
-    async fn work(&self, registration: Operation, beacon: Option<Digest>, tries: u64) -> Result<Option<u64>, Failure> {
+    async fn work(&self, registration: Operation, beacon: Option<Digest>, tries: u64) -> Result<Option<u64>, Error> {
         let wanted = tries + tries / 4;
-        let style = ProgressStyle::with_template("{elapsed:>4} [{bar:30}] {wide_msg}").expect("a sound template");
-        let bar = ProgressBar::new(wanted).with_style(style);
+        let bar = self.observer.progress(Some(wanted));
         let seconds = wanted / TRIES_PER_SECOND;
         bar.set_message(format!("computing the proof of work (about {seconds} s on one core, on average)"));
-        let (tried, owner) = (Arc::new(AtomicU64::new(0)), self.key.public());
+        let (tried, owner) = (Arc::new(AtomicU64::new(0)), self.first_key()?);
         let (counted, until) = (Arc::clone(&tried), Instant::now() + ROUND);
         let mut search = tokio::task::spawn_blocking(move || {
             search(&registration, &owner, beacon.as_ref(), wanted, &counted, until)
@@ -115,6 +111,6 @@ impl Owner {
             }
         };
         bar.finish_and_clear();
-        found.map_err(|error| Failure::Usage(format!("the proof-of-work search failed: {error}")))
+        found.map_err(|error| Error::Invalid(format!("the proof-of-work search failed: {error}")))
     }
 }

@@ -5,8 +5,8 @@ use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode, Encode};
 
-use crate::cli::support::output::Failure;
-use torrens_client::{Client, Cluster, NotConfirmed};
+use crate::owner::Error;
+use crate::{Client, Cluster, NotConfirmed};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Uses;
 use torrens_registry::ca::certificate::{addresses, subject, to_pem};
@@ -36,11 +36,11 @@ pub struct Path<'a> {
 }
 
 impl TrustAnchor {
-    pub fn new(cluster: &Cluster, uses: Option<Uses>) -> Result<Self, Failure> {
+    pub fn new(cluster: &Cluster, uses: Option<Uses>) -> Result<Self, Error> {
         let certificate = CertificateDer::from(cluster.ca.clone());
         let issuer = cluster.issuer.as_ref().map(|issuer| CertificateDer::from(issuer.certificate.clone()));
         anchor_from_trusted_cert(&certificate)
-            .map_err(|error| Failure::Usage(format!("invalid CA certificate in the cluster file: {error}")))?;
+            .map_err(|error| Error::Invalid(format!("invalid CA certificate in the cluster file: {error}")))?;
         Ok(Self { certificate, issuer, current: None, uses })
     }
 

@@ -11,8 +11,12 @@ use torrens_registry::directory::refusal::Refusal;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
+/// Why a lookup returned no keys.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum LookupError {
+    #[error("{0}")]
+    InvalidName(String),
     #[error("{0}, which may have restored withdrawn keys")]
     Unaccepted(Recovery),
     #[error(transparent)]
@@ -58,7 +62,32 @@ impl Excerpt {
     }
 }
 
+/// A valid key that a name publishes.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct PublishedKey {
+    /// `TYPE BASE64` of an SSH key, or the four fields of a TLSA record.
+    pub key: String,
+    pub fingerprint: String,
+}
+
 impl Client {
+    /// The keys that `host` publishes, as n − f replicas report them. `port` applies only to TLS, and defaults to 443.
+    ///
+    /// Pass a pin wherever the keys grant access. Without one, the name's next owner gains that access.
+    pub async fn look_up_keys(
+        &self,
+        host: &Name,
+        purpose: Purpose,
+        port: Option<u16>,
+        pin: Option<Pin>,
+    ) -> Result<Vec<PublishedKey>, LookupError> {
+        let slot = Slot::new(host.clone(), purpose, port).map_err(LookupError::InvalidName)?;
+        let key =
+            |it: &KeyRecord| Some(PublishedKey { key: it.key_text()?, fingerprint: it.fingerprint()?.to_string() });
+        Ok(self.published_keys(&slot, pin).await?.iter().filter_map(key).collect())
+    }
+
     /// Unstable: the valid keys in `slot`, as a quorum reports them. The timeout applies to the whole lookup.
     ///
     /// If the client spent part of that time on verifying a newer configuration, it makes a second attempt. It makes no

@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::file::Key;
 use super::ssh::SshKey;
+use crate::edit::Edit;
 use crate::input::fingerprint;
 use torrens_registry::internal::access::RecordKind;
 use torrens_zone::case::Case;
@@ -20,9 +21,13 @@ use torrens_zone::rrset::{Rrset, Rtype};
 pub(super) const SSHFP: Rtype = Rtype(44);
 const TLSA: Rtype = Rtype(52);
 const MAX_TLSA_DATA: usize = MAX_RDATA - 3;
+/// The TTL of a new RRset, in seconds. Resolvers can return a withdrawn key for this long.
+const TTL: u32 = 300;
 const HTTPS_PORT: u16 = 443;
 
+/// What a published key is used for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
 pub enum Purpose {
     SshUser,
     SshHost,
@@ -31,6 +36,8 @@ pub enum Purpose {
 }
 
 impl Purpose {
+    /// Unstable: its length is part of its type.
+    #[doc(hidden)]
     pub const ALL: [Self; 4] = [Self::SshUser, Self::SshHost, Self::Signing, Self::Tls];
 
     pub fn as_str(self) -> &'static str {
@@ -88,6 +95,12 @@ impl Slot {
             Purpose::SshHost if rtype == SSHFP => *owner == self.name,
             _ => (owner, rtype) == (&self.owner, Rtype::TXT),
         }
+    }
+
+    /// Extends `edit` to publish these keys, even if they were withdrawn.
+    pub fn publish(&self, edit: Edit, keys: &[Key]) -> Result<Edit, &'static str> {
+        let records = keys.iter().map(|key| self.records(key, TTL)).collect::<Result<Vec<_>, _>>()?;
+        Ok(records.into_iter().flatten().fold(edit.restoring(), |edit, (name, rrset)| edit.add(name, rrset)))
     }
 
     /// The records that publish `key`.
@@ -233,7 +246,7 @@ impl KeyRecord {
 }
 
 /// The owner name, type and data of `NAME TTL IN TYPE DATA`.
-pub(super) fn split(line: &str) -> Option<(Name, Rtype, &str)> {
+pub(crate) fn split(line: &str) -> Option<(Name, Rtype, &str)> {
     let mut fields = line.splitn(5, ' ');
     Some((Name::parse(fields.next()?, None).ok()?, rtype_from_text(fields.nth(2)?)?, fields.next().unwrap_or_default()))
 }
