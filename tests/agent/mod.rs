@@ -7,4 +7,5 @@ mod deployment;
 mod overtaken;
 mod public_ca;
 mod records;
+mod stale_copies;
 mod updates;

@@ -1,7 +1,9 @@
 //! Listing and ending access to a title.
 
+mod authors;
 mod compromise;
 mod differences;
+mod library;
 mod pages;
 mod removal;
 
