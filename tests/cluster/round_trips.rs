@@ -83,6 +83,18 @@ fn protection_size_and_a_dead_replica_add_no_round_trip() {
 }
 
 #[test]
+#[ignore = "long"]
+fn authors_and_withdrawn_grants_add_no_round_trip() {
+    let bed = testbed();
+    let remote = Remote::new(&bed, [Counted; 4]);
+    bed.key("bob");
+    bed.run(&format!("title protect {ALICE} --key alice.key --delegate bob.key=www")).ok();
+    assert_cost(&remote, 6, "title set OWNER 'www CNAME host-#.example.'");
+    assert_cost(&remote, 8, "title access NAME");
+    assert_cost(&remote, 7, "title access OWNER --remove bob.key --dry-run");
+}
+
+#[test]
 fn a_command_saves_the_height_that_it_observed() {
     let bed = testbed();
     let (remote, cluster) = (Remote::new(&bed, [Near; 4]), Cluster::load(&bed.path("cluster.toml")).unwrap());

@@ -111,7 +111,7 @@ pub fn a_page_on_another_port_gets_nothing(bed: &Testbed, ui: &Ui, user: &mut Us
 }
 
 #[test]
-fn mutated_requests_select_no_file_or_command() {
+fn mutated_requests_are_prepared_or_refused() {
     for task in ["register", "paste", "srv", "txt", "import", "recovery", "delegate", "publish", "remove", "undo"] {
         assert!(torrens::cli::internal::ui_request(&corpus::file("ui_request", task)), "{task}");
     }

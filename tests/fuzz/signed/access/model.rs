@@ -152,7 +152,7 @@ impl Model {
                 self.undelegated.insert(*key, self.version);
                 if self.state.delegates.remove(key) && *ends_grants {
                     let reach: &[&str] =
-                        if scope(*key) == TITLE { &[LOGINS, CHALLENGES, ALIASED, TITLE] } else { &[scope(*key)] };
+                        if scope(*key) == TITLE { &[CHALLENGES, ALIASED, TITLE] } else { &[scope(*key)] };
                     self.state.records.retain(|text| is_ordinary(text) || !reach.contains(&text.0));
                 }
             }

@@ -71,7 +71,9 @@ fn a_stored_directory_loads_unchanged() {
         rows.map(|((_, key), value)| (key.clone(), value.clone())).collect()
     };
     let titles = of_table(Table::Title);
-    assert_eq!(Directory::load(zones, &titles).unwrap(), directory);
+    let mut loaded = Directory::load(zones, &titles).unwrap();
+    loaded.load_access(&of_table(Table::Meta).into_iter().collect()).unwrap();
+    assert_eq!(loaded, directory);
     assert_eq!(of_table(Table::History).len(), 4 + 2, "one entry for each genesis title and operation");
 
     let mut misplaced = titles.clone();

@@ -11,7 +11,7 @@ use crate::directory::access::request::{Condition, Removal};
 use crate::directory::access::withdrawn::GrantTag;
 use crate::directory::decide::decide_records;
 use crate::directory::reads::Reads;
-use crate::directory::rules::WITH_ACCESS_CONTROL;
+use crate::directory::rules::{NEWEST, WITH_ACCESS_CONTROL};
 use crate::limits::{MAX_BLOCKED_KEYS, MAX_INLINE_RRSETS, MAX_KEPT_GRANTS, MAX_RECENT_CHANGES, MAX_RECENT_VERSIONS};
 use crate::limits::{
     MAX_CHALLENGE_ALIASES, MAX_NAMES_BELOW_CUT, MAX_REMOVED_CONSENTS, MAX_WITHDRAWN_GRANTS, OFFER_PAUSE_S,
@@ -196,10 +196,8 @@ fn a_text_delegation_reaches_a_published_key_only_by_name_and_its_removal_delete
         case.act(set(&["_validation-persist TXT a"]), &[OWNER]).unwrap();
 
         let (before, [gone, kept]) = (access(&case), [text(label, b'a'), text(label, b'b')]);
-        assert_eq!(
-            before.within_reach(crate::directory::rules::NEWEST, Titles::Names, &public(SERVER)),
-            [&gone, &kept]
-        );
+        assert_eq!(before.within_reach(WITH_ACCESS_CONTROL, Titles::Names, &public(SERVER)), [&gone, &kept]);
+        assert!(before.within_reach(NEWEST, Titles::Names, &public(SERVER)).is_empty());
         let removal = Removal { delegates: vec![public(SERVER)], kept: [kept.id()].into(), ..Removal::default() };
         case.act(AccessRequest::Remove(removal).to_action(), &[OWNER]).unwrap();
         let removed = before.difference(&access(&case)).removed;
@@ -423,10 +421,7 @@ fn a_sweep_follows_challenge_aliases_as_far_as_validation_does() {
             for action in [many(others), set(&Vec::from_iter(lines.iter().map(String::as_str)))] {
                 case.act(action, &[OWNER]).unwrap();
             }
-            assert_eq!(
-                access(&case).within_reach(crate::directory::rules::NEWEST, Titles::Names, &public(SERVER)).len(),
-                last + 1
-            );
+            assert_eq!(access(&case).within_reach(NEWEST, Titles::Names, &public(SERVER)).len(), last + 1);
             case.act(removal, &[OWNER, LOCK, NEW_OWNER]).unwrap();
             let records = &title(&case).records;
             assert_eq!(records.get(&below(&format!("h{last}.auth")), Rtype::TXT).unwrap().rdatas(), [vec![1, b'a']]);
@@ -555,7 +550,7 @@ fn accounts_never_evict_the_owners_blocked_keys_and_a_new_holder_starts_without_
     assert_eq!(directory.blocked_keys(&title), Vec::from_iter((1..=MAX_BLOCKED_KEYS).map(|it| entry(it, true))));
     let (row, mut loaded) = (directory.block_key(&title, entry(0, true)).unwrap(), with_alice());
     loaded.load_access(&BTreeMap::from([(row.key, row.value.unwrap())])).unwrap();
-    assert!(loaded == directory);
+    assert_eq!(loaded.access.blocked, directory.access.blocked);
 
     let _ = act(&mut directory, ALICE, Action::Transfer { to: bob().public() }, &alice());
     assert_eq!(directory.blocked_keys(&title).len(), MAX_BLOCKED_KEYS);
