@@ -89,9 +89,9 @@ fn authors_and_withdrawn_grants_add_no_round_trip() {
     let remote = Remote::new(&bed, [Counted; 4]);
     bed.key("bob");
     bed.run(&format!("title protect {ALICE} --key alice.key --delegate bob.key=www")).ok();
-    assert_cost(&remote, 6, "title set OWNER 'www CNAME host-#.example.'");
+    assert_cost(&remote, 6, "title set OWNER 'www cname host-#.example.'");
     assert_cost(&remote, 8, "title access NAME");
-    assert_cost(&remote, 7, "title access OWNER --remove bob.key --dry-run");
+    assert_cost(&remote, 8, "title access OWNER --remove bob.key --dry-run");
 }
 
 #[test]

@@ -75,8 +75,9 @@ impl AccessList {
     /// Reads the signers, with every change that a quorum has confirmed.
     pub async fn signers(client: &Client, name: &Name, observer: &'static dyn Observer) -> Result<Self, Error> {
         client.catch_up(name).await?;
-        if let Some(list) = Self::read(client, name, client.active_version().await?, observer).await? {
-            return Ok(list);
+        let (version, list) = tokio::join!(client.active_version(), Self::read(client, name, 0, observer));
+        if let Some(list) = list? {
+            return Ok(Self { version: version?, ..list });
         }
         client.confirm_read(name, None).await?;
         Err(Error::NoSuchTitle(name.clone()))
