@@ -56,6 +56,10 @@ impl Mark {
         self.next_slot = 1 - self.next_slot;
         Ok(())
     }
+
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
 }
 
 fn slot(sequence: u64) -> [u8; SLOT] {

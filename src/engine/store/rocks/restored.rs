@@ -29,6 +29,8 @@ pub(super) fn apply_mark(store: &mut RocksStore) -> Result<(), StoreError> {
     let data = store.home.clone();
     if is_marked(&data)? {
         invalidate_own_record(store)?;
+        // A durability marker that still equals the backup's after a power failure would look like a second restore.
+        store.mark.sync().map_err(|error| io_error(&data, &error))?;
         let removed = fs::remove_file(data.join(FILE)).and_then(|()| sync_directories(&data));
         removed.map_err(|error| io_error(&data, &error))?;
     }
