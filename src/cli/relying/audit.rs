@@ -15,7 +15,7 @@ use crate::cli::support::output::{Exit, Failure, Report, date, readable};
 use crate::cli::support::signals;
 use crate::limits::{MAX_AUDIT_SAMPLE, MAX_RECEIPT};
 use torrens_client::report::receipt::{Receipt, RecordsReceipt};
-use torrens_client::{Cluster, Recovery, input};
+use torrens_client::{Cluster, input};
 use torrens_replica::signed_state::root_to_text;
 use torrens_server::audit::{Auditor, Gap, Options, Pass, Unreachable};
 use torrens_zone::name::Name;
@@ -100,7 +100,7 @@ impl Args {
         let has_passed = Cell::new(false);
         let passes = async {
             loop {
-                let report = report(&auditor.check().await?, auditor.recoveries(), &self.dir);
+                let report = report(&auditor.check().await?, &auditor, &self.dir);
                 if self.once || report.exit == Exit::Faulty {
                     return anyhow::Ok(report);
                 }
@@ -157,7 +157,8 @@ fn progress(bar: ProgressBar) -> Box<dyn Fn(&str) + Sync> {
     })
 }
 
-fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
+fn report(pass: &Pass, auditor: &Auditor, dir: &Path) -> Report {
+    let recoveries = auditor.recoveries();
     let (exit, result) = match () {
         () if !pass.violations.is_empty() => (Exit::Faulty, "violation"),
         () if !pass.unexplained.is_empty() => (Exit::Forging, "unexplained"),
@@ -176,7 +177,7 @@ fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
     }
     pass.unexplained.iter().for_each(|what| line(format!("Unexplained: {what}.")));
     pass.incomplete.iter().for_each(|why| line(format!("Incomplete: {why}.")));
-    pass.gaps.iter().for_each(|gap| line(describe(gap, dir)));
+    pass.gaps.iter().for_each(|gap| line(describe(gap, auditor.unsigned_changes(gap), dir)));
     for file in &pass.unchecked_receipts {
         line(format!(
             "Not checked: {file} is from a part of the log that this run did not execute. A new directory can check it \
@@ -228,7 +229,11 @@ fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
         let evidence = violation.evidence.as_ref().map(|file| dir.join(file));
         json!({ "kind": violation.kind, "statement": violation.statement, "evidence": evidence })
     });
-    let in_dir = |gap: &Gap| Gap { state_before: gap.state_before.as_ref().map(|it| dir.join(it)), ..gap.clone() };
+    let in_dir = |gap: &Gap| {
+        let mut json = json!(Gap { state_before: gap.state_before.as_ref().map(|it| dir.join(it)), ..gap.clone() });
+        json["unsigned_names"] = json!(auditor.unsigned_changes(gap));
+        json
+    };
     let json = json!({
         "result": result,
         "last_good": good,
@@ -244,16 +249,24 @@ fn report(pass: &Pass, recoveries: &[Recovery], dir: &Path) -> Report {
     Report { exit, text, json }
 }
 
-fn describe(gap: &Gap, dir: &Path) -> String {
+fn describe(gap: &Gap, unsigned: Option<&[Name]>, dir: &Path) -> String {
     let Gap { from_height, to_height, operations, changed_titles, changed_names, state_before } = gap;
     let mut text = format!(
         "Gap: heights {} to {to_height} ({operations} operations) were not executed. The titles' histories are consistent, \
-         but their signatures were not checked.",
+         but changes of records were not checked.",
         from_height.saturating_add(1)
     );
     if *changed_titles > 0 {
         let more = if *changed_titles > changed_names.len() { ", ..." } else { "" };
         text += &format!("\n  Titles whose keys changed in it ({changed_titles}): {}{more}", changed_names.join(", "));
+        text += &match unsigned {
+            None => "\n  Their signatures were not checked.".into(),
+            Some([]) => "\n  Their earlier keys signed each change of owner, lock or recovery keys.".into(),
+            Some(names) => {
+                let list = Vec::from_iter(names.iter().map(Name::to_string)).join(", ");
+                format!("\n  Without a chain of signatures from their earlier keys ({}): {list}", names.len())
+            }
+        };
     }
     if let Some(state) = state_before {
         text += &format!("\n  The state before it is in {}", dir.join(state).display());

@@ -1,4 +1,4 @@
-//! `torrens verify`: checks a receipt, timestamp, certificate or auditor's evidence offline.
+//! `torrens verify`: checks a receipt, deed, timestamp, certificate or auditor's evidence offline.
 
 mod evidence;
 mod notarised;
@@ -9,13 +9,15 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 use x509_cert::der::DateTime;
 
-use crate::cli::support::cluster::{CLUSTER_FILE, predecessor_file, trust_file};
+use crate::cli::support::cluster::{CLUSTER_FILE, predecessor_file, public_key, trust_file};
+use crate::cli::support::deeds;
 use crate::cli::support::output::{Failure, Report, date};
 use crate::cli::support::receipt::{KeyAge, offline_client, report_with_records, warn_of_replacement};
 use crate::limits::MAX_RECEIPT;
+use torrens_client::internal::deeds::Deed;
 use torrens_client::receipt::NotShown;
 use torrens_client::receipt::records::verify_any;
-use torrens_client::{Cluster, input};
+use torrens_client::{Cluster, PublicKey, input};
 use torrens_core::text::{decode, pem};
 use torrens_core::time::Timestamp;
 
@@ -29,6 +31,9 @@ state root key was replaced, the old key counts only for the time before that. R
 To get a receipt, add `--receipt FILE` to an operation, run `torrens title prove`, or query any replica:
   curl http://HOST:5304/v1/titles/alice.names.example/receipt
 
+A deed from `torrens title prove --deeds` has the owners' own signatures. With --from, it is verified
+without trusting the replicas. Take that key from its holder, and check the name in the output.
+
 Timestamps and certificates are verified against the cluster file and the CAs that the cluster last
 proved to this user, including replaced ones. After a new root or a revoked issuing CA, run
 `torrens trust refresh` first. Whether a certificate itself is revoked is not checked.
@@ -36,12 +41,13 @@ proved to this user, including replaced ones. After a new root or a revoked issu
 Examples:
   torrens verify alice.receipt --trust demo/trust
   torrens verify alice.receipt --not-transferred 2026-01-01 2026-06-30T12:00:00Z
+  torrens verify alice.deeds --from seller.pub
   torrens verify will.pdf.tsr --data will.pdf
   torrens verify contract.receipt --data contract.pdf
   torrens verify chain.pem
   torrens verify audit/evidence/1-execution.evidence")]
 pub struct Args {
-    /// Receipt, timestamp, PEM certificate chain, or evidence from `torrens audit`
+    /// Receipt, deed, timestamp, PEM certificate chain, or evidence from `torrens audit`
     file: PathBuf,
     /// The document that FILE must cover, from `torrens notarise` or `torrens title notarise`
     #[arg(long, value_name = "FILE", conflicts_with = "not_transferred")]
@@ -55,6 +61,15 @@ pub struct Args {
     /// Also require proof that the owner did not change between two dates or UTC times
     #[arg(long, num_args = 2, value_names = ["FROM", "TO"], value_parser = moment)]
     not_transferred: Option<Vec<Moment>>,
+    /// Require a deed with a chain of signatures from this sole owner; repeat to give a whole set of owners
+    #[arg(long, value_name = "PUBKEY", value_parser = public_key, conflicts_with_all = ["data", "not_transferred"])]
+    from: Vec<PublicKey>,
+    /// Number of those owners that had to sign; required for several
+    #[arg(long, value_name = "N", requires = "from")]
+    threshold: Option<u8>,
+    /// Also count a deed's steps for the cluster in this cluster file; repeat for several
+    #[arg(long, value_name = "FILE")]
+    predecessor: Vec<PathBuf>,
     #[command(flatten)]
     key_age: KeyAge,
 }
@@ -77,12 +92,21 @@ fn moment(text: &str) -> Result<Moment, String> {
 }
 
 impl Args {
+    fn verify_deed(&self, deed: &Deed, cluster: &Cluster) -> Result<Report, Failure> {
+        let mut clusters = vec![cluster.network];
+        for file in &self.predecessor {
+            clusters.push(Cluster::load(file)?.network);
+        }
+        let from = (!self.from.is_empty()).then(|| deeds::key_set(&self.from, self.threshold, "--threshold"));
+        Ok(deeds::report(deed, &clusters, from.transpose()?.as_ref().map(Into::into)).0)
+    }
+
     pub fn run(self) -> Result<Report, Failure> {
         let trusted = trust_file(self.trust.as_deref())?;
         let cluster = Cluster::load(&trusted)?;
         let client = offline_client(cluster.clone(), self.state.as_deref());
         let has_claim = self.data.is_some() || self.not_transferred.is_some();
-        if !has_claim && evidence::is_evidence(&self.file) {
+        if !has_claim && self.from.is_empty() && evidence::is_evidence(&self.file) {
             return evidence::verify(&self.file, &client);
         }
         let bytes = input::read_up_to(&self.file, MAX_RECEIPT as u64)?;
@@ -94,6 +118,17 @@ impl Args {
             return Err(Failure::Usage("to verify a timestamp, name its document with --data".into()));
         }
         let text = input::text(&self.file, bytes)?;
+        match Deed::parse(&text) {
+            Some(_) if has_claim => {
+                return Err(Failure::Usage("--data and --not-transferred need a receipt, not a deed".into()));
+            }
+            Some(Ok(deed)) => return self.verify_deed(&deed, &cluster),
+            Some(Err(error)) => {
+                return Ok(Report::refused("unproven", &format!("{}: damaged deed: {error}", self.file.display())));
+            }
+            None if self.from.is_empty() => {}
+            None => return Err(Failure::Usage("--from needs a deed from `torrens title prove --deeds`".into())),
+        }
         if !has_claim && pem::blocks(&text).any(|block| block.label() == "CERTIFICATE") {
             return signed::certificate(&client, &self.file, &text);
         }

@@ -5,6 +5,7 @@ pub(super) mod access;
 pub(super) mod ca_algorithm;
 pub(super) mod cluster;
 pub(super) mod cluster_source;
+pub(super) mod deeds;
 pub(super) mod durations;
 pub(super) mod edit;
 pub(super) mod environment;

@@ -27,6 +27,7 @@ use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::WITH_QUOTAS;
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::signed::{Endorsement, Naming};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
@@ -152,12 +153,11 @@ impl From<Error> for Failure {
 pub fn draft_report(draft: &Draft, sealed: bool) -> Report {
     let sealed = if sealed { " --sealed" } else { "" };
     let missing = Vec::from_iter(draft.missing().iter().map(PublicKey::to_string));
-    let note = match AccessRequest::from_action(&draft.operation().action) {
-        Some(_) => {
-            "Each signer needs a release that supports protocol version 18: older ones misdescribe this request.\n"
-        }
-        None => "",
-    };
+    let action = &draft.operation().action;
+    let vouches = Naming::from_action(action).is_some() || Endorsement::from_action(action).is_some();
+    let note = vouches.then_some(19).or(AccessRequest::from_action(action).map(|_| 18)).map_or_else(String::new, |version| {
+        format!("Each signer needs a release that supports protocol version {version}: older ones misdescribe this request.\n")
+    });
     let text = format!(
         "{}{note}Not submitted yet. Missing signatures: {}\nSend this command to the next signer:\n  torrens title sign {draft} --key KEY{sealed}\n",
         draft.describe(),

@@ -21,6 +21,12 @@ pub use crate::signing::keyfile::locked::{LOCKED_KEY_LABEL, set_key_unlocker};
 pub use torrens_link::internal::{client_state, durable};
 pub use torrens_state::decision;
 
+/// The signed changes of a title's keys.
+pub mod deeds {
+    pub use crate::relying::deeds::chain::{Caveat, Chain, Finding, InvalidStep, StepKind, is_signed_change};
+    pub use crate::relying::deeds::{Deed, DeedPage, Encoded};
+}
+
 /// DNS queries over TCP, for the auditor.
 pub mod dns {
     pub use crate::relying::dns_query::{connect_and_exchange, exchange_over_tcp, query};
@@ -42,6 +48,7 @@ pub mod owner {
     pub use crate::owning::owner::observer::{Approval, Observer, Signing};
     pub use crate::owning::owner::registration::host_reservation;
     pub use crate::owning::owner::request::Sent;
+    pub use crate::owning::owner::vouching::Endorsed;
     pub use crate::relying::authorities::anchor::TrustAnchor;
 }
 
@@ -59,8 +66,9 @@ pub mod grants {
 pub mod keys {
     pub use crate::connecting::submit::Confirmation;
     pub use crate::relying::keys::choice::Choice;
+    pub use crate::relying::keys::endorsed::{Evidence, SignedKeys};
     pub use crate::relying::keys::file::Key;
-    pub use crate::relying::keys::lookup::LookupError;
+    pub use crate::relying::keys::lookup::{FoundKeys, LookupError};
     pub use crate::relying::keys::pin::Pin;
     pub use crate::relying::keys::record::{Fingerprint, KeyRecord, Purpose, Slot, affects_keys, is_key_rrset};
     pub use crate::relying::keys::ssh::SshKey;

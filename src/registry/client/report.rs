@@ -40,6 +40,7 @@ use torrens_registry::directory::changed_rrsets::ChangedRrsets;
 use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::title::{Event, HistoryEntry, NOBODY, Title};
 use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::signed::{Endorsement, Naming, unmarked};
 pub use torrens_state::vote::Answer;
 use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
@@ -323,6 +324,13 @@ pub(crate) fn describe(event: &Event) -> String {
 
 /// What an operation asks for, for people.
 pub fn asked_for(action: &Action) -> String {
+    if let Some(Endorsement { owner, .. }) = Endorsement::from_action(action) {
+        return format!("to publish and vouch for keys at {owner}");
+    }
+    if let Some(Naming::Declaration { .. }) = Naming::from_action(action) {
+        return "to declare its keys".into();
+    }
+    let action = &*unmarked(action);
     if let Some(request) = AccessRequest::from_action(action) {
         return access_asked_for(&request);
     }

@@ -41,6 +41,12 @@ pub mod access {
     pub use crate::directory::access::withdrawn::GrantTag;
 }
 
+/// What signed pins and deeds verify.
+pub mod signed {
+    pub use crate::directory::access::endorsements::StoredEndorsement;
+    pub use crate::directory::signed_forms::{Endorsement, Naming, Parties, Quorum, Step, authentic, unmarked};
+}
+
 /// The host names, NS records and CRL URLs that follow the member list.
 pub mod member_names {
     pub use crate::directory::member_hosts::{Endpoint, Host, MEMBER_HOSTS_ROW, MemberHosts, RecordEdits, Role};

@@ -161,10 +161,13 @@ pub const MAX_RECENT_VERSIONS: usize = 8;
 /// Unstable: withdrawn grants that a title remembers.
 #[doc(hidden)]
 pub const MAX_WITHDRAWN_GRANTS: usize = 2048;
+/// Unstable: bytes of the owners' signed publications at one name. About 700 login keys that were signed one by one.
+#[doc(hidden)]
+pub const MAX_ENDORSEMENT_BYTES_PER_NAME: usize = 256 * 1024;
 /// Unstable: added grants that one history entry identifies.
 #[doc(hidden)]
 pub const MAX_GRANTS_PER_ENTRY: usize = 32;
-/// Unstable: history entries whose details share a page of the state tree.
+/// Unstable: the details of this many history entries, or this many steps of a deed, share a page of the state tree.
 #[doc(hidden)]
 pub const DETAILS_PAGE: u64 = 64;
 /// Removed ACME consents that a title remembers, and the bytes of RDATA that each can have.

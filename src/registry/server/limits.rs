@@ -446,5 +446,5 @@ pub const MAX_DISCARDED_TITLES: usize = 50;
 /// Serial numbers in the list of a title's revocations that do not fit into their CRL.
 pub(crate) const MAX_UNLISTED_SHOWN: usize = 4096;
 
-/// Stored bytes of history after which a reply with typed entries ends: about 600 ordinary entries.
+/// Stored bytes after which a reply with typed entries, deeds or endorsements ends: about 600 ordinary entries.
 pub(crate) const MAX_EVENT_PAGE_BYTES: usize = 64 * 1024;

@@ -2,6 +2,7 @@
 
 use crate::cli::owners::key::published::Inventory;
 use crate::cli::support::access::{ChangeReport, DryRun};
+use crate::cli::support::deeds;
 use crate::cli::support::edit::{self, EditError};
 use crate::cli::support::operation::{Done, OwnerArgs, Session};
 use crate::cli::support::output::{Exit, Failure, Report};
@@ -10,6 +11,9 @@ use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
 use torrens_registry::directory::claim::ClaimCode;
 
+const UNSIGNED: &str =
+    "Your signed pin admits one only if you sign it with `torrens key publish`, from its holder's file.\n";
+
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Accepting revokes the previous owner's certificates for the name. If you keep them, anyone who has
@@ -17,6 +21,8 @@ their private keys can impersonate the name until they expire.
 
 ACME authorizations and challenge records are deleted. All other records stay, including the SSH,
 signing and TLS keys that the previous owner published. The command lists those keys.
+
+The command warns if no chain of signatures in the name's deed leads to the seller.
 
 Examples:
   torrens title accept alice.names.example. --key bob.key --clear-keys
@@ -48,9 +54,17 @@ impl Args {
             Signer::Passkey(key) => format!("{} (the identifier of your passkey)", key.public()),
         };
         let claim = self.code.as_ref().map(|code| find(code, "claim code", ClaimCode::parse)).transpose()?;
-        let request = owner.api().accept(claim, self.keep_certificates).await;
+        let api = owner.api();
+        let (request, has_chain) = tokio::join!(api.accept(claim, self.keep_certificates), has_chain(&owner));
+        if request.is_ok() && !has_chain {
+            let name = &owner.name;
+            tracing::warn!(
+                "no chain of signatures was found for the current owners of {name} Only the cluster says that they hold it. \
+                 For details, run `torrens title prove {name} --deeds --out FILE`"
+            );
+        }
         let (done, mut change) = self.preview.submit(&owner, request).await?;
-        Ok(match done {
+        let mut report = match done {
             Done::Told(report) if self.clear_keys && self.preview.dry_run && report.exit == Exit::Accepted => {
                 change.remove_published_keys();
                 change.dry_run()
@@ -85,7 +99,9 @@ impl Args {
                 report.text += &keys;
                 report
             }
-        })
+        };
+        report.json["seller_has_chain"] = has_chain.into();
+        Ok(report)
     }
 
     /// Lists or clears the previous owner's keys. They are read after the transfer, when that owner can add no more.
@@ -99,8 +115,11 @@ impl Args {
                 report.text += &format!("Withdrew the previous owner's keys:\n{}", keys.text());
             }
             (false, false) => {
-                report.text +=
-                    &format!("The previous owner's keys are still published:\n{}{}", keys.text(), self.advice());
+                report.text += &format!(
+                    "The previous owner's keys are still published:\n{}{UNSIGNED}{}",
+                    keys.text(),
+                    self.advice()
+                );
             }
         }
         report.json["keys_cleared"] = self.clear_keys.into();
@@ -127,4 +146,9 @@ impl Args {
         let name = shell_word(&self.owner.name.to_string());
         format!("To withdraw them:\n  torrens key withdraw {name} --all --subdomains{}\n", self.owner.repeated())
     }
+}
+
+/// Whether the deed is valid, and its last chain leads to the owners before the transfer.
+async fn has_chain(Session { client, name, .. }: &Session) -> bool {
+    matches!(client.deed(name, 0).await, Ok(Some(deed)) if deeds::report(&deed, &[client.anchor().network], None).1)
 }

@@ -6,6 +6,7 @@ mod add;
 pub(crate) mod alerts;
 mod allow_acme;
 mod check;
+mod declare;
 pub(super) mod export;
 mod hand_over;
 mod history;
@@ -56,6 +57,8 @@ pub enum Command {
     Protect(Box<protect::Args>),
     /// Replace a name's owner key, or recover the name after a loss or theft
     Rekey(Box<rekey::Args>),
+    /// Sign a name's current keys, so that its deed has a chain from them
+    Declare(Box<declare::Args>),
     /// Cancel a transfer offer or a pending change, or void drafts
     Cancel(pending::CancelArgs),
     /// Apply a pending change after its delay
@@ -78,7 +81,7 @@ pub enum Command {
     History(history::Args),
     /// Report pending requests and changes, for one name or all of a key's names
     Watch(watch::Args),
-    /// Get a receipt that proves a name's owner or an operation's outcome
+    /// Get a receipt that proves a name's owner or an operation's outcome, or a name's deed
     Prove(prove::Args),
     /// Check a name in a successor cluster against a receipt from the old cluster
     Check(check::Args),
@@ -99,6 +102,7 @@ impl Command {
             Self::Access(args) => args.run().await,
             Self::Protect(args) => args.run().await,
             Self::Rekey(args) => args.run().await,
+            Self::Declare(args) => args.run().await,
             Self::Cancel(args) => args.run().await,
             Self::Complete(args) => args.run().await,
             Self::Renew(args) => args.run().await,

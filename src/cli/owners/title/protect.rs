@@ -9,6 +9,7 @@ use crate::cli::support::output::{Failure, Report};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
+use torrens_registry::internal::signed::{Parties, Quorum};
 use torrens_zone::master::parse_seconds;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::{Prefix, Titles, parse_owner};
@@ -125,14 +126,15 @@ impl Args {
             Ok(protection) => protection,
             Err(what) => return Ok(Report::refused("bad-protection", &what)),
         };
-        let mut warnings = warn_of_pins(&owner.name, &before.owners, &protection.owners);
+        let mut warnings = warn_of_pins(&owner, &before.owners, &protection.owners).await;
         warnings.extend(warn_of_threshold("owner", "--threshold", &before.owners, &protection.owners));
         warnings.extend(warn_of_coowner(&before.owners, &protection));
         if let (Some(before), Some(after)) = (&before.recovery, &protection.recovery) {
             warnings.extend(warn_of_threshold("recovery", "--recovery-threshold", before, after));
         }
         let action = self.keep.action(Action::Protect { protection: Box::new(protection) }, list.version);
-        let (done, change) = self.preview.run_on(&owner, list, action).await?;
+        let request = owner.api().naming(self.settings.named(before)).request_on(list, action).await;
+        let (done, change) = self.preview.submit(&owner, Ok(request)).await?;
         let mut report = match done {
             Done::Told(report) => report,
             Done::Accepted(accepted) => {
@@ -156,6 +158,16 @@ impl Settings {
 
     pub fn adding_recovery(key: PublicKey, period: Option<&str>) -> Result<Self, String> {
         Ok(Self { new_recovery: Some(key), delay: period.map(delay).transpose()?, ..Self::default() })
+    }
+
+    /// The keys and thresholds that the user gave, as opposed to those copied from `before`.
+    fn named(&self, before: &Protection) -> Parties {
+        let given = |threshold, keys: &[PublicKey]| Quorum::new(if keys.is_empty() { 0 } else { threshold }, keys);
+        let recovery = match self.new_recovery {
+            Some(key) => Quorum::new(before.recovery.is_none().into(), &[key]),
+            None => given(self.recovery_needed, &self.recovery),
+        };
+        Parties([given(self.needed, &self.owners), given(1, self.lock.as_slice()), recovery])
     }
 
     fn change(&self, before: Protection, title: &Name) -> Result<Protection, String> {

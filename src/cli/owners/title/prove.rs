@@ -1,14 +1,16 @@
 //! `torrens title prove`
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::cli::support::cluster::{ClusterArgs, title_name};
+use crate::cli::support::deeds;
 use crate::cli::support::operation::missing_title;
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::receipt;
 use crate::cli::support::replacement::Replacement;
 use crate::limits::MAX_RECEIPT_NAMES;
+use torrens_client::Client;
 use torrens_client::receipt::check_name;
 use torrens_client::report::receipt::Subject;
 use torrens_core::crypto::digest::Digest;
@@ -32,6 +34,7 @@ Examples:
   torrens title prove alice.names.example --out alice.receipt
   torrens title prove alice.names.example --history --out alice.receipt
   torrens title prove alice.names.example --at www --at @ --out alice.receipt
+  torrens title prove alice.names.example --deeds --out alice.deeds
   torrens verify alice.receipt")]
 pub struct Args {
     /// Domain name; the trailing dot is optional
@@ -40,6 +43,9 @@ pub struct Args {
     /// Include the name's complete history
     #[arg(long, requires = "name")]
     history: bool,
+    /// Write the name's deed instead: the owners' own signatures on each change of its keys
+    #[arg(long, requires = "name", conflicts_with_all = ["at", "history", "operation"])]
+    deeds: bool,
     /// Prove the records at this name, which is relative to the title unless it ends with a dot; repeatable
     #[arg(long, value_name = "NAME", requires = "name", conflicts_with_all = ["history", "operation"])]
     at: Vec<String>,
@@ -74,6 +80,9 @@ fn selected(at: &[String], title: &Name) -> Result<BTreeSet<Name>, Failure> {
 impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let client = self.cluster.client()?;
+        if let Some(name) = self.name.as_ref().filter(|_| self.deeds) {
+            return write_deed(&client, name, &self.out).await;
+        }
         let subject = match (self.name, self.operation) {
             (Some(name), _) if self.history => Subject::History(name),
             (Some(name), _) => Subject::Title(name),
@@ -110,4 +119,22 @@ impl Args {
         report.json["receipt"] = out.to_string().into();
         Ok(report)
     }
+}
+
+async fn write_deed(client: &Client, name: &Name, out: &Path) -> Result<Report, Failure> {
+    let file = Replacement::open(out)?;
+    client.catch_up(name).await?;
+    let Some(deed) = client.deed(name, 0).await? else {
+        return match client.title_at(name, &[]).await?.body {
+            Some(_) => Err(Failure::Usage("these replicas keep no deeds: ask the operators to upgrade them".into())),
+            None => missing_title(client, name).await,
+        };
+    };
+    file.finish(&format!("{:#}\n", serde_json::json!(deed)))?;
+    let ((mut report, _), out) = (deeds::report(&deed, &[client.anchor().network], None), out.display());
+    report.text += &format!(
+        "Wrote the deed to {out}. To verify it from a key that you trust:\n  torrens verify {out} --from PUBKEY\n"
+    );
+    report.json["deed"] = out.to_string().into();
+    Ok(report)
 }

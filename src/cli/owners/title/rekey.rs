@@ -14,6 +14,7 @@ use torrens_client::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::protection::{KeySet, Protection};
+use torrens_registry::internal::signed::{Parties, Quorum};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -75,12 +76,14 @@ impl Args {
             Ok(protection) => protection,
             Err(error) => return refusal(&owner.client, error).await,
         };
-        let warnings = warn_of_pins(&owner.name, &list.protection.owners, &protection.owners);
+        let warnings = warn_of_pins(&owner, &list.protection.owners, &protection.owners).await;
+        // With --replace, the threshold is copied from the replicas.
+        let api = owner.api().naming(Parties::owned_by(Quorum::new(self.replace.is_none().into(), &[public])));
         let outcome = if self.stolen {
-            Box::pin(self.sweep.run(&owner, owner.api().rescue(list, protection)?, self.preview)).await?
+            Box::pin(self.sweep.run(&owner, api.rescue(list, protection)?, self.preview)).await?
         } else {
             let action = self.certificates.action(Action::Protect { protection: Box::new(protection) }, list.version);
-            self.preview.run_on(&owner, list, action).await?
+            self.preview.submit(&owner, Ok(api.request_on(list, action).await)).await?
         };
         let mut report = match outcome {
             (Done::Told(report), _) => report,

@@ -107,7 +107,7 @@ impl Args {
 pub struct Mode {
     /// Print what would be removed and added, and change nothing
     #[arg(long)]
-    dry_run: bool,
+    pub dry_run: bool,
     /// Refuse unless the change is still the one for which --dry-run printed this fingerprint
     #[arg(long, value_name = "FINGERPRINT", conflicts_with = "dry_run")]
     pub only_if: Option<String>,

@@ -29,12 +29,16 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::decide::check_network;
 use torrens_registry::directory::operation::{Action, Operation};
 use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::signed::{Endorsement, unmarked};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The first signer lists the other signers with --cosigner and sends them the printed operation. Each
 signer reviews the operation, confirms it and passes on the new output. The last signer submits it.
 All signatures must be collected within 50 minutes. `torrens title cancel --drafts` voids a draft.
+
+Your signature vouches for the keys that are published, or listed under `Vouch for`. Check them with
+their holders.
 
 For a certificate, compare the hash of the TLS key with the one that its holder gets from
 `openssl pkey -in tls.key -pubout -outform DER | sha256sum`.
@@ -76,7 +80,11 @@ impl Args {
         let description = draft.describe();
         let Operation { title, action, sequence, .. } = &draft.operation().clone();
         let changes = match action {
-            Action::Set { changes } if AccessRequest::from_action(action).is_none() => changes.as_slice(),
+            Action::Set { changes }
+                if AccessRequest::from_action(action).is_none() && Endorsement::from_action(action).is_none() =>
+            {
+                changes.as_slice()
+            }
             _ => &[],
         };
         if self.preview.dry_run {
@@ -176,7 +184,7 @@ impl Args {
             Err(missing) => return Ok(Err(missing)),
         };
         if *sequence <= list.title.sequence
-            && matches!(action, Action::Protect { .. } | Action::ProtectWithCertificates { .. })
+            && matches!(*unmarked(action), Action::Protect { .. } | Action::ProtectWithCertificates { .. })
         {
             tracing::warn!(
                 "{title} has changed since this draft was made, so the resulting delegations can differ from it"

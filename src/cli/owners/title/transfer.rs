@@ -7,11 +7,12 @@ use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::prompt::{confirm_signing, declined, is_interactive};
 use torrens_client::internal::describe;
 use torrens_core::crypto::ed25519::PublicKey;
+use torrens_registry::directory::operation::Action;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 A name stands for the key that owns it now, and must have a single owner. The command shows that key
-and, at a terminal, asks before it signs.
+and, at a terminal, asks before it signs. The deed proves only a transfer to a key that you give.
 
 Examples:
   torrens title transfer alice.names.example. --key alice.key --to bob.names.example.
@@ -34,7 +35,14 @@ impl Args {
     pub async fn run(self) -> Result<Report, Failure> {
         let owner = self.owner.open()?;
         let to = self.to.resolve(&owner.client).await?;
-        let mut request = owner.api().transfer(to).await;
+        let mut request = if let Recipient::OwnerOf(_) = self.to {
+            tracing::warn!(
+                "the cluster supplied the recipient's key, so the deed will not prove this transfer: for that, use --to PUBKEY"
+            );
+            owner.api().request(Action::Transfer { to }).await
+        } else {
+            owner.api().transfer(to).await
+        };
         if let (Recipient::OwnerOf(name), Ok(request), false) = (&self.to, &mut request, self.preview.dry_run) {
             eprintln!("{name} belongs to {to}");
             if !self.yes && is_interactive() && !confirm_signing(&describe(request.prepare().await?, &owner.signers()))?

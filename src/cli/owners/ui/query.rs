@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::commands::{Commands, Key};
 use super::{labels, losses};
 use crate::cli::owners::cert;
+use crate::cli::owners::key::published::Inventory;
 use crate::cli::owners::title::access::overview::Overview;
 use crate::cli::owners::title::alerts::Viewer;
 use crate::cli::owners::title::list::{self, Entry};
@@ -17,6 +18,7 @@ use crate::cli::support::cluster::title_name;
 use crate::cli::support::operation::{local_time, protection_of};
 use crate::cli::support::output::{Failure, Report};
 use crate::limits::MAX_HISTORY_ENTRIES;
+use torrens_client::Client;
 use torrens_client::internal::grants::rules;
 use torrens_client::internal::public_key::checksummed;
 use torrens_client::internal::{Role, TitleSummary};
@@ -80,10 +82,19 @@ impl Query {
                 show::Args { name: parse(&name)?, at: Vec::new(), summary: false, cluster }.run().await
             }
             Self::Export { name } => export::Args { name: parse(&name)?, cluster }.run().await,
-            Self::Access { name } => Overview::report(&cluster.client()?, &parse(&name)?).await,
+            Self::Access { name } => access(&cluster.client()?, &parse(&name)?).await,
             Self::Certificates { name } => cert::list::Args { name: parse(&name)?, cluster }.run().await,
         }
     }
+}
+
+/// The access list, with the owner name and fingerprint of each signed key.
+async fn access(client: &Client, name: &Name) -> Result<Report, Failure> {
+    let (mut report, Inventory(signed)) =
+        tokio::try_join!(Overview::report(client, name), Inventory::signed(client, name))?;
+    let ids = signed.iter().filter_map(|key| Some(format!("{} {}", key.slot.owner, key.fingerprint()?)));
+    report.json["signed"] = ids.collect();
+    Ok(report)
 }
 
 /// The entries of `title list`, and the names that the key has lost.

@@ -14,6 +14,7 @@ use crate::cli::support::output::{Failure, Report, readable};
 use crate::cli::support::review::{Reviewer, Subject};
 use crate::limits::OPERATION_VALIDITY_MS;
 use torrens_client::internal::Description;
+use torrens_client::report::lines;
 
 #[expect(clippy::large_enum_variant, reason = "a task has one, and runs it at once")]
 pub(super) enum Work {
@@ -72,7 +73,7 @@ impl Source {
             Self::File { text, prune, access } => {
                 Input::from_zone_file(&owner, &text, Path::new(""), prune, access).await?
             }
-            Self::Keys(keys) => return keys.open(args).await,
+            Self::Keys(keys) => return keys.open(args).await.map(|(owner, input, _)| (owner, input)),
             Self::Undo { by_anyone: true } => undo::prepare(&owner, Target::Latest, true).await?,
             Self::Undo { by_anyone: false } => undo::prepare(&owner, Target::Mine, false).await?,
         };
@@ -91,9 +92,12 @@ fn blame(mut report: Report, field: &str) -> Report {
 
 /// The user approves an edit's effect, because its operations do not say which records they replace, and there can be
 /// many of them. Each gets its sequence number and deadline when it is signed.
-async fn review(owner: &Session, preview: &Preview, reviewer: &Reviewer) -> Result<(), Failure> {
+async fn review(owner: &Session, input: &Input, preview: &Preview, reviewer: &Reviewer) -> Result<(), Failure> {
     let labels = ["Signers"].into_iter().chain(std::iter::repeat(""));
     let mut fields: Vec<_> = labels.zip(owner.signers().iter().map(ToString::to_string)).collect();
+    fields.extend(
+        input.endorsement().into_iter().flat_map(|it| lines(&it.owner, &it.keys)).map(|line| ("Vouch for", line)),
+    );
     let minutes = OPERATION_VALIDITY_MS / 60_000;
     fields.push(("Submit before", format!("Set at signing: {minutes} minutes after each operation is prepared")));
     fields.push(("Zone", owner.zone().await?.to_string()));
@@ -110,8 +114,8 @@ async fn preview_and_apply(args: &OwnerArgs, source: Source, reviewer: &Reviewer
     let is_file = matches!(source, Source::File { .. });
     let (owner, input) = source.open(args).await?;
     let preview = edit::plan(&owner, &input).await?;
-    if !preview.diff.is_empty() {
-        review(&owner, &preview, reviewer).await?;
+    if !preview.diff.is_empty() || input.endorsement().is_some() {
+        review(&owner, &input, &preview, reviewer).await?;
     } else if is_file {
         // Applying a file can sign an operation even if no record changes.
         return Ok(preview.report());

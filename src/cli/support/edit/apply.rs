@@ -25,6 +25,7 @@ use torrens_client::report::TitleReport;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::rules::WITH_ACCESS_HISTORY;
 use torrens_registry::internal::access::GrantTag;
+use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
@@ -178,6 +179,10 @@ impl Editor for Run<'_> {
 
     fn scope(&self) -> Option<Vec<Place>> {
         self.input.prune.is_none().then(|| self.input.edit.places().collect())
+    }
+
+    fn endorsement(&self) -> Option<&Endorsement> {
+        self.input.edit.endorsement()
     }
 
     async fn prepare(&mut self) -> Result<(), EditError> {

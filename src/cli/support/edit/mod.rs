@@ -46,6 +46,7 @@ use torrens_core::codec;
 use torrens_core::crypto::digest::hash;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::internal::Location;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
@@ -102,6 +103,10 @@ impl Input {
     pub fn warn(mut self, warnings: Vec<Notice>) -> Self {
         self.warnings.extend(warnings);
         self
+    }
+
+    pub fn endorsement(&self) -> Option<&Endorsement> {
+        self.edit.endorsement()
     }
 
     fn intent(&self) -> Intent {

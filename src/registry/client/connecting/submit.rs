@@ -35,6 +35,7 @@ use torrens_registry::directory::quota::change::SignedChange;
 use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::terms::change::ApprovedTerms;
 use torrens_registry::internal::access::AccessRequest;
+use torrens_registry::internal::signed::unmarked;
 use torrens_registry::protocol::envelope;
 use torrens_registry::protocol::rank::{rank, turn_of};
 use torrens_registry::protocol::refusal::GROWS_TOO_FAST;
@@ -106,7 +107,7 @@ pub enum Confirmation {
 impl Confirmation {
     /// A quorum for every action that can change a published key or a pin.
     pub fn of(action: &Action) -> Self {
-        match action {
+        match &*unmarked(action) {
             _ if AccessRequest::from_action(action).is_some() => Self::Quorum,
             Action::Set { changes } => Self::of_changes(changes),
             Action::Release | Action::Accept | Action::AcceptWithCertificates => Self::Quorum,

@@ -35,6 +35,7 @@ use crate::{Agreed, Client, Confirmed, NotConfirmed, Refused};
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
+use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::name::Name;
 
 /// The result of a successful edit.
@@ -136,6 +137,10 @@ impl Editor for Direct<'_> {
 
     fn scope(&self) -> Option<Vec<records::Place>> {
         Some(self.edit.places().collect())
+    }
+
+    fn endorsement(&self) -> Option<&Endorsement> {
+        self.edit.endorsement()
     }
 
     async fn prepare(&mut self) -> Result<(), EditError> {

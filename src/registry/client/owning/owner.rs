@@ -24,6 +24,7 @@ mod draft;
 pub(crate) mod observer;
 pub(crate) mod registration;
 pub(crate) mod request;
+pub(crate) mod vouching;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -49,6 +50,7 @@ pub use torrens_registry::directory::invitation::InvitationCode;
 use torrens_registry::directory::operation::Action;
 pub use torrens_registry::directory::operation::Side;
 use torrens_registry::directory::protection::{Party, Protection};
+use torrens_registry::internal::signed::{Parties, Quorum};
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 
@@ -63,6 +65,7 @@ pub struct Owner<'a> {
     invitation: Option<Arc<Signer>>,
     cosigners: Vec<PublicKey>,
     sealed: Option<bool>,
+    named: Parties,
     observer: &'static dyn Observer,
 }
 
@@ -70,7 +73,17 @@ impl Client {
     /// Acts on `title` with the signatures of all `keys`.
     pub fn owner<'a>(&'a self, title: &Name, keys: &[&'a Signer]) -> Owner<'a> {
         let (name, keys, cosigners) = (title.clone(), keys.to_vec(), Vec::new());
-        Owner { client: self, name, keys, claim: None, invitation: None, cosigners, sealed: None, observer: &() }
+        Owner {
+            client: self,
+            name,
+            keys,
+            claim: None,
+            invitation: None,
+            cosigners,
+            sealed: None,
+            named: Parties::default(),
+            observer: &(),
+        }
     }
 }
 
@@ -95,8 +108,9 @@ impl<'a> Owner<'a> {
     }
 
     /// Offers the title to another key. It changes hands when that key [accepts](Self::accept).
+    /// The deed records `to` as the signers' own choice, so get it from the recipient, not from the replicas.
     pub async fn transfer(&self, to: PublicKey) -> Result<Request<'a>, Error> {
-        self.request(Action::Transfer { to }).await
+        self.clone().naming(Parties::owned_by(Quorum::new(1, &[to]))).request(Action::Transfer { to }).await
     }
 
     /// Accepts a title that is offered to the only key, or to a registry's claim code. The previous owner's published keys
@@ -125,6 +139,8 @@ impl<'a> Owner<'a> {
 
     /// Publishes the contents of an SSH `.pub` file, or a TLS certificate or public key, for a host in the title.
     /// `port` applies only to TLS, and defaults to 443. [`Self::remove_access`] withdraws a key.
+    ///
+    /// Owners thereby vouch for the key to [signed pins](crate::Pin::signed), so never pass the result of a lookup.
     pub async fn publish_key(
         &self,
         host: &Name,
@@ -136,7 +152,8 @@ impl<'a> Owner<'a> {
         let choice =
             Choice::new(Path::new("the key"), key, &slot).map_err(|error| Error::Invalid(error.to_string()))?;
         choice.doubt.iter().for_each(|doubt| tracing::warn!("{doubt}"));
-        self.edit(slot.publish(Edit::default(), &choice.keys).map_err(|why| Error::Invalid(why.into()))?).await
+        let edit = slot.publish(Edit::default(), &choice.keys).map_err(|why| Error::Invalid(why.into()))?;
+        self.edit(self.endorse(edit).await?.edit).await
     }
 
     /// Unstable: for an interactive program.

@@ -10,6 +10,7 @@
 //! These keys grant access, so both a lookup and a change that can remove one need a quorum.
 
 pub(crate) mod choice;
+pub(crate) mod endorsed;
 pub(crate) mod file;
 pub(crate) mod lookup;
 pub(crate) mod pin;

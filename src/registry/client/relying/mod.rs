@@ -2,6 +2,7 @@
 
 pub mod authorities;
 pub mod check;
+pub(crate) mod deeds;
 pub(crate) mod dns_query;
 pub(crate) mod keys;
 pub mod receipt;

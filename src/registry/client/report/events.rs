@@ -114,6 +114,10 @@ pub enum AccessEvent {
     KeysUnblocked,
     RequestCompleted,
     RecordsRemoved,
+    KeysDeclared,
+    KeysEndorsed {
+        count: u64,
+    },
     #[serde(other)]
     Unknown,
 }
@@ -235,6 +239,8 @@ impl From<Fact> for AccessEvent {
             Fact::KeysUnblocked => Self::KeysUnblocked,
             Fact::RequestCompleted => Self::RequestCompleted,
             Fact::Records(_) => Self::RecordsRemoved,
+            Fact::KeysDeclared => Self::KeysDeclared,
+            Fact::KeysEndorsed(count) => Self::KeysEndorsed { count },
         }
     }
 }
@@ -269,6 +275,8 @@ impl fmt::Display for AccessEvent {
             Self::KeysUnblocked => f.write_str("TLS key unblocked"),
             Self::RequestCompleted => f.write_str("pending request applied"),
             Self::RecordsRemoved => f.write_str("records removed"),
+            Self::KeysDeclared => f.write_str("keys declared"),
+            Self::KeysEndorsed { count } => write!(f, "{} signed", counted(*count, "key")),
             Self::Unknown => f.write_str("a change that this release does not know"),
         }
     }

@@ -116,7 +116,7 @@ impl From<&KeySet> for Keys {
 }
 
 impl Keys {
-    fn meant(&self) -> Option<KeySet> {
+    pub(crate) fn meant(&self) -> Option<KeySet> {
         let keys = self.keys.iter().map(|key| PublicKey::parse(key)).collect::<Option<_>>()?;
         KeySet::new(self.needed, keys).ok()
     }

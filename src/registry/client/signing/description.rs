@@ -18,11 +18,12 @@ use torrens_registry::directory::invitation::Invitation;
 use torrens_registry::directory::operation::{Action, Operation, Pass, RecordChange, Side};
 use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
 use torrens_registry::internal::access::{AccessRequest, Condition, GrantId, Record, Removal};
+use torrens_registry::internal::signed::{Endorsement, Naming, unmarked};
 use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
 use torrens_zone::prefix::Prefix;
 use torrens_zone::rdata::{rdata_to_generic_text, rdata_to_text};
-use torrens_zone::rrset::Rtype;
+use torrens_zone::rrset::{Rrset, Rtype};
 
 /// Describes everything that a signature on `operation.digest_to_sign(signers)` authorizes.
 ///
@@ -71,14 +72,15 @@ impl fmt::Display for Description {
 
 impl Description {
     pub fn of(operation: &Operation, signers: &[PublicKey]) -> Self {
-        let Operation { network, zone, title, sequence, previous, valid_until, action } = operation;
+        let Operation { network, zone, title, sequence, previous, valid_until, action: signed } = operation;
+        let action = &*unmarked(signed);
         let request = AccessRequest::from_action(action);
         let summary = match (&request, action) {
             (Some(AccessRequest::Stolen { .. }), _) => "to set its keys and end all access that is not kept".into(),
             (None, Action::Protect { .. } | Action::ProtectWithCertificates { .. }) => {
                 "to set its keys and protection".into()
             }
-            _ => asked_for(action),
+            _ => asked_for(signed),
         };
         let mut text = Self { summary: format!("{title}: {summary}"), fields: Vec::new() };
         if let Some(prefix) = Prefix::of_title(title) {
@@ -87,9 +89,15 @@ impl Description {
         if let Some(owner) = new_owner(action, signers) {
             text.field("New owner", owner);
         }
-        match &request {
-            Some(request) => text.access_request(request),
-            None => text.action(action),
+        match (&request, Endorsement::from_action(action)) {
+            (Some(request), _) => text.access_request(request),
+            (_, Some(endorsement)) => endorsement.additions().for_each(|(name, rrset)| text.addition(name, rrset)),
+            _ => text.action(action),
+        }
+        let named = Naming::from_action(signed).map(|it| it.named()).unwrap_or_default();
+        for (role, party) in ["owners", "lock", "recovery"].into_iter().zip(named.0) {
+            let threshold = (party.threshold > 0).then(|| format!("{role}: threshold {}", party.threshold));
+            text.list("Vouch for", party.keys.iter().map(|key| format!("{role}: {key}")).chain(threshold));
         }
         text.list("Signers", signers);
         text.field("Submit before", exact_time(*valid_until));
@@ -172,14 +180,7 @@ impl Description {
                     self.field("Clear RRset", format_args!("{name} {rtype}, including what delegates add meanwhile"));
                     self.list("Except", retained.iter().map(|rdata| exact_rdata(*rtype, rdata)));
                 }
-                for (name, rrset) in added {
-                    let values = rrset.rdatas().iter().map(|rdata| exact_rdata(rrset.rtype, rdata));
-                    let values = values.chain(rrset.rdatas().is_empty().then(|| "(only the TTL)".into()));
-                    self.list(
-                        "Add record",
-                        values.map(|value| format!("{name} {} {} {value}", rrset.ttl, rrset.rtype)),
-                    );
-                }
+                added.iter().for_each(|(name, rrset)| self.addition(name, rrset));
                 let ttls = replaced_ttls
                     .iter()
                     .filter(|it| !it.0.is_root())
@@ -203,6 +204,12 @@ impl Description {
                 self.kept(kept);
             }
         }
+    }
+
+    fn addition(&mut self, name: &Name, rrset: &Rrset) {
+        let values = rrset.rdatas().iter().map(|rdata| exact_rdata(rrset.rtype, rdata));
+        let values = values.chain(rrset.rdatas().is_empty().then(|| "(only the TTL)".into()));
+        self.list("Add record", values.map(|value| format!("{name} {} {} {value}", rrset.ttl, rrset.rtype)));
     }
 
     fn kept(&mut self, ids: &BTreeSet<GrantId>) {

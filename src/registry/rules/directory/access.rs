@@ -11,13 +11,16 @@
 //! | `consents` | removed ACME consents |
 //! | `withdrawn` | grants that were ended on purpose |
 //! | `details` | who changed which access, for the history |
+//! | `deeds`, `endorsements` | the signed operations that replicas keep |
 //! | `store` | how that state is stored |
 
 pub(crate) mod alias_targets;
 pub(crate) mod blocked;
 pub(crate) mod challenges;
 pub(super) mod consents;
+pub(super) mod deeds;
 pub(crate) mod details;
+pub(crate) mod endorsements;
 pub(crate) mod grant;
 pub(super) mod recent;
 pub(crate) mod request;

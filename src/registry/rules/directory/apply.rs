@@ -22,7 +22,7 @@ use torrens_zone::rrset::Rrset;
 /// What an accepted operation does. Made by [`decide`](super::decide::decide) only, for the state it was shown.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Change {
-    title: Title,
+    pub(super) title: Title,
     entry: HistoryEntry,
     certificate: Option<CertificateRequest>,
     revocation: Option<Revocation>,
@@ -34,8 +34,8 @@ pub struct Change {
     /// Whether the names below removed delegations are published in steps, if they are many.
     in_steps: bool,
     /// The title's history allowances, if they change.
-    allowances: Option<Allowances>,
-    access: AccessChange,
+    pub(super) allowances: Option<Allowances>,
+    pub(super) access: AccessChange,
 }
 
 /// What an operation revokes of a title's certificates.
@@ -179,7 +179,11 @@ impl Directory {
         rows.extend(allowances.map(|allowances| self.put_allowances(&title.name, allowances)));
         let (zone, name) = (title.zone.clone(), title.name.clone());
         self.record_details((&title, &entry, &edited), &mut access, &mut rows);
+        if let Some(step) = &access.step {
+            self.append_step(&name, step, &mut rows);
+        }
         self.access.apply(&name, access, &mut rows);
+        self.access.endorsements.prune(&title, &edited, &mut rows);
         let dirty = match in_steps.then(|| self.first_of_large_cuts(&title, &edited)).flatten() {
             Some(cut) => self.replace_in_steps(title, &edited, cut, &mut rows),
             None => self.replace(title, &edited, &mut rows),

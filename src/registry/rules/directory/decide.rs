@@ -17,6 +17,7 @@
 //!   who may register and at what cost ([`pass`]). The zone's growth rate is limited per proposer, not per operation.
 
 mod conflicts;
+mod evidence;
 pub mod pass;
 mod removal;
 pub(super) mod signers;
@@ -47,10 +48,11 @@ use super::rejection::Rejection;
 use super::rrsets::{Edits, Rrsets, edited_names, is_consent};
 use super::rules::{
     NEWEST, WITH_ACCESS_CONTROL, WITH_ACME, WITH_CHALLENGES, WITH_CLASSLESS_TITLES, WITH_DELAYS, WITH_LARGE_TITLES,
-    WITH_PAID_READS, WITH_PASSKEY_ORIGINS, WITH_PORTABLE_RECORDS, WITH_RDATA_CASE, WITH_REKEY_REVOKING,
-    WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
+    WITH_OWNER_SIGNATURES, WITH_PAID_READS, WITH_PASSKEY_ORIGINS, WITH_PORTABLE_RECORDS, WITH_RDATA_CASE,
+    WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_SHORT_HISTORIES, WITH_TERMS, WITH_UNDISTURBED_OWNERS,
 };
 use super::safeguards::is_subset;
+use super::signed_forms::{Endorsement, Naming};
 use super::state::{Directory, ZoneRegistry};
 use super::title::{Event, HistoryEntry, Title};
 use crate::limits::{MAX_NAMES_BELOW_CUT, MAX_SANS, MAX_SPKI, QUOTA_NAMES_PER_RRSET};
@@ -106,7 +108,9 @@ pub fn verify(signed: SignedOperation) -> Result<VerifiedOperation, Refusal> {
 
 /// What `verified` changes, if the rules let it.
 pub fn decide(directory: &Directory, verified: &VerifiedOperation, context: Context) -> Result<Change, Refusal> {
-    Ok(decide_action(directory, verified, context)?.with_cosigners(&verified.signers()[1..], context.rules))
+    let has_deed = context.rules >= WITH_OWNER_SIGNATURES && !matches!(verified.operation().action, Action::Set { .. });
+    let decide = if has_deed { evidence::decide_with_deed } else { decide_action };
+    Ok(decide(directory, verified, context)?.with_cosigners(&verified.signers()[1..], context.rules))
 }
 
 fn decide_action(directory: &Directory, verified: &VerifiedOperation, context: Context) -> Result<Change, Refusal> {
@@ -137,6 +141,17 @@ fn decide_action(directory: &Directory, verified: &VerifiedOperation, context: C
     let step = Step { directory, title, titles: directory.titles_of(&title.zone), verified, context };
     if context.rules < WITH_ACCESS_CONTROL {
         return step.decide(&operation.action, None);
+    }
+    if context.rules >= WITH_OWNER_SIGNATURES {
+        if let Some(endorsement) = Endorsement::from_action(&operation.action) {
+            return step.endorse(&endorsement);
+        }
+        // Only the signed action can be a declaration, not one that was unmarked.
+        if let Some(naming @ Naming::Declaration { .. }) =
+            verified.bytes().and_then(|_| Naming::from_action(&operation.action))
+        {
+            return step.declare(&naming.named());
+        }
     }
     match (AccessRequest::from_action(&operation.action), &operation.action) {
         (Some(AccessRequest::Remove(removal)), _) => step.remove(&removal),
@@ -414,7 +429,7 @@ fn set_records(
     *edited = edited_names(&edits);
     let records = next.records.edited(&edits);
     if rules >= WITH_LARGE_TITLES {
-        check_quota(&next.records, &records, quota)?;
+        check_quota(&next.records, &records, directory.access.endorsements.bytes(&next.name), quota)?;
         check_names(next, &records, &edits, quota)?;
         records.check_edited(edited)?;
         check_cuts(&next.records, &records, edited, cuts)?;
@@ -659,13 +674,13 @@ fn check_additions(directory: &Directory, title: &Title, edits: &Edits, rules: u
 }
 
 /// Refuses growth beyond the quota. A title that exceeds a lowered quota can still replace and delete records.
-fn check_quota(before: &Rrsets, after: &Rrsets, quota: Quota) -> Result<(), RecordsError> {
+fn check_quota(before: &Rrsets, after: &Rrsets, evidence: usize, quota: Quota) -> Result<(), RecordsError> {
     let (before, after) = (before.size(), after.size());
     if after.rrsets > before.rrsets.max(quota.rrsets as usize) {
         return Err(RecordsError::TooManyRrsets { rrsets: after.rrsets });
     }
-    if after.bytes > before.bytes.max(quota.bytes()) {
-        return Err(RecordsError::TooManyBytes { bytes: after.bytes });
+    if after.bytes > before.bytes.max(quota.bytes().saturating_sub(evidence)) {
+        return Err(RecordsError::TooManyBytes { bytes: after.bytes + evidence });
     }
     Ok(())
 }

@@ -13,3 +13,7 @@ pub(super) fn too_many_names(names: usize, limit: usize) -> String {
 
 pub(super) const TYPE_NOT_VALIDATED: &str = "the zone's policy has `record-types = \"validated\"`, and the replicas \
     cannot validate this type: use a known type, or a private-use type from TYPE65280";
+
+pub(super) const TOO_MANY_ENDORSEMENTS: &str =
+    "the signatures for the keys at one name may take at most 256 KiB: publish all its keys again in one command";
+const _: () = assert!(crate::limits::MAX_ENDORSEMENT_BYTES_PER_NAME == 256 * 1024);

@@ -71,6 +71,7 @@ pub mod rules;
 pub(crate) mod safeguards;
 mod search;
 pub(crate) mod sharing;
+pub(crate) mod signed_forms;
 #[doc(hidden)]
 pub mod staged;
 pub mod state;

@@ -20,6 +20,7 @@ use super::rules::{
     WITH_BEACONS, WITH_DELAYS, WITH_HARDWARE_KEYS, WITH_LONG_LIVES, WITH_ONE_SIDED_CERTIFICATES, WITH_PROTECTION,
     WITH_REKEY_REVOKING, WITH_REVOCATION, WITH_TERMS,
 };
+use super::signed_forms::Endorsement;
 use crate::limits;
 use torrens_core::codec::{self, CodecError};
 use torrens_core::crypto::digest::{Digest, hash};
@@ -331,8 +332,12 @@ impl SignedOperation {
 
     /// The operation as one whose signature holds, if it does.
     pub fn verify(self) -> Option<VerifiedOperation> {
-        let digest = Self::digest_of_bytes(&self.to_bytes());
+        let bytes = self.to_bytes();
+        let digest = Self::digest_of_bytes(&bytes);
         let Self { operation, signer, signature, others, hardware } = self;
+        let is_edit =
+            matches!(operation.action, Action::Set { .. }) && Endorsement::from_action(&operation.action).is_none();
+        let bytes = (!is_edit).then(|| bytes.into());
         let mut signers = vec![signer];
         signers.extend(others.iter().map(|(other, _)| *other));
         let signed = operation.digest_to_sign(&signers);
@@ -350,7 +355,7 @@ impl SignedOperation {
         let foreign = known.iter().find(|(_, key)| key.assertion.as_ref().is_some_and(|it| is_foreign(it, &signed.0)));
         let foreign_passkey = foreign.map(|(identity, _)| Box::new(*identity));
         let hardware = known.into_iter().map(|(identity, key)| (identity, key.key)).collect();
-        hold.then_some(VerifiedOperation { operation, signers, hardware, foreign_passkey, digest })
+        hold.then_some(VerifiedOperation { operation, signers, hardware, foreign_passkey, digest, bytes })
     }
 }
 
@@ -365,13 +370,19 @@ pub struct VerifiedOperation {
     /// A signer whose passkey was used from an [origin](super::passkey_origin) that it does not allow.
     foreign_passkey: Option<Box<PublicKey>>,
     digest: Digest,
+    /// As signed, unless it is an ordinary change of records, of which replicas keep no evidence.
+    bytes: Option<Box<[u8]>>,
 }
 
 impl VerifiedOperation {
-    /// Substitutes what a [staged request](super::staged) stands for. Its signatures must cover `operation`.
+    /// Substitutes what a [staged](super::staged) or marked request stands for. Its signatures must cover `operation`.
     pub(super) fn standing_for(&self, operation: Operation, digest: Digest) -> Self {
         let (signers, hardware) = (self.signers.clone(), self.hardware.clone());
-        Self { operation, signers, hardware, foreign_passkey: self.foreign_passkey.clone(), digest }
+        Self { operation, signers, hardware, foreign_passkey: self.foreign_passkey.clone(), digest, bytes: None }
+    }
+
+    pub(super) fn bytes(&self) -> Option<&[u8]> {
+        self.bytes.as_deref()
     }
 
     pub(super) fn foreign_passkey(&self) -> Option<PublicKey> {

@@ -255,6 +255,10 @@ impl KeySet {
         &self.keys
     }
 
+    pub(super) fn keys_mut(&mut self) -> &mut Vec<PublicKey> {
+        &mut self.keys
+    }
+
     fn check(&self) -> Result<(), ProtectionFault> {
         let is_ascending = self.keys.windows(2).all(|pair| pair[0] < pair[1]);
         let is_possible = (1..=self.keys.len()).contains(&usize::from(self.needed));

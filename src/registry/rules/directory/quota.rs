@@ -183,7 +183,7 @@ impl Directory {
 
     /// How much of [`Quota::bytes`] the title uses.
     pub fn record_bytes(&self, title: &Name) -> usize {
-        self.title(title).map_or(0, |title| title.records.size().bytes)
+        self.title(title).map_or(0, |title| title.records.size().bytes) + self.access.endorsements.bytes(title)
     }
 
     /// The quota of titles in `zone` that have no higher one of their own, from [`WITH_QUOTAS`] on.

@@ -9,11 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::access::endorsements::StoredEndorsement;
 use super::access::request::{AccessRequest, Condition, Removal};
 use super::decide::{Context, check_network, check_validity};
 use super::operation::{Action, RecordChange, VerifiedOperation};
 use super::protection::Party;
 use super::rrsets::{Entry, Rrsets};
+use super::signed_forms::{Endorsement, unmarked};
 use super::state::Directory;
 use super::title::Title;
 use crate::limits::MAX_NAMES_BELOW_CUT;
@@ -108,9 +110,10 @@ impl Reads {
         let title = directory.title(&operation.title)?;
         let (mut reads, records) = (Self::by(directory, title, verified.signers())?, &title.records);
         reads.joint = (verified.signers().len() > 1).then(|| operation.digest_to_sign(verified.signers()));
-        let request = AccessRequest::from_action(&operation.action);
+        let action = &*unmarked(&operation.action);
+        let request = AccessRequest::from_action(action);
         // Whether all grants are swept, or only those of ACME accounts.
-        let sweep = match (&request, &operation.action) {
+        let sweep = match (&request, action) {
             (Some(AccessRequest::Remove(_)), _) if FixedBug::RemovalUnpaid.is_planted() => return Some(reads),
             (Some(AccessRequest::Remove(removal)), _) => {
                 if removal.reviewed.is_some() || !removal.certificates.is_empty() {
@@ -138,12 +141,17 @@ impl Reads {
             reads.purpose = Purpose::EndsAccess;
             reads.price += records.price_of_grants(all);
         }
-        reads.price += match (&request, &operation.action) {
+        reads.price += match (&request, action) {
             _ if !is_affordable(&reads) => 0,
             (Some(AccessRequest::Remove(removal)), _) => of_removal(records, removal),
             (None, Action::Set { changes }) => {
                 let places: Vec<_> = changes.iter().map(RecordChange::place).collect();
-                of_places(records, places.iter().map(|(name, rtype)| (name, *rtype)))
+                let places = places.iter().map(|(name, rtype)| (name, *rtype));
+                let joined = Endorsement::from_action(action).map_or(0, |it| {
+                    let evidence = StoredEndorsement::size(directory.access.endorsements.at(&title.name, &it.owner));
+                    of_validation(records, places.clone().collect()) + evidence as u64 * READ_KIB / 1024
+                });
+                of_places(records, places) + joined
             }
             _ => 0,
         };

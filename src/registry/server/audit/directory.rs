@@ -8,6 +8,7 @@
 //! before-recovery-EPOCH/                           the same, for the last good root of that epoch
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -31,6 +32,7 @@ use torrens_machine::storage::signed_state::{SignedState, parse_root, root_to_te
 use torrens_registry::protocol::head::SignedHead;
 use torrens_store::rocks::RocksStore;
 use torrens_store::{Durability, Read, Store};
+use torrens_zone::name::Name;
 
 const RECORD: &str = "audit.json";
 const LAST_GOOD: &str = "last-good";
@@ -38,6 +40,9 @@ const LAST_GOOD: &str = "last-good";
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Record {
     pub gaps: Vec<Gap>,
+    /// The titles whose keys changed in a gap without a chain of signatures, by the height at which it starts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unsigned: BTreeMap<u64, Vec<Name>>,
     pub violations: Vec<Violation>,
     /// The last good root before the first violation.
     last_good: Option<String>,
@@ -167,11 +172,12 @@ impl Directory {
     }
 
     /// Records a gap before the state is replaced. One that was recorded but never crossed gives way to it.
-    pub fn add_gap(&mut self, gap: Gap, before: Option<&SignedState>) -> anyhow::Result<()> {
+    pub fn add_gap(&mut self, gap: Gap, unsigned: Vec<Name>, before: Option<&SignedState>) -> anyhow::Result<()> {
         if let Some((name, state)) = gap.state_before.as_ref().zip(before) {
             self.keep(name, state)?;
         }
         self.record.gaps.retain(|earlier| earlier.from_height != gap.from_height);
+        self.record.unsigned.insert(gap.from_height, unsigned);
         self.record.gaps.push(gap);
         self.rebuilt = None;
         self.save()

@@ -9,11 +9,33 @@ use super::evidence::{Evidence, ProvenTitle, titles};
 use super::replay::in_memory;
 use super::{Auditor, Gap};
 use crate::limits::AUDIT_FINDINGS;
+use torrens_client::internal::deeds::is_signed_change;
+use torrens_core::codec;
+use torrens_core::crypto::digest::Digest;
+use torrens_core::rows::Table;
+use torrens_registry::directory::title::Title;
+use torrens_registry::internal::signed::{Parties, Step};
 use torrens_registry::protocol::head::SignedHead;
 use torrens_store::serve::tree_of;
-use torrens_store::{Local, Store};
+use torrens_store::{Local, Read, Store, StoreError};
+use torrens_zone::name::Name;
+
+/// Whether the deed in `store` leads from the keys of `old` to those of `new`.
+fn has_chain(store: &dyn Read, cluster: Digest, old: &Title, new: Option<&Title>) -> Result<bool, StoreError> {
+    let rows = store.scan(Table::History, &Step::key_prefix(&old.name))?.into_iter();
+    let steps = rows.filter_map(|(_, row)| codec::decode::<Step>(&row, row.len()).ok());
+    let steps = Vec::from_iter(steps.filter(|step| step.sequence > old.sequence));
+    Ok(is_signed_change((&old.name, cluster), &old.into(), &steps, &new.map(Parties::from).unwrap_or_default()))
+}
 
 impl Auditor {
+    /// Unstable: the titles whose keys changed in the gap without a chain of signatures from their earlier keys.
+    /// `None` if an earlier release crossed it.
+    #[doc(hidden)]
+    pub fn unsigned_changes(&self, gap: &Gap) -> Option<&[Name]> {
+        self.directory.record().unsigned.get(&gap.from_height).map(Vec::as_slice)
+    }
+
     pub(super) fn cross_gap(&mut self) -> anyhow::Result<()> {
         if !self.can_follow() {
             return Ok(());
@@ -32,17 +54,20 @@ impl Auditor {
             None => false,
         };
 
-        let (mut suspects, mut changed) = (Vec::new(), Vec::new());
+        let (mut suspects, mut changed, mut unsigned) = (Vec::new(), Vec::new(), Vec::new());
         let mut names = titles::names(later)?;
         names.extend(earlier.as_ref().map(|earlier| titles::names(earlier)).transpose()?.into_iter().flatten());
         for name in names {
             let old = earlier.as_ref().map(|earlier| titles::read(earlier, &name)).transpose()?.flatten();
             let new = titles::read(later, &name)?;
-            if old
-                .as_ref()
-                .is_some_and(|old| old.title.is_held() && !new.as_ref().is_some_and(|new| old.has_keys_of(new)))
+            if let Some(old) = &old
+                && old.title.is_held()
+                && !new.as_ref().is_some_and(|new| old.has_keys_of(new))
             {
                 changed.push(name.to_string());
+                if !has_chain(later, self.genesis.network(), &old.title, new.as_ref().map(|new| &new.title))? {
+                    unsigned.push(name.clone());
+                }
             }
             if titles::check(old.as_ref().filter(|_| is_continuous), new.as_ref()).is_err() {
                 suspects.push(name);
@@ -89,7 +114,7 @@ impl Auditor {
             }),
         };
         self.pass.has_new_gap |= before.is_some();
-        self.directory.add_gap(gap, before.as_deref().filter(|_| recovery.is_none()))?;
+        self.directory.add_gap(gap, unsigned, before.as_deref().filter(|_| recovery.is_none()))?;
         self.follower.adopt_staged(root)
     }
 }

@@ -15,6 +15,7 @@ use torrens_machine::machine::Machine;
 use torrens_machine::storage::recovery::RecoverError;
 use torrens_registry::governance::HISTORY_PREFIX;
 use torrens_registry::internal::access::Details;
+use torrens_registry::internal::signed::Step;
 use torrens_registry::protocol::progress::PROGRESS_ROW;
 use torrens_store::tree::StateTree;
 use torrens_store::{Batch, Durability, Local, Store, StoreError};
@@ -44,7 +45,7 @@ impl StreamedInheritance {
         let (mut bytes, mut history_entries) = (self.rest.to_bytes().len() as u64, 0);
         self.for_each_entry(&mut |key, value| {
             bytes += row_bytes(key, value) as u64;
-            if !key.starts_with(Details::PREFIX) {
+            if !key.starts_with(Details::PREFIX) && !key.starts_with(Step::PREFIX) {
                 history_entries += 1;
             }
             Ok(())

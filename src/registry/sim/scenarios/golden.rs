@@ -28,6 +28,7 @@ mod rejoining;
 mod retirement;
 mod retries;
 mod safeguards;
+mod signatures;
 mod staging;
 mod subtree;
 mod succession;
@@ -371,6 +372,7 @@ fn write_log() -> (Genesis, Vec<Step>) {
     retries::retries(&mut log);
     retirement::finish(&mut log);
     subtree::subtree(&mut log);
+    signatures::signatures(&mut log);
     (Genesis::clone(&log.fixture.genesis), log.steps)
 }
 

@@ -6,15 +6,20 @@ use serde_json::{Value, json};
 
 use crate::cli::support::cluster::{ClusterArgs, absolute_name};
 use crate::cli::support::edit::EditError;
-use crate::cli::support::operation::missing_title;
+use crate::cli::support::operation::{missing_title, protection_of};
 use crate::cli::support::output::{Failure, Report, table};
 use torrens_client::Client;
 use torrens_client::edit::Edit;
 use torrens_client::internal::keys::{KeyRecord, Purpose, Slot};
+use torrens_registry::internal::signed::Quorum;
 use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  torrens key list alice.names.example")]
+#[command(after_help = "\
+A key is signed if the owners whom the cluster reports have published it with `torrens key publish`.
+
+Example:
+  torrens key list alice.names.example")]
 pub struct Args {
     /// A title, or a name below one
     #[arg(value_parser = absolute_name)]
@@ -27,9 +32,18 @@ impl Args {
     pub async fn run(&self) -> Result<Report, EditError> {
         let client = self.cluster.client()?;
         let title = client.title_of(&self.name).await??;
-        let mut keys = Inventory::read(&client, &title).await?;
+        let (keys, signed) = tokio::join!(Inventory::read(&client, &title), Inventory::signed(&client, &title));
+        let (mut keys, signed) = (keys?, signed?.rows());
         keys.0.retain(|record| record.slot.name.is_within(&self.name));
-        Ok(Report::accepted(keys.text(), json!({ "name": self.name, "keys": keys.json() })))
+        let (mut json, mut rows) = (keys.json(), Vec::new());
+        for (index, row) in keys.rows().into_iter().enumerate() {
+            let (is_signed, [name, purpose, fingerprint]) = (signed.contains(&row), row);
+            json[index]["signed"] = is_signed.into();
+            rows.push([name, purpose, fingerprint, if is_signed { "yes" } else { "no" }.into()]);
+        }
+        let text =
+            if rows.is_empty() { keys.text() } else { table(["name", "purpose", "fingerprint", "signed"], rows) };
+        Ok(Report::accepted(text, json!({ "name": self.name, "keys": json })))
     }
 }
 
@@ -48,6 +62,13 @@ impl Inventory {
         Ok(Self(title.records.iter().filter_map(|line| KeyRecord::parse(line)).collect()))
     }
 
+    /// The keys that are signed by the owners whom the cluster reports.
+    pub async fn signed(client: &Client, name: &Name) -> Result<Self, Failure> {
+        let (title, evidence) = tokio::try_join!(client.title_at(name, &[]), client.evidence(name))?;
+        let owners = title.body.as_ref().map(protection_of).transpose()?.map(|it| Quorum::from(&it.owners));
+        Ok(Self(evidence.verify(&owners.unwrap_or_default(), &[client.anchor().network]).0.into_values().collect()))
+    }
+
     /// The edit that deletes their RRsets.
     pub fn deletion(&self) -> Edit {
         let places: BTreeSet<_> = self.0.iter().map(|record| (record.slot.owner.clone(), record.rtype)).collect();
@@ -55,7 +76,7 @@ impl Inventory {
     }
 
     /// The two records of a host key share a row.
-    fn rows(&self) -> BTreeSet<[String; 3]> {
+    pub fn rows(&self) -> BTreeSet<[String; 3]> {
         let row = |record: &KeyRecord| {
             let Slot { name, purpose, owner } = &record.slot;
             let name = if *purpose == Purpose::Tls { owner } else { name };

@@ -1,15 +1,21 @@
 //! `torrens key lookup` and `torrens key pin`
 
+use std::time::Duration;
+
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::purpose;
-use crate::cli::support::cluster::{ClusterArgs, absolute_name};
+use crate::cli::support::cluster::{ClusterArgs, absolute_name, public_key};
+use crate::cli::support::deeds::key_set;
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::views::recoveries;
-use torrens_client::internal::keys::{LookupError, Pin, Purpose, Slot};
+use crate::limits::ALERT_CHECK_MS;
+use torrens_client::internal::keys::{FoundKeys, LookupError, Pin, Purpose, Slot};
+use torrens_client::report::protection::Keys;
 use torrens_client::seen::Seen;
 use torrens_client::shell::shell_word;
-use torrens_client::{Client, PublishedKey};
+use torrens_client::{Client, PublicKey, PublishedKey};
 use torrens_zone::name::Name;
 
 const SSH_PORT: u16 = 22;
@@ -23,6 +29,7 @@ not, or the name has no such key, it prints no key and fails. Wildcards and alia
 A lookup that times out after it has verified a newer cluster configuration is repeated once.
 
 Use --pin wherever the keys grant access. Without it, the name's next owner gains that access.
+A signed pin also leaves out, and reports, each key that the owners have not signed.
 
 Examples:
   torrens key lookup alice.names.example --for ssh-user
@@ -50,8 +57,13 @@ impl Args {
             return Err(Failure::Usage("--port applies only to ssh-host and tls".into()));
         }
         let slot = Slot::new(self.name.clone(), self.purpose, self.port).map_err(Failure::Usage)?;
-        let records = match client(&self.cluster)?.look_up_keys(&self.name, self.purpose, self.port, self.pin).await {
-            Ok(records) => records,
+        let FoundKeys { keys: records, unsigned } = match client(&self.cluster)?.published_keys(&slot, self.pin).await {
+            Ok(found) => found,
+            Err(error @ LookupError::PinMismatch(_)) if self.pin.is_some_and(|pin| pin.is_signed()) => {
+                let advice =
+                    "Ask the person that you trust for a new signed pin. Do not take owner keys from the cluster";
+                return Ok(Report::refused("pin-mismatch", &format!("{error}. {advice}")));
+            }
             Err(error) => return refusal(error, &self.cluster),
         };
         let (mut text, mut keys, purpose) = (String::new(), Vec::new(), self.purpose.as_str());
@@ -60,13 +72,20 @@ impl Args {
             text.extend([line.as_str(), "\n"]);
             keys.push(json!({ "key": key, "fingerprint": fingerprint, "line": line }));
         }
-        if keys.is_empty() {
-            return Ok(Report::refused(
-                "no-such-key",
-                &format!("no valid {purpose} key is published at {}", slot.owner),
-            ));
+        let mut report = match (keys.is_empty(), unsigned.is_empty()) {
+            (false, _) => Report::accepted(text, json!({ "name": self.name, "purpose": purpose, "keys": keys })),
+            (true, true) => {
+                Report::refused("no-such-key", &format!("no valid {purpose} key is published at {}", slot.owner))
+            }
+            (true, false) => {
+                let advice = "the owners sign one with `torrens key publish`, from protocol version 19";
+                Report::refused("no-such-key", &format!("no key at {} is signed: {advice}", slot.owner))
+            }
+        };
+        if self.pin.is_some_and(|pin| pin.is_signed()) {
+            report.json["unsigned"] = unsigned.into_iter().map(|key| key.fingerprint).collect();
         }
-        Ok(Report::accepted(text, json!({ "name": self.name, "purpose": purpose, "keys": keys })))
+        Ok(report)
     }
 
     fn line(&self, key: &str) -> String {
@@ -82,22 +101,60 @@ impl Args {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Compare the pin with the one that the owner gets, over a channel that you trust, and pass it to
-`torrens key lookup --pin`. It covers the whole title. It survives renewals and changes of records, but
-not a transfer, a release, or a change of the owner keys or their threshold.
+Pass the pin to `torrens key lookup --pin`. It covers the whole title. It survives renewals and changes
+of records, but not a transfer, a release, or a change of the owner keys or their threshold.
 
-Example:
+A signed pin admits only keys that the owners signed with `torrens key publish`, even if all replicas
+collude. The owner makes it from her own key files, and sends it over a channel that both sides trust.
+
+A plain pin relies on the replicas, and also admits the keys that a delegate publishes. Compare it
+with the one that the owner gets.
+
+Examples:
+  torrens key pin alice.names.example --signed --owner alice.pub
+  torrens key pin alice.names.example --signed --owner alice.pub --owner bob.pub --threshold 2
   torrens key pin alice.names.example")]
 pub struct PinArgs {
     /// A title, or a name below one
     #[arg(value_parser = absolute_name)]
     name: Name,
+    /// Make a pin that demands the owners' signature for each key
+    #[arg(long, requires = "owners")]
+    signed: bool,
+    /// An owner's public key or key file, never copied from the cluster; repeat for every owner
+    #[arg(long = "owner", value_name = "PUBKEY", value_parser = public_key, requires = "signed")]
+    owners: Vec<PublicKey>,
+    /// Number of owner keys that must sign; required for several
+    #[arg(long, value_name = "N", requires = "signed")]
+    threshold: Option<u8>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
 impl PinArgs {
+    /// The replicas can cause a warning, but have no say in the pin.
+    async fn signed_pin(&self) -> Result<Report, Failure> {
+        let (owners, client) = (key_set(&self.owners, self.threshold, "--threshold")?, client(&self.cluster)?);
+        let pin = Pin::signed(client.anchor(), owners.keys(), owners.needed()).expect("the set is valid");
+        let (name, owners) = (&self.name, Keys::from(&owners));
+        match timeout(Duration::from_millis(ALERT_CHECK_MS), client.pin(name)).await {
+            Ok(Ok((_, reported, _))) if reported == owners => {}
+            Ok(Ok(_)) => tracing::warn!(
+                "the cluster reports other owners or another threshold for {name}, so lookups with this pin fail for now"
+            ),
+            Ok(Err(error)) => tracing::warn!("cannot check the owners of {name}: {error}"),
+            Err(_) => tracing::warn!("cannot check the owners of {name}: the cluster did not answer in time"),
+        }
+        Ok(Report::accepted(
+            format!("{pin}\n"),
+            json!({ "name": name, "pin": pin.to_string(), "owners": owners, "signed": true }),
+        ))
+    }
+
     pub async fn run(self) -> Result<Report, Failure> {
+        if self.signed {
+            return self.signed_pin().await;
+        }
         match client(&self.cluster)?.pin(&self.name).await {
             Ok((pin, owners, since)) => {
                 eprintln!("Owned since {since} by {} of {}", owners.needed, owners.keys.join(", "));

@@ -2,19 +2,19 @@
 
 use std::path::PathBuf;
 
-use super::{open_title, purpose, refuse_primary};
+use super::{Inventory, open_title, purpose, refuse_primary};
 use crate::cli::owners::title::set::Mode;
 use crate::cli::support::edit::{EditError, Input, Notice};
-use crate::cli::support::operation::{OwnerArgs, Session, protection_of};
-use crate::cli::support::output::{Failure, Report};
+use crate::cli::support::operation::{OwnerArgs, Session};
+use crate::cli::support::output::{Exit, Failure, Report};
 use torrens_client::edit::Edit;
 use torrens_client::input::{self, InputError};
-use torrens_client::internal::keys::{Choice, Purpose, Slot};
+use torrens_client::internal::keys::{Choice, Fingerprint, Key, Purpose, Slot};
+use torrens_client::internal::owner::Endorsed;
 use torrens_client::report::lines;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::protection::Protection;
-use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_zone::prefix::Titles;
 
 #[derive(Debug, clap::Args)]
@@ -22,7 +22,10 @@ use torrens_zone::prefix::Titles;
 NAME is your title or a name below it. Its other keys stay published. An SSH key's comment is not
 published. A TLS record matches the certificate's key, so it survives a renewal with the same key.
 
-From the output of ssh-keyscan or `torrens key lookup`, the keys listed for NAME are published. From a
+Owners vouch for these keys to signed pins, also for those that are already published. So take files
+and fingerprints from the keys' holders, never from a lookup or a list that the cluster supplied.
+
+From known_hosts or the output of ssh-keyscan, the keys listed for NAME are published. From a
 chain, the server's own certificate is. A file with only CA certificates is refused. A self-signed
 certificate without the keyCertSign usage, as `openssl req -x509` creates, counts as a server's even if
 it is marked as a CA. A certificate for another name is published with a warning.
@@ -41,8 +44,11 @@ pub struct Args {
     #[arg(long)]
     port: Option<u16>,
     /// SSH public keys in OpenSSH or RFC 4716 (PuTTY) format; for tls, a certificate or public key in PEM or DER
-    #[arg(value_name = "PUBLIC_FILE", required = true)]
+    #[arg(value_name = "PUBLIC_FILE", required_unless_present = "fingerprints")]
     files: Vec<PathBuf>,
+    /// Sign the published key with this SHA-256 fingerprint; repeat for several
+    #[arg(long = "fingerprint", value_name = "FINGERPRINT")]
+    fingerprints: Vec<Fingerprint>,
     #[command(flatten)]
     mode: Mode,
 }
@@ -55,14 +61,47 @@ impl Args {
         let slot = Slot::new(self.owner.name.clone(), self.purpose, self.port).map_err(Failure::Usage)?;
         let read = |file: &PathBuf| Ok((file.clone(), input::read(file)?));
         let files = self.files.iter().map(read).collect::<Result<Vec<_>, Failure>>()?;
-        let (owner, edit) = Publication::read(&slot, &files).map_err(Failure::from)?.open(&self.owner).await?;
+        let mut publication = Publication::read(&slot, &files).map_err(Failure::from)?;
+        publication.add(&slot, &self.published(&slot).await?).map_err(|why| Failure::Usage(why.into()))?;
+        let (owner, edit, is_signed) = publication.open(&self.owner).await?;
         let (name, purpose, cluster) = (&slot.name, self.purpose.as_str(), self.owner.cluster.option());
         let port = self.port.map(|port| format!(" --port {port}")).unwrap_or_default();
+        let (note, pin) = match is_signed {
+            true => ("Signed pins admit these keys.", " --signed --owner OWNER_KEY"),
+            false => (
+                "Only plain pins admit these keys: a signed pin needs the owners' signatures, and protocol version 19.",
+                "",
+            ),
+        };
         let next = format!(
-            "To look up the keys, and to print the pin for those who rely on them:\n  \
-             torrens key lookup {name} --for {purpose}{port}{cluster}\n  torrens key pin {name}{cluster}\n"
+            "{note}\nTo look up the keys, and to print the pin for those who rely on them:\n  \
+             torrens key lookup {name} --for {purpose}{port}{cluster}\n  torrens key pin {name}{pin}{cluster}\n"
         );
-        Ok(self.mode.run(&owner, Ok(edit), |applied| applied.report(&next)).await?)
+        let signs = edit.endorsement().is_some();
+        let mut report = self.mode.run(&owner, Ok(edit), |applied| applied.report(&next)).await?;
+        if report.exit == Exit::Accepted {
+            report.json["signed"] = is_signed.into();
+            if signs && self.mode.dry_run {
+                report.text.insert_str(0, "The owners would vouch for these keys to signed pins.\n");
+            }
+        }
+        Ok(report)
+    }
+
+    /// The keys that `--fingerprint` selects.
+    async fn published(&self, slot: &Slot) -> Result<Vec<Key>, EditError> {
+        if self.fingerprints.is_empty() {
+            return Ok(Vec::new());
+        }
+        let client = self.owner.cluster.client()?;
+        let Inventory(records) = Inventory::read(&client, &client.title_of(&slot.name).await??).await?;
+        let find = |fingerprint| {
+            records.iter().filter(|it| it.slot == *slot).find_map(|it| it.key_with(fingerprint)).ok_or_else(|| {
+                let message = format!("{fingerprint} identifies no key at {}: give the key's file", slot.owner);
+                Report::refused("no-such-key", &message).into()
+            })
+        };
+        self.fingerprints.iter().map(find).collect()
     }
 }
 
@@ -81,24 +120,29 @@ impl Publication {
         for (file, bytes) in files {
             let Choice { keys, doubt } = Choice::new(file, bytes.as_ref(), slot)?;
             all.doubts.extend(doubt.map(|doubt| Notice::new("doubtful-key", doubt).about(&slot.name)));
-            all.identities.extend(keys.iter().filter_map(|key| key.as_owner()));
-            all.edit = slot.publish(all.edit, &keys).map_err(|why| InputError::new(file, None, why))?;
+            all.add(slot, &keys).map_err(|why| InputError::new(file, None, why))?;
         }
         Ok(all)
     }
 
-    /// Opens the title that contains the host, and adds the warnings that depend on it.
-    pub async fn open(self, args: &OwnerArgs) -> Result<(Session, Input), EditError> {
+    fn add(&mut self, slot: &Slot, keys: &[Key]) -> Result<(), &'static str> {
+        self.identities.extend(keys.iter().filter_map(|key| key.as_owner()));
+        self.edit = slot.publish(std::mem::take(&mut self.edit), keys)?;
+        Ok(())
+    }
+
+    /// Opens the title that contains the host, and adds the warnings that depend on it. Also returns whether the
+    /// keys will be signed.
+    pub async fn open(self, args: &OwnerArgs) -> Result<(Session, Input, bool), EditError> {
         let (owner, changes) = (open_title(args).await?, self.edit.changes(&[].into()));
         let listed = changes.iter().filter_map(|change| match change {
             RecordChange::Put { name, rrset } => Some(lines(name, rrset)),
             RecordChange::Delete { .. } => None,
         });
         refuse_primary(&owner, "add", Vec::from_iter(listed.flatten())).await?;
-        let version = owner.client.protocol_version(WITH_ACCESS_CONTROL).await?;
-        let protection = owner.client.title_at(&owner.name, &[]).await?.body.as_ref().map(protection_of).transpose()?;
+        let Endorsed { edit, is_signed, version, protection } = owner.api().endorse(self.edit).await?;
         let warnings = protection.map(|it| warnings(&it, version, &self.identities, &changes)).unwrap_or_default();
-        Ok((owner, Input::from(self.edit).warn(self.doubts).warn(warnings)))
+        Ok((owner, Input::from(edit).warn(self.doubts).warn(warnings), is_signed))
     }
 }
 

@@ -71,6 +71,9 @@ pub(super) struct Event {
     message: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     command: Option<String>,
+    /// Whether the previous keys have signed a change of keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signed: Option<bool>,
     #[serde(flatten)]
     details: Map<String, Value>,
 }
@@ -78,13 +81,22 @@ pub(super) struct Event {
 impl Event {
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
         let (severity, time, message) = (kind.severity(), local_time(), message.into());
-        Self { kind, severity, new: true, time, name: None, message, command: None, details: Map::new() }
+        Self { kind, severity, new: true, time, name: None, message, command: None, signed: None, details: Map::new() }
     }
 
     /// Adds a field to the JSON form.
     pub fn with(mut self, field: &str, value: impl Serialize) -> Self {
         self.details.insert(field.into(), json!(value));
         self
+    }
+
+    pub fn with_proof(self, signed: Option<bool>) -> Self {
+        let proof = match signed {
+            Some(true) => "; signed by the previous keys",
+            Some(false) => "; no chain of signatures from the previous keys was found",
+            None => "",
+        };
+        Self { signed, message: self.message + proof, ..self }
     }
 
     pub fn at(self, time: Timestamp) -> Self {
@@ -159,6 +171,7 @@ impl Format {
                     let name = event.name.as_ref().map(|name| format!("{name}: ")).unwrap_or_default();
                     output += &readable(&format!("{}  {label}{name}{}\n", event.time, event.text()));
                 }
+                (Self::Brief, Kind::KeysChanged) if event.signed == Some(false) => tracing::warn!("{}", event.message),
                 (Self::Brief, Kind::KeysChanged) => {}
                 // Waiting for a registration is a normal use, and scripts would take an outage for a change of the title.
                 (Self::Brief, Kind::NoNames | Kind::Unreachable | Kind::Reachable | Kind::Failed) => {

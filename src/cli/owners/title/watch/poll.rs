@@ -15,6 +15,8 @@ use crate::cli::support::access::{Entry, unlisted_warning};
 use crate::cli::support::output::Failure;
 use crate::limits::{MAX_WATCHED_OPERATIONS, WATCH_CONCURRENCY};
 use torrens_client::internal::TitleSummary;
+use torrens_client::internal::deeds::is_signed_change;
+use torrens_client::internal::owner::protection_of;
 use torrens_client::report::TitleReport;
 use torrens_client::report::pages::ListedCertificate;
 use torrens_client::report::protection::in_words;
@@ -23,6 +25,7 @@ use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::protection::Protection;
+use torrens_registry::internal::signed::Parties;
 use torrens_zone::name::Name;
 
 pub(super) enum Subject {
@@ -197,7 +200,10 @@ impl Poller {
             read = self.certificates(name, &mut now.certificates, is_baseline).await.map(|found| events.extend(found));
         }
         events.extend(match before {
-            Some(before) => change_of_control(title, before, &now),
+            Some(before) => {
+                let is_signed = self.is_signed(name, before, &now).await;
+                change_of_control(title, before, &now).map(|event| event.with_proof(is_signed))
+            }
             None => now.role.filter(|_| state.has_baseline).map(|role| {
                 Event::new(Kind::Added, format!("the key now has the role {}", role.as_str())).with("role", role)
             }),
@@ -223,7 +229,16 @@ impl Poller {
             role: roles.into_iter().find(|role| role.is_current()),
             certificates,
             grants,
+            parties: protection_of(title).ok().as_ref().map(Parties::from),
         }
+    }
+
+    /// Whether the deed leads from the earlier keys to the current ones, if they differ. Withholding it proves nothing.
+    async fn is_signed(&self, name: &Name, before: &Position, now: &Position) -> Option<bool> {
+        let (old, new) = before.parties.as_ref().zip(now.parties.as_ref()).filter(|(old, new)| old != new)?;
+        let Ok(Some(deed)) = self.client.deed(name, before.operations).await else { return Some(false) };
+        let steps = deed.steps().filter(|step| (before.operations..now.operations).contains(&step.sequence));
+        Some(is_signed_change((name, self.client.anchor().network), old, steps, new))
     }
 
     /// The operations and policy changes between two positions.

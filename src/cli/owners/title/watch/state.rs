@@ -13,6 +13,7 @@ use crate::cli::support::output::Failure;
 use crate::limits::WATCH_REPEAT_MS;
 use torrens_client::internal::{Role, durable};
 use torrens_core::time::Timestamp;
+use torrens_registry::internal::signed::Parties;
 use torrens_zone::name::Name;
 
 #[derive(Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -43,6 +44,9 @@ pub(super) struct Position {
     /// Absent before the first poll, and in the state of an earlier release.
     #[serde(default)]
     pub grants: Option<KnownGrants>,
+    /// The keys from which the next change must be signed.
+    #[serde(default)]
+    pub parties: Option<Parties>,
 }
 
 impl State {

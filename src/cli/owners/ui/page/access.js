@@ -8,6 +8,8 @@ import { grant, role } from "./page/title.js";
 import { plain, span, time } from "./page/words.js";
 import { ownerField } from "./record.js";
 
+const PURPOSES = ["ssh-user", "ssh-host", "signing", "tls"];
+
 const labelField = (hint, value) => field("input", "label", "Label", `${hint} It stays on this machine.`, { maxlength: 60, value });
 const keyField = () => field("input", "key", "Public key", "The output of the second command. An SSH public key also works.", { required: true });
 const howToGenerate = (where, file) => el("p.steps", null, `${where}, create a key and show its public half:`, el("code", null, `torrens key generate --out ${file}\ntorrens key show --checksum ${file}`));
@@ -19,7 +21,8 @@ export function accessList(target, entries) {
     const rowButton = (verb, action) => button(verb, action, { "aria-label": `${verb} ${role(kind)} ${who ?? id}` });
     // An offer is cancelled from its alert.
     const canRemove = target.key !== undefined && !isLastOwner && kind !== "offer";
-    return grant(entry, actions(!isOwn(id) && rowButton("Label", () => relabel(entry)), canRemove && rowButton("Remove", () => remove(target, entry))));
+    const note = PURPOSES.includes(kind) && (entry.isSigned ? "Signed by the owners" : "Not signed by the owners, so signed pins leave it out");
+    return grant({ ...entry, note }, actions(!isOwn(id) && rowButton("Label", () => relabel(entry)), canRemove && rowButton("Remove", () => remove(target, entry))));
   }));
 }
 
@@ -80,7 +83,7 @@ export function addDelegate(target) {
 }
 
 export function publishKey(target) {
-  const purposes = Object.fromEntries(["ssh-user", "ssh-host", "signing", "tls"].map((kind) => [kind, role(kind)]));
+  const purposes = Object.fromEntries(PURPOSES.map((kind) => [kind, role(kind)]));
   const purpose = field("select", "purpose", "Purpose", "", {}, options(purposes));
   const port = field("input", "port", "Port", "", { type: "number", min: 1, max: 65535, value: 443 });
   port.hidden = true;

@@ -93,9 +93,11 @@ export class NameView {
   async loadAccess(head) {
     const version = JSON.stringify([head, this.issued]);
     if (version !== this.accessVersion) {
-      const { grants } = await query({ kind: "access", name: this.target.name });
+      const { grants, signed } = await query({ kind: "access", name: this.target.name });
       const owners = grants.filter(({ kind }) => kind === "owner");
-      this.grants = grants.map((entry) => ({ ...entry, isLastOwner: owners.length === 1 && entry === owners[0] }));
+      const signedKeys = new Set(signed);
+      const isSigned = ({ name, rtype, id }) => signedKeys.has(`${rtype === "SSHFP" ? "_ssh-host." : ""}${name} ${id}`);
+      this.grants = grants.map((entry) => ({ ...entry, isSigned: isSigned(entry), isLastOwner: owners.length === 1 && entry === owners[0] }));
       this.accessVersion = version;
     }
     await this.access.load();

@@ -12,6 +12,7 @@ use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::operation::{Action, RecordChange};
 use torrens_registry::directory::protection::{Consent, KeySet, Party, Protection};
 use torrens_registry::internal::access::{AccessRequest, ChallengeAliases, GrantId, Record, RecordKind, Removal};
+use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::prefix::Titles;
 
 impl AccessList {
@@ -85,7 +86,13 @@ impl AccessList {
                     self.protection_timing(protection, signers)
                 }
             }
-            (None, Action::Set { changes }) => next.set(changes, signers),
+            (None, Action::Set { changes }) => {
+                let timing = next.set(changes, signers);
+                if Endorsement::from_action(action).is_some() {
+                    next.records.extend(self.records.iter().cloned());
+                }
+                timing
+            }
             (None, Action::Transfer { to }) => {
                 next.title.offered_to = Some(*to);
                 self.decision_timing(signers)

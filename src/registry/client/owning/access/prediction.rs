@@ -12,6 +12,7 @@ use torrens_registry::directory::operation::Action;
 use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::rules::WITH_ACCESS_CONTROL;
 use torrens_registry::internal::access::{AccessRequest, ChallengeAliases, Grant};
+use torrens_registry::internal::signed::unmarked;
 
 pub struct Prediction {
     pub before: AccessList,
@@ -27,6 +28,7 @@ pub struct Prediction {
 
 impl Prediction {
     pub async fn new(client: &Client, mut before: AccessList, action: &Action, signers: Vec<PublicKey>) -> Self {
+        let action = &*unmarked(action);
         let mut failure = None;
         if before.needs_history(action) {
             before = before.with_history();

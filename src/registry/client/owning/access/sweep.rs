@@ -11,6 +11,7 @@ use crate::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_registry::directory::protection::{KeySet, Protection};
 use torrens_registry::internal::access::Grant;
+use torrens_registry::internal::signed::{Parties, Quorum};
 
 /// A removal or a report of a theft, for which the owner can still choose grants to keep.
 #[must_use]
@@ -75,7 +76,7 @@ impl<'a> Owner<'a> {
         owner.keys.extend((!self.signers().contains(&new.public())).then_some(new));
         let owners = list.replace_owner(stolen, new.public())?;
         let protection = list.rekeyed(owners, planted)?;
-        owner.rescue(list, protection)
+        owner.naming(Parties::owned_by(Quorum::new(0, &[new.public()]))).rescue(list, protection)
     }
 
     /// Unstable: like [`Self::report_theft`], for any protection that was derived from `list`.

@@ -9,7 +9,7 @@ use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
 /// Bytes of encoded changes that fit in one operation, next to its header and signatures.
-pub(super) const ONE_OPERATION: usize = MAX_OPERATION - 2048;
+pub(crate) const ONE_OPERATION: usize = MAX_OPERATION - 2048;
 /// Bytes of encoded changes in a batch. Half of the maximum leaves the replicas time for other titles in between.
 const BATCH: usize = ONE_OPERATION / 2;
 

@@ -10,6 +10,7 @@ use torrens_core::time::Timestamp;
 use torrens_registry::directory::operation::{Operation, RecordChange, SignedOperation};
 use torrens_registry::directory::update::Records;
 use torrens_registry::internal::access::{Record, RecordKind};
+use torrens_registry::internal::signed::Endorsement;
 
 #[allow(async_fn_in_trait, reason = "callers use concrete editors, whose futures are `Send` where they need that")]
 pub trait Editor {
@@ -19,6 +20,11 @@ pub trait Editor {
 
     /// The RRsets that the edit may change, or `None` for any. They determine the strength of the read.
     fn scope(&self) -> Option<Vec<Place>>;
+
+    /// What to sign in place of the planned changes, even if there are none.
+    fn endorsement(&self) -> Option<&Endorsement> {
+        None
+    }
 
     /// Called before each [`Self::plan`], while the loop catches up with a quorum. It must not read the title's records.
     async fn prepare(&mut self) -> Result<(), Self::Error> {

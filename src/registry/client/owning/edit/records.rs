@@ -9,6 +9,7 @@ use crate::{Client, NotConfirmed};
 use torrens_registry::directory::operation::RecordChange;
 use torrens_registry::directory::update::Records;
 use torrens_registry::internal::access::Record;
+use torrens_registry::internal::signed::Endorsement;
 use torrens_zone::case::{Case, canonical};
 use torrens_zone::master::check_records_with;
 use torrens_zone::name::Name;
@@ -23,6 +24,8 @@ pub struct Edit {
     steps: Vec<(Verb, RecordChange)>,
     withdraws: bool,
     restores: bool,
+    /// Signed in place of the resulting RRsets.
+    pub(crate) endorsement: Option<Box<Endorsement>>,
 }
 
 /// What a step does with its records.
@@ -79,6 +82,12 @@ impl Edit {
     #[doc(hidden)]
     pub fn withdrawing(self) -> Self {
         Self { withdraws: true, ..self }
+    }
+
+    /// Unstable: see [`Owner::endorse`](crate::owner::Owner::endorse).
+    #[doc(hidden)]
+    pub fn endorsement(&self) -> Option<&Endorsement> {
+        self.endorsement.as_deref()
     }
 
     pub(crate) fn restores(&self) -> bool {

@@ -56,7 +56,7 @@ impl Client {
         if needs_quorum && !is_confirmed && !is_confirmed_later {
             self.confirm_read(title, sequence).await.map_err(EditError::from)?;
         }
-        Ok(plan?.filter(|plan| !plan.changes.is_empty()))
+        Ok(plan?.filter(|plan| !plan.changes.is_empty() || editor.endorsement().is_some()))
     }
 
     /// Unstable: the loop behind [`Self::edit`], for a program that plans its own changes.
@@ -138,7 +138,10 @@ impl<E: Editor> Run<'_, E> {
         let bytes = staged::size(changes);
         let limit = if bytes > ONE_OPERATION && self.can_stage().await? { MAX_STAGED_UPDATE } else { ONE_OPERATION };
         // A removal can fit although the RRsets that it leaves do not.
-        if bytes <= limit || AccessRequest::from_action(&self.operation(plan, changes).await?.0.action).is_some() {
+        if bytes <= limit
+            || self.editor.endorsement().is_some()
+            || AccessRequest::from_action(&self.operation(plan, changes).await?.0.action).is_some()
+        {
             Ok(vec![changes.to_vec()])
         } else if self.options.may_split && !self.options.is_draft {
             Ok(batches::divide(changes.to_vec()))
@@ -158,6 +161,9 @@ impl<E: Editor> Run<'_, E> {
         let (next, action) =
             ((title.sequence.saturating_add(1), title.head), Action::Set { changes: changes.to_vec() });
         let mut operation = self.client.operation(&title.zone, &title.name, next, *agreed_time, action);
+        if let Some(endorsement) = self.editor.endorsement() {
+            return Ok((Operation { action: endorsement.to_action(), ..operation }, true));
+        }
         let withdraws =
             self.options.withdraws && self.client.protocol_version(WITH_ACCESS_HISTORY).await? >= WITH_ACCESS_HISTORY;
         if title.protection.is_none() && !withdraws {

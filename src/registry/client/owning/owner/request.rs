@@ -175,7 +175,8 @@ impl<'a> Request<'a> {
         let title = answer.body.ok_or_else(|| Error::NoSuchTitle(name.clone()))?;
         let TitleReport { zone, sequence, head, .. } = copied.map_or(Ok(&title), |copied| basis(copied, &title))?;
         let next = (sequence.saturating_add(1), *head);
-        Ok(owner.with_validity(client.operation(zone, name, next, answer.agreed_time, action.clone())))
+        let action = owner.marked(action.clone(), self.prediction().map_or(0, |it| it.before.version));
+        Ok(owner.with_validity(client.operation(zone, name, next, answer.agreed_time, action)))
     }
 }
 

@@ -8,6 +8,7 @@ use crate::report::protection::Keys;
 use crate::{Client, NotConfirmed, Recovery};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::refusal::Refusal;
+use torrens_registry::internal::signed::Quorum;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
@@ -71,10 +72,19 @@ pub struct PublishedKey {
     pub fingerprint: String,
 }
 
+/// The result of a lookup.
+#[derive(Default, Debug)]
+pub struct FoundKeys {
+    pub keys: Vec<PublishedKey>,
+    /// What a signed pin has left out.
+    pub unsigned: Vec<PublishedKey>,
+}
+
 impl Client {
     /// The keys that `host` publishes, as n − f replicas report them. `port` applies only to TLS, and defaults to 443.
     ///
     /// Pass a pin wherever the keys grant access. Without one, the name's next owner gains that access.
+    /// A [signed pin](Pin::signed) leaves out each key that its owners have not signed, with a warning.
     pub async fn look_up_keys(
         &self,
         host: &Name,
@@ -83,9 +93,7 @@ impl Client {
         pin: Option<Pin>,
     ) -> Result<Vec<PublishedKey>, LookupError> {
         let slot = Slot::new(host.clone(), purpose, port).map_err(LookupError::InvalidName)?;
-        let key =
-            |it: &KeyRecord| Some(PublishedKey { key: it.key_text()?, fingerprint: it.fingerprint()?.to_string() });
-        Ok(self.published_keys(&slot, pin).await?.iter().filter_map(key).collect())
+        Ok(self.published_keys(&slot, pin).await?.keys)
     }
 
     /// Unstable: the valid keys in `slot`, as a quorum reports them. The timeout applies to the whole lookup.
@@ -93,7 +101,7 @@ impl Client {
     /// If the client spent part of that time on verifying a newer configuration, it makes a second attempt. It makes no
     /// third, because a Byzantine replica could reveal old configurations one at a time.
     #[doc(hidden)]
-    pub async fn published_keys(&self, slot: &Slot, pin: Option<Pin>) -> Result<Vec<KeyRecord>, LookupError> {
+    pub async fn published_keys(&self, slot: &Slot, pin: Option<Pin>) -> Result<FoundKeys, LookupError> {
         let revision = self.configuration_revision();
         let mut result = self.read_keys_in_time(slot, pin).await;
         if matches!(result, Err(LookupError::NotConfirmed(_))) && self.configuration_revision() > revision {
@@ -102,7 +110,7 @@ impl Client {
         result
     }
 
-    async fn read_keys_in_time(&self, slot: &Slot, pin: Option<Pin>) -> Result<Vec<KeyRecord>, LookupError> {
+    async fn read_keys_in_time(&self, slot: &Slot, pin: Option<Pin>) -> Result<FoundKeys, LookupError> {
         // A single read that times out has the better message, so it gets a moment longer.
         let result = tokio::time::timeout(self.timeout + self.timeout / 20, self.read_keys(slot, pin)).await;
         result.map_err(|_| self.not_confirmed("too few replicas answered the lookup in time".into()))?
@@ -121,17 +129,21 @@ impl Client {
         self.title_of(name).await?.map_err(|refusal| LookupError::NoTitle(Box::new(refusal)))
     }
 
-    async fn read_keys(&self, slot: &Slot, pin: Option<Pin>) -> Result<Vec<KeyRecord>, LookupError> {
+    async fn read_keys(&self, slot: &Slot, pin: Option<Pin>) -> Result<FoundKeys, LookupError> {
         let title = self.containing_title(&slot.name).await?;
         let depths = title.label_count()..=slot.owner.label_count();
         let names: Vec<Name> = depths.filter_map(|labels| slot.owner.suffix(labels)).collect();
         let names: Vec<&Name> = names.iter().collect();
-        let (mut rest, mut records) = (names.as_slice(), Vec::new());
+        let (mut rest, mut records, mut owners) = (names.as_slice(), Vec::new(), Quorum::default());
         while !rest.is_empty() {
             let (excerpt, count) = self.excerpt(&title, rest, Some(slot)).await?;
-            if let Some(pin) = pin
-                && self.pin_for(&title, &excerpt.owners).await?.0 != pin
-            {
+            owners = excerpt.owners.meant().as_ref().map(Quorum::from).unwrap_or_default();
+            let current = match pin.map(|pin| pin.cluster) {
+                Some(Some(cluster)) => Some(Pin::of_owners(cluster, &owners)),
+                Some(None) => Some(self.pin_for(&title, &excerpt.owners).await?.0),
+                None => None,
+            };
+            if current != pin {
                 return Err(LookupError::PinMismatch(title));
             }
             records.extend(excerpt.lines.iter().filter_map(|line| KeyRecord::parse(line)));
@@ -146,7 +158,24 @@ impl Client {
             }
             _ => key.key_text().is_some(),
         });
-        Ok(keys)
+        let signed = match pin.and_then(|pin| pin.cluster) {
+            Some(cluster) => {
+                Some(self.evidence_at(&title, &slot.owner).await?.verify(&owners, &[cluster, self.anchor().network]))
+            }
+            None => None,
+        };
+        let mut found = FoundKeys::default();
+        for record in &keys {
+            let Some((key, fingerprint)) = record.key_text().zip(record.fingerprint()) else { continue };
+            let key = PublishedKey { key, fingerprint: fingerprint.to_string() };
+            if signed.as_ref().is_none_or(|signed| signed.contains(record)) {
+                found.keys.push(key);
+            } else {
+                tracing::warn!("left out {fingerprint} at {}: the pinned owners have not signed it", slot.owner);
+                found.unsigned.push(key);
+            }
+        }
+        Ok(found)
     }
 
     /// Reads as many of `names` as fit in one reply, and returns their number too.

@@ -1,4 +1,4 @@
-//! Pins, which tie a lookup to one period of ownership.
+//! Pins, which tie a lookup to a name's owners.
 
 use std::fmt;
 use std::str::FromStr;
@@ -9,24 +9,51 @@ use super::lookup::LookupError;
 use crate::connecting::read::quorum::Route;
 use crate::report::protection::Keys;
 use crate::report::{HistoryLine, HistoryReport};
-use crate::{Client, NotConfirmed, escaped};
+use crate::{Client, Cluster, NotConfirmed, PublicKey, escaped};
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::protection::KeySet;
+use torrens_registry::internal::signed::Quorum;
 use torrens_zone::name::Name;
 
 const PREFIX: &str = "torrens-pin:";
+const SIGNED_PREFIX: &str = "torrens-signed-pin:";
 
-/// A digest of a title's name, its owner keys, their threshold, and the history entry with which those keys took over.
+/// Ties a lookup to a name's owners.
 ///
-/// Keys that lose the title and regain it do so with another entry. A successor cluster keeps the entries.
+/// A *plain* pin is a digest of the title's name, its owner keys, their threshold, and the history entry with which those
+/// keys took over. A [signed](Self::signed) pin demands the owners' signature for each key. Both survive a successor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Pin([u8; 32]);
+pub struct Pin {
+    digest: [u8; 32],
+    /// Set in a signed pin.
+    pub(super) cluster: Option<Digest>,
+}
+
+impl Pin {
+    /// A pin that admits only keys which `threshold` of these `owners` have published, even if all replicas collude.
+    /// Never take the arguments from the replicas. Returns `None` if no title can have these owners.
+    pub fn signed(cluster: &Cluster, owners: &[PublicKey], threshold: u8) -> Option<Self> {
+        Some(Self::of_owners(cluster.network, &Quorum::from(&KeySet::new(threshold, owners.to_vec()).ok()?)))
+    }
+
+    pub fn is_signed(&self) -> bool {
+        self.cluster.is_some()
+    }
+
+    pub(super) fn of_owners(cluster: Digest, owners: &Quorum) -> Self {
+        Self { digest: hash("torrens v1 signed pin", &[&cluster.0, &codec::encode(owners)]).0, cluster: Some(cluster) }
+    }
+}
 
 impl fmt::Display for Pin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{PREFIX}{}", BASE64URL_NOPAD.encode(&self.0))
+        match self.cluster {
+            None => write!(f, "{PREFIX}{}", BASE64URL_NOPAD.encode(&self.digest)),
+            Some(cluster) => write!(f, "{SIGNED_PREFIX}{}", BASE64URL_NOPAD.encode(&[cluster.0, self.digest].concat())),
+        }
     }
 }
 
@@ -34,8 +61,13 @@ impl FromStr for Pin {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let decode = |text: &str| BASE64URL_NOPAD.decode(text.as_bytes()).ok()?.try_into().ok().map(Self);
-        text.trim().strip_prefix(PREFIX).and_then(decode).ok_or("expected the whole output of `torrens key pin`")
+        let after = |prefix| BASE64URL_NOPAD.decode(text.trim().strip_prefix(prefix)?.as_bytes()).ok();
+        let [plain, signed] = [PREFIX, SIGNED_PREFIX].map(|prefix| after(prefix).unwrap_or_default());
+        match (plain.as_chunks(), signed.as_chunks()) {
+            ((&[digest], []), _) => Ok(Self { digest, cluster: None }),
+            (_, (&[cluster, digest], [])) => Ok(Self { digest, cluster: Some(Digest(cluster)) }),
+            _ => Err("expected the whole output of `torrens key pin`"),
+        }
     }
 }
 
@@ -57,7 +89,7 @@ impl Client {
         };
         let start = start.ok_or_else(|| LookupError::NoOwner(title.clone()))?;
         let fields = codec::encode(&(start, owners.needed, &owners.keys));
-        Ok((Pin(hash("torrens v1 owner pin", &[title.as_wire(), &fields]).0), start.1))
+        Ok((Pin { digest: hash("torrens v1 owner pin", &[title.as_wire(), &fields]).0, cluster: None }, start.1))
     }
 
     /// For replicas of earlier releases. The preceding quorum read has set the height below which replies are ignored.

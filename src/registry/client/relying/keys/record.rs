@@ -77,7 +77,7 @@ impl Slot {
         Ok(Self { name, purpose, owner })
     }
 
-    fn of_rrset(owner: &Name, rtype: Rtype) -> Option<Self> {
+    pub(super) fn of_rrset(owner: &Name, rtype: Rtype) -> Option<Self> {
         let (purpose, prefix) = match rtype {
             SSHFP => (Purpose::SshHost, 0),
             TLSA => (Purpose::Tls, if owner.labels().nth(1).is_some_and(|it| it.starts_with(b"_")) { 2 } else { 0 }),
@@ -232,6 +232,15 @@ impl KeyRecord {
             (SSHFP, [_, _, digest @ ..]) => Some(Fingerprint(digest.to_vec())),
             _ => self.ssh_key().map(|key| key.fingerprint()),
         }
+    }
+
+    /// The record's key, if `fingerprint` determines all of it. A digest does not cover the other fields of a TLSA record.
+    pub fn key_with(&self, fingerprint: &Fingerprint) -> Option<Key> {
+        let key = match (self.rtype, self.rdata.as_slice()) {
+            (TLSA, [3, 1, 1, ..]) => Key::Tlsa(self.rdata.clone()),
+            _ => Key::Ssh(self.ssh_key()?),
+        };
+        (self.fingerprint()? == *fingerprint).then_some(key)
     }
 
     /// `TYPE BASE64` of an SSH key, or the four fields of a TLSA record.

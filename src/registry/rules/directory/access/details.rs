@@ -50,6 +50,8 @@ pub enum Fact {
     RequestCompleted,
     /// The event for the records that a removal of delegates names.
     Records(Box<Event>),
+    KeysDeclared,
+    KeysEndorsed(u64),
 }
 
 impl Details {

@@ -12,12 +12,15 @@ use super::Serial;
 use super::blocked::BlockedKey;
 use super::challenges::AcmeScope;
 use super::consents::RemovedConsents;
+use super::deeds::Requests;
 use super::details::Fact;
+use super::endorsements::{Endorsements, StoredEndorsement};
 use super::grant::{GrantId, Record};
 use super::recent::Recent;
 use super::withdrawn::GrantTag;
 use crate::directory::Directory;
 use crate::directory::protection::Party;
+use crate::directory::signed_forms::Step;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::PublicKey;
 use torrens_core::rows::{Row, Table};
@@ -40,6 +43,10 @@ pub(in crate::directory) struct AccessStore {
     pub details_page: ByTitle<(u64, u8), b'p'>,
     /// One value for all titles, under the root name.
     pub details_since: ByTitle<u64, b's'>,
+    /// It outlasts the title too.
+    pub deed_length: ByTitle<u64, b'd'>,
+    pub requests: ByTitle<Requests, b'q'>,
+    pub endorsements: Endorsements,
 }
 
 /// New values for one title. `None` leaves a value unchanged.
@@ -58,6 +65,10 @@ pub(in crate::directory) struct AccessChange {
     pub withdraws: bool,
     /// The grants that a withdrawal names, and that an ordinary edit has deleted first.
     pub already_deleted: BTreeSet<Record>,
+    pub step: Option<Box<Step>>,
+    pub requests: Option<Requests>,
+    /// An owner name with all its endorsements.
+    pub endorsed: Option<(Name, Vec<StoredEndorsement>)>,
 }
 
 /// What an operation ends in the CA's state.
@@ -123,6 +134,8 @@ impl AccessStore {
         rows.extend(change.thefts.and_then(|thefts| self.thefts.set(title, thefts)));
         rows.extend(change.blocked.and_then(|blocked| self.blocked.set(title, blocked)));
         rows.extend(change.removed_consents.and_then(|consents| self.removed_consents.set(title, consents)));
+        rows.extend(change.requests.and_then(|requests| self.requests.set(title, requests)));
+        rows.extend(change.endorsed.map(|(owner, list)| self.endorsements.set(title, &owner, list)));
     }
 
     /// Deletes the rows of a title that has ended.
@@ -132,6 +145,8 @@ impl AccessStore {
         rows.extend(self.blocked.set(title, Vec::new()));
         rows.extend(self.removed_consents.set(title, RemovedConsents::default()));
         rows.extend(self.withdrawn.set(title, Vec::new()));
+        rows.extend(self.requests.set(title, Requests::new()));
+        self.endorsements.forget(title, rows);
     }
 }
 
@@ -147,6 +162,9 @@ impl Directory {
             withdrawn: ByTitle::load(meta)?,
             details_page: ByTitle::load(meta)?,
             details_since: ByTitle::load(meta)?,
+            deed_length: ByTitle::load(meta)?,
+            requests: ByTitle::load(meta)?,
+            endorsements: Endorsements::load(meta)?,
         };
         Some(())
     }

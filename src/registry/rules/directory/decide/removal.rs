@@ -162,14 +162,14 @@ impl Step<'_> {
         signers::check((title, titles), action, verified.signers(), (context.now, context.rules))
     }
 
-    fn change(&self, mut next: Title, event: Event, access: AccessChange) -> Change {
+    pub(super) fn change(&self, mut next: Title, event: Event, access: AccessChange) -> Change {
         next.note_signed(self.verified.signers(), self.verified.operation().sequence, false);
         let entry = entry(&next, self.verified, self.context, event);
         Change::new(next, entry, None, None).with_access(access)
     }
 }
 
-fn access_changed(title: &Title) -> Event {
+pub(super) fn access_changed(title: &Title) -> Event {
     Event::ProtectionSet { owner: title.owner, has_other_owners: false }
 }
 

@@ -100,6 +100,27 @@ impl Directory {
         Ok(Some(allowances))
     }
 
+    /// Charges the owners for a step of the deed, after any restoration. It refuses nothing, because a thief could
+    /// otherwise prevent a rekey.
+    pub(in crate::directory) fn charge_step(
+        &self,
+        title: &Title,
+        restored: Option<Allowances>,
+        bytes: usize,
+        context: Context,
+    ) -> Option<Allowances> {
+        let mut allowances = restored.or_else(|| Some(self.allowances(title, context)?.0))?;
+        allowances.owners.used = allowances.owners.used.saturating_add(bytes as u128 * DAY_MS);
+        Some(allowances)
+    }
+
+    pub(in crate::directory) fn check_owners_allowance(&self, title: &Title, context: Context) -> Result<(), Refusal> {
+        match self.allowances(title, context) {
+            Some((allowances, capacity)) if allowances.owners.used >= capacity => Err(Rejection::HistoryLimit.into()),
+            _ => Ok(()),
+        }
+    }
+
     /// The allowances after the title has passed to other keys, or `None` if it has used none.
     pub(in crate::directory) fn restored_allowances(
         &self,

@@ -22,9 +22,9 @@ const KINDS = {
 export const role = (kind) => KINDS[kind] ?? kind;
 
 /** An entry of the access list. `who` is what the reader calls its holder. */
-export const grant = ({ kind, id, can, who, added }, ...more) => el("li", null,
+export const grant = ({ kind, id, can, who, added, note }, ...more) => el("li", null,
   el("b", null, role(kind)),
-  el("div", null, who && el("b", null, who), el("div", null, `Can ${can.replace(/\.(?=[ ;,]|$)/g, "")}`), el("code.whole.about", null, id), added && addedBy(added)),
+  el("div", null, who && el("b", null, who), el("div", null, `Can ${can.replace(/\.(?=[ ;,]|$)/g, "")}`), el("code.whole.about", null, id), added && addedBy(added), note && el("div.about", null, note)),
   ...more);
 
 const keyList = (keys) => keys.flatMap((key, index) => (index ? [", ", shortKey(key)] : [shortKey(key)]));

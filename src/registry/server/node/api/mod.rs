@@ -16,6 +16,7 @@ mod recovery;
 mod restored;
 mod root_usage;
 pub(crate) mod routes;
+mod signatures;
 pub(crate) mod submitted;
 mod tenure;
 pub(crate) mod waiters;

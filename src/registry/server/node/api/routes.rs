@@ -28,6 +28,7 @@ pub(crate) fn router(
     let shares = http::acme::Shares { reads: acme_reads, requests: acme_requests };
     let reads = Arc::new(rates(Limit::ReadRate, NonZeroU32::new(READ_RATE)));
     let router = http::router(Arc::clone(api), Arc::clone(&submissions), Arc::clone(&reads))
+        .merge(super::signatures::router(Arc::clone(api), Arc::clone(&submissions), Arc::clone(&reads)))
         .merge(super::events::router(Arc::clone(api), submissions, Arc::clone(&reads)))
         .merge(health::router(Arc::clone(api)))
         .merge(governance::router(Arc::clone(api), Arc::clone(&reads)))

@@ -32,7 +32,7 @@ fn submit(log: &mut Writer, operation: Operation, signers: &[u8]) -> &'static st
 }
 
 #[track_caller]
-fn act(log: &mut Writer, title: &str, action: Action, signers: &[u8], expected: &str) {
+pub(super) fn act(log: &mut Writer, title: &str, action: Action, signers: &[u8], expected: &str) {
     let operation = log.next(title, action);
     assert_eq!(submit(log, operation, signers), expected);
 }

@@ -171,7 +171,7 @@ pub fn limits_in_force(rules: u16) -> String {
     let of_reads = of_reads.iter().filter(|_| rules >= WITH_PAID_READS);
     let of_serials = values![SERIALS_PER_RECOVERY_INTERVAL SERIAL_STEP_PERIOD SERIAL_STEP_MARGIN MAX_SERIAL_STEP];
     let of_serials = of_serials.iter().filter(|_| rules >= WITH_RECOVERY_SERIALS);
-    let of_details = values![MAX_WITHDRAWN_GRANTS MAX_GRANTS_PER_ENTRY DETAILS_PAGE];
+    let of_details = values![MAX_WITHDRAWN_GRANTS MAX_GRANTS_PER_ENTRY DETAILS_PAGE MAX_ENDORSEMENT_BYTES_PER_NAME];
     let of_details = of_details.iter().filter(|_| rules >= WITH_ACCESS_HISTORY);
     values
         .iter()
