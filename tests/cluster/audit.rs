@@ -171,6 +171,8 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
 
     steps.next("the blocks are gone, and one operator closes the log");
     bed.run(&format!("title transfer {NAME} --key alice.key --to {bob}")).ok();
+    bed.key("spare");
+    bed.run(&format!("title protect {NAME} --key alice.key --recovery spare.key")).ok();
     // A replica that lags could not fetch the pruned blocks.
     bed.await_execution(0..4);
     bed.stop();
@@ -193,6 +195,10 @@ fn an_honest_cluster_gives_no_finding_under_load_or_across_epochs() {
     assert_eq!(audit(&bed, "--dir later --receipt first.receipt", 6)["unchecked_receipts"][0], "first.receipt");
     let absent = audit(&bed, "--dir absent", 6);
     assert_eq!(absent["gaps"][0]["from_height"], first["last_good"]["height"]);
+    assert!(
+        absent["gaps"][0]["changed_titles"] == 1 && absent["gaps"][0]["unsigned_names"] == Value::Array(vec![]),
+        "{absent}"
+    );
     assert_eq!(plan_from(&bed, &absent["gaps"][0]["state_before"], "before"), first["last_good"]["root"]);
     let again = bed.run("audit --once --dir absent").ok();
     assert!(

@@ -95,8 +95,8 @@ def published_keys(reader: Reader) -> None:
     for arguments in ("signing signer.pub", "tls chain.pem"):
         reader.run(f"torrens key publish {ALICE} --key alice.key --for {arguments}")
     (reader.cluster.directory / "state").mkdir()
-    pin = re.findall(r"torrens-pin:\S+", reader.follow(section("Pin the owner")))[0]
-    values = {"torrens-pin:…": pin, "/var/lib/torrens-trust": str(reader.cluster.directory)}
+    pin = re.findall(r"torrens-signed-pin:\S+", reader.follow(section("Pin the owner")))[0]
+    values = {"torrens-signed-pin:…": pin, "/var/lib/torrens-trust": str(reader.cluster.directory)}
     reader.follow(section("SSH host keys"), values)
     reader.run(
         "echo release > release.tar; ssh-keygen -Y sign -f signer -n file release.tar; git init source; git -C source "

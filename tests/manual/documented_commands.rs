@@ -14,7 +14,8 @@ use crate::support::manual::Page;
 /// 32 bytes in Base64.
 const DIGEST: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 const OPERATORS: [&str; 6] = ["|", "&&", "&", ";", ">", "<"];
-const PUBLIC_KEY_FLAGS: [&str; 7] = ["--to", "--replace", "--cosigner", "--owner", "--lock", "--recovery", "--key"];
+const PUBLIC_KEY_FLAGS: [&str; 8] =
+    ["--from", "--to", "--replace", "--cosigner", "--owner", "--lock", "--recovery", "--key"];
 
 /// A code block must be complete. Prose may mention a command without its required arguments.
 #[derive(Clone, Copy, PartialEq)]
@@ -48,7 +49,7 @@ fn invocations(line: &str) -> Vec<Vec<String>> {
         }
         *word = word.replace("ed25519:…", &key).replace("torrens-key:…", &key).replace("ADDRESS:PORT", "127.0.0.1:53");
         *word = word
-            .replace("torrens-pin:…", &format!("torrens-pin:{DIGEST}"))
+            .replace("torrens-signed-pin:…", &format!("torrens-signed-pin:{}", "A".repeat(86)))
             .replace("SHA256:…", &format!("SHA256:{DIGEST}"));
     }
     // The parser reads public key files, and those in the manual do not exist.

@@ -21,6 +21,7 @@ pub mod manual;
 pub mod namespace;
 pub mod nsupdate;
 pub mod owner;
+pub mod owner_signature_input;
 pub mod paths;
 pub mod pebble;
 pub mod ports;

@@ -1,5 +1,6 @@
 //! Publishing, looking up and withdrawing keys.
 
+mod collusion;
 mod files;
 pub(super) mod fronts;
 mod pins;
@@ -54,6 +55,10 @@ fn lookup(bed: &Testbed, name: &str, purpose: &str) -> Run {
 
 fn pin(bed: &Testbed, name: &str) -> String {
     bed.run(&format!("key pin {name}")).ok().trim().to_owned()
+}
+
+fn signed_pin(bed: &Testbed, owner: &str) -> String {
+    bed.run(&format!("key pin {ALICE} --signed --owner {owner}")).ok().trim().to_owned()
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod access;
 mod assignment;
+mod deeds;
 mod descriptions;
 mod editing;
 mod expiry;

@@ -10,6 +10,7 @@ use torrens_machine::fixture::Fixture;
 use torrens_machine::machine::Machine;
 use torrens_registry::ca::time_stamp;
 use torrens_registry::directory::operation::{Action, Operation, RecordChange, SignedOperation};
+use torrens_registry::directory::protection::Protection;
 use torrens_registry::directory::publish::owner_key;
 use torrens_registry::directory::quota::Quota;
 use torrens_registry::directory::quota::change::{SignedChange, TitleChange, ZoneChange};
@@ -24,10 +25,11 @@ use torrens_registry::governance::rejoin::{Rejoin, RejoinRequest};
 use torrens_registry::governance::{self, Change, Origin, Proposal, Statement};
 use torrens_registry::internal::access::{AccessRequest, GrantId, Record, Removal};
 use torrens_registry::internal::member_names::{Founders, MemberNamesChange};
+use torrens_registry::internal::signed::{Endorsement, Naming, Parties};
 use torrens_registry::internal::{Note, Objection};
 use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
-use torrens_zone::rrset::Rrset;
+use torrens_zone::rrset::{Rrset, Rtype};
 use torrens_zone::sig0;
 
 use crate::acme;
@@ -64,7 +66,8 @@ pub const KINDS: &[Kind] = &[
 ];
 
 /// These follow the others in a run, so that adding one does not change what the inputs of the corpus reach.
-pub const LATER_KINDS: &[Kind] = &[("access request", 2, access_request), ("member names", 1, member_names)];
+pub const LATER_KINDS: &[Kind] =
+    &[("access request", 2, access_request), ("member names", 1, member_names), ("signed form", 2, signed_form)];
 
 /// Chooses a kind, and returns its name and requests. There are none if the choices cannot be encoded.
 pub fn build(kinds: &[Kind], input: &mut Input, fixture: &Fixture, machine: &Machine) -> (&'static str, Requests) {
@@ -179,6 +182,24 @@ fn access_request(it: &mut Builder<'_>) -> Option<Requests> {
     let operation = Operation { sequence: it.input.around(set.sequence), action: request.to_action(), ..set };
     requests.push(operation.sign_by_all(&it.signers().iter().collect::<Vec<_>>())?.to_bytes());
     Some(requests)
+}
+
+/// An endorsement, or a marked action.
+fn signed_form(it: &mut Builder<'_>) -> Option<Requests> {
+    let action = match it.input.below(4) {
+        0 => Naming::Offer(it.generate()?).to_action(),
+        1 => Naming::Declaration { owners: it.generate()?, lock: it.generate()?, recovery: it.generate()? }.to_action(),
+        2 => {
+            let protection: Box<Protection> = it.generate()?;
+            Naming::Change { named: Parties::from(&*protection), action: Action::Protect { protection } }.to_action()
+        }
+        _ => {
+            let keys = Rrset::new(Rtype::TXT, 300, vec![vec![1, it.input.byte()]]);
+            Endorsement { owner: it.title.child(b"_ssh-user").ok()?, keys, digests: it.generate()? }.to_action()
+        }
+    };
+    let operation = next_operation(it.machine, &it.title, action);
+    Some(vec![operation.sign_by_all(&Vec::from_iter(&it.signers()))?.to_bytes()])
 }
 
 /// The founders' addresses, a proposal about their names, the title's release or registration, and a move into it.

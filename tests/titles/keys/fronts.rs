@@ -1,6 +1,6 @@
 //! Proxies in front of a testbed's replicas, through which they appear to lag, lie or be down.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::{Arc, Mutex};
 
@@ -46,7 +46,12 @@ struct Shared {
     /// Replies by path.
     snapshot: BTreeMap<String, Value>,
     requests: u64,
+    forgery: Option<Forgery>,
+    submitted: BTreeSet<Vec<u8>>,
 }
+
+/// Rewrites the body of a reply for a path.
+type Forgery = Box<dyn Fn(&str, &mut Value) + Send>;
 
 pub struct Fronts {
     runtime: Runtime,
@@ -57,7 +62,13 @@ impl Fronts {
     /// Redirects the testbed's commands, and keeps the original cluster file as `direct.toml`.
     pub fn start(bed: &Testbed) -> Self {
         let (runtime, path) = (Runtime::new().unwrap(), bed.path("cluster.toml"));
-        let shared = Arc::new(Mutex::new(Shared { modes: [Mode::Correct; 4], snapshot: BTreeMap::new(), requests: 0 }));
+        let shared = Arc::new(Mutex::new(Shared {
+            modes: [Mode::Correct; 4],
+            snapshot: BTreeMap::new(),
+            requests: 0,
+            forgery: None,
+            submitted: BTreeSet::new(),
+        }));
         let mut cluster = Cluster::load(&path).unwrap();
         for (id, replica) in (0u16..).zip(&mut cluster.replicas) {
             let (listener, key) =
@@ -74,6 +85,16 @@ impl Fronts {
 
     pub fn set(&self, modes: [Mode; 4]) {
         self.shared.lock().unwrap().modes = modes;
+    }
+
+    /// Makes all four replicas tell the same lie about titles.
+    pub fn collude(&self, forgery: impl Fn(&str, &mut Value) + Send + 'static) {
+        self.shared.lock().unwrap().forgery = Some(Box::new(forgery));
+    }
+
+    /// Every operation that the replicas have seen, whether or not they accepted it.
+    pub fn submitted(&self) -> Vec<Vec<u8>> {
+        self.shared.lock().unwrap().submitted.iter().cloned().collect()
     }
 
     pub fn snapshot(&self, bed: &Testbed, titles: impl Iterator<Item = String>) {
@@ -105,8 +126,13 @@ async fn serve(listener: TcpListener, tls: TlsAcceptor, router: Router) {
     }
 }
 
-async fn answer(State(front): State<Front>, request: Request) -> Result<(StatusCode, Bytes), StatusCode> {
+async fn answer(State(front): State<Front>, mut request: Request) -> Result<(StatusCode, Bytes), StatusCode> {
     let path = request.uri().path().to_owned();
+    if path == "/v1/operations" {
+        let bytes = request.body_mut().collect().await.map_err(|_| StatusCode::BAD_REQUEST)?.to_bytes();
+        front.shared.lock().unwrap().submitted.insert(bytes.to_vec());
+        *request.body_mut() = bytes.into();
+    }
     let (mode, saved, number) = {
         let mut shared = front.shared.lock().unwrap();
         shared.requests += 1;
@@ -145,6 +171,14 @@ async fn answer(State(front): State<Front>, request: Request) -> Result<(StatusC
     {
         let mut reply: Value = serde_json::from_slice(&body).unwrap();
         reply["body"]["unlisted"] = vec![serial].into();
+        body = reply.to_string().into();
+    }
+    if let Some(forgery) = &front.shared.lock().unwrap().forgery
+        && status == StatusCode::OK
+        && path.starts_with("/v1/titles/")
+    {
+        let mut reply: Value = serde_json::from_slice(&body).unwrap();
+        forgery(&path, &mut reply["body"]);
         body = reply.to_string().into();
     }
     Ok((status, body))

@@ -1,7 +1,7 @@
 //! A pin matches for one period of ownership, and never again.
 
 use super::fronts::{Fronts, Mode};
-use super::{ALICE, LOOKUP, as_alice, lookup, pin, ssh_key, testbed};
+use super::{ALICE, LOOKUP, as_alice, lookup, pin, signed_pin, ssh_key, testbed};
 use crate::support::eventually;
 use crate::support::successor::Successor;
 use crate::support::testbed::Testbed;
@@ -63,10 +63,17 @@ fn a_successor_keeps_only_the_current_pin() {
     as_alice(&bed, "key publish", "--for ssh-user laptop.pub").ok();
     let first = pin(&bed, ALICE);
     run_all(&bed, THERE_AND_BACK);
-    let second = pin(&bed, ALICE);
+    let (second, signed) = (pin(&bed, ALICE), signed_pin(&bed, "alice.key"));
+    std::fs::copy(bed.path("cluster.toml"), bed.file("old.toml")).unwrap();
     bed.run(&format!("title prove {ALICE} --out receipt")).ok();
     let successor = Successor::found(&bed, "receipt");
     assert!(successor.run(&format!("{LOOKUP} {ALICE} --for ssh-user --pin {second}")).starts_with(&key));
+    let later = ssh_key(bed.folder.path(), "desktop", "ed25519");
+    successor.run(&format!("key publish {ALICE} --key alice.key --for ssh-user desktop.pub"));
+    let found = successor.run(&format!("{LOOKUP} {ALICE} --for ssh-user --pin {signed}"));
+    assert!(found.contains(&key) && found.contains(&later), "{found}");
+    assert!(successor.run(&format!("title prove {ALICE} --deeds --out deed")).contains("No chain"));
+    successor.run("verify deed --from bob.key --predecessor old.toml");
     let mut pins = vec![first, second];
     for change in [THERE_AND_BACK, "release --key alice.key; register --key alice.key"] {
         for command in change.split(';') {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use super::{ALICE, LOOKUP, as_alice, lookup, pin, shell, ssh_key, testbed};
+use super::{ALICE, LOOKUP, as_alice, lookup, pin, shell, signed_pin, ssh_key, testbed};
 use crate::support::dns::Unbound;
 use crate::support::eventually;
 use crate::support::manual::Page;
@@ -32,20 +32,20 @@ fn stock_programs_use_published_keys() {
         fs::write(bed.file("other.example.zone"), zone).unwrap();
         bed.pass("add-zone other.example.zone", &[]);
         bed.run("title register other.names.example --key alice.key").ok();
-        let pins = [ALICE, "other.names.example"].map(|name| pin(&bed, name));
+        let pins = [signed_pin(&bed, "alice.key"), pin(&bed, "other.names.example")];
         signatures(&bed, &pins);
         dane(&bed, &unbound, &pins);
-        logins(&bed);
+        logins(&bed, &pins[0]);
     }
 }
 
 /// A section's configuration. sshd accepts the program only in directories that belong to root, such as `/run`.
-pub(super) fn recipe(bed: &Testbed, section: &str) -> String {
+pub(super) fn recipe(section: &str, pin: &str) -> String {
     let page = Page::read("docs/relying.md").section(section);
     let (_, text) = page.blocks().find(|(language, _)| *language == "text").unwrap();
     text.replace("/usr/bin/torrens key lookup", &format!("/run/torrens {LOOKUP}"))
         .replace("/var/lib/", "/run/")
-        .replace("torrens-pin:…", &pin(bed, ALICE))
+        .replace("torrens-signed-pin:…", pin)
 }
 
 /// Runs a section's lookup, which fills the file that its other commands read.
@@ -55,7 +55,7 @@ fn look_up(bed: &Testbed, section: &Page, pin: &str) -> Run {
         .replace("torrens key lookup", &format!("{} {LOOKUP}", env!("CARGO_BIN_EXE_torrens")))
         .replace("/var/lib/torrens-trust/state", ".")
         .replace("/var/lib/torrens-trust", "bed")
-        .replace("torrens-pin:…", pin);
+        .replace("torrens-signed-pin:…", pin);
     shell(bed.folder.path(), &command)
 }
 
@@ -82,7 +82,15 @@ pub(super) fn is_denied(run: Run, why: &str) {
     assert!(run.code == 255 && run.err.contains(why), "{run:?}");
 }
 
-fn logins(bed: &Testbed) {
+/// Publishes a key without an endorsement, which is all that colluding replicas can do.
+fn plant(bed: &Testbed, purpose: &str, name: &str) {
+    let key = fs::read_to_string(bed.file(&format!("{name}.pub"))).unwrap().replace(" comment\n", "");
+    bed.run_with(&format!("title add {ALICE} --key alice.key --apply-access"), &[&format!("_{purpose} TXT \"{key}\"")])
+        .ok();
+    assert!(lookup(bed, ALICE, &format!("{purpose} --pin {}", pin(bed, ALICE))).ok().contains(&key));
+}
+
+fn logins(bed: &Testbed, pin: &str) {
     let folder = bed.folder.path();
     for (name, kind) in [("host", "ed25519"), ("laptop", "ecdsa"), ("desktop", "rsa -b 2048")] {
         ssh_key(folder, name, kind);
@@ -90,8 +98,8 @@ fn logins(bed: &Testbed) {
     for (file, text) in [
         ("passwd", ACCOUNTS.to_owned()),
         ("resolv.conf", "nameserver 127.0.0.1\noptions edns0 trust-ad\n".into()),
-        ("sshd_config", format!("HostKey {}\n{}", bed.file("host"), recipe(bed, "SSH logins"))),
-        ("pinned", format!("Host early\nHostName {HOST}\n{}Host late\nHostName {HOST}\n", recipe(bed, "SSH host keys"))),
+        ("sshd_config", format!("HostKey {}\n{}", bed.file("host"), recipe("SSH logins", pin))),
+        ("pinned", format!("Host early\nHostName {HOST}\n{}Host late\nHostName {HOST}\n", recipe("SSH host keys", pin))),
         ("lax", format!("Include {}\nHost * !late\nStrictHostKeyChecking no\n", bed.file("pinned"))),
         ("ssh_known_hosts", format!("* {}", fs::read_to_string(bed.file("host.pub")).unwrap())),
         ("sshfp", "VerifyHostKeyDNS yes\nStrictHostKeyChecking yes\nUserKnownHostsFile /dev/null\nGlobalKnownHostsFile /dev/null\n".into()),
@@ -134,6 +142,11 @@ fn logins(bed: &Testbed) {
     is_denied(ssh(bed, "-F pinned -i laptop"), "Permission denied");
     assert_eq!(ssh(bed, "-F pinned -i desktop -p 2222").ok(), "alice\n");
 
+    // All four replicas report this key, but no owner has vouched for it.
+    plant(bed, "ssh-user", "signer");
+    is_denied(ssh(bed, "-F pinned -i signer"), "Permission denied");
+    assert_eq!(ssh(bed, "-F pinned -i desktop").ok(), "alice\n");
+
     // Without the configuration, the lookup would trust the founding members.
     shell(folder, "chmod go-r torrens-trust/state/*.configuration").ok();
     is_denied(ssh(bed, "-F pinned -i desktop"), "Permission denied");
@@ -157,6 +170,7 @@ fn signatures(bed: &Testbed, [pin, wrong_pin]: &[String; 2]) {
                 echo data > release.tar; ssh-keygen -Y sign -f signer -n file release.tar";
     shell(folder, sign).ok();
     let recipe = Page::read("docs/relying.md").section("Signatures");
+    plant(bed, "signing", "signer");
     for (verb, keys, pinned, is_valid) in [
         ("publish", "signing other.pub", pin, false),
         ("publish", "ssh-user signer.pub", pin, false),

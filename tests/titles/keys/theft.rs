@@ -53,9 +53,13 @@ fn login(bed: &Testbed, who: &str) -> Run {
     ssh(bed, &format!("-F none -i id_{who}"))
 }
 
-/// Configures sshd with the title's current pin.
+/// Configures sshd with the title's current plain pin, which admits the keys of delegates.
 fn pin_server(bed: &Testbed) {
-    fs::write(bed.file("sshd_config"), format!("HostKey {}\n{}", bed.file("host"), recipe(bed, "SSH logins"))).unwrap();
+    fs::write(
+        bed.file("sshd_config"),
+        format!("HostKey {}\n{}", bed.file("host"), recipe("SSH logins", &super::pin(bed, super::ALICE))),
+    )
+    .unwrap();
 }
 
 fn follow(bed: &Testbed, section: &str) -> String {
