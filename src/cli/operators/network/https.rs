@@ -289,7 +289,7 @@ pub(super) fn summary(plan: &Plan) -> String {
     }
     if let Some(founders) = founders(plan) {
         for (file, _) in plan.zones.iter().filter(|(_, policy)| policy.source == ZoneSource::Titles) {
-            let verdict = match founders.are_name_servers(file) {
+            let verdict = match founders.are_name_servers(file, plan.rules) {
                 true => "will follow the member list",
                 false => "differ from the members' hosts, so they will not follow the member list",
             };

@@ -17,7 +17,7 @@ Records use zone file syntax. Names without a trailing dot are relative to ZONE,
 3600. The given records replace the RRset of the same name and type; --add and --remove keep its other records.
 
 You can change the apex, service labels such as _dmarc, members' hosts that the cluster holds, and the addresses of NS
-and MX hosts outside all titles. NS records that you change stop following the member list.
+and MX hosts outside all titles. NS records follow the member list if they name every member.
 
 The SOA serial is ignored. Changes to CAA, _acme-challenge and _validation-persist wait for the zone's notice period.
 

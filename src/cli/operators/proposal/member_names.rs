@@ -9,8 +9,8 @@ use torrens_zone::name::Name;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-NS records and CRL URLs follow the member list until an `apex` or `crl-urls` proposal changes them. In a cluster founded
-before protocol version 18, they start as chosen by the operators. Following removes the servers that are not members.
+NS records follow the member list until an `apex` proposal omits a member, and CRL URLs until a `crl-urls` proposal
+changes them. `torrens proposal settings` shows which do. The proposal lists the records and URLs that would change.
 
 Examples:
   torrens proposal new member-names --follow-ns names.example

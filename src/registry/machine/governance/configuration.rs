@@ -41,7 +41,7 @@ impl Machine {
         executed.rows.extend(self.governance.forget_former_keys());
         executed.changed = true;
         self.follow_configuration();
-        self.follow_members(executed);
+        self.follow_change_of_members(Some(&before), executed);
     }
 
     /// Passes the configuration to the parts that keep a copy.

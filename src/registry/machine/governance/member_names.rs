@@ -12,7 +12,7 @@ use torrens_core::internal::FixedBug;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
 use torrens_registry::directory::apply::Revocation;
-use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
+use torrens_registry::directory::rules::{WITH_FURTHER_SERVERS, WITH_MEMBER_NAMES};
 use torrens_registry::governance::{Member, Origin, Preview};
 use torrens_registry::internal::member_names::{
     Founders, Inputs, MemberHosts, NamesReport, Role, Update, are_name_servers, is_due, with_earlier_hosts,
@@ -20,9 +20,14 @@ use torrens_registry::internal::member_names::{
 use torrens_zone::name::Name;
 
 impl Machine {
-    /// Runs after every change of the configuration and every proposal.
+    /// Runs after every proposal.
     pub(crate) fn follow_members(&mut self, executed: &mut Executed) {
-        let Some(mut update) = self.name_update() else { return };
+        self.follow_change_of_members(Some(&self.configuration().members.clone()), executed);
+    }
+
+    /// Runs after every change of the configuration. See [`Inputs::previous`].
+    pub(crate) fn follow_change_of_members(&mut self, previous: Option<&[Member]>, executed: &mut Executed) {
+        let Some(mut update) = self.name_update(previous) else { return };
         let delegations = outside_delegations(&update, &self.directory, &self.zone_set);
         update.state.outdated_delegations.extend(delegations);
         let Update { state, edits, crl_urls, revoked } = update;
@@ -58,7 +63,7 @@ impl Machine {
     pub(crate) fn adopt_member_names(&mut self, executed: &mut Executed) {
         let reserved = with_earlier_hosts(&self.directory, &self.configuration().crl_urls, self.authorities());
         self.change_member_hosts(executed, |state| *state = reserved);
-        if let Some(update) = self.name_update() {
+        if let Some(update) = self.name_update(Some(&self.configuration().members)) {
             self.change_member_hosts(executed, |state| *state = update.state);
         }
     }
@@ -74,13 +79,18 @@ impl Machine {
         });
         if self.succeeded.is_none() {
             self.follow_new_zones(self.directory.zones().keys().cloned().collect(), executed);
+            self.follow_members(executed);
+        } else {
+            // The inherited state does not tell the predecessor's members from its secondaries.
+            self.follow_change_of_members(None, executed);
         }
-        self.follow_members(executed);
     }
 
-    /// Makes the NS records of these zones follow the member list, if they name exactly the members.
+    /// Makes the NS records of these zones follow the member list, if they name the members.
     pub(crate) fn follow_new_zones(&mut self, mut zones: Vec<Name>, executed: &mut Executed) {
-        zones.retain(|zone| are_name_servers(&self.directory, zone, &self.configuration().members));
+        zones.retain(|zone| {
+            are_name_servers(&self.directory, zone, &self.configuration().members, self.rules.in_force())
+        });
         self.change_member_hosts(executed, |state| state.following_zones.extend(zones));
     }
 
@@ -98,7 +108,7 @@ impl Machine {
         if FixedBug::TimeJumpFreesHost.is_planted() { self.core.progress.agreed_time } else { self.irrevocable_time() }
     }
 
-    fn name_update(&self) -> Option<Update> {
+    fn name_update(&self, previous: Option<&[Member]>) -> Option<Update> {
         if self.rules.in_force() < WITH_MEMBER_NAMES || FixedBug::MemberHostIsFree.is_planted() {
             return None;
         }
@@ -107,6 +117,7 @@ impl Machine {
             directory: &self.directory,
             committee: configuration.committee.as_ref().unwrap_or(&self.core.committee),
             members: &configuration.members,
+            previous: previous.filter(|_| self.rules.in_force() >= WITH_FURTHER_SERVERS),
             joining: &configuration.joining,
             crl_urls: &configuration.crl_urls,
             max_crl_url_bytes: MAX_CRL_URLS,
@@ -139,6 +150,7 @@ impl Snapshot {
             directory,
             committee,
             members,
+            previous: (self.rules.in_force() >= WITH_FURTHER_SERVERS).then_some(&configuration.members),
             joining: &configuration.joining,
             crl_urls: &configuration.crl_urls,
             max_crl_url_bytes: MAX_CRL_URLS,

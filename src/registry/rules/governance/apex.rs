@@ -24,7 +24,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::member_names::REDIRECTING_TYPES;
-use super::{Describe, Subject};
+use super::member_names::servers::can_follow;
+use super::{Describe, Member, Subject};
 use crate::directory::Directory;
 use crate::directory::operator_names::Records;
 use crate::directory::policy::heartbeat_name;
@@ -84,6 +85,8 @@ pub struct Plan {
     after: Records,
     /// Service labels that are converted from titles.
     imported: Vec<Name>,
+    /// Whether the resulting NS records can follow the member list.
+    can_follow: bool,
 }
 
 impl Describe for ApexChange {
@@ -188,7 +191,7 @@ impl ApexChange {
         if let Some(soa) = after.get_mut(&(self.zone.clone(), Rtype::SOA)) {
             *soa = soa.with_serial(registry.serial());
         }
-        let plan = Plan { zone: self.zone.clone(), before, after, imported };
+        let plan = Plan { zone: self.zone.clone(), before, after, imported, can_follow: false };
         plan.check_records()?;
         plan.check_hosts(directory)?;
         Ok(plan)
@@ -317,11 +320,17 @@ impl Plan {
         root.is_ok_and(|root| self.changed().iter().any(|(name, _)| name.is_within(&root)))
     }
 
-    /// Whether it replaces NS records that follow the member list with the operators' own choice.
-    fn chooses_servers(&self, directory: &Directory) -> bool {
+    /// Unstable: lets changed NS records follow the member list if they name all `members`, from protocol version 19.
+    #[doc(hidden)]
+    pub fn allow_further_servers(&mut self, directory: &Directory, members: &[Member]) {
+        self.can_follow = can_follow(directory, self.after.get(&(self.zone.clone(), Rtype::NS)), members);
+    }
+
+    /// Whether the NS records start or stop following the member list.
+    fn switches_following(&self, directory: &Directory) -> bool {
         let key = (self.zone.clone(), Rtype::NS);
         let [before, after] = [&self.before, &self.after].map(|it| super::member_names::targets(it.get(&key)));
-        before != after && directory.member_hosts().following_zones.contains(&self.zone)
+        before != after && directory.member_hosts().following_zones.contains(&self.zone) != self.can_follow
     }
 
     /// Whether it converts a title to operators' records.
@@ -338,9 +347,11 @@ impl Plan {
     pub fn apply(self, directory: &mut Directory) -> (BTreeSet<Name>, Vec<Row>) {
         // A converted label loses its owner's KEY record.
         let names = self.changed().into_iter().map(|(name, _)| name).chain(&self.imported).cloned().collect();
-        let is_choice = self.chooses_servers(directory);
+        let is_switch = self.switches_following(directory);
         let mut rows = directory.set_operator_records(&self.zone, self.after, &self.imported);
-        if is_choice {
+        if is_switch && self.can_follow {
+            rows.extend(directory.change_member_hosts(|state| _ = state.following_zones.insert(self.zone.clone())));
+        } else if is_switch {
             rows.extend(directory.change_member_hosts(|state| _ = state.following_zones.remove(&self.zone)));
         }
         (names, rows)

@@ -19,7 +19,7 @@ pub(crate) mod change;
 pub(crate) mod founding;
 pub(crate) mod preview;
 pub(crate) mod report;
-mod servers;
+pub(crate) mod servers;
 pub(crate) mod update;
 
 use std::collections::BTreeSet;

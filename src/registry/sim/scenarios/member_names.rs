@@ -343,6 +343,37 @@ fn reservations_outlast_the_removal_of_their_zone() {
 }
 
 #[test]
+fn further_servers_stay_while_the_ns_records_follow_the_members() {
+    let mut world = start(1, Founded::Now);
+    let mut servers_after = |change| {
+        world.pass(change);
+        world.run_until_quiet();
+        BTreeSet::from_iter(served(&world, &zone(), Rtype::NS))
+    };
+    let set = |servers: &BTreeSet<String>| {
+        let records: Vec<_> = servers.iter().map(|host| format!("@ NS {host}")).collect();
+        apex(&records.iter().map(String::as_str).collect::<Vec<_>>())
+    };
+    let (secondary, mut host) = ("secondary.example.net.".to_owned(), name("x").to_string());
+    let mut expected = servers_after(rename(1, "x"));
+    expected.insert(secondary.clone());
+    let only_secondary = BTreeSet::from([secondary]);
+    // The state has no record of a former host outside the cluster's zones.
+    for (next, is_interrupted) in [("a.example.org.", false), ("b.example.org.", true), ("y.names.example.", true)] {
+        if is_interrupted {
+            assert_eq!(servers_after(set(&only_secondary)), only_secondary);
+        }
+        assert_eq!(servers_after(set(&expected)), expected);
+        assert!(expected.remove(&std::mem::replace(&mut host, next.into())) && expected.insert(next.into()));
+        assert_eq!(servers_after(rename(1, next)), expected);
+    }
+    servers_after(set(&only_secondary));
+    let followed = servers_after(Change::MemberNames(MemberNamesChange::FollowNameServers(zone())));
+    assert!(followed.is_superset(&only_secondary) && followed.contains(&host), "{followed:?}");
+    assert_restarts_change_nothing(&world);
+}
+
+#[test]
 fn no_outsider_gets_the_host_of_a_peer_address() {
     let mut world = start(1, Founded::Now);
     let dial_at = |host: &str| {

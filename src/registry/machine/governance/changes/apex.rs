@@ -3,12 +3,12 @@ use crate::machine::{Executed, Machine, Snapshot};
 use crate::zones::zone_set::ZoneSet;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
-use torrens_registry::directory::rules::WITH_PORTABLE_RECORDS;
+use torrens_registry::directory::rules::{WITH_FURTHER_SERVERS, WITH_PORTABLE_RECORDS};
 use torrens_registry::governance::apex::{ApexChange, Plan};
 use torrens_registry::governance::{Governance, Preview};
 
 fn plan(change: &ApexChange, machine: &Machine) -> Result<Plan, String> {
-    plan_in(change, &machine.directory, &machine.governance, &machine.zone_set)
+    plan_in(change, &machine.directory, &machine.governance, &machine.zone_set, machine.rules.in_force())
 }
 
 fn plan_in(
@@ -16,8 +16,14 @@ fn plan_in(
     directory: &Directory,
     governance: &Governance,
     zones: &ZoneSet,
+    version: u16,
 ) -> Result<Plan, String> {
-    change.plan(directory, zones.added.get(&change.zone).map_or(governance.founding_registry(), |added| added.registry))
+    let registry = zones.added.get(&change.zone).map_or(governance.founding_registry(), |added| added.registry);
+    let mut plan = change.plan(directory, registry)?;
+    if version >= WITH_FURTHER_SERVERS {
+        plan.allow_further_servers(directory, &governance.configuration().members);
+    }
+    Ok(plan)
 }
 
 impl Kind for ApexChange {
@@ -43,7 +49,8 @@ impl Kind for ApexChange {
     }
 
     fn preview(&self, snapshot: &Snapshot) -> Preview {
-        let plan = plan_in(self, &snapshot.directory, snapshot.governance(), snapshot.zone_set());
+        let plan =
+            plan_in(self, &snapshot.directory, snapshot.governance(), snapshot.zone_set(), snapshot.rules.in_force());
         plan.map_or_else(|reason| invalid(&reason), |plan| plan.preview(&snapshot.directory))
     }
 }

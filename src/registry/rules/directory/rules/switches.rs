@@ -127,6 +127,7 @@ switches! {
     18 WITH_BLOCKED_KEYS                 "a key that was revoked as compromised is not certified again for its title";
 
     19 WITH_PAID_READS                   "a request pays for the stored records that it reads, and large subtrees are published in steps";
+    19 WITH_FURTHER_SERVERS              "NS records that follow the member list can also name other servers";
     19 WITH_RECOVERY_SERIALS             "a recovery decision advances every zone's serial beyond those of the lost history";
     19 WITH_ACCESS_HISTORY               "titles record every signer, each change of access, and withdrawn grants";
     19 WITH_OWNER_SIGNATURES             "replicas keep the operations that publish keys or change a title's keys";

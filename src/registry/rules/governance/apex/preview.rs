@@ -51,8 +51,9 @@ impl Plan {
         if self.changes(zone, Rtype::NS) || changes_glue {
             preview.note(format!("The parent zone's delegation of {zone} must be updated to match."));
         }
-        if self.chooses_servers(directory) {
-            preview.note("The NS records stop following the member list.");
+        if self.switches_following(directory) {
+            let verb = if self.can_follow { "start" } else { "stop" };
+            preview.note(format!("The NS records {verb} following the member list."));
         }
         for rtype in [Rtype::NS, Rtype::MX] {
             for host in targets(&self.after, zone, rtype).difference(&targets(&self.before, zone, rtype)) {

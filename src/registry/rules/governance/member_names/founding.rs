@@ -5,11 +5,13 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::servers::can_follow;
 use super::{Peer, has_address, host_of, is_dedicated, overlap, targets};
 use crate::directory::Directory;
 use crate::directory::member_hosts::{ADDRESS_TYPES, Endpoint, RecordEdits};
 use crate::directory::operator_names::RESERVED_BY_DEFAULT;
 use crate::directory::primary::ZoneSource;
+use crate::directory::rules::WITH_FURTHER_SERVERS;
 use crate::governance::Member;
 use torrens_zone::master::ZoneFile;
 use torrens_zone::name::Name;
@@ -67,18 +69,21 @@ impl Founders {
         }
     }
 
-    /// Whether a new zone's NS records are exactly the founders' hosts.
-    pub fn are_name_servers(&self, file: &ZoneFile) -> bool {
+    /// Whether a new zone's NS records will follow the member list under this protocol version.
+    pub fn are_name_servers(&self, file: &ZoneFile, version: u16) -> bool {
         let hosts: Option<BTreeSet<Name>> = self.0.iter().map(|it| host_of(&it.api)).collect();
-        hosts == Some(targets(file.records.get(&(file.apex.clone(), Rtype::NS))))
+        let servers = targets(file.records.get(&(file.apex.clone(), Rtype::NS)));
+        hosts.is_some_and(|hosts| hosts == servers || version >= WITH_FURTHER_SERVERS && hosts.is_subset(&servers))
     }
 }
 
-/// Whether the NS records of a zone of titles are exactly the members' hosts. Those of a new zone then follow them.
-pub fn are_name_servers(directory: &Directory, zone: &Name, members: &[Member]) -> bool {
+/// Whether the NS records of a new zone follow the member list under this protocol version.
+pub fn are_name_servers(directory: &Directory, zone: &Name, members: &[Member], version: u16) -> bool {
     let hosts: Option<BTreeSet<Name>> = members.iter().map(|it| Peer::new(it, directory.member_hosts()).host).collect();
     let zone = directory.zones().get(zone).filter(|zone| zone.source == ZoneSource::Titles);
-    zone.is_some_and(|zone| hosts == Some(targets(zone.records.get(&Rtype::NS))))
+    zone.map(|zone| zone.records.get(&Rtype::NS)).is_some_and(|servers| {
+        hosts == Some(targets(servers)) || version >= WITH_FURTHER_SERVERS && can_follow(directory, servers, members)
+    })
 }
 
 fn rrsets_within<'a>(file: &'a ZoneFile, root: &'a Name) -> impl Iterator<Item = &'a (Name, Rtype)> {

@@ -6,6 +6,7 @@ use super::update::{Inputs, Update, addresses_at};
 use super::{Peer, targets};
 use crate::directory::Directory;
 use crate::directory::member_hosts::Role;
+use crate::governance::Member;
 use crate::governance::crl_urls::CrlUrlsChange;
 use torrens_core::committee::ReplicaSet;
 use torrens_zone::name::Name;
@@ -22,7 +23,12 @@ impl Update {
         })
     }
 
-    pub(super) fn follow_name_servers(&mut self, directory: &Directory, members: &[Peer<'_>]) {
+    pub(super) fn follow_name_servers(&mut self, inputs: Inputs<'_>, members: &[Peer<'_>]) {
+        let directory = inputs.directory;
+        let managed = inputs.previous.map(|previous| {
+            let hosts = previous.iter().chain(inputs.members).filter_map(|it| Peer::new(it, &self.state).host);
+            hosts.chain(former_hosts(directory)).collect::<BTreeSet<_>>()
+        });
         self.state.following_zones.retain(|zone| directory.zones().contains_key(zone));
         self.state.outdated_delegations.retain(|zone| directory.zones().contains_key(zone));
         for zone in self.state.following_zones.clone() {
@@ -38,8 +44,10 @@ impl Update {
                     .clone()
                     .filter(|host| current.contains(host) && !is_lame(host) || self.may_advertise(directory, it))
             };
-            let wanted: BTreeSet<Name> = members.iter().filter_map(listed).collect();
-            let Some(first) = wanted.first().filter(|_| wanted != current) else { continue };
+            let hosts: BTreeSet<Name> = members.iter().filter_map(listed).collect();
+            let further = managed.as_ref().map(|managed| &current - managed).unwrap_or_default();
+            let wanted = &hosts | &further;
+            let Some(first) = hosts.first().filter(|_| wanted != current) else { continue };
             let rdatas = wanted.iter().map(|host| host.as_wire().to_vec()).collect();
             self.edit(&zone, &zone, Rtype::NS, Some(Rrset::new(Rtype::NS, rrset.ttl, rdatas)));
             // Clients send DNS updates to the SOA's primary server (RFC 2136 §4).
@@ -91,6 +99,22 @@ impl Update {
         }
         zones
     }
+}
+
+/// The reserved hosts that no member or newcomer has. They have lost their addresses, or will.
+fn former_hosts(directory: &Directory) -> impl Iterator<Item = Name> {
+    let hosts = directory.member_hosts().hosts.iter();
+    hosts.filter(|(_, host)| !matches!(host.role, Role::Current(_) | Role::InTitle(Some(_)))).map(|it| it.0.clone())
+}
+
+/// Whether NS records that name `servers` follow the member list, from protocol version 19. They must name every member,
+/// and following must not undo the operators' choice.
+pub(crate) fn can_follow(directory: &Directory, servers: Option<&Rrset>, members: &[Member]) -> bool {
+    let hosts: Option<BTreeSet<Name>> = members.iter().map(|it| Peer::new(it, directory.member_hosts()).host).collect();
+    let servers = targets(servers);
+    hosts.is_some_and(|hosts| {
+        hosts.is_subset(&servers) && former_hosts(directory).all(|it| hosts.contains(&it) || !servers.contains(&it))
+    })
 }
 
 pub(super) fn crl_url(api: &str) -> String {

@@ -31,6 +31,9 @@ pub struct Inputs<'a> {
     /// By seat.
     pub members: &'a [Member],
     pub joining: &'a [Member],
+    /// The members when the NS records last followed them. Any other server in those records is a *further server*, and
+    /// stays. With `None`, the records name only members.
+    pub previous: Option<&'a [Member]>,
     pub crl_urls: &'a [String],
     pub max_crl_url_bytes: usize,
     pub authorities: &'a AuthoritySet,
@@ -85,7 +88,7 @@ impl Update {
         let mut update = Self { state, edits: RecordEdits::new(), crl_urls, revoked: Vec::new() };
         update.follow_zones(directory);
         update.assign_hosts(directory, &peers);
-        update.follow_name_servers(directory, members);
+        update.follow_name_servers(inputs, members);
         update.follow_crl_urls(inputs, members);
         update.follow_addresses(directory, &peers);
         update.free_unused(inputs, &peers);
