@@ -89,7 +89,7 @@ fn replicas_and_clients_follow_members_to_new_addresses_and_keys() {
     bed.as_operator(0, "new member 0 --peers 127.0.0.1:0", &[]).refused("must not be 0");
     bed.as_operator(0, "new member 0", &["--http", &address(bed.http(1))]).wrong("already an address of replica-1");
     let id = bed.propose(&format!("member 1 --link-key {token}"), &[]);
-    assert!(bed.run(&format!("proposal show {id}")).ok().contains("Clients from before protocol version 15"));
+    assert!(!bed.run(&format!("proposal show {id}")).ok().contains("Clients from before protocol version 15"));
 
     steps.next("three members move while the fourth is down");
     bed.kill_replica(3);

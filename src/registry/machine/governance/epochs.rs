@@ -28,15 +28,26 @@ pub(crate) struct Founding {
     pub rsa_threshold: usize,
     /// The founders' first block keys.
     pub identities: Vec<PublicKey>,
+    /// The first protocol version.
+    pub version: u16,
 }
 
 impl Founding {
     pub fn of(genesis: &Genesis) -> Self {
-        Self { rsa_threshold: genesis.committee.signing_threshold(), identities: genesis.identities.clone() }
+        Self {
+            rsa_threshold: genesis.committee.signing_threshold(),
+            identities: genesis.identities.clone(),
+            version: genesis.rules,
+        }
     }
 }
 
 impl Snapshot {
+    /// Whether the cluster ever ran a protocol version before this one, and so may have clients of that age.
+    pub(crate) fn predates(&self, version: u16) -> bool {
+        self.attachment::<Arc<Founding>>().version < version
+    }
+
     #[doc(hidden)]
     pub fn epochs(&self) -> &Epochs {
         self.attachment::<Arc<Epochs>>()

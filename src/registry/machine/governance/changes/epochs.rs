@@ -11,6 +11,7 @@ use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::crypto::ecdsa::EcdsaPublic;
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
+use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::directory::terms::Period;
 use torrens_registry::governance::epochs::{
     CancelEpoch, EpochChange, Epochal, Exposure, MemberReport, RefreshSchedule, Roster, roster,
@@ -119,7 +120,10 @@ impl Kind for EpochChange {
         }
         let exposure = snapshot.held().exposure_after(roster.members.iter().map(|it| it.peer_id), self.replace_keys);
         note_exposure(snapshot, &exposure, self.replace_keys, &mut preview);
-        preview.note("Clients from before protocol version 15 stop working, because they pin the current link keys.");
+        if snapshot.predates(WITH_PROPOSALS) {
+            preview
+                .note("Clients from before protocol version 15 stop working, because they pin the current link keys.");
+        }
         preview
     }
 }
@@ -181,7 +185,9 @@ impl Kind for RefreshSchedule {
         if self.interval.is_some() {
             preview.note("A refresh starts without a proposal this long after the latest epoch change.");
             preview.note("Each refresh outdates the keys in every member's backups.");
-            preview.note("Clients from before protocol version 15 stop working at the first one.");
+            if snapshot.predates(WITH_PROPOSALS) {
+                preview.note("Clients from before protocol version 15 stop working at the first one.");
+            }
         }
         preview
     }

@@ -2,6 +2,7 @@ use super::{Kind, invalid};
 use crate::machine::{Executed, Machine, Snapshot};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::rules::WITH_MEMBER_NAMES;
+use torrens_registry::directory::rules::WITH_PROPOSALS;
 use torrens_registry::governance::member::MemberChange;
 use torrens_registry::governance::{Member, Preview};
 
@@ -54,7 +55,7 @@ impl Kind for MemberChange {
             ));
             snapshot.note_carried_consents(before, &mut preview);
         }
-        if has_new_key || after.http != before.http {
+        if (has_new_key || after.http != before.http) && snapshot.predates(WITH_PROPOSALS) {
             preview.note(format!(
                 "Clients from before protocol version 15 keep the API address and link key in their cluster file. If \
                  either no longer works, they report that {id} does not answer. They fail with \"not confirmed\" once \
