@@ -59,6 +59,22 @@ fn testbed(policy: &str, hosts: usize) -> Testbed {
     bed
 }
 
+/// PowerDNS rebuilds the chain, and with opt-out omits `empty.deep`, which has only an unsigned delegation below it.
+#[test]
+fn check_finds_the_one_link_that_powerdns_gets_wrong() {
+    for (denial, verdict) in [("nsec", "healthy"), ("nsec3", "healthy"), ("nsec3-opt-out", "forging")] {
+        let bed = testbed(&format!("denial = \"{denial}\""), 20);
+        let (folder, port) = (tempfile::tempdir().unwrap(), bed.ports.base + 12);
+        let secondary = Stock::powerdns_with_dnssec(folder.path(), ZONE, bed.dns(0), port);
+        secondary.has(ZONE);
+        let run = bed.run(&format!("check --json {ZONE} --server 127.0.0.1:{} --server 127.0.0.1:{port}", bed.dns(1)));
+        let report: serde_json::Value = serde_json::from_str(&run.out).unwrap();
+        let [correct, rebuilt] = [4, 5].map(|index| &report["servers"][index]);
+        assert_eq!([&correct["verdict"], &rebuilt["verdict"]], ["healthy", verdict], "{denial}: {report:#}");
+        assert_eq!(rebuilt["why"].as_str().unwrap().contains("opt-out"), verdict == "forging");
+    }
+}
+
 /// Unbound without a cache. It takes replica 0 for the root server, so no query leaves this machine.
 fn unbound(bed: &Testbed) -> Unbound {
     let port = bed.ports.base + 12;

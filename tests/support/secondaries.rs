@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::dns::try_dig;
-use super::process::Process;
+use super::process::{Process, Run};
 use super::{eventually, tail};
 
 /// A server that transfers zones from a primary on this machine.
@@ -34,6 +34,25 @@ impl Stock {
             Self { name, port, _process: Process::start(&mut command, &log), log }
         };
         (0..).zip(servers).map(start).collect()
+    }
+
+    /// Without a database for the zone's metadata, PowerDNS serves no signatures.
+    pub fn powerdns_with_dnssec(folder: &Path, zone: &str, primary: u16, port: u16) -> Self {
+        let work = folder.to_str().unwrap();
+        let (config, mut command) = powerdns(work, &[zone.into()], primary, port);
+        // An unpacked pdnsutil cannot load a backend, and needs none.
+        fs::write(folder.join("pdns.conf"), "").unwrap();
+        Run::of(Command::new("pdnsutil").args([
+            &format!("--config-dir={work}"),
+            "create-bind-db",
+            &format!("{work}/db"),
+        ]))
+        .ok();
+        fs::write(folder.join("pdns.conf"), format!("{config}bind-dnssec-db={work}/db\nzone-metadata-cache-ttl=0\n"))
+            .unwrap();
+        let log = folder.join("log");
+        command.stdout(fs::File::create(folder.join("out")).unwrap());
+        Self { name: "PowerDNS", port, _process: Process::start(&mut command, &log), log }
     }
 
     /// Waits until it serves the zone.

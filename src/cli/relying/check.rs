@@ -31,8 +31,8 @@ Examples:
 Queries every replica for the zone's SOA, DNSKEY and heartbeat records and for its latest signed state root. Also checks
 the CA chain, the CRLs and the TSA certificate. Everything is validated against the local clock and the cluster's
 current keys, which are proven from the cluster file. The parent's DS records are taken as f + 1 replicas report them,
-and each replica's TLS certificate as it does. Use --server to compare secondaries with the replicas. A warning, such as
-for an exposed key, does not change the exit code.
+and each replica's TLS certificate as it does. Use --server to compare secondaries with the replicas, and to validate
+a sample of their denials. A warning, such as for an exposed key, does not change the exit code.
 
 Columns:
   serial           SOA serial that the server serves

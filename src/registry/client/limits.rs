@@ -261,3 +261,9 @@ pub const MAX_INPUT_FILE: u64 = 256 * 1024;
 pub(crate) const MAX_UNPORTABLE_LISTED: usize = 100;
 /// Stored bytes of a deed after which a client omits its older steps: about 10,000 ordinary ones.
 pub(crate) const MAX_DEED_BYTES: usize = 5 * 1024 * 1024;
+
+/// Names among which `torrens check` looks for those that a secondary must deny with further records.
+pub(crate) const DENIAL_CANDIDATES: usize = 50_000;
+/// Denials that it requests from one secondary, and the time after which it requests no more.
+pub(crate) const MAX_DENIAL_QUERIES: usize = 500;
+pub(crate) const DENIAL_CHECK_MS: u64 = 5000;

@@ -17,6 +17,7 @@
 //! Replicas receive updates at slightly different times, so a server that is behind is queried again after a short
 //! delay before it gets a verdict. A replica that responds but has no signed state root also counts as behind.
 
+mod denials;
 mod lost;
 
 use std::collections::BTreeMap;
@@ -178,10 +179,17 @@ impl Client {
         for (index, finding) in findings.iter().enumerate().filter(|(_, it)| it.verdict == Verdict::Healthy) {
             let (server, apex, keys) =
                 (self.cluster.dns_route(finding.server.dns), zone.name.clone(), self.dnskeys(zone));
-            queries.spawn(async move { (index, ask(server, &apex, &keys, &apex, Rtype::DNSKEY).await) });
+            let (is_secondary, now) = (finding.server.api.is_none(), now());
+            queries.spawn(async move {
+                let mut verdict = dnskey_verdict(&ask(server, &apex, &keys, &apex, Rtype::DNSKEY).await, now);
+                if is_secondary && verdict.0 == Verdict::Healthy {
+                    verdict = denials::check(server, &apex, &keys, now).await.err().unwrap_or(verdict);
+                }
+                (index, verdict)
+            });
         }
-        for (index, reply) in queries.join_all().await {
-            (findings[index].verdict, findings[index].why) = dnskey_verdict(&reply, now());
+        for (index, verdict) in queries.join_all().await {
+            (findings[index].verdict, findings[index].why) = verdict;
         }
         findings
     }

@@ -117,7 +117,15 @@ impl Client {
 
 /// Queries `server` for the RRset at `name`, with retries. `keys` is the RDATA of the zone's DNSKEY records.
 pub async fn ask(server: SocketAddr, zone: &Name, keys: &[Vec<u8>], name: &Name, rtype: Rtype) -> Reply {
-    let (query, address) = (&query(OsRng.next_u32() as u16, name, rtype), &server.to_string());
+    match send(server, &query(OsRng.next_u32() as u16, name, rtype)).await {
+        Some(answer) => judge(&answer, zone, keys, name, rtype),
+        None => Reply::Silent,
+    }
+}
+
+/// Sends a [`query`] directly or through the proxy, and returns the first response.
+pub(super) async fn send(server: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {
+    let address = &server.to_string();
     let mut routes: Vec<Attempt<'_, Vec<u8>, ()>> =
         vec![Box::pin(async move { timeout(2 * TIMEOUT, ask_directly(server, query)).await.ok().flatten().ok_or(()) })];
     if let Some(proxy) = Proxy::for_target(address) {
@@ -126,10 +134,7 @@ pub async fn ask(server: SocketAddr, zone: &Name, keys: &[Vec<u8>], name: &Name,
             timeout(proxy::TIMEOUT, answer).await.ok().flatten().filter(|answer| is_answer_to(query, answer)).ok_or(())
         }));
     }
-    match proxy::race(routes, RETRANSMIT_AFTER).await {
-        Ok(answer) => judge(&answer, zone, keys, name, rtype),
-        Err(_) => Reply::Silent,
-    }
+    proxy::race(routes, RETRANSMIT_AFTER).await.ok()
 }
 
 async fn ask_directly(server: SocketAddr, query: &[u8]) -> Option<Vec<u8>> {

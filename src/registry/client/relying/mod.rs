@@ -4,6 +4,7 @@ pub mod authorities;
 pub mod check;
 pub(crate) mod deeds;
 pub(crate) mod dns_query;
+pub(crate) mod dns_response;
 pub(crate) mod keys;
 pub mod receipt;
 pub(crate) mod zone_keys;
