@@ -128,3 +128,23 @@ fn status_names_each_fault_and_its_remedy() {
     start(0).wrong("Restore it from your copy");
     start(9).wrong("Pass the replica's directory as --dir");
 }
+
+#[test]
+fn check_config_finds_mistakes_while_the_replica_runs() {
+    let (bed, file) = (Testbed::start(&[]), "replica-0/replica.toml");
+    let valid = bed.text(file);
+    let check = || Run::of(torrens().args(["operator", "check-config", "--dir"]).arg(bed.path("replica-0")));
+    check().ok();
+    for (old, new, expected) in [
+        ("transfers = []", "transfer = []", "transfer"),
+        ("transfers = []", "tsig_keys = 'missing.keys'", "missing.keys"),
+        ("transfers = []", "cookie_secrets = 'missing.key'", "missing.key"),
+        ("transfers = []", "certificate = 'missing.pem'\nkey = 'tls.key'", "missing.pem"),
+        ("dns = \"127.0.0.1", "dns = \"203.0.113.9", "cannot listen on 203.0.113.9"),
+        ("id = 0", "id = 0\nuser = 'no-such-user'", "no-such-user"),
+    ] {
+        std::fs::write(bed.path(file), valid.replace(old, new)).unwrap();
+        let run = check();
+        assert!(run.code == 1 && run.out.contains(expected), "{new}: {}{}", run.out, run.err);
+    }
+}

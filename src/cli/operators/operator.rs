@@ -1,6 +1,7 @@
 //! `torrens operator`: what the operator of a replica does, for the network and for its keys.
 
 mod check;
+mod check_config;
 mod copy_keys;
 mod erase_shares;
 mod erasure_proof;
@@ -48,6 +49,8 @@ pub enum Command {
     Join(join::Args),
     /// Prove that your approval key, root share, passphrase and off-site backup still work
     Check(check::Args),
+    /// Check replica.toml and the files that it names, without a restart
+    CheckConfig(check_config::Args),
     /// Find the procedure that returns this member to service, and run it
     Recover(recover::Args),
     /// Restore this member from secrets.key, and request new keys if it is locked out
@@ -285,6 +288,7 @@ impl Command {
     pub async fn run(self) -> Result<Report, Failure> {
         let wrong = |error: &dyn std::fmt::Display| Failure::Usage(error.to_string());
         match self {
+            Self::CheckConfig(args) => args.run(),
             Self::New(new) => {
                 if let Some(name) =
                     ["member.key", "secrets.key", "data"].iter().find(|name| new.dir.join(name).exists())

@@ -12,6 +12,7 @@ pub use crate::node::founding::ports::check_ports;
 pub use crate::node::founding::progress::{Progress, ceremony_progress};
 pub use crate::node::maintenance::{checks, recovery, setup};
 pub use crate::node::monitor::health::report_standby;
+pub use crate::node::process::preflight::{check_named_files, check_replica};
 pub use crate::node::process::release::set_commit;
 pub use crate::node::process::run::serve_only;
 pub use crate::successor::survivors::{Exported, export_to};

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
+use torrens_server::internal::check_named_files;
 
 use self::decision::ForcedRecovery;
 use self::explanation::Explanation;
@@ -129,6 +130,11 @@ impl Args {
         match procedure {
             Procedure::Nothing | Procedure::Restart | Procedure::Restore | Procedure::LostDisk | Procedure::Rejoin => {}
             _ => return Ok(explanation.report(Exit::Faulty, "guidance")),
+        }
+        if procedure == Procedure::Restart {
+            let advice = "Correct that, and check it with `torrens operator check-config`";
+            check_named_files(&self.dir)
+                .map_err(|error| usage(format!("the replica cannot start: {error:#}. {advice}")))?;
         }
         let host = Host::plan(&self, &client, &found, keys)?;
         host.explain(&mut explanation);

@@ -10,6 +10,7 @@ pub(crate) mod halted;
 pub(crate) mod listeners;
 pub(crate) mod options;
 pub mod passphrase;
+pub(crate) mod preflight;
 pub(crate) mod privileges;
 pub(crate) mod release;
 pub mod remedy;

@@ -51,9 +51,30 @@ pub(crate) fn as_owner<T: Send>(directory: &Path, action: impl FnOnce() -> io::R
     if !geteuid().is_root() || owner.uid() == 0 {
         return action();
     }
-    let (uid, gid) = (Uid::from_raw(owner.uid()), Gid::from_raw(owner.gid()));
+    on_thread(Identity { user: owner.uid(), group: owner.gid(), groups: Vec::new() }, action)
+}
+
+/// If root calls this, `action` runs as the replica would: as `user` or else the owner of `home`, with all its groups.
+pub(super) fn as_service_user<T: Send>(
+    home: &Path,
+    user: Option<&str>,
+    action: impl FnOnce() -> T + Send,
+) -> anyhow::Result<T> {
+    let [users, groups] = ["/etc/passwd", "/etc/group"].map(|path| fs::read_to_string(path).unwrap_or_default());
+    let uid = fs::metadata(home)?.uid();
+    let entry = users.lines().find(|line| uid != 0 && line.split(':').nth(2) == Some(&uid.to_string()));
+    let identity = user.or(entry.and_then(|line| line.split(':').next())).map(|user| find(user, &users, &groups));
+    Ok(match identity.transpose()?.filter(|_| geteuid().is_root()) {
+        Some(identity) => on_thread(identity, || Ok(action()))?,
+        None => as_owner(home, || Ok(action()))?,
+    })
+}
+
+fn on_thread<T: Send>(identity: Identity, action: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+    let (uid, gid) = (Uid::from_raw(identity.user), Gid::from_raw(identity.group));
+    let groups: Vec<Gid> = identity.groups.into_iter().map(Gid::from_raw).collect();
     let unprivileged = move || {
-        set_thread_groups(&[])?;
+        set_thread_groups(&groups)?;
         set_thread_res_gid(gid, gid, gid)?;
         set_thread_res_uid(uid, uid, uid)?;
         action()

@@ -461,7 +461,11 @@ async fn serve(
     result
 }
 
-fn dns_settings(config: &ReplicaConfig, genesis: &Genesis, updates: &Updates) -> anyhow::Result<dns::Settings> {
+pub(super) fn dns_settings(
+    config: &ReplicaConfig,
+    genesis: &Genesis,
+    updates: &Updates,
+) -> anyhow::Result<dns::Settings> {
     let mut cookie_secret = [0; 16];
     OsRng.fill_bytes(&mut cookie_secret);
     let mut settings = dns::Settings::new(&config.id.to_string(), cookie_secret);
