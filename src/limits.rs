@@ -26,3 +26,11 @@ pub(crate) const MAX_UI_LABEL: usize = 60;
 
 /// Grants of one kind that a text report lists. The JSON output has all of them.
 pub(crate) const MAX_LISTED_GRANTS: usize = 50;
+
+/// Name servers of one zone that `torrens status` queries, and addresses of each.
+pub(crate) const MAX_OBSERVED_SERVERS: usize = 64;
+pub(crate) const MAX_OBSERVED_ADDRESSES: usize = 4;
+/// Zones whose parents it queries at once.
+pub(crate) const CONCURRENT_DELEGATIONS: usize = 4;
+/// How long it waits for the addresses of a name server.
+pub(crate) const HOST_LOOKUP_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);

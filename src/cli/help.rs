@@ -21,7 +21,7 @@ const PROPOSAL_SUBJECTS: Groups = &[
         "add-member remove-member replace-member member member-names confirm-delegation rejoin approval-key structure",
     ),
     ("Key shares", "refresh refresh-schedule cancel-epoch"),
-    ("Zones and registration", "add-zone remove-zone apex policy reserved-names registry-key"),
+    ("Zones and registration", "add-zone remove-zone delegation apex policy reserved-names registry-key"),
     ("DNSSEC", "roll-key confirm-ds key-policy denial introduce-key add-foreign-key remove-foreign-key"),
     ("Hidden primaries", "primary-policy release-version reset-serial"),
     (

@@ -126,8 +126,9 @@ fn one_proposal_replaces_a_member_in_dns_https_and_the_crl_urls() {
 
     let confirm = "torrens proposal new confirm-delegation names.example.";
     members.await_output("torrens status", |out| out.contains(confirm) && out.contains("torrens root request"));
+    members.await_output("torrens status", |out| out.contains("keep them running until no delegation"));
     members.run(&format!("{confirm} --dir m2")).ok();
-    members.await_output("torrens status", |out| out.contains("names.example") && !out.contains(confirm));
+    members.await_output("torrens status", |out| out.contains("they can be stopped") && !out.contains(confirm));
     members.pass("member-names --revoke ns4.names.example");
     members.await_revocations(2);
 }

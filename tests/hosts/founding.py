@@ -103,7 +103,7 @@ def type_passphrase(dialogue: Dialogue, prompts: int = 2) -> Dialogue:
 class Scenario:
     def __init__(self, lab: Lab, image: Path, algorithm: str, containers: contextlib.ExitStack) -> None:
         names = ("hospital", "university", "archive", "exchange", "library")
-        self.lab, self.command = lab, f"{FOUND} --algorithm {algorithm}"
+        self.lab, self.command = lab, f"{FOUND} --algorithm {algorithm} --delegation private"
         *self.founders, self.newcomer = (containers.enter_context(Server(lab, image, name)) for name in names)
         self.spares = [containers.enter_context(Server(lab, image, f"spare{number}")) for number in (1, 2)]
         self.ds = self.trust = ""
@@ -190,7 +190,7 @@ class Scenario:
         results = {tuple(re.findall(r"(?m)^(?:.* IN DS |torrens trust add ).*", it.finish())) for it in dialogues}
         ((self.ds, self.trust),) = results
         Steps("deployment.md", "1. Invite the others").assert_output(first.output())
-        Steps("deployment.md", "3. Confirm the plan").assert_output(first.output(), {"3600": self.ds.split()[1]})
+        Steps("deployment.md", "3. Confirm the plan").assert_output(first.output(), {})
         for host in hosts:
             host.check_installation("/var/backups/torrens" if host is hosts[0] else BACKUPS)
             host.run(f"grep LOCKED /media/usb/root-share.key; grep LOCKED {KEY_COPY}/secrets.key")

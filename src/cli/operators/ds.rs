@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use self::waiting::Waiting;
+use super::delegation::ds_warnings;
 use crate::cli::support::cluster::{
     CLUSTER_FILE, absolute_name, client_with_default_state, file_or_default, unknown_zone, zone_named,
 };
@@ -31,7 +32,8 @@ Examples:
   torrens ds names.example. --dnskey --cluster cluster.toml > names.example.key
   torrens ds names.example. --resolver bind --cluster cluster.toml > anchors.conf
 
-Publish exactly these DS records in the parent zone, next to the delegation's NS records; the parent may
+These DS records break a zone that another provider still serves: `torrens status` guides such a move.
+Once the parent delegates to the cluster, publish exactly these records there; the parent may
 use a different TTL. The records change during a key rollover. If the replicas do not answer, the command
 warns and prints the key in the cluster file, which is the zone's first one. It fails instead if it knows
 that the keys have changed. It also warns about each approved change that waits for its notice period.")]
@@ -85,7 +87,8 @@ impl Args {
                 eprintln!("warning: {warning}");
             }
         }
-        let source = if current.is_some() { "replicas" } else { "cluster-file" };
+        let is_current = current.is_some();
+        let source = if is_current { "replicas" } else { "cluster-file" };
         let mut zones = match (current, &self.zone) {
             (Some(zones), _) => zones,
             (None, Some(name)) => vec![first_key(zone_named(&cluster, name)?)?],
@@ -98,6 +101,9 @@ impl Args {
         }
         zones.iter().try_for_each(|report| self.check_keys(report))?;
         let mut warnings = Vec::new();
+        if is_current && self.resolver.is_none() && !self.dnskey {
+            warnings = ds_warnings(&client, &zones).await?;
+        }
         for report in &mut zones {
             if self.resolver.is_none() {
                 waiting.add_foreign_keys(report);

@@ -6,6 +6,7 @@ mod approver;
 pub(super) mod backup;
 #[cfg(feature = "server")]
 mod carry_over;
+mod delegation;
 pub(super) mod ds;
 #[cfg(feature = "server")]
 pub(super) mod locked_key;

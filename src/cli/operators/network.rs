@@ -10,11 +10,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use rand_core::OsRng;
 use serde_json::{Value, json};
 
 use self::setup::SetupArgs;
 use super::carry_over::SettingsArgs;
+use crate::cli::operators::delegation::new_zone::{algorithm_warning, is_declared, signing_algorithm};
 use crate::cli::support::ca_algorithm::{self, CaAlgorithm, RSA_FALLBACK};
 use crate::cli::support::cluster::ClusterArgs;
 use crate::cli::support::output::{Failure, Report, table};
@@ -162,8 +164,9 @@ struct MachineArgs {
     /// The replica's directory
     #[arg(long, value_name = "DIR", default_value = crate::cli::support::packaged::DIR)]
     dir: PathBuf,
-    /// New file for your share of the root CA key, on removable storage [default: ask; with a plan file, leave it in DIR]
-    #[arg(long, value_name = "FILE")]
+    /// Directory or new file for your share of the root CA key, on removable storage [default: ask; with a plan file,
+    /// leave it in DIR]
+    #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().map(root_share_file))]
     root_share: Option<PathBuf>,
     /// Read the passphrase from the first line of this file instead of prompting
     #[arg(long, value_name = "FILE")]
@@ -288,6 +291,9 @@ impl PlanArgs {
         notes += &address_warnings(&plan);
         if plan.dealer().is_some() && self.ca_algorithm.is_none() && self.authority_dealer.is_none() {
             let _ = writeln!(notes, "warning: {RSA_FALLBACK}");
+        }
+        for ((zone, _), source) in plan.zones.iter().zip(&self.zones) {
+            notes.extend(algorithm_warning(zone, signing_algorithm(source)).map(|it| format!("warning: {it}\n")));
         }
         for (zone, policy) in &plan.zones {
             notes += &of_price(&zone.apex, policy);
@@ -437,6 +443,10 @@ fn check_creation_time(plan: &Plan) -> Result<(), Failure> {
         )));
     }
     Ok(())
+}
+
+fn root_share_file(path: PathBuf) -> PathBuf {
+    if path.is_dir() { path.join(root_share::FILE) } else { path }
 }
 
 fn check_root_share(home: &Path, destination: &Path) -> Result<(), String> {
@@ -627,10 +637,8 @@ fn report(plan: &Plan, notes: &str) -> Report {
             Denial::Nsec => String::new(),
             denial => format!("    denial of existence: {denial}\n"),
         };
-        let algorithm = match Algorithm::of_zone(file) {
-            Algorithm::Ed25519 => String::new(),
-            algorithm => format!("    signed with {algorithm}\n"),
-        };
+        let reach = if is_declared(file) { "public" } else { "private" };
+        let algorithm = format!("    signed with {}; {reach} delegation\n", Algorithm::of_zone(file));
         if is_successor {
             return format!("  {}; {who}\n{denial}{algorithm}{}", file.apex, differences(policy));
         }

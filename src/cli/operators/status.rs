@@ -3,6 +3,7 @@
 mod approval_keys;
 pub(crate) mod authorities;
 mod change;
+mod delegations;
 mod denial;
 #[cfg(feature = "server")]
 mod departure;
@@ -21,6 +22,8 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
+use self::membership::Membership;
+use super::delegation::guides;
 use crate::cli::local_time;
 use crate::cli::support::cluster::{ClusterArgs, title_name};
 use crate::cli::support::output::{Failure, Report, date, table};
@@ -31,7 +34,7 @@ use torrens_client::internal::{Problem, Procedures, Rank, Triage};
 use torrens_client::liars::Lie;
 use torrens_client::report::Misbehaviour;
 use torrens_client::report::quota::ZoneQuotaReport;
-use torrens_client::{Client, ReplicaWord, Status};
+use torrens_client::{Client, NotConfirmed, ReplicaWord, Status};
 use torrens_core::committee::ReplicaId;
 use torrens_order::round_in_epoch;
 use torrens_zone::name::Name;
@@ -43,7 +46,8 @@ Examples:
   torrens status --json | jq -e '.troubles == []'
   torrens status alice.names.example
 
-Problems are listed cause first. On a replica, the report ends with what waits for its operator.
+Problems are listed cause first. On a replica, the report ends with what waits for its operator. For a public zone, the
+command queries the parent and the other name servers, and prints the next step of the delegation.
 
 DNSSEC signatures, the CA chain and CRLs are validated against the local clock. Replicas report their links, stalls, the
 parents' DS records, hidden primaries and their TLS certificates. The exit code is 0 whenever a status was obtained, even
@@ -89,28 +93,45 @@ impl Args {
             )));
         }
         let version = status.cluster.body.rules;
+        let surroundings = async {
+            let settings = client.settings().await?;
+            let guides = match &settings {
+                Some(settings) => Box::pin(guides(client, settings)).await?,
+                None => Vec::new(),
+            };
+            Ok::<_, NotConfirmed>((settings, guides))
+        };
         let survey = async {
             let survey = client.survey().await;
             let names = client.names_in(&survey);
-            (sections::all(client, &names).await, survey, names)
+            (tokio::join!(sections::all(client, &names), Membership::read(client, &names)), survey, names)
         };
         let health = async {
             let status = client.complete_status(status).await;
             (client.health_checks(&status).await, status)
         };
-        let ((mut checks, status), departed, quotas, settings, procedures, ((mut sections, unread), survey, names)) = tokio::join!(
+        let ((mut checks, status), departed, quotas, surroundings, mut procedures, (read, survey, names)) = tokio::join!(
             health,
             client.departed_members(),
             client.zone_quotas(),
-            client.settings(),
+            surroundings,
             Procedures::read(client, version),
             survey
         );
-        checks.extend(survey.findings(None));
-        let unread = unread
-            .or_else(|| departed.as_ref().err().or(settings.as_ref().err()).or(procedures.as_ref().err()).cloned());
-        let (settings, mut agenda) = (settings.ok().flatten(), Agenda::default());
-        checks.extend(departed.unwrap_or_default());
+        let ((mut sections, unread), membership) = read;
+        let errors = [
+            departed.as_ref().err(),
+            surroundings.as_ref().err(),
+            procedures.as_ref().err(),
+            membership.as_ref().err(),
+        ];
+        let unread = unread.or_else(|| errors.into_iter().flatten().next().cloned());
+        let ((settings, guides), mut agenda) = (surroundings.unwrap_or_default(), Agenda::default());
+        checks.extend(survey.findings(None).into_iter().chain(departed.unwrap_or_default()));
+        delegations::take_over(&guides, &mut checks, procedures.as_mut().ok());
+        agenda.needs_former_members = unread.is_some() || delegations::may_lead_to_former(&guides, &checks);
+        sections.splice(..0, membership.ok().flatten().map(|it| it.section(agenda.needs_former_members)));
+        agenda.add_decision(client, &survey).await;
         if let Ok(procedures) = &procedures {
             checks.extend_from_slice(&procedures.exposed);
             checks.iter_mut().for_each(|check| procedures.advise(check));
@@ -122,6 +143,7 @@ impl Args {
         found.extend(checks.iter().filter(|check| !check.repeats_readiness(&survey)).filter_map(Check::problem));
         agenda.add_expiries(&checks, &survey, &found);
         if let Some(settings) = &settings {
+            sections.push(delegations::section(client, settings, &guides, &mut agenda));
             sections.push(approval_keys::section(settings, &names));
             #[cfg(feature = "server")]
             sections.extend(self.replica.section(client, settings, &mut agenda).await);

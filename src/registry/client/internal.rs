@@ -6,9 +6,10 @@ pub mod sheet;
 pub use crate::connecting::local_replica::LocalReplica;
 pub use crate::connecting::proxy::Proxy;
 pub use crate::connecting::recoveries::decisions_key;
+pub use crate::operating::delegation::{Delegation, apex_rrset};
 pub use crate::operating::health::condition::{Condition, Outage};
 pub use crate::operating::health::problem::{Problem, Rank, Triage};
-pub use crate::operating::health::procedures::{Due, Intent, Procedures, Target};
+pub use crate::operating::health::procedures::{Due, Intent, Procedures, Target, needs_parent};
 pub use crate::operating::safeguards::SafeguardsReport;
 pub use crate::owning::access_state::{
     AccessState, BlockedKeyLine, PageWithTargets, PendingProtection, WithdrawnGrants,
@@ -27,9 +28,10 @@ pub mod deeds {
     pub use crate::relying::deeds::{Deed, DeedPage, Encoded};
 }
 
-/// DNS queries over TCP, for the auditor.
+/// DNS queries without validation.
 pub mod dns {
     pub use crate::relying::dns_query::{connect_and_exchange, exchange_over_tcp, query};
+    pub use crate::relying::dns_response::Response;
 }
 
 /// The edit loop's interface for the command line and the agent, and its parts that perform no I/O.

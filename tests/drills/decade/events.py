@@ -36,16 +36,25 @@ def _finish(command: Future[Output]) -> None:
 
 
 def found(world: World) -> None:
-    inviter, *invitees = world.members = [world.new_operator() for _ in range(4)]
+    world.members = [world.new_operator() for _ in range(4)]
     world.delegation = {member.host_name: member.host.address for member in world.members}
     records = "".join(f"@ NS {name}.\n{name}. A {address}\n" for name, address in world.delegation.items())
-    inviter.host.write("zone", f"$ORIGIN {ZONE}.\n$TTL 2\n@ SOA ns0 hostmaster 1 3600 600 432000 2\n{records}")
+    zone = f"$ORIGIN {ZONE}.\n$TTL 2\n@ SOA ns0 hostmaster 1 3600 600 432000 2\n{records}"
+    meet(world, zone, "--set max-ttl=2s")
+    world.ds = world.members[0].run(f"torrens ds {ZONE}")
+    world.publish()
+
+
+def meet(world: World, zone: str, choices: str) -> None:
+    """The members found a cluster from this zone file, with these options, and the owner trusts it."""
+    inviter, *invitees = world.members
+    inviter.host.write("zone", zone)
     share = f"{OFFSITE}/root-share.key"
-    options = f"--root-share {share}"
+    options = f"--root-share {OFFSITE}"
     invitations: list[str] = []
     # The first pass ends with the plan's fingerprint, which the second confirms.
     for is_confirmed in (False, True):
-        commands = [_set_up(inviter, f"found --zone zone --members 4 --set price=off --set max-ttl=2s {options}")]
+        commands = [_set_up(inviter, f"found --zone zone --members 4 --set price=off {choices} {options}")]
         invitations = invitations or _read_screen(inviter, r"(torrens-join:\S+)\n", len(invitees))
         commands += [_set_up(it, f"join {line} {options}") for it, line in zip(invitees, invitations, strict=True)]
         for command in commands:
@@ -54,8 +63,6 @@ def found(world: World) -> None:
             options += f" --fingerprint '{_read_screen(inviter, 'Plan fingerprint: (.*)')[0]}'"
     for member in world.members:
         member.shares[0] = share
-    world.ds = inviter.run(f"torrens ds {ZONE}")
-    world.publish()
     world.owner.run(f"torrens trust add {_contact(inviter)} && torrens key generate --out owner.key")
 
 
@@ -83,6 +90,8 @@ def _change_members(routine: Routine, joins: bool, leaves: bool) -> None:
         _finish(joining)
         world.members.append(newcomer)
     if leaves:
+        eventually(lambda: contains(author.run("torrens status"), "until no delegation leads to them"))
+        routine.update_delegation(author)
         eventually(lambda: contains(author.run("torrens status"), "they can be stopped"))
         _switch_off(leaver.host)
 

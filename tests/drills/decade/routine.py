@@ -92,6 +92,12 @@ class Routine:
                 else:
                     self._pause(member, status)
 
+    def update_delegation(self, member: Operator) -> None:
+        """Takes only the step without which a former member cannot stop."""
+        status = member.status()
+        [(_, what, step)] = [it for it in _instructions(status) if "confirm-delegation" in it[2]]
+        self._obey(member, status, what, step)
+
     def _take_turn(self, member: Operator) -> None:
         status = member.status()
         items = _instructions(status)

@@ -37,6 +37,10 @@ def decide(site: Site, running: Sequence[Host], options: str = "", steps: Steps 
     for member, result in zip(running, ["Approved by", "Approved by", "A quorum has approved"], strict=False):
         signed = member.follow(steps, options=f"--no-wait {options}")
         contains(signed.text, "Procedure: forced-recovery", "This loses:", result)
+        if member is running[0]:
+            status = site.client("status", check=False).text
+            contains(status, "is reported as approved by")
+            assert "--skip-startup-check" not in status, status
     site.await_ready(running)
     # The procedure's last step. The old backups are from the epoch that has ended.
     for member in running:

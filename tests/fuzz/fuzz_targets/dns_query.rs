@@ -7,12 +7,19 @@ mod example_zone;
 use std::sync::{Arc, LazyLock};
 
 use torrens::access::TsigKey;
+use torrens::client::internal::dns::Response;
 use torrens::dns::{Replied, Requestor, Settings, Transport, respond};
 use torrens::store::view::View;
+use torrens::zone::rrset::Rtype;
 
 static VIEW: LazyLock<View> = LazyLock::new(example_zone::view);
 
 libfuzzer_sys::fuzz_target!(|message: &[u8]| {
+    if let Some(response) = Response::parse(message) {
+        for (owner, _) in response.of_type(Rtype::NS) {
+            assert!(response.rrset(owner, Rtype::NS).is_some());
+        }
+    }
     let mut out = Vec::new();
     let mut settings = Settings::new("fuzz", [7; 16]);
     // The key of the seeds that are signed.

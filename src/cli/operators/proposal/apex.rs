@@ -1,7 +1,9 @@
 //! `torrens proposal new apex`
 
+use super::delegation::keep_declaration;
 use crate::cli::support::cluster::absolute_name;
 use crate::cli::support::output::Failure;
+use torrens_client::Client;
 use torrens_registry::governance::Change;
 use torrens_registry::governance::apex::{ApexChange, Edit};
 use torrens_zone::master::check_records;
@@ -9,7 +11,7 @@ use torrens_zone::name::Name;
 use torrens_zone::rdata::rtype_from_text;
 use torrens_zone::rrset::Rrset;
 
-const DEFAULT_TTL: u32 = 3600;
+pub(super) const DEFAULT_TTL: u32 = 3600;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -44,13 +46,15 @@ pub struct Args {
 }
 
 impl Args {
-    pub fn change(self) -> Result<Change, Failure> {
+    pub async fn change(self, client: &Client) -> Result<Change, Failure> {
         let mut edits =
             self.delete.chunks_exact(2).map(|pair| self.deletion(&pair[0], &pair[1])).collect::<Result<Vec<_>, _>>()?;
         edits.extend(self.parse(&self.remove, Edit::Remove)?);
         edits.extend(self.parse(&self.records, Edit::Replace)?);
         edits.extend(self.parse(&self.add, Edit::Add)?);
-        Ok(Change::Apex(ApexChange { zone: self.zone, edits }))
+        let mut change = ApexChange { zone: self.zone, edits };
+        keep_declaration(client, &mut change).await?;
+        Ok(Change::Apex(change))
     }
 
     fn parse(&self, lines: &[String], edit: fn(Name, Rrset) -> Edit) -> Result<Vec<Edit>, Failure> {

@@ -27,6 +27,8 @@ pub(super) enum Kind {
     AddZone(super::zones::AddArgs),
     /// Stop serving a zone and delete it
     RemoveZone(super::zones::RemoveArgs),
+    /// Have `torrens status` guide a zone into the cluster, or out of it
+    Delegation(super::delegation::Args),
     /// Change a zone's apex records, SOA fields, service labels such as _dmarc, or glue
     Apex(super::apex::Args),
     /// Register an offline approval key, or replace a member's lost one
@@ -116,7 +118,8 @@ impl Kind {
         match self {
             Self::AddZone(args) => args.change(context).await,
             Self::RemoveZone(args) => Ok(args.change()),
-            Self::Apex(args) => args.change(),
+            Self::Delegation(args) => args.change(context.client).await,
+            Self::Apex(args) => args.change(context.client).await,
             Self::ApprovalKey(args) => Ok(args.change(context)),
             Self::CrlUrls(args) => Ok(args.change()),
             Self::Denial(args) => args.change(),

@@ -10,6 +10,7 @@ mod authorities;
 mod backup_warning;
 mod confirm;
 mod crl_urls;
+mod delegation;
 mod denial;
 mod epochs;
 mod introduction;

@@ -46,7 +46,7 @@ pub struct Proposer {
     draft: bool,
     #[command(flatten)]
     reason: Reason,
-    /// Ask no question; only `retire-root` has one
+    /// Ask no question; only `add-zone` and `retire-root` have any
     #[arg(long)]
     yes: bool,
     #[command(flatten)]

@@ -78,6 +78,7 @@ impl Found {
             found.warnings = troubles.map(|it| format!("{} {}", sentence(&it.what), sentence(&it.remedy))).collect();
             found.warnings.extend(durations::check_change(change).iter().map(|it| format!("The setting {it}.")));
             found.warnings.extend(zones::warnings(change));
+            found.warnings.extend(super::delegation::secondaries_warning(client, change).await?);
             found.names = names;
         } else if let Change::ApprovalKey(change) = &found.draft.proposal.change {
             let members = client.settings().await?.map(|settings| settings.members).unwrap_or_default();

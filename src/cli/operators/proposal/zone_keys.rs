@@ -13,6 +13,7 @@ use torrens_registry::governance::zone_keys::{
     AddForeignKeys, CdsPolicyChange, ConfirmDs, KeyPolicyChange, RemoveForeignKeys, RollKey,
 };
 use torrens_registry::signing::keyring::parent::DsSet;
+use torrens_registry::signing::keyring::report::Role;
 use torrens_registry::signing::keyring::{Algorithm, CdsPolicy, KeyPolicy, Trust};
 use torrens_zone::master::{check_record_file, parse_seconds};
 use torrens_zone::name::Name;
@@ -189,6 +190,15 @@ impl AddForeignArgs {
         dnskeys.sort();
         dnskeys.dedup();
         let known = keys_of(context.client, &self.zone).await?.keys;
+        let mut withdrawn = known.iter().filter(|key| key.foreign && key.role == Role::Retiring);
+        if let Some(key) = withdrawn.find(|key| dnskeys.iter().any(|it| key.record == rdata_to_text(Rtype::DNSKEY, it)))
+        {
+            return Err(Failure::Usage(format!(
+                "key {} is being withdrawn: add it again once `torrens zone keys {}` no longer lists it, or have the other \
+                 operator use new keys",
+                key.tag, self.zone
+            )));
+        }
         dnskeys.retain(|rdata| !known.iter().any(|key| key.record == rdata_to_text(Rtype::DNSKEY, rdata)));
         if dnskeys.is_empty() {
             return Err(Failure::Usage(format!("{} already has all of these keys", self.zone)));

@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use indicatif::{ProgressBar, ProgressFinish};
+use torrens_registry::signing::keyring::Algorithm;
 
 use super::kinds::Context;
 use super::versions;
 use crate::cli::local_time;
+use crate::cli::operators::delegation::new_zone::{Questions, Reach, algorithm_warning, signing_algorithm};
 use crate::cli::operators::zone::keys::keys_of;
 use crate::cli::operators::zone::missing_origin;
 use crate::cli::support::cluster::absolute_name;
@@ -46,6 +48,9 @@ pub struct AddArgs {
     /// The zone's policy, in the format of policy.toml
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
+    /// Whether a parent zone delegates, or will delegate, this domain [default: ask; without a terminal, private]
+    #[arg(long, value_name = "KIND")]
+    delegation: Option<Reach>,
     /// Do not upload a large zone; with --draft, this prints the digest of its records
     #[arg(long)]
     no_upload: bool,
@@ -78,10 +83,19 @@ impl AddArgs {
         warnings.to_string().lines().for_each(|warning| eprintln!("warning: {}", readable(warning)));
         let mut file = zone.ok_or_else(|| usage(errors))?;
         context.client.adapt_case(file.records.values_mut()).await?;
-        let policies = policies(&file, self.policy.as_deref(), context).await?;
+        let (questions, signed) = (Questions { answers: None, is_quiet: context.yes }, signing_algorithm(&self.file));
+        // The cluster maintains the delegations in its own zones.
+        if self.delegation.is_some() || context.client.cluster().zone_for(&file.apex).is_none() {
+            questions.declare(std::slice::from_mut(&mut file), self.delegation)?;
+        }
+        let choose = |planned| Ok(questions.algorithm(signed, planned)?.unwrap_or(planned));
+        let policies = policies(&file, self.policy.as_deref(), context, choose).await?;
         let mut zones = policies.assign(vec![file]).map_err(usage)?;
         policy::check_titles(&zones, NEWEST).map_err(usage)?;
         let (file, policy) = zones.remove(0);
+        if let Some(warning) = algorithm_warning(&file, signed) {
+            eprintln!("warning: {warning}");
+        }
         if Titles::of_file(&file) == Titles::Prefixes
             && Import::of(&file).ok().map(|import| import.partition) != Partition::of(&file).ok()
         {
@@ -105,7 +119,12 @@ impl AddArgs {
 
 /// The policy, algorithm and safeguards of the closest parent that has titles, or else of the first such zone.
 /// A policy file at `path` inherits only the safeguards: the other options have had fixed defaults in every release.
-async fn policies(file: &ZoneFile, path: Option<&Path>, context: &Context<'_>) -> Result<Policies, Failure> {
+async fn policies(
+    file: &ZoneFile,
+    path: Option<&Path>,
+    context: &Context<'_>,
+    choose: impl Fn(Algorithm) -> Result<Algorithm, Failure>,
+) -> Result<Policies, Failure> {
     let zones = context.client.status().await?.cluster.body.zones;
     let known = zones.iter().rev().filter_map(|zone| Some((&zone.zone, zone.terms.as_ref()?.last())));
     let model = known
@@ -127,7 +146,7 @@ async fn policies(file: &ZoneFile, path: Option<&Path>, context: &Context<'_>) -
         Some((zone, _)) => keys_of(context.client, zone).await?.algorithm(),
         None => None,
     };
-    Ok(Policies::of_all(policy).with_algorithm(algorithm.unwrap_or_default()).with_safeguards(safeguards))
+    Ok(Policies::of_all(policy).with_algorithm(choose(algorithm.unwrap_or_default())?).with_safeguards(safeguards))
 }
 
 /// Warnings about the protections that an added zone lacks.

@@ -7,7 +7,7 @@ use torrens_client::Client;
 use torrens_server::config::ReplicaConfig;
 
 /// Empty unless the replica in `dir` is known to have been a member. `keys` is the directory of its `secrets.key`.
-pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client) -> anyhow::Result<Vec<Task>> {
+pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client, is_delegated: bool) -> anyhow::Result<Vec<Task>> {
     let id = ReplicaConfig::read(&dir.join("replica.toml"))?.id;
     let Some(proven) = client.configuration() else { return Ok(Vec::new()) };
     let configuration = proven.configuration();
@@ -21,6 +21,10 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client) -> anyhow::R
         let action = format!("keep it running until epoch {} has signed a state root", configuration.epoch);
         return Ok(vec![Task::new("this replica is leaving the cluster".into(), action)]);
     }
+    if has_just_left && is_delegated {
+        let action = "keep it running until no delegation leads to it".into();
+        return Ok(vec![Task::new("this replica is leaving the cluster".into(), action)]);
+    }
     Ok(vec![
         Task {
             what: "this replica has left the cluster, but old key shares can still sign".into(),
@@ -31,12 +35,14 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client) -> anyhow::R
                 dir.display()
             ),
             intent: None,
+            records: Vec::new(),
         },
         // The cluster cannot see whether the members have tested their new shares.
         Task {
             what: "the members may still need your root share, if you hold one".into(),
             action: "erase every copy of it only after they confirm that the root was reshared or replaced".into(),
             intent: None,
+            records: Vec::new(),
         },
     ])
 }

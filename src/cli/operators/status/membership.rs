@@ -4,26 +4,44 @@ use std::fmt::Write;
 
 use serde_json::json;
 
-use super::sections::{Read, Section};
+use super::sections::Section;
 use crate::cli::support::output::{date, table};
-use torrens_client::Client;
 use torrens_client::health::MemberNames;
+use torrens_client::{Client, NotConfirmed};
 use torrens_registry::directory::terms::Period;
 use torrens_registry::governance::epochs::{EpochReport, FailureReport, KeyExposure, MemberReport, TransitionReport};
 
-pub(super) async fn section(client: &Client, names: &MemberNames) -> Read {
-    let Some(mut report) = client.epoch_report().await? else { return Ok(None) };
-    let next = report.transition.iter_mut().flat_map(|it| it.members.iter_mut().chain(&mut it.waiting_for));
-    for member in report.members.iter_mut().chain(&mut report.former).chain(&mut report.stale_keys).chain(next) {
-        member.name = member.name.take().or_else(|| names.of_peer(member.peer_id).map(str::to_owned));
-    }
-    let former_may_stop = !report.former.is_empty() && client.has_signed_in(report.epoch).await;
-    let mut json = json!(report);
-    json["former_may_stop"] = former_may_stop.into();
-    Ok(Some(Section { key: "membership", json, text: text(&report, former_may_stop), troubles: Vec::new() }))
+pub(super) struct Membership {
+    report: EpochReport,
+    /// Whether members have left, and the epoch has signed a state root without them.
+    has_taken_over: bool,
 }
 
-fn text(report: &EpochReport, former_may_stop: bool) -> String {
+impl Membership {
+    pub async fn read(client: &Client, names: &MemberNames) -> Result<Option<Self>, NotConfirmed> {
+        let Some(mut report) = client.epoch_report().await? else { return Ok(None) };
+        let next = report.transition.iter_mut().flat_map(|it| it.members.iter_mut().chain(&mut it.waiting_for));
+        for member in report.members.iter_mut().chain(&mut report.former).chain(&mut report.stale_keys).chain(next) {
+            member.name = member.name.take().or_else(|| names.of_peer(member.peer_id).map(str::to_owned));
+        }
+        let has_taken_over = !report.former.is_empty() && client.has_signed_in(report.epoch).await;
+        Ok(Some(Self { report, has_taken_over }))
+    }
+
+    /// `is_delegated` is whether resolvers may still be sent to a former member.
+    pub fn section(self, is_delegated: bool) -> Section {
+        let advice = match (self.has_taken_over, is_delegated) {
+            (false, _) => "keep them running until this epoch signs",
+            (true, true) => "keep them running until no delegation leads to them",
+            (true, false) => "they can be stopped",
+        };
+        let mut json = json!(self.report);
+        json["former_may_stop"] = (self.has_taken_over && !is_delegated).into();
+        Section { key: "membership", json, text: text(&self.report, advice), troubles: Vec::new() }
+    }
+}
+
+fn text(report: &EpochReport, advice: &str) -> String {
     let mut text = format!("\nEpoch {}, Byzantine faults tolerated: {}\n", report.epoch, report.structure);
     let row = |member: &MemberReport| {
         let seat = member.seat.map_or_else(String::new, |seat| seat.0.to_string());
@@ -31,7 +49,6 @@ fn text(report: &EpochReport, former_may_stop: bool) -> String {
     };
     text += &table(["seat", "peer id", "since epoch", "name"], report.members.iter().map(row));
     if !report.former.is_empty() {
-        let advice = if former_may_stop { "they can be stopped" } else { "keep them running until this epoch signs" };
         let _ = writeln!(text, "Left at the start of this epoch: {}; {advice}.", list(&report.former));
     }
     if !report.stale_keys.is_empty() {
@@ -118,7 +135,7 @@ mod tests {
             next_refresh: None,
             keys: vec![key("the state root key", Some(1)), key("key 7 of example.", None)],
         };
-        let text = text(&report, false);
+        let text = text(&report, "keep them running");
         for expected in [
             "Archive; keep them running",
             "kept old keys: replica-0 (Library);",
@@ -149,7 +166,7 @@ mod tests {
             next_refresh: None,
             keys: vec![key],
         };
-        let text = text(&report, false);
+        let text = text(&report, "keep them running");
         assert!(text.ends_with("Key exposure:\n  key 7 of example.: exposed\n") && !text.contains("former"), "{text}");
     }
 }

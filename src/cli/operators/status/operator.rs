@@ -85,7 +85,7 @@ async fn read(
 ) -> anyhow::Result<Option<Section>> {
     let keys = packaged::keys(None, dir).unwrap_or(dir);
     let Some(operator) = Operator::read(dir, keys, client, settings).await? else {
-        agenda.tasks.extend(super::departure::tasks(dir, keys, client).await?);
+        agenda.tasks.extend(super::departure::tasks(dir, keys, client, agenda.needs_former_members).await?);
         return Ok(None);
     };
     agenda.personalize(&client.proposals_awaiting(&operator.member).await?);
@@ -115,7 +115,7 @@ async fn read(
             let state = if is_stale { "has superseded shares" } else { "is due for a check" };
             let checks_copy = matches!(item, Item::KeyCopy | Item::Backup) && operator.renewal(*item).is_none();
             let intent = checks_copy.then_some(Intent::CheckCopy).or(intent);
-            agenda.tasks.push(Task { what: format!("your {item} {state}"), action, intent });
+            agenda.tasks.push(Task { what: format!("your {item} {state}"), action, intent, records: Vec::new() });
         }
     }
     let published = client.cluster().replicas.get(usize::from(operator.member.id));
@@ -129,7 +129,7 @@ async fn read(
     {
         let what = format!("the key shares date from {}, so all break-ins since then add up", date(made));
         let action = "any operator runs `torrens proposal new refresh`".into();
-        agenda.tasks.push(Task { what, action, intent: Some(Intent::propose("refresh")) });
+        agenda.tasks.push(Task { intent: Some(Intent::propose("refresh")), ..Task::new(what, action) });
     }
     let next = standings.iter().filter_map(|it| it.until).filter(|until| *until > local_time()).min();
     agenda.add(next, "`torrens operator check` is due");

@@ -23,7 +23,6 @@ pub(super) type Read = Result<Option<Section>, NotConfirmed>;
 /// read, and the first error.
 pub(super) async fn all(client: &Client, names: &MemberNames) -> (Vec<Section>, Option<NotConfirmed>) {
     let reads = <[Read; _]>::from(tokio::join!(
-        super::membership::section(client, names),
         super::recoveries::section(client),
         super::authorities::section(client),
         super::denial::section(client),

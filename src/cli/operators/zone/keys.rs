@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::json;
 
+use crate::cli::operators::delegation::ds_warnings;
 use crate::cli::operators::ds::parent_warning;
 use crate::cli::operators::ds::waiting::Waiting;
 use crate::cli::operators::network::terms::zone_status;
@@ -49,7 +50,9 @@ impl Args {
         }
         json["waiting"] = waiting.to_json(&self.zone);
         json["announced_policies"] = json!(announced);
-        Ok(Report::accepted(describe(&report, &approved, waiting.has_foreign_keys(&self.zone)), json))
+        let mut text = describe(&report, &approved, waiting.has_foreign_keys(&self.zone));
+        text.extend(ds_warnings(&client, &[report]).await?.iter().map(|warning| format!("\nwarning: {warning}\n")));
+        Ok(Report::accepted(text, json))
     }
 }
 

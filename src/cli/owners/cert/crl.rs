@@ -17,6 +17,8 @@ use torrens_registry::governance::authorities::Root;
 const LABEL: &str = "X509 CRL";
 const HALTED: &str = "\nThe replicas have halted. Each still serves its last CRL over HTTP at /ca.crl, or \
                       /ca-N.crl for issuer N, in DER; see TorrensHalted in the runbook.";
+const NO_QUORUM: &str =
+    "\nA single replica serves its last CRL over HTTP at /ca.crl, or /ca-N.crl for issuer N, in DER.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -45,10 +47,8 @@ impl Args {
             Ok::<_, Failure>((authorities, lists))
         };
         let mut fetched = fetch.await;
-        if let Err(Failure::NotConfirmed(why)) = &mut fetched
-            && client.survey().await.has_halted()
-        {
-            why.push_str(HALTED);
+        if let Err(Failure::NotConfirmed(why)) = &mut fetched {
+            why.push_str(if client.survey().await.has_halted() { HALTED } else { NO_QUORUM });
         }
         let (authorities, lists) = fetched?;
         // Deployed chains lead to a retired root until they are renewed.

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
+use torrens_client::Client;
 
-use super::problems::sentence;
+use super::problems::{sentence, statement};
 use crate::cli::local_time;
 use torrens_client::diagnosis::Trouble;
 use torrens_client::health::{Check, Survey};
-use torrens_client::internal::{Due, Intent, Problem, Procedures, Rank};
+use torrens_client::internal::{Condition, Due, Intent, Problem, Procedures, Rank};
 use torrens_client::limits::DEADLINES_SHOWN;
 use torrens_client::report::proposals::ProposalReport;
 use torrens_core::crypto::digest::Digest;
@@ -24,6 +25,8 @@ pub(crate) struct Agenda {
     pub others: Vec<Task>,
     /// This machine's member has an address that the others do not know yet.
     pub moved: Option<Trouble>,
+    /// Resolvers may still be sent to a member that has left.
+    pub needs_former_members: bool,
     pub deadlines: BTreeSet<Deadline>,
 }
 
@@ -31,13 +34,16 @@ pub(crate) struct Agenda {
 pub(crate) struct Task {
     pub what: String,
     pub action: String,
+    /// The records that the action refers to, in zone file syntax.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub records: Vec<String>,
     #[serde(skip)]
     pub intent: Option<Intent>,
 }
 
 impl Task {
     pub fn new(what: String, action: String) -> Self {
-        Self { what, action, intent: None }
+        Self { what, action, records: Vec::new(), intent: None }
     }
 }
 
@@ -59,14 +65,20 @@ impl Agenda {
     }
 
     /// Adds the next step of each procedure, unless it is a problem's remedy, and removes advice that is already followed.
-    pub fn add_procedures(&mut self, procedures: &Procedures, problems: &mut [Problem]) {
+    pub fn add_procedures(&mut self, procedures: &Procedures, problems: &mut Vec<Problem>) {
         for Due { what, action, intent } in procedures.due() {
             let is_listed = problems.iter().any(|problem| problem.trouble.remedy == action)
                 || self.tasks.iter().any(|task| task.action == action);
-            self.tasks.extend((!is_listed).then_some(Task { what, action, intent }));
+            self.tasks.extend((!is_listed).then_some(Task { intent, ..Task::new(what, action) }));
         }
         problems.iter_mut().for_each(|problem| procedures.defer(problem.intent.as_ref(), &mut problem.trouble.remedy));
         self.tasks.iter_mut().for_each(|task| procedures.defer(task.intent.as_ref(), &mut task.action));
+        for problem in
+            problems.extract_if(.., |it| it.rank == Rank::Warning && procedures.only_waits(it.intent.as_ref()))
+        {
+            let what = statement(&problem.trouble).trim_end_matches('.').into();
+            self.others.push(Task::new(what, problem.trouble.remedy));
+        }
         procedures.proposals.iter().for_each(|proposal| self.add_proposal(proposal, procedures));
         if let Some(members) = procedures.pending_backups() {
             let action = format!("wait for the automatic backup of {members}");
@@ -99,6 +111,25 @@ impl Agenda {
         }
     }
 
+    /// Adds a recovery decision that some operators have signed.
+    pub async fn add_decision(&mut self, client: &Client, survey: &Survey) {
+        if survey.outage().is_none()
+            || !client.cluster().committee.ids().any(|id| survey.condition(id) == Condition::RolledBack)
+        {
+            return;
+        }
+        let attempts = client.recovery_reports().await.into_values().flat_map(|report| report.attempts);
+        if let Some(decision) = attempts.max_by_key(|decision| decision.approvers().len()) {
+            let seats: Vec<_> = decision.approvers().iter().map(|seat| seat.to_string()).collect();
+            let what = format!(
+                "the recovery decision {} is reported as approved by {}",
+                decision.terms.digest(),
+                seats.join(", ")
+            );
+            self.tasks.push(Task::new(what, "the other operators run `torrens operator recover`".into()));
+        }
+    }
+
     /// Ignores a time that has passed.
     pub fn add(&mut self, at: Option<Timestamp>, what: impl Into<String>) {
         self.deadlines.extend(at.filter(|at| *at >= local_time()).map(|at| Deadline { at, what: what.into() }));
@@ -115,7 +146,10 @@ impl Agenda {
     }
 
     pub fn text(&self) -> String {
-        let task = |Task { what, action, .. }: &Task| format!("  {} {}\n", sentence(what), sentence(action));
+        // In a zone file, an indented record would belong to the previous owner.
+        let task = |Task { what, action, records, .. }: &Task| {
+            records.iter().fold(format!("  {} {}\n", sentence(what), sentence(action)), |text, it| text + it + "\n")
+        };
         let deadline = |Deadline { at, what }: &Deadline| format!("  {at}  {what}\n");
         let list = |heading: &str, lines: String| if lines.is_empty() { lines } else { format!("{heading}:\n{lines}") };
         let heading = if self.own_reviews.is_some() { "Waiting for you" } else { "Waiting for the operators" };

@@ -35,7 +35,7 @@ pub(crate) async fn status_or_report(client: &Client) -> Result<Status, Report> 
             (format!("not confirmed within {seconds} s: too few replicas answered (required: {needed})"), survey)
         }
     };
-    Err(report(client, &why, &survey))
+    Err(report(client, &why, &survey).await)
 }
 
 /// Adds the cause to the error of another command's request, as far as the replicas show it.
@@ -66,9 +66,10 @@ fn causes(client: &Client, survey: &Survey) -> Vec<Problem> {
     survey.isolation().or_else(|| survey.outage()).or_else(stale).into_iter().chain(of_replicas).collect()
 }
 
-fn report(client: &Client, why: &str, survey: &Survey) -> Report {
+async fn report(client: &Client, why: &str, survey: &Survey) -> Report {
     let (found, names, mut agenda) = (causes(client, survey), client.names_in(survey), Agenda::default());
     agenda.add_expiries(&[], survey, &found);
+    agenda.add_decision(client, survey).await;
     let triage = Triage::of(found);
     let replica = |id| json!({ "id": id, "name": names.of_seat(id), "answered": survey.has_answered(id) });
     let replicas: Vec<_> = client.cluster().committee.ids().map(replica).collect();

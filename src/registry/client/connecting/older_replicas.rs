@@ -29,6 +29,9 @@ const COMMANDS: [(&str, &str); 4] = [
     ("root request DIR --new-root", "add-root"),
 ];
 
+/// Replicas append this to a reason only because released clients classify by it.
+pub(crate) const ROLLBACK_MARKER: &str = ", which replaces --skip-startup-check";
+
 /// Classifies a replica's reason for not being ready.
 pub(crate) fn condition(reason: &str) -> Condition {
     PHRASES.iter().find(|(phrase, _)| reason.contains(phrase)).map_or(Condition::Starting, |(_, condition)| *condition)

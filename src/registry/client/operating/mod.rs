@@ -1,6 +1,7 @@
 //! Diagnoses a cluster, and carries its operators' proposals and decisions.
 
 pub(crate) mod deciding;
+pub(crate) mod delegation;
 pub mod denial;
 pub mod diagnosis;
 pub mod health;

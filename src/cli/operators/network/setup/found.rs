@@ -3,11 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use rand_core::OsRng;
+use torrens_registry::signing::keyring::Algorithm;
 
 use super::founder::{Founder, Installation, plan_file};
 use super::home::{placeholder_card, stored_card};
 use super::questions::{ask_once, ask_or, can_ask};
 use super::{SetupArgs, failure, progress, review};
+use crate::cli::operators::delegation::new_zone::{Questions, Reach, algorithm_warning, signing_algorithm};
 use crate::cli::operators::locked_key;
 use crate::cli::operators::network::{
     MachineArgs, UNLOCKED, https, now, read_embedded, read_structure, read_zone, warn_if_in_memory, wrong,
@@ -50,7 +52,10 @@ pub struct Args {
     /// Number of members, including this one; 3f + 1 members tolerate f faults [default: ask]
     #[arg(long, value_name = "COUNT", value_parser = member_count)]
     members: Option<u8>,
-    /// DNSSEC algorithm; choose ecdsap256sha256 for a public zone [default: ed25519]
+    /// Whether a parent zone delegates, or will delegate, this domain [default: ask; without a terminal, private]
+    #[arg(long, value_name = "KIND")]
+    delegation: Option<Reach>,
+    /// DNSSEC algorithm; choose ecdsap256sha256 for a public zone [default: ed25519; ask if the file is signed]
     #[arg(long, value_name = "ALGORITHM", value_parser = ["ed25519", "ecdsap256sha256"])]
     algorithm: Option<String>,
     /// Set an option of the zone policy; may be repeated
@@ -164,7 +169,8 @@ impl Args {
             named => named.to_vec(),
         };
         let mut warnings = Vec::new();
-        let zones = sources.iter().map(|source| read_zone(source, &mut warnings)).collect::<Result<_, _>>()?;
+        let mut zones: Vec<_> =
+            sources.iter().map(|source| read_zone(source, &mut warnings)).collect::<Result<_, _>>()?;
         let members =
             self.members.map_or_else(|| ask_once(&answers, "Number of members", "members", member_count), Ok)?;
         let (structure, committee) = read_structure(self.structure.as_deref(), members.into())?;
@@ -172,19 +178,29 @@ impl Args {
         if dealer != NO_DEALER && self.ca_algorithm.is_none() && self.authority_dealer.is_none() {
             warnings.push(RSA_FALLBACK.into());
         }
-        let draft = Draft { zones, members, structure, dealer, policy: self.policy()? };
+        let questions = Questions { answers: Some(&answers), is_quiet: has_joined(&self.machine.dir) };
+        questions.declare(&mut zones, self.delegation)?;
+        let signed: Vec<_> = sources.iter().map(signing_algorithm).collect();
+        let is_chosen =
+            self.algorithm.is_some() || self.policy.is_some() || self.options.iter().any(|it| it.0 == "algorithm");
+        let offered =
+            questions.algorithm(signed.iter().find_map(|it| *it).filter(|_| !is_chosen), Algorithm::default())?;
+        let draft = Draft { zones, members, structure, dealer, policy: self.policy(offered)? };
         let cards = (1..=members).map(|number| placeholder_card(&format!("Member {number}"), number));
         let cards = cards.collect::<Result<Vec<_>, _>>().map_err(wrong)?;
-        draft.build(&cards, cards[0].identity, now().seconds())?;
+        let (trial, _) = draft.build(&cards, cards[0].identity, now().seconds())?;
+        warnings
+            .extend(trial.zones.iter().zip(signed).filter_map(|((zone, _), signed)| algorithm_warning(zone, signed)));
         warnings.extend(policy::duration_warnings(&draft.policy));
         warnings.iter().for_each(|warning| progress(&format!("warning: {warning}")));
         Ok(draft)
     }
 
-    fn policy(&self) -> Result<String, Failure> {
+    fn policy(&self, offered: Option<Algorithm>) -> Result<String, Failure> {
         let file = self.policy.as_deref().map(read_embedded).transpose()?.unwrap_or_default();
         let mut options = self.options.clone();
-        options.extend(self.algorithm.clone().map(|algorithm| ("algorithm".to_owned(), algorithm)));
+        let algorithm = self.algorithm.clone().or(offered.map(|it| it.keyword().into()));
+        options.extend(algorithm.map(|algorithm| ("algorithm".to_owned(), algorithm)));
         with_safe_defaults(&file, &options).and_then(|text| policy::parse(&text).map(|_| text)).map_err(|cause| {
             // If the file is at fault, its own error has the line.
             match self.policy.as_deref().filter(|path| path.is_file()).map(policy::read) {

@@ -12,8 +12,9 @@ use super::home::{Home, Identity, Location};
 use super::machine::{Machine, choose_service};
 use super::questions::{ask, ask_once};
 use super::{SetupArgs, failure, progress};
+use crate::cli::operators::delegation::new_zone::is_declared;
 use crate::cli::operators::network::{
-    MachineArgs, UNLOCKED, check_creation_time, check_root_share, move_root_share, wrong,
+    MachineArgs, UNLOCKED, check_creation_time, check_root_share, move_root_share, root_share_file, wrong,
 };
 use crate::cli::operators::setup::{key_copy, service};
 use crate::cli::support::output::{Failure, Report};
@@ -113,8 +114,7 @@ impl<'a> Founder<'a> {
 
 fn ask_root_share(dir: &Path, check: impl Fn(&Path) -> Result<(), String>) -> Result<PathBuf, Failure> {
     let parse = |answer: &str| {
-        let path = Path::new(answer);
-        let path = if path.is_dir() { path.join(root_share::FILE) } else { path.to_owned() };
+        let path = root_share_file(answer.into());
         if path.extension().is_none() {
             return Err("expected an existing directory, or a new file such as /media/usb/root-share.key".into());
         }
@@ -175,9 +175,20 @@ impl<'a> Installation<'a> {
         let port = first.api.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or_default();
         let url = shell_word(&format!("http://{}", SocketAddr::new(first.dns.ip(), port)));
         let command = format!("torrens trust add {url} --fingerprint \"{fingerprint}\"");
+        let is_public =
+            plan::read(&plan_file(dir)).is_ok_and(|plan| plan.zones.iter().any(|(zone, _)| is_declared(zone)));
+        let parents = match is_public {
+            true => {
+                "Change nothing at the parent zone yet. `torrens status` prints each step of the delegation.\n".into()
+            }
+            false => format!(
+                "A DS record breaks a domain that is not delegated to this cluster. If a zone has a parent, pass\n\
+                 `torrens proposal new delegation ZONE public`, and follow `torrens status`. The first keys are:\n{records}"
+            ),
+        };
         let text = format!(
             "The cluster is founded.\n{summary}\n\
-             DS records for the parent zones; after a key rollover, use `torrens ds`:\n{records}\n\
+             {parents}\n\
              Each member publishes this line for name owners:\n{command}\n\n\
              Trust anchors for resolvers and TLS clients are in {}.\n",
             trust.display()

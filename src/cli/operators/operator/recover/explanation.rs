@@ -181,7 +181,7 @@ impl Explanation {
                     "confirm with the other operators that the cluster never got beyond epoch {epoch}. If it did, \
                      restore backups of its last epoch or found a successor instead"
                 ));
-                self.step("save the newest CRLs, from caches and with `torrens cert crl --out surviving.crl`");
+                self.step("save the newest CRLs, from caches and from /ca.crl of each replica that has its data");
                 self.step("start every replica that still has its data, and let all run for a minute");
                 self.step(
                     "before protocol version 18, restart each replica that still waits once with --skip-startup-check \

@@ -81,7 +81,7 @@ impl Client {
         let Some(settings) = self.settings().await? else { return Ok(Vec::new()) };
         let mut checks = self.references_to(&self.abandoned().await?, &settings, None).await;
         if let Some(names) = &settings.member_names {
-            checks.extend(self.host_checks(names).await?);
+            checks.extend(self.host_checks(names, &settings.zones).await?);
         }
         Ok(checks)
     }
@@ -213,9 +213,10 @@ impl Client {
                 };
                 resolved.retain(|ip| gone.hosts.contains(ip));
                 let target = if resolved.is_empty() { "a host".into() } else { resolved.join(", ") };
-                let intent = (!is_removed).then(|| Intent::propose_for("apex", Target::Zone(apex.clone())));
-                let subject = Subject::new(format!("NS record {server} of {apex}"), remedy).with_intent(intent);
-                warn(subject, format!("leads to {target}"), server);
+                let intent =
+                    if is_removed { Intent::Wait } else { Intent::propose_for("apex", Target::Zone(apex.clone())) };
+                let subject = Subject::new(format!("NS record {server} of {apex}"), remedy).with_intent(Some(intent));
+                warn(Subject { is_stale_delegation: true, ..subject }, format!("leads to {target}"), server);
             }
         }
         checks

@@ -2,14 +2,20 @@
 
 use super::procedures::{Intent, Target};
 use super::{Check, Level, Subject};
+use crate::operating::delegation::Delegation;
 use crate::report::TitleReport;
+use crate::report::proposals::ZoneReport;
 use crate::{Client, NotConfirmed, local_time};
 use torrens_core::committee::ReplicaId;
 use torrens_core::time::Timestamp;
 use torrens_registry::internal::member_names::{Control, HostReport, NamesReport, host_of};
 
 impl Client {
-    pub(super) async fn host_checks(&self, names: &NamesReport) -> Result<Vec<Check>, NotConfirmed> {
+    pub(super) async fn host_checks(
+        &self,
+        names: &NamesReport,
+        zones: &[ZoneReport],
+    ) -> Result<Vec<Check>, NotConfirmed> {
         let mut checks = Vec::new();
         for replica in self.cluster.replicas.iter().filter(|replica| names.unknown.contains(&replica.id.0)) {
             let Some(host) = host_of(&replica.api).filter(|host| self.cluster.zone_for(host).is_some()) else {
@@ -26,13 +32,16 @@ impl Client {
                 if host.control == Control::AwaitsHandOver { self.title(&host.label).await?.body } else { None };
             checks.extend(check_host(host, title.as_ref().and_then(pending_release), local_time()));
         }
-        for (zone, records) in &names.delegations {
+        // `torrens status` queries the parent of any other zone, and needs no confirmation.
+        let private = zones.iter().filter(|zone| Delegation::of(zone) == Delegation::Private);
+        for (zone, records) in private.filter_map(|it| names.delegations.get_key_value(&it.zone)) {
             let remedy = format!(
-                "the parent's operator publishes {}; after that, or if the zone has no parent, any operator runs \
-                 `torrens proposal new confirm-delegation {zone}`",
-                records.join(", ")
+                "the parent's operator publishes these records:\n{}\n  Once the previous ones have expired from caches, \
+                 or if the zone has no parent, any operator runs `torrens proposal new confirm-delegation {zone}`",
+                records.join("\n")
             );
-            let subject = Subject::new(format!("delegation of {zone}"), remedy);
+            let subject =
+                Subject { is_stale_delegation: true, ..Subject::new(format!("delegation of {zone}"), remedy) };
             checks.push(subject.result(Level::Warning, "must be updated, because its NS records or glue have changed"));
         }
         Ok(checks)
@@ -58,7 +67,8 @@ fn check_host(host: &HostReport, release: Option<Timestamp>, now: Timestamp) -> 
                 Some(_) => format!("the owner of {title} runs `torrens title complete {title} --key FILE`"),
             };
             let missing = host.missing_address.map(|it| format!(", and lacks the address {it}")).unwrap_or_default();
-            (format!("is in a title, so it does not follow the member list{missing}"), remedy, None)
+            let intent = release.filter(|from| *from > now && host.missing_address.is_none()).map(|_| Intent::Wait);
+            (format!("is in a title, so it does not follow the member list{missing}"), remedy, intent)
         }
         Control::Cluster => {
             let (address, zone) = (host.missing_address?, host.label.parent()?);

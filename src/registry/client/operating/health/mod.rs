@@ -27,6 +27,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::http::StatusCode;
 use tokio::task::JoinSet;
+use torrens_zone::name::Name;
 
 use self::condition::Condition;
 pub use self::dnssec::{dns_refusal, no_dns_answer};
@@ -36,6 +37,7 @@ use self::problem::{Problem, Rank};
 use self::procedures::{Goal, Intent};
 pub use self::survey::Survey;
 use super::diagnosis::Trouble;
+use crate::connecting::older_replicas::ROLLBACK_MARKER;
 use crate::connecting::transport::Transport;
 use crate::limits::{MAX_ANSWER, MAX_MESSAGE_SHOWN, REQUEST_TIMEOUT_MS};
 use crate::report::health::Diagnosis;
@@ -81,6 +83,10 @@ pub struct Subject {
     /// The condition that a replica is in because of this.
     causes: Option<Condition>,
     is_active_crl: bool,
+    /// The remedy changes this zone's DS records.
+    ds_of: Option<Name>,
+    /// Resolvers may be sent to an address that a member has left.
+    is_stale_delegation: bool,
 }
 
 /// The result of one check. The subject's name followed by `detail` forms a sentence.
@@ -105,6 +111,8 @@ impl Subject {
             intent: None,
             causes: None,
             is_active_crl: false,
+            ds_of: None,
+            is_stale_delegation: false,
         }
     }
 
@@ -112,6 +120,18 @@ impl Subject {
     #[doc(hidden)]
     pub fn is_active_crl(&self) -> bool {
         self.is_active_crl
+    }
+
+    /// Unstable: the zone whose DS records the remedy changes.
+    #[doc(hidden)]
+    pub fn ds_of(&self) -> Option<&Name> {
+        self.ds_of.as_ref()
+    }
+
+    /// Unstable: whether resolvers may be sent to an address that a member has left.
+    #[doc(hidden)]
+    pub fn is_stale_delegation(&self) -> bool {
+        self.is_stale_delegation
     }
 
     fn ranked(self, rank: Rank) -> Self {
@@ -153,6 +173,7 @@ pub(crate) fn listed(replicas: ReplicaSet) -> String {
 
 /// Reduces untrusted text to one line of printable ASCII.
 fn sanitized(text: &str) -> String {
+    let text = text.strip_suffix(ROLLBACK_MARKER).unwrap_or(text);
     text.chars().take(MAX_MESSAGE_SHOWN).map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect()
 }
 

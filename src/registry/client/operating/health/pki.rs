@@ -30,8 +30,7 @@ const FIRST_CRL_WAIT: Duration = Duration::from_secs(5);
 
 const CLOCK_REMEDY: &str = "check the local clock, and repeat the command: a replica may be behind";
 const CRL_REMEDY: &str = "restore a quorum, correct the clocks, and resolve any problem of the issuing CA; the cluster then \
-                          signs a CRL. Before protocol version 16 it can take 12 hours to notice a renewed CA, unless a \
-                          certificate is revoked";
+                          signs a CRL";
 
 /// Something that the operators renew with a procedure.
 fn renewable(name: impl Into<String>, goal: CaGoal) -> Subject {

@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 
 pub(crate) use self::ca::CaGoal;
 use self::ca::{Ca, Step};
-use self::instructions::{for_zone, needs_parent, zone_intent};
+pub use self::instructions::needs_parent;
+use self::instructions::{for_zone, zone_intent};
 pub use self::proposals::{Intent, Target};
 use super::{Check, Level, exposed_keys, listed};
 use crate::connecting::older_replicas;
@@ -134,6 +135,11 @@ impl Procedures {
         if let Some((remedy, intent)) = step {
             (check.subject.remedy, check.subject.intent) = (remedy.into(), intent);
         }
+    }
+
+    /// Gives no advice on this zone's DS records, because the caller has observed its parent.
+    pub fn leave_parent_to_caller(&mut self, zone: &Name) {
+        self.zones.iter_mut().filter(|keys| keys.zone == *zone).for_each(|keys| keys.waits_for_parent_since = None);
     }
 
     /// Names the members whose scheduled backup has yet to follow a new epoch or key.

@@ -337,7 +337,10 @@ impl Survey {
                     Subject { causes: Some(condition), ..subject.ranked(Rank::Symptom) }
                 }
                 "root-holders" => Subject { goal: finding.root.map(CaGoal::ShareRoot).map(Goal::Ca), ..subject },
-                "parent-wait" => Subject { goal: finding.zone.clone().map(Goal::ZoneKey), ..subject },
+                "parent-wait" => {
+                    Subject { goal: finding.zone.clone().map(Goal::ZoneKey), ds_of: finding.zone.clone(), ..subject }
+                }
+                "parent-ds" if finding.failed => Subject { ds_of: finding.zone.clone(), ..subject },
                 _ => subject,
             };
             let replicas = if finding.local { replicas } else { ReplicaSet::EMPTY };

@@ -99,8 +99,8 @@ fn full_crl(unlisted: &BTreeMap<Name, Vec<Serial>>) -> Option<Finding> {
 
 fn delegation(snapshot: &Snapshot, zone: &Name, ring: &KeyRing, now: Timestamp) -> Option<Finding> {
     let publish = format!(
-        "have the parent publish exactly the records from `torrens ds {zone}`. If it does already, correct the \
-         [[parent]] tables in replica.toml"
+        "have the parent publish exactly the records from `torrens ds {zone}`, unless another provider still serves \
+         the zone. If it has them already, correct the [[parent]] tables in replica.toml"
     );
     let or_confirm = format!("{publish}, or confirm the records with `torrens proposal new confirm-ds`");
     let (ds, introduction) = (format!("parent's DS RRset for {zone}"), format!("introduction of {zone}"));

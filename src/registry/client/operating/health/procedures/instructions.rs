@@ -23,6 +23,8 @@ impl Ca {
             Step::RequestCsr => Intent::propose("issuer-csr"),
             Step::InstallChain => Intent::propose("issuer-chain"),
             Step::Upgrade => Intent::propose("upgrade"),
+            // An exposed key stays a problem while its replacement waits.
+            Step::AwaitTakeover(_) | Step::AwaitRetirement(_) if self.exposed.is_empty() => Intent::Wait,
             _ => return None,
         })
     }
@@ -97,7 +99,7 @@ impl Ca {
 }
 
 /// Whether the zone waits for DS records that the parent has not been seen to publish.
-pub(super) fn needs_parent(keys: &KeysReport) -> bool {
+pub fn needs_parent(keys: &KeysReport) -> bool {
     let is_wanted = |seen: &Vec<String>| seen.len() == keys.ds.len() && keys.ds.iter().all(|ds| seen.contains(ds));
     let is_observed = !keys.observers.is_empty() && keys.parent_ds.as_ref().is_some_and(is_wanted);
     keys.waits_for_parent_since.is_some() && !is_observed
@@ -113,7 +115,8 @@ pub(super) fn for_zone(keys: &KeysReport) -> String {
     if needs_parent(keys) {
         return format!(
             "the parent's operator publishes exactly the records from `torrens ds {zone}`. Unless a quorum of replicas \
-             observes the parent, any operator then runs `torrens proposal new confirm-ds {zone} FILE`"
+             observes the parent, any operator then runs `torrens proposal new confirm-ds {zone} FILE`. If another \
+             provider still serves the zone, follow docs/adoption.md instead"
         );
     }
     let Some(step) = keys.next.first() else { return "wait until the replicas have replaced the key".into() };

@@ -15,7 +15,16 @@ use torrens_zone::name::Name;
 /// These kinds start an epoch change. Only one can run, and it makes the other proposals stale.
 const EPOCH_KINDS: [&str; 6] = ["refresh", "add-member", "remove-member", "replace-member", "structure", "rejoin"];
 /// The kinds that have a [`Target`]. Reading one takes a request, which the other kinds can do without.
-const TARGETED_KINDS: [&str; 6] = ["apex", "confirm-ds", "member", "revoke-issuer", "retire-root", "root-reshared"];
+const TARGETED_KINDS: [&str; 8] = [
+    "add-foreign-key",
+    "remove-foreign-key",
+    "apex",
+    "confirm-ds",
+    "member",
+    "revoke-issuer",
+    "retire-root",
+    "root-reshared",
+];
 
 /// What a remedy asks for, if a change that is under way can make that pointless.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -25,6 +34,8 @@ pub enum Intent {
     Proposal(String, Option<Target>),
     /// A routine check of a key copy or a backup, which an epoch change outdates.
     CheckCopy,
+    /// Nothing: the step only needs time.
+    Wait,
 }
 
 impl Intent {
@@ -52,6 +63,8 @@ impl Target {
     pub(super) fn of(change: Change) -> Option<Self> {
         Some(match change {
             Change::Apex(it) => Self::Zone(it.zone),
+            Change::AddForeignKeys(it) => Self::Zone(it.zone),
+            Change::RemoveForeignKeys(it) => Self::Zone(it.zone),
             Change::ConfirmDs(it) => Self::Zone(it.zone),
             Change::Member(it) => Self::Member(it.member),
             Change::RevokeIssuer(it) => Self::Issuer(it.issuer),
@@ -101,6 +114,16 @@ impl Procedures {
                     format!("{} for {id}. If that is the wrong change, propose {kind} again", self.review(proposal))
                 }
             };
+        }
+    }
+
+    /// Whether a remedy needs only time, which includes the notice period of an approved proposal.
+    pub fn only_waits(&self, intent: Option<&Intent>) -> bool {
+        match intent {
+            Some(Intent::Proposal(kind, target)) => {
+                self.proposals.iter().any(|it| it.status == Status::Waiting && self.covers(it, kind, target.as_ref()))
+            }
+            other => other == Some(&Intent::Wait),
         }
     }
 

@@ -201,7 +201,7 @@ fn only_a_pending_proposal_for_the_same_thing_replaces_a_remedy() {
             _ => None,
         };
         let mut remedy = "run `torrens proposal new refresh`".to_owned();
-        Procedures {
+        let procedures = Procedures {
             targets: target.map(|target| (proposal.id, target)).into_iter().collect(),
             proposals: vec![proposal],
             epoch: None,
@@ -210,8 +210,9 @@ fn only_a_pending_proposal_for_the_same_thing_replaces_a_remedy() {
             awaiting_backup: ReplicaSet::EMPTY,
             zones: Vec::new(),
             ca: None,
-        }
-        .defer(intent.as_ref(), &mut remedy);
+        };
+        assert_eq!(procedures.only_waits(intent.as_ref()), expected == "wait");
+        procedures.defer(intent.as_ref(), &mut remedy);
         assert!(remedy.starts_with(expected), "{intent:?} with {kind}: {remedy}");
     }
 }

@@ -1,0 +1,132 @@
+//! Guides a public zone's delegation into the cluster, and out again.
+//!
+//! [`observe`] queries the parent and the zone's servers, [`caches`] works out what resolvers may still hold, [`steps`]
+//! chooses the one step that is safe, and [`wording`] describes it. The responses are not authenticated, so the result is
+//! only advice: nothing here changes the cluster.
+
+mod caches;
+#[cfg(feature = "server")]
+pub(super) mod new_zone;
+mod observe;
+mod steps;
+#[cfg(test)]
+mod tests;
+mod wording;
+
+use std::collections::BTreeSet;
+
+use futures_util::{StreamExt, stream};
+
+use self::caches::Caches;
+use self::observe::Observation;
+pub(super) use self::steps::Step;
+use crate::cli::local_time;
+use crate::limits::{CONCURRENT_DELEGATIONS, MAX_TTL};
+use torrens_client::internal::{Delegation, apex_rrset};
+use torrens_client::report::proposals::ConfigurationReport;
+use torrens_client::{Client, NotConfirmed};
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::internal::member_names::host_of;
+use torrens_registry::signing::keyring::report::{KeyReport, KeysReport};
+use torrens_zone::master::parse_records;
+use torrens_zone::name::Name;
+use torrens_zone::rrset::{Rrset, Rtype};
+
+/// What the replicas agree on.
+struct Zone {
+    name: Name,
+    goal: Delegation,
+    source: ZoneSource,
+    ns: Rrset,
+    member_hosts: BTreeSet<Name>,
+    keys: KeysReport,
+    max_ttl: u32,
+}
+
+pub(super) struct Guide {
+    zone: Zone,
+    seen: Option<Observation>,
+    pub step: Step,
+    /// Whether resolvers query only servers of the cluster's zone, at their current addresses.
+    pub is_settled: bool,
+}
+
+impl Zone {
+    /// The DNSKEY RDATA of some of the zone's keys.
+    fn dnskeys(&self, filter: impl Fn(&KeyReport) -> bool) -> Vec<Vec<u8>> {
+        let lines: Vec<_> =
+            self.keys.keys.iter().filter(|it| filter(it)).map(|it| format!("@ DNSKEY {}", it.record)).collect();
+        let rrsets = parse_records(&lines, &self.name, 0).unwrap_or_default();
+        rrsets.into_iter().flat_map(|(_, rrset)| rrset.rdatas().to_vec()).collect()
+    }
+}
+
+/// A guide for each zone that is not private. Sends no request if there is none.
+pub(super) async fn guides(client: &Client, settings: &ConfigurationReport) -> Result<Vec<Guide>, NotConfirmed> {
+    let public: Vec<_> = settings.zones.iter().filter(|zone| Delegation::of(zone) != Delegation::Private).collect();
+    if public.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (keys, status) = tokio::try_join!(client.zone_keys(None), client.status())?;
+    let mut tasks = Vec::new();
+    for keys in keys.unwrap_or_default() {
+        let Some(report) = public.iter().find(|it| it.zone == keys.zone) else { continue };
+        let published = status.cluster.body.zones.iter().find(|it| it.zone == keys.zone);
+        let Some((ns, published)) = apex_rrset(report, Rtype::NS).zip(published) else { continue };
+        let max_ttl = published.terms.as_ref().map_or(MAX_TTL, |terms| {
+            terms.policy.as_ref().map_or(0, |policy| policy.now.max_ttl).max(terms.last().max_ttl)
+        });
+        let (name, goal, source) = (keys.zone.clone(), Delegation::of(report), report.source);
+        tasks.push(guide(client, Zone { name, goal, source, ns, member_hosts: member_hosts(client), keys, max_ttl }));
+    }
+    Ok(stream::iter(tasks).buffered(CONCURRENT_DELEGATIONS).collect().await)
+}
+
+async fn guide(client: &Client, zone: Zone) -> Guide {
+    let observed = Box::pin(observe::observe(client, &zone)).await;
+    match observed.and_then(|seen| Ok((Caches::update(client, &zone, &seen, local_time())?, seen))) {
+        Ok((caches, seen)) => {
+            let situation = steps::Situation { zone: &zone, seen: &seen, caches: &caches, now: local_time() };
+            let (step, is_settled) = (situation.next(), situation.is_settled());
+            Guide { zone, seen: Some(seen), step, is_settled }
+        }
+        Err(obstacle) => Guide { zone, seen: None, step: Step::Unknown(obstacle), is_settled: false },
+    }
+}
+
+/// Warnings for commands that print the DS records of these zones.
+pub(super) async fn ds_warnings(client: &Client, zones: &[KeysReport]) -> Result<Vec<String>, NotConfirmed> {
+    let Some(mut settings) = client.settings().await? else { return Ok(Vec::new()) };
+    settings.zones.retain(|zone| zones.iter().any(|keys| keys.zone == zone.zone));
+    let guides = guides(client, &settings).await?;
+    let warning = |guide: &Guide| {
+        format!(
+            "these DS records may break {}, because resolvers may use another provider. Give the parent only the \
+             records that `torrens status` prints.",
+            guide.name()
+        )
+    };
+    Ok(guides.iter().filter(|guide| !guide.is_settled).map(warning).collect())
+}
+
+fn member_hosts(client: &Client) -> BTreeSet<Name> {
+    client.cluster().replicas.iter().filter_map(|replica| host_of(&replica.api)).collect()
+}
+
+/// The zones with an NS record for a member, each with its other servers.
+pub(super) fn further_servers<'a>(
+    client: &Client,
+    settings: &'a ConfigurationReport,
+) -> Vec<(&'a Name, BTreeSet<Name>)> {
+    let members = member_hosts(client);
+    let zones = settings.zones.iter().filter_map(|zone| Some((&zone.zone, hosts(&apex_rrset(zone, Rtype::NS)?))));
+    zones.filter(|(_, hosts)| !hosts.is_disjoint(&members)).map(|(zone, hosts)| (zone, &hosts - &members)).collect()
+}
+
+fn hosts(ns: &Rrset) -> BTreeSet<Name> {
+    ns.rdatas().iter().filter_map(|rdata| Name::from_wire(rdata).ok()).collect()
+}
+
+pub(super) fn listed<'a>(hosts: impl IntoIterator<Item = &'a Name>) -> String {
+    hosts.into_iter().map(Name::to_host).collect::<Vec<_>>().join(", ")
+}

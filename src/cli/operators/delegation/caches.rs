@@ -1,0 +1,88 @@
+//! Works out how long resolvers may hold records that have since been replaced.
+//!
+//! DNS does not say when a record changed. Each wait therefore starts when this user first sees the new records, which is
+//! never too early. The client's state directory keeps those times.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::Zone;
+use super::observe::{Observation, Obstacle, foreign};
+use crate::limits::MAX_TTL;
+use torrens_client::Client;
+use torrens_client::internal::client_state;
+use torrens_core::codec;
+use torrens_core::crypto::digest::hash;
+use torrens_core::time::Timestamp;
+use torrens_zone::name::Name;
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Caches {
+    pub referral: Cached,
+    pub ds: Cached,
+    /// The DNSKEY RRsets of other providers.
+    pub dnskeys: Cached,
+    /// Whether the zone had no delegation at first, and no other provider has served it since.
+    pub is_new: bool,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Cached {
+    /// Of the records at the last observation.
+    digest: Option<String>,
+    ttl: u32,
+    /// When copies with an earlier TTL have expired.
+    horizon: Timestamp,
+    /// When no cache has other records any more.
+    pub settled: Timestamp,
+    /// If not, `settled` only allows for a change just before the first observation.
+    pub has_changed: bool,
+}
+
+impl Cached {
+    pub fn observe(&mut self, records: &impl Serialize, ttl: u32, delay: u32, now: Timestamp) {
+        let digest = Some(hash("torrens v1 observed records", &[&codec::encode(records)]).to_string());
+        if digest != self.digest || ttl != self.ttl {
+            let seconds = u64::from(self.ttl.max(ttl).min(MAX_TTL)) + u64::from(delay);
+            self.horizon = self.horizon.max(now.later_by(seconds));
+        }
+        if digest != self.digest {
+            (self.settled, self.has_changed) = (self.horizon, self.digest.is_some());
+        }
+        (self.digest, self.ttl) = (digest, ttl);
+    }
+}
+
+impl Caches {
+    pub fn observe(&mut self, zone: &Zone, seen: &Observation, now: Timestamp) {
+        let (parent, delay) = (&seen.parent, zone.keys.policy.propagation_delay);
+        self.is_new |= self.referral.digest.is_none() && parent.referral.is_empty();
+        self.is_new &= parent.referral.is_empty() || parent.referral == seen.wanted && parent.ds.is_empty();
+        self.is_new &= foreign(&seen.delegated).is_empty();
+        // A resolver may prefer the NS records of the zone itself (RFC 2181 §5.4.1).
+        let ns_ttl = seen.delegated.iter().flat_map(|it| &it.copy).map(|it| it.ns_ttl).fold(parent.ns_ttl, u32::max);
+        // A provider can also leave by becoming a secondary, under the same name and address.
+        self.referral.observe(&(&parent.referral, foreign(&seen.delegated).is_empty()), ns_ttl, delay, now);
+        self.ds.observe(&parent.ds, parent.ds_ttl, delay, now);
+        let others = [foreign(&seen.delegated), foreign(&seen.targets)].concat();
+        if let Some(ttl) = others.iter().map(|(_, copy)| copy.dnskey_ttl).max() {
+            let dnskeys: BTreeSet<_> = others.iter().map(|(_, copy)| &copy.dnskeys).collect();
+            self.dnskeys.observe(&dnskeys, ttl, delay, now);
+        }
+    }
+
+    /// Adds an observation to the stored ones. A damaged file only restarts the waits.
+    pub fn update(client: &Client, zone: &Zone, seen: &Observation, now: Timestamp) -> Result<Self, Obstacle> {
+        let file = client.state_file("delegations").ok_or(Obstacle::NoState)?;
+        let stored = std::fs::read(&file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        let mut all: BTreeMap<Name, Self> = stored.unwrap_or_default();
+        let mut caches = all.get(&zone.name).cloned().unwrap_or_default();
+        caches.observe(zone, seen, now);
+        if all.insert(zone.name.clone(), caches.clone()).as_ref() != Some(&caches) {
+            let save = || client_state::save(&file, &serde_json::to_vec(&all)?);
+            save().map_err(|_| Obstacle::NoState)?;
+        }
+        Ok(caches)
+    }
+}

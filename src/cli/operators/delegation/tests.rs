@@ -1,0 +1,136 @@
+//! The drill `adoption` follows whole moves. These are the situations in which it must not find itself.
+
+use super::caches::Cached;
+use super::observe::{Parent, Referral, Server, ZoneCopy};
+use super::steps::{Expiry, Situation};
+use super::*;
+use torrens_core::crypto::ed25519::SecretKey;
+use torrens_core::time::Timestamp;
+use torrens_registry::signing::keyring::KeyRing;
+use torrens_registry::signing::keyring::parent::ds_of;
+use torrens_registry::signing::keyring::report::Work;
+use torrens_registry::signing::rrsig::dnskey_rdata;
+
+const OWN: u8 = 1;
+const OTHER: u8 = 2;
+const TTL: u32 = 100_000;
+
+fn name(text: &str) -> Name {
+    Name::parse(text, None).unwrap()
+}
+
+fn key(seed: u8) -> Vec<u8> {
+    dnskey_rdata(&SecretKey::from_seed(&[seed; 32]).public())
+}
+
+fn at(seconds: u32) -> Timestamp {
+    Timestamp(0).later_by(seconds.into())
+}
+
+fn zone(goal: Delegation) -> Zone {
+    let mut keys = KeyRing::new(name("zone"), name("zone"), key(OWN)).report(&Work::default());
+    keys.policy.propagation_delay = 0;
+    let ns = Rrset::new(Rtype::NS, 1, vec![name("member").as_wire().into()]);
+    Zone {
+        name: name("zone"),
+        goal,
+        source: ZoneSource::Titles,
+        ns,
+        member_hosts: [name("member")].into(),
+        keys,
+        max_ttl: 7,
+    }
+}
+
+/// The first key signs.
+fn server(host: &str, keys: &[u8]) -> Server {
+    let dnskeys: Vec<_> = keys.iter().copied().map(key).collect();
+    let (signers, ns) = (dnskeys.iter().take(1).cloned().collect(), [name(host)].into());
+    let copy = ZoneCopy { is_clusters: host == "member", signers, dnskeys, ns, ..ZoneCopy::default() };
+    Server { host: name(host), copy: (host != "silent").then_some(copy) }
+}
+
+fn seen(delegated: &[Server], ds: &[u8], targets: &[Server]) -> Observation {
+    let referral = |servers: &[Server]| -> Referral { servers.iter().map(|it| (it.host.clone(), [].into())).collect() };
+    let ds = ds.iter().map(|seed| ds_of(&name("zone"), &key(*seed))).collect();
+    let parent = Parent { referral: referral(delegated), ns_ttl: TTL, ds, ds_ttl: TTL };
+    Observation { parent, wanted: referral(targets), delegated: delegated.into(), targets: targets.into() }
+}
+
+fn next(zone: &Zone, seen: &Observation, caches: &mut Caches, now: u32) -> Step {
+    caches.observe(zone, seen, at(now));
+    Situation { zone, seen, caches, now: at(now) }.next()
+}
+
+#[test]
+fn a_first_look_advises_nothing_that_could_break_the_zone() {
+    let (member, silent) = ([server("member", &[OWN])], [server("silent", &[])]);
+    let both = [member[0].clone(), silent[0].clone()];
+    let other = |keys| [server("other", keys)];
+    for (seen, expected) in [
+        (seen(&[], &[], &member), Step::Delegate),
+        (seen(&member, &[OWN], &member), Step::Done),
+        (seen(&member, &[], &member), Step::Wait(Expiry::Referral, at(TTL + 7))),
+        (seen(&other(&[]), &[], &member), Step::Wait(Expiry::Ds, at(TTL))),
+        (seen(&other(&[]), &[OWN], &member), Step::Bogus(name("other"))),
+        (seen(&member, &[OTHER], &member), Step::Bogus(name("member"))),
+        (seen(&other(&[OWN, 3]), &[OWN], &member), Step::Bogus(name("other"))),
+        (seen(&other(&[3, OTHER, OWN]), &[OTHER], &member), Step::Bogus(name("other"))),
+        (seen(&other(&[OTHER]), &[OTHER], &member), Step::ShareKeys(name("other"), vec![key(OWN)])),
+        (seen(&other(&[OTHER, OWN]), &[OTHER], &member), Step::AddForeignKeys(vec![key(OTHER)])),
+        (seen(&silent, &[OTHER, OWN], &member), Step::ProviderSilent),
+        (seen(&silent, &[], &silent), Step::Serve(name("silent"))),
+        (seen(&both, &[OTHER, OWN], &both), Step::Serve(name("silent"))),
+        (seen(&both, &[OWN], &member), Step::Delegate),
+    ] {
+        assert_eq!(next(&zone(Delegation::Public), &seen, &mut Caches::default(), 0), expected);
+    }
+}
+
+#[test]
+fn only_a_new_domain_gets_its_ds_record_at_once() {
+    let (zone, member) = (zone(Delegation::Public), [server("member", &[OWN])]);
+    for (before, wait) in [(vec![], 0), (vec![server("other", &[])], TTL + 7), (vec![server("silent", &[])], TTL + 7)] {
+        let caches = &mut Caches::default();
+        next(&zone, &seen(&before, &[], &member), caches, 0);
+        for now in [0, wait.saturating_sub(1), wait] {
+            let step = next(&zone, &seen(&member, &[], &member), caches, 5 * TTL + now);
+            assert_eq!(step == Step::SetDs(vec![key(OWN)]), now == wait, "{step:?}");
+        }
+    }
+}
+
+#[test]
+fn only_the_operators_can_decide_to_leave_unsigned() {
+    for (is_unsigned, expected) in [(false, Step::Sign(name("other"))), (true, Step::SetDs(Vec::new()))] {
+        let zone = zone(Delegation::Leaving { to: [name("other")].into(), is_unsigned });
+        let mut seen = seen(&[server("member", &[OWN])], &[OWN], &[server("other", &[])]);
+        assert_eq!(next(&zone, &seen, &mut Caches::default(), 0), Step::Copy(name("other")));
+        seen.targets[0].copy.as_mut().unwrap().goal = Delegation::parse(&zone.goal.rdata().unwrap());
+        assert_eq!(next(&zone, &seen, &mut Caches::default(), 0), expected);
+    }
+}
+
+#[test]
+fn a_lower_ttl_counts_once_the_higher_one_has_passed() {
+    for (changed, settled) in [(2100, 3005), (4000, 4015)] {
+        let mut cached = Cached::default();
+        for (records, ttl, now) in [("old", 1000, 0), ("old", 10, 2000), ("new", 10, changed), ("new", 10, 9000)] {
+            cached.observe(&records, ttl, 5, at(now));
+        }
+        assert_eq!(cached.settled, at(settled));
+    }
+}
+
+#[test]
+#[cfg(feature = "server")]
+fn the_algorithm_is_found_as_signers_write_it() {
+    for (text, expected) in [
+        ("a.\t60\tIN\tDNSKEY\t257 3 13 AAAA\r\n", Some(13)),
+        ("@ NSEC a NS DNSKEY\n dnskey (256 ; ZSK\n 3 8\n AAAA )", Some(8)),
+        ("@ DNSKEY 257 3 ED25519 AAAA", Some(15)),
+        ("; DNSKEY 257 3 13 AAAA\n@ TXT \"a DNSKEY 257 3 13 b\"\n@ DNSKEY 257 3", None),
+    ] {
+        assert_eq!(new_zone::algorithm_in(text), expected, "{text}");
+    }
+}

@@ -1,0 +1,168 @@
+//! Describes a delegation and its next step. An action starts with who takes it, or with "wait".
+
+use std::net::IpAddr;
+
+use serde_json::{Value, json};
+
+use super::observe::{Obstacle, Referral, foreign};
+use super::steps::{Expiry, Step};
+use super::{Guide, listed};
+use crate::cli::support::views::agenda::Task;
+use crate::limits::DNSKEY_TTL;
+use torrens_client::internal::{Delegation, Intent, Target};
+use torrens_client::shell::shell_word;
+use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::signing::keyring::parent::ds_of;
+use torrens_zone::name::Name;
+use torrens_zone::rdata::rdata_to_text;
+use torrens_zone::rrset::Rtype;
+
+const PAGE: &str = "(docs/adoption.md)";
+
+impl Guide {
+    pub fn name(&self) -> &Name {
+        &self.zone.name
+    }
+
+    pub fn summary(&self) -> String {
+        let Some(seen) = &self.seen else { return "unknown".into() };
+        if seen.parent.referral.is_empty() {
+            return "not delegated".into();
+        }
+        let whose = if foreign(&seen.delegated).is_empty() { "" } else { " (another provider)" };
+        let security = if seen.parent.ds.is_empty() { "without" } else { "with" };
+        format!("delegated to {}{whose}, {security} DS records", listed(seen.parent.referral.keys()))
+    }
+
+    pub fn to_json(&self) -> Value {
+        let parent = self.seen.as_ref().map(|seen| [self.referral(&seen.parent.referral), self.parent_ds()].concat());
+        let goal = if self.zone.goal == Delegation::Public { "public" } else { "leaving" };
+        json!({ "zone": self.zone.name, "goal": goal, "parent": parent, "settled": self.is_settled })
+    }
+
+    /// `is_last` is whether every zone of the cluster has left.
+    pub fn task(&self, is_last: bool) -> Option<Task> {
+        let (state, action) = self.describe(is_last)?;
+        let propose = |kind| Some(Intent::propose_for(kind, Target::Zone(self.name().clone())));
+        let (intent, records) = match &self.step {
+            Step::ShareKeys(_, keys) => (None, self.lines(Rtype::DNSKEY, DNSKEY_TTL, keys)),
+            Step::AddForeignKeys(keys) => (propose("add-foreign-key"), self.lines(Rtype::DNSKEY, DNSKEY_TTL, keys)),
+            Step::RemoveForeignKeys(_) => (propose("remove-foreign-key"), Vec::new()),
+            Step::SetDs(keys) => {
+                let records: Vec<_> = keys.iter().map(|key| ds_of(self.name(), key)).collect();
+                (None, self.lines(Rtype::DS, DNSKEY_TTL, &records))
+            }
+            Step::ConfirmDs => (propose("confirm-ds"), self.parent_ds()),
+            Step::SetNs(_) => (propose("apex"), Vec::new()),
+            Step::Delegate => (None, self.referral(&self.seen.as_ref()?.wanted)),
+            Step::Wait(..) | Step::AwaitKeys | Step::Unknown(Obstacle::ParentDiffers) => {
+                (Some(Intent::Wait), Vec::new())
+            }
+            _ => (None, Vec::new()),
+        };
+        Some(Task { what: format!("the zone {} {state}", self.name()), action, intent, records })
+    }
+
+    fn describe(&self, is_last: bool) -> Option<(&'static str, String)> {
+        let zone = shell_word(&self.name().to_string());
+        let propose = |kind: &str, rest: &str| format!("any operator runs `torrens proposal new {kind} {zone} {rest}`");
+        let at = |host: &Name, action: &str| format!("the operator of {} {action} {PAGE}", host.to_host());
+        let unverified = "FILE has these records, which are not authenticated: each approver checks them with";
+        Some(match &self.step {
+            Step::Done => return None,
+            Step::Unknown(obstacle) => ("has a delegation that cannot be checked", remedy(obstacle)),
+Step::Bogus(_) if foreign(&self.seen.as_ref()?.delegated).is_empty() => ("fails validation",
+format!("the parent's operator undoes its last change, or adds the DS records from `torrens ds {zone}`")),
+            Step::Bogus(host) => (
+                "fails validation",
+                format!("undo the last change of the parent's DS or NS records, or repair {}: no DS record matches that server's signatures", host.to_host()),
+            ),
+            Step::ProviderSilent => (
+                "is signed by a provider that does not answer",
+                "check from another network. If that provider is gone for good, the parent's operator removes the DS records".into(),
+            ),
+            Step::Serve(host) => (
+                "has a name server that does not serve the cluster's records",
+                at(host, "makes it a secondary, unless an `apex` proposal replaces its NS record"),
+            ),
+            Step::Copy(host) => ("is not current at its next provider", at(host, "copies the zone from the replicas, and keeps it in step")),
+            Step::Sign(host) => {
+                let algorithm = self.zone.keys.algorithm()?;
+                let action = format!("signs it with its own keys of {algorithm}. Otherwise, move it unsigned");
+                ("cannot stay signed while it moves", at(host, &action))
+            }
+            Step::ShareKeys(host, _) => ("needs the cluster's key at the other provider", at(host, "adds these records, and suspends its key rollovers")),
+            Step::AddForeignKeys(_) => ("needs the other provider's keys", format!("{}. {unverified} that provider", propose("add-foreign-key", "FILE"))),
+            Step::RemoveForeignKeys(tags) => {
+                let tags: Vec<_> = tags.iter().map(u16::to_string).collect();
+                ("no longer needs its previous provider", propose("remove-foreign-key", &tags.join(" ")))
+            }
+            Step::SetDs(keys) if keys.is_empty() => ("must become insecure", "the parent's operator removes all its DS records".into()),
+            Step::SetDs(_) => ("is ready for new DS records", "the parent's operator publishes exactly these DS records".into()),
+            Step::ConfirmDs => ("has the right DS records", format!("{}. {unverified} the parent", propose("confirm-ds", "FILE"))),
+            Step::SetNs(hosts) if self.zone.source == ZoneSource::Primary => {
+                ("is ready for new NS records", format!("the hidden primary's operator sets them to {}", listed(hosts)))
+            }
+            Step::SetNs(hosts) => {
+                let records: Vec<_> = hosts.iter().map(|it| shell_word(&format!("@ {} NS {it}", self.zone.ns.ttl))).collect();
+                ("is ready for new NS records", propose("apex", &records.join(" ")))
+            }
+            Step::Delegate => {
+                let mut action = "the parent's operator publishes exactly these NS records and glue".to_owned();
+                if !foreign(&self.seen.as_ref()?.delegated).is_empty() {
+                    action += ". So does the previous provider, if it can. First check that the cluster has all its records";
+                }
+                ("is ready for a new delegation", action)
+            }
+            Step::Wait(Expiry::Ds, until) => ("may have earlier DS records in caches", format!("wait until {until}")),
+            Step::Wait(Expiry::Dnskeys, until) => ("may have earlier keys in caches", format!("wait until {until}")),
+            Step::Wait(Expiry::Referral, until) => (
+                "may have an earlier delegation in caches",
+                format!("wait until {until}, and keep any previous servers running"),
+            ),
+            Step::AwaitKeys => {
+                let next = self.zone.keys.next.iter().filter_map(|step| step.until).min();
+                ("is changing its keys", next.map_or("wait for the replicas".into(), |until| format!("wait until {until}")))
+            }
+            Step::Detach(host) => (
+                "is served only by its next provider",
+                at(host, "stops copying it, and deletes the cluster's DNSSEC records and the torrens-delegation TXT record"),
+            ),
+            Step::Left if is_last => (
+                "has left the cluster",
+                format!("once no certificate or joined machine depends on the cluster {PAGE}, each operator runs `systemctl disable --now torrens-replica torrens-backup.timer`"),
+            ),
+            Step::Left => (
+                "has left the cluster",
+                format!("unless the other zones are leaving too, {}", propose("delegation", "private")),
+            ),
+        })
+    }
+
+    fn lines(&self, rtype: Rtype, ttl: u32, rdatas: &[Vec<u8>]) -> Vec<String> {
+        rdatas.iter().map(|rdata| format!("{} {ttl} IN {rtype} {}", self.name(), rdata_to_text(rtype, rdata))).collect()
+    }
+
+    fn parent_ds(&self) -> Vec<String> {
+        self.seen.iter().flat_map(|seen| self.lines(Rtype::DS, seen.parent.ds_ttl, &seen.parent.ds)).collect()
+    }
+
+    fn referral(&self, referral: &Referral) -> Vec<String> {
+        let mut lines: Vec<_> = referral.keys().map(|host| format!("{} IN NS {host}", self.name())).collect();
+        let rtype = |address: &IpAddr| if address.is_ipv4() { Rtype::A } else { Rtype::AAAA };
+        for (host, glue) in referral {
+            lines.extend(glue.iter().map(|address| format!("{host} IN {} {address}", rtype(address))));
+        }
+        lines
+    }
+}
+
+fn remedy(obstacle: &Obstacle) -> String {
+    match obstacle {
+        Obstacle::NoParent => "check the resolver in /etc/resolv.conf, which finds no parent zone".into(),
+        Obstacle::ParentSilent => "check from another network: too few of the parent's servers answer".into(),
+        Obstacle::ParentDiffers => "wait for the parent's servers to agree".into(),
+        Obstacle::NoAddress(host) => format!("check that the replicas serve an address for {}", host.to_host()),
+        Obstacle::NoState => "pass --state with a writable directory, in which the waits are recorded".into(),
+    }
+}

@@ -1,0 +1,56 @@
+//! The parents of public zones in `torrens status`.
+
+use super::sections::Section;
+use crate::cli::operators::delegation::{Guide, Step, further_servers};
+use crate::cli::support::views::agenda::{Agenda, Task};
+use torrens_client::Client;
+use torrens_client::health::Check;
+use torrens_client::internal::{Intent, Problem, Procedures, Rank};
+use torrens_client::report::proposals::ConfigurationReport;
+use torrens_registry::directory::primary::ZoneSource;
+
+/// Removes other advice on the same DS records, which assumes that only the cluster serves the zone.
+pub(super) fn take_over(guides: &[Guide], checks: &mut Vec<Check>, procedures: Option<&mut Procedures>) {
+    let observed = || guides.iter().filter(|guide| !matches!(guide.step, Step::Unknown(_))).map(Guide::name);
+    checks.retain(|check| observed().all(|zone| check.subject.ds_of() != Some(zone)));
+    if let Some(procedures) = procedures {
+        guides.iter().for_each(|guide| procedures.leave_parent_to_caller(guide.name()));
+    }
+}
+
+/// Whether a parent or a cache may still send resolvers to a former member.
+pub(super) fn may_lead_to_former(guides: &[Guide], checks: &[Check]) -> bool {
+    guides.iter().any(|guide| !guide.is_settled && guide.step != Step::Left)
+        || checks.iter().any(|check| check.subject.is_stale_delegation())
+}
+
+pub(super) fn section(
+    client: &Client,
+    settings: &ConfigurationReport,
+    guides: &[Guide],
+    agenda: &mut Agenda,
+) -> Section {
+    let have_all_left = guides.iter().filter(|guide| guide.step == Step::Left).count() == settings.zones.len();
+    let (mut text, mut troubles) = (String::new(), Vec::new());
+    for guide in guides {
+        text += &format!("  {}: {}\n", guide.name(), guide.summary());
+        match guide.task(have_all_left) {
+            Some(Task { what, action, .. }) if matches!(guide.step, Step::Bogus(_)) => {
+                troubles.push(Problem::new(Rank::Fault, None, what, action));
+            }
+            Some(task) if task.intent == Some(Intent::Wait) => agenda.others.push(task),
+            task => agenda.tasks.extend(task),
+        }
+    }
+    for (zone, _) in further_servers(client, settings) {
+        if settings.member_names.as_ref().is_some_and(|names| !names.following_zones.contains(zone))
+            && settings.zones.iter().any(|it| it.zone == *zone && it.source == ZoneSource::Titles)
+        {
+            text += &format!(
+                "  {zone}: to make the NS records follow the members, pass `torrens proposal new member-names --follow-ns {zone}`\n"
+            );
+        }
+    }
+    let text = if text.is_empty() { text } else { format!("\nDelegations:\n{text}") };
+    Section { key: "delegations", json: guides.iter().map(Guide::to_json).collect(), text, troubles }
+}
