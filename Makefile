@@ -37,6 +37,7 @@
 #   make wear            pass the retention limits three times, and check that resources level off, as root (options: EPOCHS=1, SCALE=N, BINARY=FILE)
 #   make drills          run the manual's recovery procedures on real replicas, as root (options: FILTER=REGEX, JOBS=N, BINARY=FILE)
 #   make decade          ten simulated years in which operators only follow `torrens status`, as root (options: SEED=N, DECADES=N, BINARY=FILE)
+#   make adoption        move an unsigned and a signed domain in and out while a resolver queries, as root (options: BINARY=FILE)
 #   make hosts           test founding and `trust install` in containers with systemd, as root (options: BINARY=FILE)
 #   make forgery         send forged DNS answers and hostile DHCP leases to joined machines, as root (options: FILTER=REGEX, BINARY=FILE)
 #
@@ -89,7 +90,7 @@ COMPAT_PORT_BASE ?= 25000
 
 .PHONY: help setup demo build release deb dist platforms check test test-long debug-binary compat compat-fixture simulate twins mutants golden lint bench compare
 .PHONY: forgery forgery-short wear costs test-all test-rest fuzz-signed book
-.PHONY: chaos chaos-short drills drills-short drills-coverage decade hosts lint-api lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
+.PHONY: chaos chaos-short drills drills-short drills-coverage decade adoption hosts lint-api lint-release lint-builds lint-scripts deny fuzz soak timing docs proofs
 
 help:
 	@sed -n '/^SHELL/q; s/^# \{0,1\}//p' Makefile
@@ -102,13 +103,13 @@ WANTED = $(PACKAGES) $(call for,test-all test-rest test-long compat compat-fixtu
   $(call for,platforms,git iproute2 g++-aarch64-linux-gnu qemu-user) \
   $(call for,chaos chaos-short,python3 iproute2 faketime e2fsprogs mount) \
   $(call for,wear costs,python3 iproute2 faketime mount) \
-  $(call for,drills drills-short decade,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
+  $(call for,drills drills-short decade adoption,python3 iproute2 faketime mount ldnsutils knot-dnsutils) \
   $(call for,hosts forgery forgery-short,python3-venv iproute2 mount systemd debootstrap dpkg-dev faketime ldnsutils) \
   $(call for,lint-scripts,python3-venv $(shell command -v npm >/dev/null || echo npm)) \
   $(call for,compare,dnsperf iproute2 pebble python3-acme)
 SERVERS = $(call for,demo chaos chaos-short,unbound) $(call for,test-all test-rest test-long compat compat-fixture,$(TEST_SERVERS)) \
   $(call for,test,$(CORE_SERVERS)) $(call for,drills drills-short decade,unbound knot prometheus) $(call for,compare,bind9 knot nsd) \
-  $(call for,hosts,systemd-container dnsmasq-base) $(call for,forgery forgery-short,systemd-container nsd unbound)
+  $(call for,adoption,unbound knot nsd) $(call for,hosts,systemd-container dnsmasq-base) $(call for,forgery forgery-short,systemd-container nsd unbound)
 setup:
 	@if command -v apt-get >/dev/null; then \
 	  .ci/setup install $(WANTED) && .ci/setup unpack $(SERVERS); \
@@ -228,6 +229,11 @@ DECADES ?= 3
 decade: $(if $(BINARY),setup,debug-binary)
 	for seed in $$(seq $(SEED) $$(( $(SEED) + $(DECADES) - 1 ))); do \
 	  $(DRILLS).decade --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --seed $$seed || exit; \
+	done
+
+adoption: $(if $(BINARY),setup,debug-binary)
+	for domain in unsigned signed; do \
+	  $(DRILLS).adoption --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) $$domain || exit; \
 	done
 
 CONTAINERS = --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --cache $(TARGET_DIR)/tmp/hosts

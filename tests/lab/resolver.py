@@ -29,6 +29,8 @@ class Resolver:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
+        # Further lines for the `server` clause.
+        self.settings: list[str] = []
         self._process: Process | None = None
 
     def take_over(self, cluster: Cluster) -> None:
@@ -62,6 +64,7 @@ class Resolver:
             'local-zone: "." refuse',
             f'local-zone: "{zone}." transparent',
             *(f'trust-anchor: "{" ".join(anchor.split())}"' for anchor in anchors),
+            *self.settings,
             "stub-zone:",
             f"name: {zone}",
             *(f"stub-addr: {server}" for server in servers),
