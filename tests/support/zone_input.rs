@@ -1,7 +1,7 @@
 //! What holds of any bytes that are read as a zone's file or as the data of a record: for the fuzzer and for its
 //! corpus.
 
-use torrens::zone::master::{check_zone, parse_records, text_from_bytes};
+use torrens::zone::master::{check_zone, import_zone_within, parse_records, text_from_bytes};
 use torrens::zone::name::Name;
 use torrens::zone::prefix::{Partition, Titles};
 use torrens::zone::rdata::{check_rdata, rdata_to_text};
@@ -43,6 +43,8 @@ pub fn zone_file(bytes: &[u8]) {
     owners_records(&text);
     let mut loader =
         |path: &str| if path == "part.inc" { Ok("a A 192.0.2.1\n".into()) } else { Err("none".to_string()) };
+    let imported = import_zone_within(1 << 20, &text, "zone", Name::parse("example.", None).ok(), &mut loader);
+    assert_eq!(imported.zone.is_some(), imported.errors.is_empty());
     let checked = check_zone(&text, "zone", None, &mut loader);
     assert_eq!(checked.zone.is_some(), checked.errors.is_empty());
     let Some(zone) = checked.zone else { return };

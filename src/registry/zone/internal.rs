@@ -1,6 +1,8 @@
 //! Items that only other crates of this workspace use. They are unstable: any release may change them.
 
+pub use crate::lint::{Lint, has_target, target_of};
 pub use crate::master::findings::FindingKind;
+pub use crate::master::provider::{AUTOMATIC_TTL, AUTOMATIC_TTL_SECONDS};
 pub use crate::master::size::memory_to_import;
 pub use crate::master::title::{FileQuota, Location, OwnerRecords, ReadRrset, Rejected, read_title_file};
 pub use crate::master::typed::read_arguments;

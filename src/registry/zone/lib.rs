@@ -32,6 +32,7 @@ pub mod internal;
 pub mod label;
 #[doc(hidden)]
 pub mod limits;
+mod lint;
 pub mod master;
 pub mod name;
 pub mod name_ref;

@@ -72,6 +72,10 @@ fn import(bed: &Testbed, user: &mut User) {
     user.is_told("Zone file", "Line 2");
     user.inspect("import-error");
     user.upload(&bed.file("export.txt"));
+    user.activate("Replace the provider");
+    user.review(&["cached for only one second"]);
+    user.activate("Back");
+    user.activate("Replace the provider");
     user.review(&["0 removed, 6 added", "SOA", "NS"]);
     assert!(!user.sees(&[]).contains("torrens-upload"));
     user.inspect("import-review");
@@ -79,6 +83,13 @@ fn import(bed: &Testbed, user: &mut User) {
     user.sign();
     bed.await_records(1, NAME, "MX", &[&format!("10 mail.{NAME}.")]);
     bed.await_records(1, NAME, "A", &["192.0.2.10"]);
+    assert_eq!(title(bed)["records"][0], format!("{NAME}. 300 IN A 192.0.2.10"));
+
+    user.activate("Add a record");
+    user.choose("Type", "TXT");
+    user.fill("Value", "v=spf1 -all");
+    user.review(&["2 SPF records"]);
+    user.activate("Close");
 
     user.activate("Edit @ MX");
     user.fill("Priority", "high");

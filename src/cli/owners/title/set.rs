@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 pub(super) use crate::cli::support::edit::doubled_title;
-use crate::cli::support::edit::{self, AccessChanges, Applied, EditError, Input, Outcome};
+use crate::cli::support::edit::{self, AccessChanges, Applied, AutomaticTtl, EditError, Input, Outcome};
 use crate::cli::support::operation::{OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report};
 use crate::cli::support::views::title::query_argument;
@@ -30,8 +30,8 @@ is NAME itself. The default TTL is 3600.
 The given records replace the RRset of the same name and type; other RRsets are unchanged. To keep the
 RRset's other records, use `torrens title add`. The command prints what it removed (-) and added (+).
 
-The file given to --file is a zone file: it may have comments, $ORIGIN, $TTL and $GENERATE. Its SOA
-record is skipped, and so are NS records at NAME that would hide its other records. --prune also
+The file given to --file is a zone file: it may have comments, $ORIGIN, $TTL and $GENERATE. Its SOA and
+DNSSEC records are skipped, and so are NS records at NAME that would hide its other records. --prune also
 deletes the RRsets that are not in the file, or with a delegated key, those that the key may change.
 
 In a prefix, an owner name may be an address or a prefix. NS records at @ delegate the whole prefix.
@@ -92,7 +92,7 @@ impl Args {
                     (_, true) => AccessChanges::Skip,
                     _ => AccessChanges::Check,
                 };
-                Input::from_zone_file(owner, &text, path, self.prune, access).await?
+                Input::from_zone_file(owner, &text, path, self.prune, access, AutomaticTtl::Warn).await?
             }
             None => {
                 let edit = if self.apply_access { Edit::default().restoring() } else { Edit::default() };
@@ -149,7 +149,7 @@ fn report(owner: &Session, applied: &Applied) -> Report {
     report
 }
 
-/// Prints and returns the warnings about the records that a draft's changes hide.
+/// Prints and returns the warnings about the records that a draft's changes hide or break.
 pub(super) async fn warn_of_occlusion(client: &Client, title: &Name, changes: &[RecordChange]) -> Vec<String> {
     let warnings = match edit::foresee(client, title, changes).await {
         Ok(notices) => notices.iter().map(ToString::to_string).collect(),

@@ -18,7 +18,7 @@ use crate::cli::owners::title::protect::{self, Settings};
 use crate::cli::owners::title::{accept, access, pending, register, renew, transfer};
 use crate::cli::support::access::{DryRun, SweepArgs};
 use crate::cli::support::cluster::title_name;
-use crate::cli::support::edit::{AccessChanges, Input};
+use crate::cli::support::edit::{AccessChanges, AutomaticTtl, Input};
 use crate::cli::support::operation::OwnerArgs;
 use crate::cli::support::output::Failure;
 use torrens_client::input::InputError;
@@ -46,7 +46,7 @@ enum Kind {
     // The lines to add are read together, like a zone file.
     Edit { remove: Vec<String>, add: Vec<String> },
     Record { record: RecordForm, replaces: Option<String> },
-    Import { file_base64: String, prune: bool, apply_access: bool },
+    Import { file_base64: String, prune: bool, apply_access: bool, replace_ttl: Option<bool> },
     Undo { by_anyone: bool },
     Renew,
     Transfer { to: String },
@@ -87,11 +87,12 @@ impl Task {
             Kind::Record { record, replaces } => {
                 lines(owner, replaces.as_slice(), &[record.line(&title, &commands.zones)?], record.last_field())
             }
-            Kind::Import { file_base64, prune, apply_access } => {
+            Kind::Import { file_base64, prune, apply_access, replace_ttl } => {
                 let bytes = BASE64.decode(file_base64.as_bytes()).map_err(|_| Invalid::field("file", "not base64"))?;
                 let text = text_from_bytes(bytes).map_err(|cause| Invalid::field("file", cause))?;
                 let access = if apply_access { AccessChanges::Apply } else { AccessChanges::Skip };
-                Work::Edit(owner, Source::File { text, prune, access })
+                let ttl = if replace_ttl == Some(true) { AutomaticTtl::Replace } else { AutomaticTtl::Warn };
+                Work::Edit(owner, Source::File { text, prune, access, ttl })
             }
             Kind::Undo { by_anyone } => Work::Edit(owner, Source::Undo { by_anyone }),
             Kind::Renew => Work::request(renew::Args { owner }.run()),

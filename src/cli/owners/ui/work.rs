@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::cli::owners::key::published::Publication;
 use crate::cli::support::access::Change;
 use crate::cli::support::edit::undo::{self, Target};
-use crate::cli::support::edit::{self, AccessChanges, EditError, Input, Preview};
+use crate::cli::support::edit::{self, AccessChanges, AutomaticTtl, EditError, Input, Preview};
 use crate::cli::support::operation::{OwnerArgs, Session};
 use crate::cli::support::output::{Failure, Report, readable};
 use crate::cli::support::review::{Reviewer, Subject};
@@ -31,6 +31,7 @@ pub(super) enum Source {
         text: String,
         prune: bool,
         access: AccessChanges,
+        ttl: AutomaticTtl,
     },
     Keys(Publication),
     Undo {
@@ -70,8 +71,8 @@ impl Source {
         let owner = args.open()?;
         let input = match self {
             Self::Lines(input, _) => *input?,
-            Self::File { text, prune, access } => {
-                Input::from_zone_file(&owner, &text, Path::new(""), prune, access).await?
+            Self::File { text, prune, access, ttl } => {
+                Input::from_zone_file(&owner, &text, Path::new(""), prune, access, ttl).await?
             }
             Self::Keys(keys) => return keys.open(args).await.map(|(owner, input, _)| (owner, input)),
             Self::Undo { by_anyone: true } => undo::prepare(&owner, Target::Latest, true).await?,

@@ -26,6 +26,7 @@ use torrens_registry::directory::operation::{Operation, RecordChange, SignedOper
 use torrens_registry::directory::rules::WITH_ACCESS_HISTORY;
 use torrens_registry::internal::access::GrantTag;
 use torrens_registry::internal::signed::Endorsement;
+use torrens_zone::internal::Lint;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::Rtype;
 
@@ -317,7 +318,8 @@ impl<'a> Run<'a> {
         let mut plan = Preview::new(edit, view, &owner.signers(), context)?;
         // A new plan omits the changes that are committed.
         for earlier in self.plan.iter().filter(|_| self.operations > 0).flat_map(|earlier| &earlier.warnings) {
-            if hidden::CODES.contains(&earlier.code) && !plan.warnings.iter().any(|it| it.name == earlier.name) {
+            let is_about_result = hidden::CODES.contains(&earlier.code) || Lint::CODES.contains(&earlier.code);
+            if is_about_result && !plan.warnings.iter().any(|it| it.code == earlier.code && it.name == earlier.name) {
                 plan.warnings.push(earlier.clone());
             }
         }

@@ -5,6 +5,7 @@ use std::iter;
 
 use super::notice::Notice;
 use super::records::{self, Place, Records, Stored};
+use super::{Input, lints};
 use crate::cli::support::output::Failure;
 use torrens_client::report::pages::owner_of;
 use torrens_client::{Client, NotConfirmed};
@@ -68,6 +69,7 @@ pub async fn foresee(client: &Client, title: &Name, changes: &[RecordChange]) ->
     }
     // A request for only the draft's names would reveal them.
     let mut after = records::from_lines(&client.title(title).await?.body.map(|it| it.records).unwrap_or_default())?;
+    let lints = lints::notices(title, &after, changes, &Input::default());
     for change in changes {
         let stored = match change {
             RecordChange::Put { rrset, .. } => Some(Stored::from(rrset)),
@@ -75,7 +77,7 @@ pub async fn foresee(client: &Client, title: &Name, changes: &[RecordChange]) ->
         };
         records::put(&mut after, &change.place(), stored);
     }
-    Ok(notices(changes, &after))
+    Ok([lints, notices(changes, &after)].concat())
 }
 
 /// The owner names whose records decide whether these changes hide any, or `None` if they are too many.

@@ -9,8 +9,8 @@ mod check;
 mod diff;
 mod grants;
 mod hidden;
-mod hosts;
 mod journal;
+mod lints;
 mod load;
 mod notice;
 pub mod overtaken;
@@ -19,7 +19,6 @@ mod prefixes;
 mod preview;
 mod reading;
 mod records;
-mod targets;
 #[cfg(test)]
 mod tests;
 pub mod undo;
@@ -33,7 +32,7 @@ pub use self::apply::{Applied, Outcome, apply, plan};
 pub use self::hidden::foresee;
 pub use self::load::AccessChanges;
 pub use self::notice::Notice;
-pub use self::parse::doubled_title;
+pub use self::parse::{AutomaticTtl, doubled_title};
 pub use self::preview::Preview;
 pub use self::reading::{read, remember};
 pub use self::records::export;
@@ -68,6 +67,8 @@ pub struct Input {
     ignores_absent: bool,
     /// The RRsets that stay as they are, because the edit would restore withdrawn grants in them.
     withheld: BTreeSet<records::Place>,
+    /// The targets that the reader has warned about.
+    doubted: BTreeSet<Name>,
     warnings: Vec<Notice>,
 }
 

@@ -1,5 +1,6 @@
 //! Builds edits from command lines and zone files.
 
+use std::collections::BTreeSet;
 use std::hint::black_box;
 use std::path::Path;
 use std::slice;
@@ -10,7 +11,7 @@ use serde_json::json;
 use super::load::{AccessChanges, Load};
 use super::notice::locate;
 use super::records::{EXPORT_HEADER, Place};
-use super::{EditError, Input, Notice, Verb, hosts};
+use super::{EditError, Input, Notice, Verb};
 use crate::cli::support::operation::{Session, missing_title};
 use crate::cli::support::output::{Failure, Report};
 use torrens_client::edit::Edit;
@@ -18,7 +19,8 @@ use torrens_client::shell::shell_word;
 use torrens_registry::directory::quota::Quota;
 use torrens_zone::confusable;
 use torrens_zone::internal::{
-    FileQuota, FindingKind, Location, OwnerRecords, ReadRrset, Rejected, read_arguments, read_title_file,
+    AUTOMATIC_TTL, AUTOMATIC_TTL_SECONDS, FileQuota, FindingKind, Location, OwnerRecords, ReadRrset, Rejected,
+    read_arguments, read_title_file,
 };
 use torrens_zone::master::{Findings, redaction};
 use torrens_zone::name::Name;
@@ -34,6 +36,13 @@ const SMALL_FILE: usize = 64 * 1024;
 const MEMORY_PER_RRSET: usize = 1200;
 const MEMORY_PER_RECORD: usize = 800;
 const MEMORY_PER_BYTE: usize = 16;
+
+/// What to do with the TTL that stands for "automatic" in a DNS host's export.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum AutomaticTtl {
+    Warn,
+    Replace,
+}
 
 /// Deletes the RRsets that a zone file does not mention.
 #[derive(Clone, Debug)]
@@ -87,7 +96,11 @@ impl Input {
             }
         }
         // Advice on how to write a record is of no use for one that is being removed.
-        let rrsets = self.accept(OwnerRecords { warnings: Findings::default(), ..read_lines(lines, title)? });
+        let rrsets = self.accept(OwnerRecords {
+            warnings: Findings::default(),
+            doubted: BTreeSet::new(),
+            ..read_lines(lines, title)?
+        });
         Ok(rrsets.into_iter().fold(self, |input, it| input.map(|edit| edit.remove(it.name, it.rrset))))
     }
 
@@ -109,14 +122,21 @@ impl Input {
         path: &Path,
         prune: bool,
         access: AccessChanges,
+        ttl: AutomaticTtl,
     ) -> Result<Self, EditError> {
-        let edit = Self::read_file(text, &owner.name, prune, quota(owner, text).await?)?;
+        let edit = Self::read_file(text, &owner.name, prune, ttl, quota(owner, text).await?)?;
         let edit = if access == AccessChanges::Apply { edit.map(Edit::restoring) } else { edit };
         Ok(Self { load: Some(Load::new(text, path, &owner.name, access)), ..edit })
     }
 
-    pub(super) fn read_file(text: &str, title: &Name, prune: bool, quota: FileQuota) -> Result<Self, EditError> {
-        let read = read_title_file(text, "", title, DEFAULT_TTL, quota).map_err(|mut rejected| {
+    pub(super) fn read_file(
+        text: &str,
+        title: &Name,
+        prune: bool,
+        ttl: AutomaticTtl,
+        quota: FileQuota,
+    ) -> Result<Self, EditError> {
+        let mut read = read_title_file(text, "", title, DEFAULT_TTL, quota).map_err(|mut rejected| {
             // The file could be a key that was passed by mistake.
             if let Some(message) = redaction(text) {
                 let hint =
@@ -142,18 +162,34 @@ impl Input {
             submits_unchanged: !prune && !is_export,
             ..Self::default()
         };
+        if is_export || ttl == AutomaticTtl::Replace {
+            read.warnings.remove(FindingKind::AutomaticTtl);
+        }
+        // In a title's own export, one second means one second.
+        if !is_export && ttl == AutomaticTtl::Replace {
+            let automatic = read.rrsets.iter_mut().filter(|it| it.rrset.ttl == AUTOMATIC_TTL);
+            automatic.for_each(|it| it.rrset.ttl = AUTOMATIC_TTL_SECONDS);
+        }
+        let omitted = read.warnings.omitted();
         let rrsets = edit.accept(read);
-        if !is_export {
-            edit.warnings.extend(hosts::notices(text, &rrsets));
+        if omitted > 0 {
+            edit.warnings.push(Notice::new("warnings-omitted", format!("the file has {omitted} more warnings")));
         }
         Ok(rrsets.into_iter().fold(edit, |input, it| input.map(|edit| edit.set(it.name, it.rrset))))
     }
 
     /// Keeps the reader's warnings, and the line of each RRset.
-    fn accept(&mut self, OwnerRecords { rrsets, warnings, .. }: OwnerRecords) -> Vec<ReadRrset> {
-        let code = |kind: FindingKind| if kind == FindingKind::Skipped { "record-skipped" } else { "doubtful-record" };
-        self.warnings
-            .extend(warnings.with_kinds().iter().map(|(finding, kind)| Notice::from_finding(code(*kind), finding)));
+    fn accept(&mut self, OwnerRecords { rrsets, warnings, doubted, .. }: OwnerRecords) -> Vec<ReadRrset> {
+        self.warnings.extend(warnings.with_kinds().iter().map(|(finding, kind)| match kind {
+            FindingKind::Skipped => Notice::from_finding("record-skipped", finding),
+            FindingKind::Provider(code) => Notice::from_finding(code, finding),
+            FindingKind::AutomaticTtl => Notice {
+                name: rrsets.iter().find(|it| it.location.line == finding.line).map(|it| it.name.clone()),
+                ..Notice::from_finding("automatic-ttl", finding)
+            },
+            FindingKind::DifferentTtls | FindingKind::Other => Notice::from_finding("doubtful-record", finding),
+        }));
+        self.doubted.extend(doubted);
         let locations = rrsets.iter().map(|it| ((it.name.clone(), it.rrset.rtype), it.location.clone()));
         Arc::make_mut(&mut self.locations).extend(locations);
         rrsets

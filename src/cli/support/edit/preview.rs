@@ -11,7 +11,7 @@ use super::parse::doubled_title_notice;
 use super::prefixes::Classless;
 use super::reading::{SMALL_TITLE, View};
 use super::records::{self, Place, Records, Stored};
-use super::{EditError, Input, Verb, check, grants, hidden, targets};
+use super::{EditError, Input, Verb, check, grants, hidden, lints};
 use crate::cli::support::operation::Session;
 use crate::cli::support::output::Report;
 use torrens_client::internal::edit::{change, contains, fits_one_operation};
@@ -103,8 +103,8 @@ impl Preview {
         if input.prune.is_some() || context.prefix.is_some() || loads_grants {
             return View::read(client, name, None, journal).await;
         }
-        let glue = changes.clone().flat_map(|change| targets::inside(name, change, Rtype::NS));
-        let mut names: BTreeSet<Name> = changes.clone().map(|change| change.name().clone()).chain(glue).collect();
+        let hosts = changes.clone().flat_map(|change| lints::names_around(name, change));
+        let mut names: BTreeSet<Name> = changes.clone().map(|change| change.name().clone()).chain(hosts).collect();
         if context.size.is_some_and(|size| size > SMALL_TITLE.max(names.len() as u64))
             && let Some(around) = hidden::names_around(client, name, &Vec::from_iter(changes)).await?
         {
@@ -200,7 +200,7 @@ impl Preview {
         let mut plan = Self { diff, warnings, view, changes, effects, large, version, max_ttl, removal_fingerprint };
         let after = plan.after();
         if !is_blind {
-            plan.warnings.extend(targets::warning(&plan.view.title.name, &plan.changes, &after, &plan.warnings));
+            plan.warnings.extend(lints::notices(&plan.view.title.name, &plan.view.records, &plan.changes, input));
         }
         if let Some(classless) = classless {
             let messages = classless.warnings(&plan.changes, &after).into_iter();

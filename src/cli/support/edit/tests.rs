@@ -1,6 +1,7 @@
 //! Edits and undos against a title in memory.
 
 mod exports;
+mod lints;
 mod text;
 
 use rand_chacha::ChaCha8Rng;
@@ -47,7 +48,7 @@ fn remove(lines: &[&str]) -> Input {
 }
 
 fn file(text: &str, prune: bool) -> Result<Input, EditError> {
-    Input::read_file(text, &name("@"), prune, FileQuota::UNLIMITED)
+    Input::read_file(text, &name("@"), prune, AutomaticTtl::Warn, FileQuota::UNLIMITED)
 }
 
 fn refusal<T>(result: Result<T, EditError>) -> String {
@@ -196,8 +197,8 @@ fn mistakes_are_explained() {
     for (edit, expected) in [
         (set(&[], &["wwww", "CNAME"]), "nothing to delete: wwww.a.example. has no records"),
         (add(&["@ MX 10 mail.example.org"]), "write mail.example.org. if it is fully qualified"),
-        (add(&["sub NS ns.sub"]), "ns.sub.a.example. has no glue"),
-        (add(&["@ 2d MX 10 mail"]), "at most 86400 seconds"),
+        (add(&["sub NS ns.sub"]), "ns.sub.a.example. of sub.a.example. has no address"),
+        (add(&["@ 2d MX 10 mail.example."]), "at most 86400 seconds"),
     ] {
         let warnings = world.plan(&edit).unwrap().warnings;
         assert!(warnings.len() == 1 && warnings[0].message.contains(expected), "{warnings:?}");

@@ -1,12 +1,14 @@
 //! What makes records a zone that can be served, and what in them is odd.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::mem;
 
-use super::parse::{Collected, Reader};
+use super::ZoneFile;
+use super::parse::{Collected, Dialect, Reader};
+use super::previous::{self, Destination};
 use super::token::Token;
-use super::{ZoneFile, dnssec};
 use crate::case::Case;
+use crate::lint::Lint;
 use crate::name::Name;
 use crate::prefix::Prefix;
 use crate::rdata::parse_name;
@@ -15,17 +17,11 @@ use crate::records::{self, OWNER_KEY, PROTECTION_KEY, Placed, RecordsError};
 use crate::rrset::{Rrset, Rtype};
 
 /// The zone that was read, as far as there is one. What is wrong or odd is noted.
-pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
+pub(super) fn zone(reader: &mut Reader<'_, '_>, dialect: Dialect) -> Option<ZoneFile> {
     let apex = apex(reader)?;
-    let undotted = targets(reader);
+    targets(reader);
     let owners = owners(reader, &apex);
-    for (key, why) in left_out(reader.rrsets.keys(), &apex) {
-        if let Some(it) = reader.rrsets.remove(&key) {
-            reader.warnings.push(it.file, it.line, format!("skipped: {why}"));
-        }
-    }
-    servers(reader, &apex, &undotted);
-    drop_dnssec(reader, &apex);
+    previous::drop_records(reader, &apex, Destination::Zone);
     let mut last = None;
     for ((name, rtype), it) in &reader.rrsets {
         if let Err(message) = check_place(name, *rtype, &apex) {
@@ -57,21 +53,16 @@ pub(super) fn zone(reader: &mut Reader<'_, '_>) -> Option<ZoneFile> {
         if let Err(error) = check_portable(name, rrset, None) {
             reader.warnings.push(file, line, error.to_string());
         }
+        // BIND refuses a zone whose name server has no address, so every caller gets that warning.
+        if dialect == Dialect::File || rrset.rtype == Rtype::NS {
+            let lints = Lint::find(&records, &apex, name, rrset).into_iter();
+            for lint in lints.filter(|lint| lint.target.as_ref().is_none_or(|it| !reader.doubted.contains(it))) {
+                reader.warnings.push(file, line, lint.message);
+            }
+        }
     }
     records.extend(owners);
     Some(ZoneFile { apex, records })
-}
-
-/// Removes the previous signer's keys and warns once about all discarded DNSSEC records.
-fn drop_dnssec(reader: &mut Reader<'_, '_>, apex: &Name) {
-    for rtype in dnssec::REPLACED_AT_APEX {
-        if let Some(rrset) = reader.rrsets.remove(&(apex.clone(), rtype)) {
-            reader.dropped.insert(rtype, (rrset.file, rrset.line));
-        }
-    }
-    if let Some(&(file, line)) = reader.dropped.values().min() {
-        reader.warnings.push_always(file, line, dnssec::warning(&reader.dropped.keys().copied().collect()));
-    }
 }
 
 /// The KEY records that say who owns a title: one at its name, of an Ed25519 key. They are none of the title's records:
@@ -245,9 +236,8 @@ pub(super) fn undotted_host(rtype: Rtype, tokens: &[Token<'_>], origin: Option<&
     parse_name(token, origin).ok().map(|means| (token.text.to_string(), means))
 }
 
-/// Warns of such hosts, unless there is something where they lead. Those that it warned of.
-pub(super) fn targets(reader: &mut Reader<'_, '_>) -> BTreeSet<Name> {
-    let mut undotted = BTreeSet::new();
+/// Warns of such hosts, unless there is something where they lead.
+pub(super) fn targets(reader: &mut Reader<'_, '_>) {
     for suspect in mem::take(&mut reader.suspects) {
         if !leads_somewhere(&reader.rrsets, &suspect.means) {
             let (written, means) = (suspect.written, suspect.means);
@@ -256,37 +246,9 @@ pub(super) fn targets(reader: &mut Reader<'_, '_>) -> BTreeSet<Name> {
                      qualified"
             );
             reader.warnings.push(suspect.file, suspect.line, message);
-            undotted.insert(means);
+            reader.doubted.insert(means);
         }
     }
-    undotted
-}
-
-/// Warns of servers within the zone that nobody finds, since they have no address there: BIND refuses such a zone.
-/// `told`: hosts that there is a warning of already.
-fn servers(reader: &mut Reader<'_, '_>, apex: &Name, told: &BTreeSet<Name>) {
-    let Reader { rrsets, warnings, .. } = reader;
-    for ((owner, _), it) in rrsets.iter().filter(|((_, rtype), _)| *rtype == Rtype::NS) {
-        for host in it.rdatas.iter().filter_map(|rdata| Name::from_wire(rdata).ok()) {
-            if host.is_within(apex) && !told.contains(&host) && !has_address(rrsets, &host, owner, apex) {
-                let message = format!("name server {host} of {owner} has no address: add an A or AAAA record");
-                warnings.push(it.file, it.line, message);
-            }
-        }
-    }
-}
-
-/// Whether a server of `owner` has an address, or may have one elsewhere: in another delegated zone, by a wildcard, by
-/// a DNAME record.
-fn has_address(rrsets: &BTreeMap<(Name, Rtype), Collected>, host: &Name, owner: &Name, apex: &Name) -> bool {
-    let has = |name: &Name, rtype: Rtype| rrsets.contains_key(&(name.clone(), rtype));
-    let has_own = |name: &Name| has(name, Rtype::A) || has(name, Rtype::AAAA);
-    let above = || std::iter::successors(Some(host.clone()), Name::parent).take_while(|name| name != apex);
-    has_own(host)
-        || above().any(|name| name != *owner && has(&name, Rtype::NS))
-        || above()
-            .filter_map(|name| name.parent())
-            .any(|parent| has(&parent, Rtype::DNAME) || parent.child(b"*").is_ok_and(|wildcard| has_own(&wildcard)))
 }
 
 /// Whether there is a name, or what answers for it: a delegation, a DNAME or a wildcard above it.

@@ -21,6 +21,12 @@ pub(super) fn drop_signer_state(reader: &mut Reader<'_, '_>) {
     }
 }
 
+/// A title has no key or DS record of its own, so its owner has nothing to do.
+pub(super) fn title_warning(types: &BTreeSet<Rtype>) -> String {
+    let names: Vec<String> = types.iter().map(Rtype::to_string).collect();
+    format!("skipped the {} records of the previous signer: the cluster signs the title", names.join(", "))
+}
+
 /// Returns the warning for a zone transfer with these owners and types, if it is signed.
 #[doc(hidden)]
 pub fn transfer_warning<'a>(apex: &Name, records: impl Iterator<Item = (&'a Name, Rtype)>) -> Option<String> {

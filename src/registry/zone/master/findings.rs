@@ -19,6 +19,9 @@ pub enum FindingKind {
     /// An RRset is in the text, but was not loaded.
     Skipped,
     DifferentTtls,
+    AutomaticTtl,
+    /// Something in an export that works only at the previous DNS host, with the code of its warning.
+    Provider(&'static str),
     Other,
 }
 
@@ -41,9 +44,9 @@ impl Notes {
         self.push_kind(file, line, message, FindingKind::Other);
     }
 
-    /// A skipped RRset is listed even if the limit has been reached.
+    /// A skipped RRset and the one note on automatic TTLs are listed even if the limit has been reached.
     pub fn push_kind(&mut self, file: usize, line: usize, message: String, kind: FindingKind) {
-        if self.is_full() && kind != FindingKind::Skipped {
+        if self.is_full() && !matches!(kind, FindingKind::Skipped | FindingKind::AutomaticTtl) {
             self.omitted += 1;
         } else {
             self.notes.push((file, line, message, kind));

@@ -1,14 +1,12 @@
-//! What owners' files and pasted text contain beyond RFC 1035: accepts it, warns about it, or names the remedy.
+//! What users' files and pasted text contain beyond RFC 1035: accepts it, warns about it, or names the remedy.
 
 use super::parse::Dialect;
+use super::provider;
 use super::token::{Entry, Token};
 use crate::limits::{MAX_RDATA, MAX_TOKEN};
 
 /// Bytes of a character-string (RFC 1035 §3.3).
 const MAX_STRING: usize = 255;
-
-/// Types that DNS hosts implement in their own servers.
-const HOST_FEATURES: [&str; 7] = ["ALIAS", "ANAME", "AWS", "URL", "URL301", "FRAME", "REDIRECT"];
 
 pub(super) const CUT_TEXT: &str =
     "the semicolon starts a comment, so the text ends there: put the whole value in double quotes";
@@ -58,11 +56,7 @@ pub(super) fn explain(entry: &Entry<'_>, message: String) -> String {
     }
     let is_unknown = |word: &str| message.starts_with(&format!("{word:?} is not a record type"));
     match entry.tokens.iter().map(|token| token.text).find(|word| is_unknown(word)) {
-        Some(word) if HOST_FEATURES.iter().any(|feature| feature.eq_ignore_ascii_case(word)) => format!(
-            "{word} records work only at the previous DNS host: use a CNAME record, or A and AAAA records with the \
-             target's addresses"
-        ),
-        Some(word) if word.starts_with("[AGE:") => format!("{word} is a time stamp of Windows DNS: delete it"),
+        Some(word) if provider::FEATURES.iter().any(|it| it.eq_ignore_ascii_case(word)) => provider::unsupported(word),
         None if message.starts_with("A: ") => format!("{message}; write the server's address, such as 192.0.2.1"),
         _ => message,
     }

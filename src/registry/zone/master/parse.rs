@@ -1,15 +1,16 @@
 //! Entries to records: directives, and what an entry may leave out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::findings::{FindingKind, Findings, Notes};
 use super::signed::Builder;
 use super::size::Budget;
 use super::token::{Entries, Entry, Token, parse_seconds};
-use super::{Loader, check, dnssec, generate, habits, typed};
+use super::{Loader, check, dnssec, generate, habits, previous, provider, typed};
 use crate::case::{self, Case};
 use crate::limits::{MAX_INCLUDE_DEPTH, MAX_INCLUDED_FILES, MAX_RECORDS_PER_RRSET, MAX_TTL, MAX_UNDOTTED_HOSTS};
+use crate::lint::{is_malformed, target_of};
 use crate::name::Name;
 use crate::prefix::{is_address_in, parse_title};
 use crate::rdata::{parse_name, rdata_from_tokens, rtype_from_text};
@@ -38,6 +39,10 @@ pub(super) struct Reader<'a, 'b> {
     pub rrsets: BTreeMap<(Name, Rtype), Collected>,
     /// Hosts in records that may lack their last dot.
     pub suspects: Vec<Suspect>,
+    /// The targets that already have a warning.
+    pub doubted: BTreeSet<Name>,
+    /// What [`previous::strip`] has warned about.
+    pub stripped: BTreeSet<&'static str>,
     /// Discarded DNSSEC types, each with the file and line of its first record.
     pub dropped: BTreeMap<Rtype, (usize, usize)>,
     /// The RRsets that [`Self::skip`] has removed.
@@ -52,11 +57,11 @@ pub(super) struct Reader<'a, 'b> {
     pub has_large_range: bool,
 }
 
-/// Who wrote a text. Owners' dialects accept more, and never decide what replicas accept.
+/// Who wrote a text. Users' dialects accept more, and never decide what replicas accept.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Dialect {
     Strict,
-    /// An owner's file, which may be the export of a DNS host.
+    /// A user's file, which may be the export of a DNS host.
     File,
     /// An argument, or text pasted into a form.
     Typed {
@@ -116,6 +121,8 @@ impl<'a, 'b> Reader<'a, 'b> {
             files: Vec::new(),
             rrsets: BTreeMap::new(),
             suspects: Vec::new(),
+            doubted: BTreeSet::new(),
+            stripped: BTreeSet::new(),
             dropped: BTreeMap::new(),
             skipped: Vec::new(),
             errors: Notes::default(),
@@ -130,6 +137,13 @@ impl<'a, 'b> Reader<'a, 'b> {
     /// Of a zone that somebody else signed.
     pub(super) fn keeping_signatures(loader: &'a mut Loader<'b>) -> Self {
         Self { signed: Some(Builder::default()), budget: Budget::SIGNED_ZONE, ..Self::new(loader) }
+    }
+
+    /// Forgets what has been read.
+    pub(super) fn restart(&mut self, budget: Budget) {
+        (self.files, self.rrsets, self.suspects, self.doubted, self.stripped, self.dropped) = Default::default();
+        (self.skipped, self.errors, self.warnings, self.stopped, self.has_large_range) = Default::default();
+        self.budget = budget;
     }
 
     /// The zone that somebody else signed.
@@ -158,6 +172,9 @@ impl<'a, 'b> Reader<'a, 'b> {
         if let Err((line, message)) = self.budget.forecast(text) {
             return self.errors.push_always(at, line, message);
         }
+        if state.dialect != Dialect::Strict {
+            provider::check_comments(text, at, &mut self.warnings);
+        }
         let mut entries = Entries::new(text);
         while !self.budget.is_exceeded() && self.stopped.is_none() {
             if matches!(state.dialect, Dialect::Typed { .. }) {
@@ -165,8 +182,13 @@ impl<'a, 'b> Reader<'a, 'b> {
             }
             match entries.next_entry() {
                 Ok(None) => return,
-                Ok(Some(entry)) => {
-                    if let Err(message) = self.entry(&entry, at, state, depth) {
+                Ok(Some(mut entry)) => {
+                    if state.dialect != Dialect::Strict {
+                        previous::strip(self, &mut entry, at);
+                    }
+                    if !entry.tokens.is_empty()
+                        && let Err(message) = self.entry(&entry, at, state, depth)
+                    {
                         self.errors.push(at, entry.line, message);
                     }
                 }
@@ -179,8 +201,9 @@ impl<'a, 'b> Reader<'a, 'b> {
     }
 
     fn entry(&mut self, entry: &Entry<'_>, file: usize, state: &mut State, depth: usize) -> Result<(), String> {
-        if let Some(warning) = habits::check(entry, state.dialect)? {
-            self.warnings.push(file, entry.line, warning);
+        let habit = habits::check(entry, state.dialect)?;
+        if let Some(warning) = &habit {
+            self.warnings.push(file, entry.line, warning.clone());
         }
         let first = entry.tokens.first().filter(|token| !token.quoted && token.text.starts_with('$'));
         match first.map(|token| token.text.to_ascii_uppercase()).as_deref() {
@@ -203,7 +226,9 @@ impl<'a, 'b> Reader<'a, 'b> {
                     Err(message) if state.origin.is_none() => {
                         // Without an origin every line would be wrong, and for one reason: that is said once.
                         let mut at_root = State { origin: Some(Name::root()), ..state.clone() };
-                        let record = at_root.record(entry, self.signed.is_some()).map_err(|_| message.clone())?;
+                        let record = at_root
+                            .record(entry, self.signed.is_some())
+                            .map_err(|_| habits::explain(entry, message.clone()))?;
                         *state = at_root;
                         self.errors.push(file, entry.line, message);
                         record
@@ -211,7 +236,12 @@ impl<'a, 'b> Reader<'a, 'b> {
                     Err(message) if state.dialect != Dialect::Strict => return Err(habits::explain(entry, message)),
                     record => record?,
                 };
-                self.collect(record, file, entry.line, state.dialect)
+                if let Data::Wire(rdata) = &record.data
+                    && (habit.is_some() || record.warning.is_some())
+                {
+                    self.doubted.extend(target_of(record.rtype, rdata));
+                }
+                self.collect(record, file, entry.line, state)
             }
         }
     }
@@ -243,7 +273,7 @@ impl<'a, 'b> Reader<'a, 'b> {
                 self.has_large_range |= self.budget.is_over_quota(owners);
                 self.budget.check_range(owners, record.name.as_wire().len() + shortest.len())?;
             }
-            self.collect(record, file, entry.line, state.dialect)?;
+            self.collect(record, file, entry.line, state)?;
         }
         Ok(())
     }
@@ -265,7 +295,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         if matches!(record.data, Data::Dropped) {
             return Err(format!("{} records are generated by the cluster: omit them", record.rtype));
         }
-        self.collect(record, 0, number, Dialect::Strict)
+        self.collect(record, 0, number, &state)
     }
 
     /// `$INCLUDE file [origin]`: read in place; origin and owner are afterwards what they were (RFC 1035 §5.1).
@@ -300,7 +330,7 @@ impl<'a, 'b> Reader<'a, 'b> {
         Ok(())
     }
 
-    fn collect(&mut self, record: Record, file: usize, line: usize, dialect: Dialect) -> Result<(), String> {
+    fn collect(&mut self, record: Record, file: usize, line: usize, state: &State) -> Result<(), String> {
         let Record { name, mut ttl, is_ttl_stated, rtype, data, warning, suspect } = record;
         let Data::Wire(mut rdata) = data else {
             self.dropped.entry(rtype).or_insert((file, line));
@@ -323,7 +353,7 @@ impl<'a, 'b> Reader<'a, 'b> {
             self.warnings.push(file, line, ttl_lowered(ttl));
             ttl = MAX_TTL;
         }
-        let is_new = dialect == Dialect::Strict || self.admit(&name, rtype, &rdata)?;
+        let is_new = !state.is_of_title || state.dialect == Dialect::Strict || self.admit(&name, rtype, &rdata)?;
         let empty = Collected { ttl, stated_ttl: None, rdatas: Vec::new(), file, line };
         let collected = self.rrsets.entry((name, rtype)).or_insert(empty);
         collected.stated_ttl = is_ttl_stated.then_some(ttl).or(collected.stated_ttl);
@@ -460,6 +490,8 @@ impl State {
         }
         let ttl = ttl.ok_or("no TTL specified: add one before the type, or $TTL 3600 on an earlier line")?;
         let suspect = check::undotted_host(rtype, rest, self.origin.as_ref());
+        // A trailing dot would not repair a URL.
+        let suspect = suspect.filter(|(_, target)| !is_malformed(&name, rtype, target));
         Ok(Record { name, ttl, is_ttl_stated, rtype, data: Data::Wire(rdata), warning, suspect })
     }
 

@@ -12,8 +12,8 @@ pub const OVER_QUOTA: &str = "the title's quota of";
 /// A range of this many names is expanded at once, and the check of the whole change then gives exact figures.
 const SMALL_RANGE: usize = 4096;
 
-/// Room for the SOA, NS, DS and private records of an exported zone, which a title skips.
-const SKIPPED_RRSETS: usize = 4;
+/// Room for the SOA, NS, DS, key and private records of an exported zone, which a title skips.
+const SKIPPED_RRSETS: usize = 7;
 
 /// Estimated bytes of memory for each imported record, and for each byte of its text.
 const MEMORY_PER_RECORD: usize = 800;

@@ -1,7 +1,10 @@
 //! Reads an ordinary zone file as the records of a title.
 
+use std::collections::BTreeSet;
+
 use super::parse::{Dialect, Reader, State};
-use super::{Findings, check, dnssec, read_record_file, refuse_includes};
+use super::previous::{self, Destination};
+use super::{Findings, check, provider, refuse_generated, refuse_includes};
 use crate::case::Case;
 use crate::delegation::hidden;
 use crate::name::Name;
@@ -32,6 +35,8 @@ pub struct OwnerRecords {
     pub rrsets: Vec<ReadRrset>,
     /// The RRsets that are in the text, but were not loaded.
     pub skipped: Vec<(Name, Rtype)>,
+    /// The targets that have a warning.
+    pub doubted: BTreeSet<Name>,
     pub warnings: Findings,
 }
 
@@ -78,33 +83,22 @@ pub fn read_title_file(
     default_ttl: u32,
     quota: FileQuota,
 ) -> Result<OwnerRecords, Rejected> {
-    read(text, file_name, title, State::of_title(title, default_ttl, Dialect::File), quota)
-}
-
-fn read(
-    text: &str,
-    file_name: &str,
-    title: &Name,
-    mut state: State,
-    quota: FileQuota,
-) -> Result<OwnerRecords, Rejected> {
     let mut loader = refuse_includes;
     let mut reader = Reader::new(&mut loader);
     reader.case = Case::Preserved;
     (reader.budget.max_rrsets, reader.budget.max_title_bytes) = (quota.rrsets, quota.bytes);
-    read_record_file(&mut reader, text, file_name, state.clone());
-    // Such an SOA record shows that the file omits the dot after the title's name, as Cloudflare and Azure do.
-    let doubled = Name::parse(&title.to_host(), Some(title));
-    if state.undotted.is_none() && doubled.is_ok_and(|name| reader.rrsets.contains_key(&(name, Rtype::SOA))) {
-        drop(reader);
-        state.undotted = Some(title.clone());
-        return read(text, file_name, title, state, quota);
-    }
-    dnssec::drop_signer_state(&mut reader);
+    reader.budget.limit_to_title();
+    previous::read(&mut reader, text, file_name, Some(title), State::of_title(title, default_ttl, Dialect::File));
     let is_prefix_zone = |name: &Name| name.parent() == title.parent() && Titles::Prefixes.covers(title, name);
     let apex = reader.rrsets.keys().find(|(name, rtype)| *rtype == Rtype::SOA && is_prefix_zone(name));
     let title = &apex.map_or(title, |(name, _)| name).clone();
     let is_zone = reader.rrsets.contains_key(&(title.clone(), Rtype::SOA));
+    if is_zone {
+        previous::drop_records(&mut reader, title, Destination::Title);
+    } else if !reader.rrsets.keys().any(|(_, rtype)| *rtype == Rtype::SOA) {
+        // The file of another domain is refused for that reason instead.
+        refuse_generated(&mut reader);
+    }
     reader.skip(title, Rtype::SOA, "this record describes the previous DNS host, and is not needed");
     if reader.rrsets.contains_key(&(title.clone(), Rtype::NS)) {
         let records = reader.rrsets.iter().map(|((name, rtype), it)| {
@@ -116,6 +110,7 @@ fn read(
             reader.skip(title, Rtype::DS, "it belongs to the skipped NS records");
         }
     }
+    provider::check_records(&mut reader);
     finish(reader)
 }
 
@@ -128,10 +123,10 @@ pub(super) fn finish(mut reader: Reader<'_, '_>) -> Result<OwnerRecords, Rejecte
         location: Location { input: reader.files[it.file].clone(), line: it.line },
     });
     let (rrsets, stopped, has_large_range) = (Vec::from_iter(rrsets), reader.stopped, reader.has_large_range);
-    let skipped = std::mem::take(&mut reader.skipped);
+    let (skipped, doubted) = (std::mem::take(&mut reader.skipped), std::mem::take(&mut reader.doubted));
     let (errors, warnings) = reader.findings();
     if errors.is_empty() {
-        return Ok(OwnerRecords { rrsets, skipped, warnings });
+        return Ok(OwnerRecords { rrsets, skipped, doubted, warnings });
     }
     Err(Rejected { code: stopped.unwrap_or(if has_large_range { "too-many-rrsets" } else { "bad-record" }), errors })
 }

@@ -52,10 +52,11 @@ function base64(file) {
 export function importZone(target) {
   const fields = [
     field("input", "file", "Zone file", "Your provider’s export in BIND format. Its records replace those with the same name and type. You see the changes first.", { type: "file", required: true }),
+    checkbox("ttl", "Replace the provider’s “automatic” TTL, exported as 1 second, with 5 minutes", { checked: true }),
     checkbox("prune", "Also remove the records that are not in the file"),
     checkbox("access", "Let the file add and remove SSH login keys and ACME accounts, and restore withdrawn access"),
   ];
-  open("Import records into", target, fields, async (data) => ({ kind: "import", file_base64: await base64(data.get("file")), prune: data.has("prune"), apply_access: data.has("access") }));
+  open("Import records into", target, fields, async (data) => ({ kind: "import", file_base64: await base64(data.get("file")), prune: data.has("prune"), apply_access: data.has("access"), replace_ttl: data.has("ttl") }));
 }
 
 export async function exportZone({ name }) {

@@ -47,7 +47,7 @@ fn each_export_loads_with_a_warning_for_what_may_be_wrong() {
         (
             CLOUDFLARE,
             "+ @ 1 A 192.0.2.1\n+ @ 1 MX 10 mx.example.\n+ www 1 CNAME @\n",
-            vec![(skipped, 4), (skipped, 5), ("automatic-ttl", 6), ("proxy-not-imported", 6)],
+            vec![(skipped, 4), (skipped, 5), ("proxy-not-imported", 6), ("automatic-ttl", 6)],
         ),
         (
             GODADDY,
@@ -82,10 +82,9 @@ fn what_cannot_be_loaded_names_its_line_and_a_remedy() {
         (GODADDY, "shop\t600\t IN \tA\tWebsiteBuilder Site", "write the server's address"),
         (GODADDY, "www.a.example 600 IN TXT x", "write www.a.example. if"),
         (ROUTE_53, "@\t60\tAWS\tALIAS\tA lb.example. Z1 false", "use a CNAME record"),
-        (AZURE, "pc [AGE:3600000] 1200 A 192.0.2.9", "delete it"),
         (GOOGLE, "www.other.example. 300 IN A 192.0.2.1", "replace that domain with a.example."),
         ("", CLOUDFLARE_OTHER, "replace that domain with a.example."),
-        (GOOGLE, "b.a.example. 300 IN NSEC c A", "omit them"),
+        ("", "b.a.example. 300 IN NSEC c A", "omit them"),
         (DIGITALOCEAN, "x.a.example. CNAME one.example.\nx.a.example. CNAME two.example.", "only one record"),
         ("", "{\n  \"ResourceRecordSets\": []\n}", "export in BIND format"),
     ] {
@@ -96,13 +95,30 @@ fn what_cannot_be_loaded_names_its_line_and_a_remedy() {
 }
 
 #[test]
+fn only_a_hosts_automatic_ttl_is_replaced() {
+    let read =
+        |text: &str| Input::read_file(text, &name("@"), false, AutomaticTtl::Replace, FileQuota::UNLIMITED).unwrap();
+    let (world, text) = (World::default(), "a 1 TXT x\nb 2 TXT x");
+    assert_eq!(world.diff(&read(text)), "+ a 300 TXT \"x\"\n+ b 2 TXT \"x\"\n");
+    assert_eq!(read(text).warnings, []);
+    assert_eq!(world.diff(&read(&format!("; torrens title export\n{text}"))), "+ a 1 TXT \"x\"\n+ b 2 TXT \"x\"\n");
+}
+
+#[test]
+fn warnings_beyond_the_limit_are_counted() {
+    let warnings = file(&"; @ 60 IN ALIAS x.example.\n".repeat(1000), false).unwrap().warnings;
+    let (last, listed) = warnings.split_last().unwrap();
+    assert_eq!(last.message, format!("the file has {} more warnings", 1000 - listed.len()));
+}
+
+#[test]
 fn reading_stops_at_the_quota() {
     let quota = FileQuota { rrsets: 5000, bytes: 600_000 };
-    let read = |text: String| Input::read_file(&text, &name("@"), false, quota);
+    let read = |text: String| Input::read_file(&text, &name("@"), false, AutomaticTtl::Warn, quota);
     let hosts = |count: usize| (0..count).map(|host| format!("h{host} A 192.0.2.1\n")).collect::<String>();
     assert!(read(format!("{GOOGLE}{}", hosts(4999).repeat(2))).is_ok());
     for (text, expected) in [
-        (hosts(9000) + "broken", "(too-many-rrsets): line 5006: "),
+        (hosts(9000) + "broken", "(too-many-rrsets): line 5009: "),
         (format!("$GENERATE 1-400 h$ TXT {}\nbroken", "x".repeat(2000)), "(too-many-bytes): line 1: "),
         ((0..500).map(|it| format!("h TXT {it}\n")).collect(), "line 101: h.a.example. TXT: 101 records"),
         (format!("a A 192.0.2.1\nb A {}", "\u{1}".repeat(200_000)), "line 2: a value is too long"),

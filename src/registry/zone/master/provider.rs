@@ -1,0 +1,90 @@
+//! Warns about the settings in a DNS host's export that mean something else, or nothing, in a zone file.
+
+use super::findings::{FindingKind, Notes};
+use super::parse::Reader;
+use super::token::parse_seconds;
+use crate::rrset::Rtype;
+
+/// How Cloudflare exports an "automatic" TTL.
+pub const AUTOMATIC_TTL: u32 = 1;
+/// The TTL that Cloudflare serves for it.
+pub const AUTOMATIC_TTL_SECONDS: u32 = 300;
+
+const NOT_IMPORTED: FindingKind = FindingKind::Provider("record-not-imported");
+
+/// Types that DNS hosts implement in their own servers.
+pub(super) const FEATURES: [&str; 9] = ["ALIAS", "ANAME", "AWS", "URL", "URL301", "FRAME", "REDIRECT", "POOL", "LUA"];
+
+/// The private types in which PowerDNS transfers two of them.
+const TRANSFERRED_FEATURES: [(Rtype, &str); 2] = [(Rtype(65401), "PowerDNS's ALIAS"), (Rtype(65402), "PowerDNS's LUA")];
+
+/// A marker in a comment, with the code and the text of its warning.
+const MARKERS: [(&str, &str, &str); 4] = [
+    (
+        "cf-proxied:true",
+        "proxy-not-imported",
+        "Cloudflare's proxy is not imported: visitors will see this server's own address and connect to it directly",
+    ),
+    (
+        "cf-flatten-cname",
+        "flattening-not-imported",
+        "Cloudflare's CNAME flattening is not imported: resolvers will see the alias, and follow it themselves",
+    ),
+    (
+        "AWS routing=",
+        "routing-not-imported",
+        "Route 53's routing policy is not imported: every visitor will get all records of this name and type",
+    ),
+    ("Transfer failed.", "incomplete-transfer", "the zone transfer failed, so records may be missing: repeat it"),
+];
+
+pub(super) fn unsupported(feature: &str) -> String {
+    format!(
+        "{feature} records work only at the previous DNS host: use a CNAME record, or A and AAAA records with the \
+         target's addresses"
+    )
+}
+
+fn more(others: usize) -> String {
+    if others == 0 { String::new() } else { format!(" (and {others} more like it)") }
+}
+
+pub(super) fn check_comments(text: &str, file: usize, warnings: &mut Notes) {
+    let lines = || text.lines().zip(1..);
+    for (marker, code, message) in MARKERS.into_iter().filter(|(marker, ..)| text.contains(marker)) {
+        let is_marked = |line: &str| line.rsplit_once(';').is_some_and(|(_, comment)| comment.contains(marker));
+        let mut marked = lines().filter(|(line, _)| is_marked(line));
+        if let Some((_, line)) = marked.next() {
+            warnings.push_kind(file, line, format!("{message}{}", more(marked.count())), FindingKind::Provider(code));
+        }
+    }
+    for (feature, line) in lines().filter_map(|(text, line)| Some((commented_feature(text)?, line))) {
+        let message = format!("the record in this comment is not imported. {}", unsupported(feature));
+        warnings.push_kind(file, line, message, NOT_IMPORTED);
+    }
+}
+
+/// DNSimple exports its own types as comments. A TTL or a class distinguishes such a line from prose.
+fn commented_feature(line: &str) -> Option<&str> {
+    let comment = line.trim_start().strip_prefix(';')?.trim_start_matches(';');
+    let words: Vec<&str> = comment.split_whitespace().take(5).collect();
+    let precedes_type = |word: &str| word == "IN" || word == "@" || parse_seconds(word).is_some();
+    words.windows(3).find(|it| precedes_type(it[0]) && FEATURES.contains(&it[1])).map(|it| it[1])
+}
+
+pub(super) fn check_records(Reader { rrsets, warnings, .. }: &mut Reader<'_, '_>) {
+    let automatic = || rrsets.values().filter(|it| it.ttl == AUTOMATIC_TTL);
+    if let Some((file, line)) = automatic().map(|it| (it.file, it.line)).min() {
+        let message = format!(
+            "a TTL of {AUTOMATIC_TTL} means \"automatic\" at Cloudflare, but here answers will be cached for only one \
+             second, which slows down lookups: write {AUTOMATIC_TTL_SECONDS} instead{}",
+            more(automatic().count() - 1)
+        );
+        warnings.push_kind(file, line, message, FindingKind::AutomaticTtl);
+    }
+    for ((_, rtype), it) in rrsets {
+        if let Some((_, feature)) = TRANSFERRED_FEATURES.iter().find(|(private, _)| private == rtype) {
+            warnings.push_kind(it.file, it.line, format!("{rtype}: {}", unsupported(feature)), NOT_IMPORTED);
+        }
+    }
+}
