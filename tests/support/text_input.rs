@@ -43,6 +43,7 @@ pub fn text_file(bytes: &[u8]) {
     let Ok(text) = input::text(path, bytes.to_vec().into()) else { return };
     assert!(!text.contains('\r'));
     proxy_settings(&text);
+    let _ = torrens::config::tsig_keys::parse(path, &text);
     if let Some(der) = from_pem(&text, &["CERTIFICATE", "CERTIFICATE REQUEST", "PUBLIC KEY"]) {
         assert_eq!(from_pem(&to_pem(&der), &["CERTIFICATE"]), Some(der));
     }

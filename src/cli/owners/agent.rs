@@ -49,7 +49,7 @@ pub struct Args {
     /// Allow listening on non-loopback addresses. Any client with the TSIG secret can change your records
     #[arg(long, alias = "let-others-in")]
     allow_remote: bool,
-    /// File with the TSIG key as algorithm:name:secret, such as a mounted Secret [default: a generated key]
+    /// File with TSIG keys, as algorithm:name:secret or in the format of BIND, Knot or NSD [default: a generated key]
     #[arg(long, value_name = "FILE")]
     tsig_key: Option<PathBuf>,
     /// Title to include in transfers of its parent zone (repeatable). Not needed to transfer the title itself

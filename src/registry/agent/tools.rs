@@ -83,7 +83,11 @@ pub fn prepare_with_key(
         return Err(ConfigError::new(&path, None, format!("contains no key: {remedy}")));
     };
     for (name, text) in files(key, server) {
-        file::replace(&folder.join(name), text.as_bytes(), SECRET)?;
+        // The key file may be this folder's `nsupdate.key`, with further keys.
+        if !fs::canonicalize(folder.join(name)).is_ok_and(|it| fs::canonicalize(&path).is_ok_and(|source| source == it))
+        {
+            file::replace(&folder.join(name), text.as_bytes(), SECRET)?;
+        }
     }
     Ok(keys)
 }
@@ -114,6 +118,7 @@ fn remove_group_access(folder: &Path) -> usize {
 /// The startup message, with an example command for each client.
 #[doc(hidden)]
 pub fn introduction(address: SocketAddr, others: &[SocketAddr], folder: &Path, key_file: Option<&Path>) -> String {
+    let form = if key_file.is_none() { " as algorithm:name:secret" } else { "" };
     let key_file = key_file.map_or_else(|| folder.join(KEY), Path::to_owned);
     let (folder, resolver) = (shell_word(&folder.to_string_lossy()), shell_word(&address.to_string()));
     let (key_file, ip, port) = (key_file.display(), address.ip(), address.port());
@@ -126,7 +131,7 @@ pub fn introduction(address: SocketAddr, others: &[SocketAddr], folder: &Path, k
          lego 4    (set -a; . {folder}/lego.env; lego --accept-tos --dns rfc2136 --dns.disable-cp \
          --dns.resolvers {resolver} -m EMAIL -d NAME run)\n  \
          nsupdate  nsupdate -k {folder}/nsupdate.key    # first input line: server {ip} {port}\n\
-         For other clients, the TSIG key is in {key_file} as algorithm:name:secret.\n{others}"
+         For other clients, the TSIG key is in {key_file}{form}.\n{others}"
     )
 }
 

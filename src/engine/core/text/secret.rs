@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 
 /// Strings that occur in PEM files, BIND private keys, TSIG keys and invitations.
-const MARKERS: [&str; 10] = [
+const MARKERS: [&str; 11] = [
     "-----BEGIN ",
     "PrivateKey:",
     "Private-key-format:",
@@ -12,6 +12,7 @@ const MARKERS: [&str; 10] = [
     "hmac-sha384:",
     "hmac-sha512:",
     "algorithm hmac-",
+    "algorithm: hmac-",
     "rfc2136_secret",
     "TSIG_SECRET",
     "torrens-invitation:",

@@ -1,9 +1,11 @@
-//! `tsig.keys`: secrets shared with secondaries, one key to a line, as `dig -y` and `kdig -y` take them.
+//! `tsig.keys`: TSIG keys, one to a line as `dig -y` takes them, or as the `key` statements of BIND, Knot or NSD.
 //!
 //! ```text
 //! # algorithm:name:secret in Base64; `openssl rand -base64 32` makes a secret
 //! hmac-sha256:transfer.example.:K8XJ…=
 //! ```
+
+mod syntax;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,12 +23,9 @@ pub fn read(path: &Path) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
 #[doc(hidden)]
 pub fn parse(path: &Path, text: &str) -> Result<Vec<Arc<TsigKey>>, ConfigError> {
     let mut keys: Vec<Arc<TsigKey>> = Vec::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        let wrong = |what: String| ConfigError::new(path, number, what);
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let key = TsigKey::parse(line).map_err(wrong)?;
+    for (line, key) in syntax::keys(text) {
+        let wrong = |what: String| ConfigError::new(path, line, what);
+        let key = key.map_err(wrong)?;
         if keys.iter().any(|other| other.name == key.name) {
             return Err(wrong(format!("duplicate key {}", key.name)));
         }
@@ -60,6 +59,41 @@ mod tests {
         let two = format!("# ours\n\n{KEY}\n  hmac-sha512:b.:MDEyMzQ1Njc4OWFiY2RlZg==\n");
         assert_eq!(read_text(&two, 0o600).unwrap().len(), 2);
         assert!(read_text(&two, 0o640).unwrap_err().contains("chmod 600"));
+    }
+
+    /// It contains what starts a comment elsewhere.
+    const SECRET: &str = "//8yMzQ1Njc4OWFiY2RlZg==";
+
+    #[test]
+    fn each_servers_format_gives_the_same_keys() {
+        for text in [
+            "key \"a\" {\n\talgorithm hmac-sha256;\n\tsecret \"$\";\n};\nkey b{secret \"$\";algorithm \"HMAC-SHA512\";};",
+            "/* key c {\n}; */ key a. { // ours\n algorithm hmac-sha256.; secret $; } # end\nhmac-sha512:b:$",
+            "# hmac-sha256:a:$\nkey:\n  - id: a\n    algorithm: hmac-sha256\n    secret: $\n  - id: b\n    comment: \"a b\"\n    secret: $\n    algorithm: hmac-sha512",
+            "key:\n\tname: \"a\"\n\tsecret: \"$\"\nkey:\n\talgorithm: sha512\n\tname: b\n\tsecret: '$'\n",
+            "a. hmac-sha256. $\nb. hmac-sha512. $\n",
+        ] {
+            let keys = read_text(&text.replace('$', SECRET), 0o600).unwrap_or_else(|error| panic!("{text}: {error}"));
+            let found = Vec::from_iter(keys.iter().map(|key| format!("{} {}", key.name, key.algorithm)));
+            assert_eq!(found, ["a. hmac-sha256", "b. hmac-sha512"], "{text}");
+            assert!(keys.iter().all(|key| key.secret() == b"\xff\xff23456789abcdef"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_faulty_statement_names_its_cause() {
+        for (text, expected) in [
+            ("\nkey a { algorithm hmac-md5; secret \"$\"; };", ":2: the algorithm must be"),
+            ("key a { algorithm hmac-sha256; };", ":1: the key has no secret"),
+            ("key a { secret \"$\"; };", ":1: the key has no algorithm"),
+            ("key:\n name: a\n secret: $\n name: b\n secret: $", ":1: the key has the same setting twice"),
+            ("key a { algorithm hmac-sha256; secret \"$\"; };\nzone a { };", ":2: invalid TSIG key"),
+            ("/* hmac-sha256:a:$", ":1: "),
+            ("$", ":1: invalid TSIG key"),
+        ] {
+            let error = read_text(&text.replace('$', &SECRET.replace('/', "A")), 0o600).unwrap_err();
+            assert!(error.contains(expected) && !error.contains("MzQ1"), "{text}: {error}");
+        }
     }
 
     #[test]
