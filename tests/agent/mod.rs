@@ -8,4 +8,6 @@ mod overtaken;
 mod public_ca;
 mod records;
 mod stale_copies;
+mod title_zones;
+mod tsig;
 mod updates;

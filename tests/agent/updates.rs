@@ -453,6 +453,17 @@ fn terraform_creates_changes_and_destroys_record_sets() {
         // Exits with 2 if what it reads back differs from the configuration.
         run("plan -detailed-exitcode", address);
     }
+    // An import finds the zone by SOA queries. With another zone, the plan would replace the records.
+    for (resource, host) in [
+        ("dns_a_record_set.host[0]", "h0."),
+        ("dns_cname_record.www", "www."),
+        ("dns_txt_record_set.apex", ""),
+        ("dns_ns_record_set.sub", "sub."),
+    ] {
+        run(&format!("state rm {resource}"), "192.0.2.2");
+        run(&format!("import {resource} {host}{NAME}."), "192.0.2.2");
+    }
+    run("plan -detailed-exitcode", "192.0.2.2");
     run("destroy -auto-approve", "192.0.2.2");
     assert_eq!(owner.records(), [""; 0]);
 }

@@ -18,7 +18,7 @@ const V6: &str = "8.b.d.0.1.0.0.2.ip6.arpa";
 const PREFIX: &str = "192.0.2.64/27";
 
 /// A testbed with the two reverse zones, and the keys of Alice and Bob.
-fn start(titles: &str, records: &str) -> Testbed {
+pub fn start(titles: &str, records: &str) -> Testbed {
     let inputs = tempfile::tempdir().unwrap();
     let file = |name: &str, text: String| {
         fs::write(inputs.path().join(name), text).unwrap();

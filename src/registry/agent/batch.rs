@@ -287,7 +287,7 @@ fn select<'a>(records: &Records, names: impl Iterator<Item = &'a Name>) -> Recor
     names.flat_map(at).map(|(key, rrset)| (key.clone(), rrset.clone())).collect()
 }
 
-fn write(records: &mut Records, changes: &[RecordChange]) {
+pub(crate) fn write(records: &mut Records, changes: &[RecordChange]) {
     for change in changes {
         match change {
             RecordChange::Put { rrset, .. } => records.insert(change.place(), rrset.clone()),

@@ -46,8 +46,10 @@ mod replay_cache;
 mod response;
 pub mod serve;
 mod signers;
+mod title_zone;
 mod titles;
 pub mod tools;
+mod tsig_failure;
 mod view;
 mod writer;
 
@@ -157,7 +159,12 @@ impl Agent {
         let session = match query.tsig.map(|at| self.verify(message, at)).transpose() {
             Ok(session) if session.is_some() || !query.asks_for_transfer() => session,
             // Invalid TSIG, or an unsigned transfer. The response has no records, so Hickory encodes it unchanged.
-            _ => return self.respond(&nothing, message, transport),
+            refused => {
+                let unsigned = "the transfer is not signed: configure the client with the agent's TSIG key";
+                let why = refused.err().map_or_else(|| unsigned.into(), |(_, why)| why);
+                tracing::warn!("query for {} {} rejected: {why}", query.name.to_name(), query.rtype);
+                return self.respond(&nothing, message, transport);
+            }
         };
         let messages = match self.view(&query).await {
             Ok(view) => self.encode_answer(&view, &query, session.as_ref(), transport),
@@ -204,8 +211,13 @@ impl Agent {
         Ok(vec![response::fit(&message, limit)?])
     }
 
-    fn verify(&self, message: &[u8], at: usize) -> Result<Session, tsig::Failure> {
-        tsig::verify(&self.settings.keys, message, at, seconds_now())
+    /// The error includes the cause, for the log.
+    fn verify(&self, message: &[u8], at: usize) -> Result<Session, (tsig::Failure, String)> {
+        let (keys, now) = (&self.settings.keys, seconds_now());
+        tsig::verify(keys, message, at, now).map_err(|failure| {
+            let why = tsig_failure::cause(&failure, keys, message, at, now);
+            (failure, why)
+        })
     }
 
     /// Access depends on the TSIG key alone, so every client is treated as local.
@@ -230,12 +242,8 @@ impl Agent {
         };
         let mut session = match self.verify(message, at) {
             Ok(session) => session,
-            Err(tsig::Failure::Malformed) => {
-                let refusal = Refusal::new(Rcode::FORMERR, "malformed TSIG record");
-                return Some(refused(message, &refusal));
-            }
-            Err(failure) => {
-                let why = "TSIG verification failed: check the client's key and clock";
+            Err((tsig::Failure::Malformed, why)) => return Some(refused(message, &Refusal::new(Rcode::FORMERR, why))),
+            Err((failure, why)) => {
                 let mut reply = refused(message, &Refusal::new(Rcode::NOTAUTH, why));
                 failure.explain(&mut reply, seconds_now());
                 return Some(reply);

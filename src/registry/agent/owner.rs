@@ -39,6 +39,7 @@ impl Agent {
         {
             update = lowercase;
         }
+        self.choose_zone(&mut update).await?;
         self.check_reachable(&update).await?;
         self.carry_out(&update).await?;
         self.managed.observe(&update.changes);

@@ -2,6 +2,7 @@
 //! cluster's zone.
 //!
 //! - A query is answered from the cluster's zone, with only the names that determine the answer ([`crate::excerpt`]).
+//!   The SOA and NS records of a title are those of its transfer ([`crate::title_zone`]).
 //! - A transfer (AXFR, RFC 5936) contains one title as its own zone, or the cluster's zone with the configured titles.
 //!   It omits the owner's KEY record, which clients cannot change and some cannot parse, and [`crate::managed`] ones.
 //! - IXFR returns the whole zone, or reports no change, according to the serial of the cluster's zone.
@@ -68,6 +69,9 @@ impl Agent {
         if is_apex && ![Rtype::SOA, Rtype::NS].contains(&rtype) {
             let why = "the agent serves only SOA and NS at the zone apex: query a resolver for other types";
             return Err(Refusal::new(Rcode::REFUSED, why));
+        }
+        if [Rtype::SOA, Rtype::NS].contains(&rtype) && self.is_title_zone(zone, name).await? {
+            return self.apex_only(zone, name, rtype == Rtype::SOA).await;
         }
         let mut records = self.apex_only(zone, &zone.name, is_apex && rtype == Rtype::SOA).await?;
         excerpt::fill(&*self.client, &mut records, name, rtype).await?;
