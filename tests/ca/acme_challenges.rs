@@ -180,6 +180,32 @@ fn only_a_record_set_by_the_owner_completes_a_challenge() {
 }
 
 #[test]
+fn a_failed_challenge_names_the_record_that_validation_does_not_follow() {
+    let bed = Testbed::start(&[]);
+    bed.key("alice");
+    bed.run(&format!("title register {NAME} --key alice.key")).ok();
+    let set = |records: &[&str]| bed.run_with(&format!("title set {NAME} --key alice.key"), records).ok();
+    set(&["lb A 192.0.2.1", "* CNAME lb", "old DNAME lb", "sub NS ns.example.", "_acme-challenge.far CNAME x.sub"]);
+    bed.await_records(0, &format!("lb.{NAME}"), "A", &["192.0.2.1"]);
+    let client = AcmeClient::new(1, &directory(&bed, 0));
+    let validate = |host: &str| {
+        let order = client.order(&[&format!("{host}.{NAME}")]).ok();
+        let authorization = client.post(order["authorizations"][0].as_str().unwrap(), "").ok();
+        set(&[&format!("lb TXT {}", client.record(&authorization))]);
+        client.post(authorization["challenges"][0]["url"].as_str().unwrap(), "{}").ok()
+    };
+    let causes = [("old", "DNAME record at old."), ("far", "delegation at sub."), ("shop", "wildcard alias at *.")];
+    let [.., advice] = causes.map(|(host, cause)| {
+        let error = &validate(host)["error"];
+        assert!(error["type"] == INCORRECT && error["detail"].as_str().unwrap().contains(cause), "{error}");
+        error["detail"].as_str().unwrap().to_owned()
+    });
+    set(&Vec::from_iter(advice.split('`').skip(1).step_by(2).take(2)));
+    assert_eq!(validate("shop")["status"], "valid");
+    assert_eq!(crate::support::dns::dig(bed.dns(0), &format!("shop.{NAME} A")).data("A"), ["192.0.2.1"]);
+}
+
+#[test]
 fn an_account_key_change_invalidates_the_old_key() {
     let bed = Testbed::start(&[]);
     bed.key("alice");

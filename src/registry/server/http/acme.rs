@@ -112,6 +112,11 @@ pub trait Issuer: Backend {
         record: Option<&ChallengeRecord>,
         wait: Duration,
     ) -> impl Future<Output = Result<(), Refusal>> + Send;
+    /// Unstable: describes the record that leads a DNS lookup of `name` where validation does not follow.
+    #[doc(hidden)]
+    fn detour(&self, _name: &Name) -> Option<String> {
+        None
+    }
     /// The certificate that the operation at `position` asked for, DER. Waits so long at most until it is signed.
     fn when_issued(&self, position: u64, wait: Duration) -> impl Future<Output = Option<Vec<u8>>> + Send;
     /// By which challenge the account got this authorization, if by any.

@@ -235,7 +235,14 @@ impl<B: Issuer> Server<B> {
         });
         let (record, wait) = (record.transpose()?, Duration::from_millis(ACME_RECORD_WAIT_MS));
         if let Err(refusal) = self.backend.when_met(&signed.account, authorization, record.as_ref(), wait).await {
-            let failed = Ended::Failed(challenge.map_or(PERSISTENT, Challenge::kind), Arc::new(refusal.into()));
+            let problem = if let Refusal::ChallengeNotMet { at, .. } = &refusal
+                && let Some(detour) = self.backend.detour(at)
+            {
+                Problem::of_code(refusal.code(), format!("{detour}. As it is, {refusal}"))
+            } else {
+                refusal.into()
+            };
+            let failed = Ended::Failed(challenge.map_or(PERSISTENT, Challenge::kind), Arc::new(problem));
             self.ended.insert(key(&signed.account, authorization), failed);
             return Ok(());
         }

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::http::acme::{Issuer, Validity};
+use crate::limits::MAX_CHALLENGE_ALIASES;
 use crate::node::api::Api;
 use crate::node::process::clock;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::time::Timestamp;
+use torrens_dns::lookup::{Place, Wildcard, place};
 use torrens_machine::account_keys::AccountKeys;
 use torrens_machine::machine::Snapshot;
 use torrens_registry::ca::acme::authorization::ChallengeRecord;
@@ -20,6 +22,9 @@ use torrens_registry::directory::refusal::Refusal;
 use torrens_registry::directory::rules::{WITH_CHALLENGES, WITH_LONG_LIVES};
 use torrens_registry::governance::addresses::is_in_prefix_zone;
 use torrens_zone::name::Name;
+use torrens_zone::rrset::Rtype;
+use torrens_zone::signed::NodeRef;
+use torrens_zone::view::View;
 
 /// Agreed time stands still while nothing is ordered.
 fn now(snapshot: &Snapshot) -> Timestamp {
@@ -54,6 +59,35 @@ fn unauthorized(
     }
 }
 
+/// ACME clients put a challenge where a DNS lookup ends, but validation follows only explicit CNAME records.
+fn detour(view: &View, start: &Name) -> Option<String> {
+    let alias = |node: NodeRef<'_>| Name::from_wire(node.get(Rtype::CNAME)?.rdatas().next()?).ok();
+    let mut name = start.clone();
+    for _ in 0..=MAX_CHALLENGE_ALIASES {
+        let (what, owner, remedy) = match place(view.zone_for(&name)?, name.as_ref()) {
+            Place::Here(node) => {
+                name = alias(node)?;
+                continue;
+            }
+            Place::Missing { wildcard: Wildcard::Node(node), encloser, .. } => {
+                let target = alias(node)?;
+                let mut remedy = format!(": add the record `{name} CNAME {target}`");
+                // The new record makes its ancestors exist (RFC 4592 §2.2.2).
+                if let Some(host) = name.parent().filter(|host| host.as_ref() != encloser) {
+                    remedy +=
+                        &format!(", and `{host} CNAME {target}` because the wildcard then no longer covers that name");
+                }
+                ("wildcard alias", node.owner(), remedy)
+            }
+            Place::Redirected { owner, .. } => ("DNAME record", owner, String::new()),
+            Place::Delegated { cut } => ("delegation", cut.owner(), String::new()),
+            Place::Missing { .. } | Place::EmptyNonTerminal { .. } => return None,
+        };
+        return Some(format!("this CA does not follow the {what} at {}{remedy}", owner.to_name()));
+    }
+    Some(format!("this CA follows at most {MAX_CHALLENGE_ALIASES} CNAME records"))
+}
+
 impl Issuer for Api {
     fn state(&self) -> (u16, Timestamp) {
         let snapshot = self.snapshot();
@@ -84,6 +118,10 @@ impl Issuer for Api {
         };
         self.wait_until(wait, |snapshot| judge(snapshot).is_ok()).await;
         judge(&self.snapshot())
+    }
+
+    fn detour(&self, name: &Name) -> Option<String> {
+        detour(&self.view.load(), name)
     }
 
     async fn when_issued(&self, position: u64, wait: Duration) -> Option<Vec<u8>> {
