@@ -27,4 +27,5 @@ mod proxies;
 mod round_trips;
 mod secret_files;
 mod status;
+mod tokens;
 mod trust;

@@ -51,9 +51,17 @@ fn a_file_gives_exactly_one_key() {
         assert_eq!(show(contents).ok(), plain, "{contents}");
     }
 
+    assert_eq!(show(&format!("Hello,\nmy key is <{}>.\n", checked.trim())).ok(), plain);
+    run("key generate --out b.key").ok();
+    let other = run("key show b.key --checksum").ok();
+
     let ssh = |name: &str| shell(&format!("ssh-keygen -q -t ed25519 -N '' -f {name}; cat {name}.pub"));
     let (first, second) = (ssh("first"), ssh("second"));
+    assert_eq!(show(&format!("`{}`", first.trim())).ok(), show(&first).ok());
     for (contents, error) in [
+        (format!("Not <{}>, but\n> {other}", plain.trim()), "several public keys"),
+        (format!("{}, formerly {other}", &checked[..30]), "checksum does not match"),
+        (format!("registry = \"{}\"", plain.trim()), "no key in this file"),
         (format!("{first}{second}"), "several public keys"),
         (format!("{plain}{first}"), "several public keys"),
         (String::new(), "no key in this file"),

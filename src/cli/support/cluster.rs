@@ -188,7 +188,7 @@ pub fn title_name(text: &str) -> Result<Name, String> {
 /// A public key in any text form, or the path of a file that contains a key.
 pub fn public_key(text: &str) -> Result<PublicKey, String> {
     // A file cannot shadow a literal key.
-    if public_key::has_prefix(text) {
+    if public_key::has_prefix(text) || public_key::is_mentioned(text) && !Path::new(text).exists() {
         public_key::parse(text)
     } else if Path::new(text).exists() {
         public_key::load(Path::new(text)).map_err(|error| error.to_string())

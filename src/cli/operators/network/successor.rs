@@ -17,7 +17,7 @@ use torrens_client::input;
 use torrens_client::report::receipt::Receipt;
 use torrens_core::committee::ReplicaId;
 use torrens_core::rows::Table;
-use torrens_core::text::token;
+use torrens_core::text::{normalize, token};
 use torrens_machine::internal::Handover;
 use torrens_registry::directory::layout::{read_title, split_key};
 use torrens_registry::directory::rules;
@@ -139,7 +139,7 @@ fn read_root(argument: &str) -> Result<SignedHead, Failure> {
         argument.into()
     };
     let in_receipt = || Some(ChainedHead::from_bytes(&serde_json::from_str::<Receipt>(&text).ok()?.head)?.signed);
-    let root = token::find(&text, parse_root).ok().or_else(in_receipt);
+    let root = token::find(&normalize(&text), parse_root).ok().or_else(in_receipt);
     root.ok_or_else(|| {
         wrong(format!("--root: expected a receipt, or a signed state root that starts with `{ROOT_TOKEN}`"))
     })

@@ -1,10 +1,12 @@
-//! Finds `torrens-KIND:BASE64URL` tokens (cards, drafts, approvals, invitations) in surrounding text.
+//! Finds `torrens-KIND:BASE64URL` tokens (cards, drafts, approvals, invitations) and `ed25519:BASE64` keys in
+//! surrounding text.
 
 use zeroize::Zeroizing;
 
 use super::{is_margin, line_at};
 
 const PREFIX: &str = "torrens-";
+const KEY_PREFIX: &str = "ed25519:";
 
 /// Bounds the parse attempts per token. The largest token, an operation draft, fills 3,072 lines of 64 columns.
 const MAX_LINES: usize = 4096;
@@ -24,29 +26,34 @@ pub fn find<T>(text: &str, mut parse: impl FnMut(&str) -> Option<T>) -> Result<T
     let mut token = Zeroizing::new(String::with_capacity(text.len()));
     let mut rejected = None;
     for (colon, _) in text.match_indices(':') {
-        let start = text[..colon].trim_end_matches(|c: char| c.is_ascii_lowercase() || c == '-').len();
-        if !text[start..].starts_with(PREFIX) {
-            continue;
-        }
+        let kind = text[..colon].trim_end_matches(|c: char| c.is_ascii_lowercase() || c == '-').len();
+        let (start, symbols) = match text[..=colon].strip_suffix(KEY_PREFIX) {
+            Some(before) => (before.len(), "+/="),
+            None if text[kind..].starts_with(PREFIX) => (kind, "-_"),
+            None => continue,
+        };
         token.clear();
         token.push_str(&text[start..=colon]);
-        for piece in pieces(&text[colon + 1..]).take(MAX_LINES) {
+        for piece in pieces(&text[colon + 1..], symbols).take(MAX_LINES) {
             token.push_str(piece);
             if let Some(value) = parse(&token) {
                 return Ok(value);
             }
         }
-        rejected.get_or_insert(start);
+        // The text around a token often mentions keys, which must not be blamed.
+        if text[start..].starts_with(PREFIX) {
+            rejected.get_or_insert(start);
+        }
     }
     Err(NotFound { line: rejected.map(|start| line_at(text, start)) })
 }
 
-/// Yields the base64url at the start of `text` and its continuation on each following line.
-fn pieces(text: &str) -> impl Iterator<Item = &str> {
-    fn split(text: &str) -> (&str, &str) {
-        let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
+/// Yields the letters, digits and `symbols` at the start of `text`, and their continuation on each following line.
+fn pieces<'a>(text: &'a str, symbols: &'a str) -> impl Iterator<Item = &'a str> {
+    let split = move |text: &'a str| {
+        let end = text.find(|c: char| !c.is_ascii_alphanumeric() && !symbols.contains(c));
         text.split_at(end.unwrap_or(text.len()))
-    }
+    };
     let margin = |c: char| c != '\n' && is_margin(c);
     std::iter::successors(Some(split(text)), move |&(_, rest)| {
         let line = rest.trim_start_matches(margin).strip_prefix('\n')?;

@@ -13,11 +13,13 @@ use crate::input::{self, InputError};
 use crate::signing::signer::Signer;
 use crate::signing::ssh_agent::AgentKey;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_core::text::{layout, pem, secret};
+use torrens_core::text::{layout, normalize, pem, secret, token};
 use torrens_registry::ca::public_key::ED25519;
 
 pub(crate) const PREFIX: &str = "torrens-key:";
 const PLAIN_PREFIX: &str = "ed25519:";
+/// Characters of the checksummed form, which is the longer one.
+const MAX_TOKEN: usize = PREFIX.len() + 48;
 const PEM_LABEL: &str = "PUBLIC KEY";
 const EXPECTED: &str = "expected torrens-key:… or ed25519:… from `torrens key show`, or an SSH public key";
 
@@ -28,23 +30,29 @@ pub fn checksummed(key: &PublicKey) -> String {
 
 /// Whether `text` starts like a public key, rather than like a file name or a domain name.
 pub fn has_prefix(text: &str) -> bool {
-    let text = text.trim();
+    let text = text.trim_matches(is_punctuation);
     text.starts_with(PREFIX)
         || text.starts_with(PLAIN_PREFIX)
         || text.contains(char::is_whitespace) && AgentKey::parse(text).is_some()
 }
 
-/// Parses a key in checksummed, plain or SSH form. Comments may follow it, but no other key.
+/// Whether a word of `text` starts like a key in checksummed or plain form.
+pub fn is_mentioned(text: &str) -> bool {
+    tokens(text).next().is_some()
+}
+
+/// Parses a key in checksummed, plain or SSH form. It may be part of a message that has no other key.
 ///
 /// Errors never repeat the text, which may be a secret.
 pub fn parse(text: &str) -> Result<PublicKey, String> {
-    let mut rest = text.trim();
-    let key = leading_key(rest).ok_or(EXPECTED)??;
-    while let Some((_, after)) = rest.split_once(char::is_whitespace) {
-        rest = after.trim_start();
-        if matches!(leading_key(rest), Some(Ok(other)) if other != key) {
-            return Err("there are several public keys: pass only one".into());
-        }
+    let text = normalize(text);
+    let text = text.trim_matches(is_punctuation);
+    let ssh = |text: &str| Some(AgentKey::parse(text)?.map(|key| key.public()));
+    // The first key decides, so that another one cannot stand in for a damaged key.
+    let key = ssh(text).or_else(|| tokens(text).next()).ok_or(EXPECTED)??;
+    let words = std::iter::successors(Some(text), |rest| Some(rest.split_once(char::is_whitespace)?.1.trim_start()));
+    if words.filter_map(ssh).chain(tokens(text)).flatten().any(|other| other != key) {
+        return Err("there are several public keys: pass only one".into());
     }
     usable(key)
 }
@@ -56,6 +64,8 @@ pub fn load(path: &Path) -> Result<PublicKey, InputError> {
     let key = match pem::blocks(&text).filter(|block| block.label() == PEM_LABEL).count() {
         0 if has_prefix(&trimmed) => parse(&trimmed),
         0 => match Signer::from_text(path, &text) {
+            // Plans and drafts mention keys in plain form, so only the checksummed form marks a message with a key.
+            Err(_) if text.contains(PREFIX) && !secret::is_recognized(&text) => parse(&trimmed),
             // The signer's error would ask for a private key.
             Err(_) if !secret::is_recognized(&text) => Err(format!("no key in this file: {EXPECTED}")),
             signer => return Ok(signer?.public()),
@@ -67,21 +77,31 @@ pub fn load(path: &Path) -> Result<PublicKey, InputError> {
     key.map_err(|cause| InputError::new(path, Some(line), cause))
 }
 
-fn leading_key(text: &str) -> Option<Result<PublicKey, String>> {
-    let word = text.split_whitespace().next()?;
-    if let Some(encoded) = word.strip_prefix(PREFIX) {
-        let bytes = BASE64URL_NOPAD.decode(encoded.as_bytes()).unwrap_or_default();
-        let key = bytes.first_chunk().copied().map(PublicKey).filter(|key| checksummed(key) == word);
-        Some(key.ok_or_else(|| "the checksum does not match: the key is mistyped or incomplete".into()))
-    } else if word.starts_with(PLAIN_PREFIX) {
-        Some(
-            PublicKey::parse(word).ok_or_else(|| {
-                "expected ed25519:BASE64 from `torrens key show`: the key is mistyped or incomplete".into()
-            }),
-        )
-    } else {
-        Some(AgentKey::parse(text)?.map(|key| key.public()))
+/// What a message can put around a key.
+fn is_punctuation(character: char) -> bool {
+    character.is_whitespace() || "<>()[]`'\"*,.;“”‘’«»\u{200b}".contains(character)
+}
+
+/// Reads each word that starts like a key in checksummed or plain form.
+fn tokens(text: &str) -> impl Iterator<Item = Result<PublicKey, String>> {
+    let words = text.match_indices(is_punctuation).map(|(at, separator)| at + separator.len());
+    let is_key = |at: &usize| [PREFIX, PLAIN_PREFIX].iter().any(|prefix| text[*at..].starts_with(prefix));
+    let starts = [0].into_iter().chain(words).filter(is_key);
+    starts.clone().zip(starts.skip(1).chain([text.len()])).map(|(start, end)| {
+        token::find(&text[start..end], from_token).map_err(|_| match text[start..].starts_with(PREFIX) {
+            true => "the checksum does not match: the key is mistyped or incomplete".into(),
+            false => "expected ed25519:BASE64 from `torrens key show`: the key is mistyped or incomplete".into(),
+        })
+    })
+}
+
+fn from_token(token: &str) -> Option<PublicKey> {
+    if token.len() > MAX_TOKEN {
+        return None;
     }
+    let Some(encoded) = token.strip_prefix(PREFIX) else { return PublicKey::parse(token) };
+    let bytes = BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?;
+    bytes.first_chunk().copied().map(PublicKey).filter(|key| checksummed(key) == token)
 }
 
 fn from_pem(text: &str) -> Result<PublicKey, String> {

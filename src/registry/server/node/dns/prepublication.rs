@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::node::process::clock;
 use torrens_client::files::file;
+use torrens_core::text::token;
 use torrens_core::time::Timestamp;
 use torrens_registry::governance::introduction::Introduction;
 use torrens_registry::signing::policy::unfold;
@@ -32,8 +33,12 @@ impl Prepublication {
         }
         let text = file::read(&path).inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default();
         let mut introductions = Vec::new();
-        for word in text.split_whitespace() {
-            let Some(introduction) = Introduction::parse(word).filter(|it| it.verify().is_some()) else {
+        // Each part has at most one token, so a damaged one is reported even if others are valid.
+        let starts = text.match_indices("torrens-").map(|(at, _)| at).skip(1);
+        let parts = [0].into_iter().chain(starts.clone()).zip(starts.chain([text.len()]));
+        for part in parts.map(|(start, end)| text[start..end].trim()).filter(|part| !part.is_empty()) {
+            let Some(introduction) = token::find(part, Introduction::parse).ok().filter(|it| it.verify().is_some())
+            else {
                 tracing::warn!(
                     "{}: invalid introduction: copy the result of `torrens zone introduce` again",
                     path.display()
