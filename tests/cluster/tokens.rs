@@ -20,12 +20,13 @@ use torrens_replica::signed_state::parse_root;
 use torrens_zone::name::Name;
 
 const TRANSFER: &str = "torrens title transfer a.names.example --key a.key --dry-run --to";
+const LOOKUP: &str = "torrens key lookup a.names.example --for ssh-user --timeout 60 --pin";
 const APPROVE: &str = "torrens operator approve $DIR";
 const CHANGE: &str = "torrens network change";
 const SUBMIT: &str = "torrens proposal submit";
 
 /// The prefix, a command that prints such a token, and one that reads it. `$1` is the previous row's token.
-const KINDS: [(&str, &str, &str); 24] = [
+const KINDS: [(&str, &str, &str); 26] = [
     ("ed25519:", "torrens key show b.key", TRANSFER),
     ("torrens-key:", "torrens key show b.key --checksum", TRANSFER),
     (
@@ -43,6 +44,8 @@ const KINDS: [(&str, &str, &str); 24] = [
         "cat \"$CARGO_MANIFEST_DIR/tests/fuzz/corpus/text_file/codes\"",
         "torrens title accept a.names.example --key b.key --dry-run --code",
     ),
+    ("torrens-pin:", "torrens key pin a.names.example", LOOKUP),
+    ("torrens-signed-pin:", "torrens key pin a.names.example --signed --owner a.key", LOOKUP),
     ("torrens-member:", "echo $PLAN", "torrens operator card"),
     ("torrens-join:", "cat samples", "torrens network join $DIR"),
     ("torrens-root:", "cat samples", "torrens $PLAN --from absent --root"),
@@ -70,8 +73,6 @@ const KINDS: [(&str, &str, &str); 24] = [
 
 /// These are key files. They have no length or checksum, so their end cannot be found in other text.
 const FILES: [&str; 2] = ["torrens-passkey:", "torrens-bound-passkey:"];
-/// Read by `FromStr`, which is tested with the published keys.
-const PIN: &str = "torrens-pin:";
 
 fn pasted(token: &str) -> [String; 4] {
     let (start, end) = token.split_at(token.len() - 13);
@@ -142,7 +143,7 @@ fn the_table_and_the_manual_list_every_kind() {
     grep.args(["-rhoE", "--include=*.rs", "\"torrens-[a-z-]+:\"", concat!(env!("CARGO_MANIFEST_DIR"), "/src")]);
     let source = Run::of(&mut grep).ok().replace('"', "");
     let source = BTreeSet::from_iter(source.lines().chain(["ed25519:"]));
-    assert_eq!(source, KINDS.iter().map(|row| row.0).chain(FILES).chain([PIN]).collect());
+    assert_eq!(source, KINDS.iter().map(|row| row.0).chain(FILES).collect());
     let manual = Vec::from_iter(Page::read("docs/tokens.md").spans().filter(|span| span.ends_with(':')));
     assert_eq!(source, manual.iter().map(String::as_str).collect());
 }

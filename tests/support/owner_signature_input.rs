@@ -13,7 +13,7 @@ use torrens_registry::internal::signed::{Endorsement, Parties, Quorum, Step, Sto
 pub fn owner_signatures(bytes: &[u8]) -> usize {
     let text = String::from_utf8_lossy(bytes);
     if let Ok(pin) = text.parse::<Pin>() {
-        assert_eq!(pin.to_string(), text.trim());
+        assert_eq!(pin.to_string().parse(), Ok(pin));
     }
     let mut steps = Vec::from_iter(codec::decode::<Step>(bytes, usize::MAX));
     steps.extend(Deed::parse(&text).and_then(Result::ok).iter().flat_map(Deed::steps).cloned());

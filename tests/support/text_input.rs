@@ -67,7 +67,7 @@ pub fn text_file(bytes: &[u8]) {
             assert_eq!(digits.len(), 10);
         }
         if let Ok(pin) = line.parse::<Pin>() {
-            assert_eq!(pin.to_string(), line.trim());
+            assert_eq!(pin.to_string().parse(), Ok(pin));
         }
         if let Some(invitation) = Invitation::parse(line) {
             assert_eq!(*invitation.to_text(), line);

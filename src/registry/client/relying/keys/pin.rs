@@ -12,6 +12,7 @@ use crate::report::{HistoryLine, HistoryReport};
 use crate::{Client, Cluster, NotConfirmed, PublicKey, escaped};
 use torrens_core::codec;
 use torrens_core::crypto::digest::{Digest, hash};
+use torrens_core::text::{normalize, token};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::primary::ZoneSource;
 use torrens_registry::directory::protection::KeySet;
@@ -61,13 +62,24 @@ impl FromStr for Pin {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let after = |prefix| BASE64URL_NOPAD.decode(text.trim().strip_prefix(prefix)?.as_bytes()).ok();
-        let [plain, signed] = [PREFIX, SIGNED_PREFIX].map(|prefix| after(prefix).unwrap_or_default());
-        match (plain.as_chunks(), signed.as_chunks()) {
-            ((&[digest], []), _) => Ok(Self { digest, cluster: None }),
-            (_, (&[cluster, digest], [])) => Ok(Self { digest, cluster: Some(Digest(cluster)) }),
-            _ => Err("expected the whole output of `torrens key pin`"),
+        let text = normalize(text);
+        let pin = token::find(&text, decode)
+            .map_err(|_| "the pin is incomplete: expected the whole output of `torrens key pin`")?;
+        // Choosing one could replace a signed pin with an earlier plain one.
+        match token::find(&text, |it| decode(it).filter(|other| *other != pin)) {
+            Ok(_) => Err("the text has several pins: give only one"),
+            Err(_) => Ok(pin),
         }
+    }
+}
+
+fn decode(token: &str) -> Option<Pin> {
+    let after = |prefix| BASE64URL_NOPAD.decode(token.strip_prefix(prefix)?.as_bytes()).ok();
+    let [plain, signed] = [PREFIX, SIGNED_PREFIX].map(|prefix| after(prefix).unwrap_or_default());
+    match (plain.as_chunks(), signed.as_chunks()) {
+        ((&[digest], []), _) => Some(Pin { digest, cluster: None }),
+        (_, (&[cluster, digest], [])) => Some(Pin { digest, cluster: Some(Digest(cluster)) }),
+        _ => None,
     }
 }
 
