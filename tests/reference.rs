@@ -75,3 +75,15 @@ fn the_python_verifier_reads_fresh_receipts() {
     let mut python = unittest("receipts.Live");
     Run::of(python.env("TORRENS", env!("CARGO_BIN_EXE_torrens")).env("TORRENS_CLUSTER", bed.path("cluster.toml"))).ok();
 }
+
+#[test]
+fn the_python_verifier_agrees_on_generated_deeds() {
+    Run::of(unittest("owner_signatures.Generated").env("TORRENS", env!("CARGO_BIN_EXE_torrens"))).ok();
+}
+
+#[test]
+fn the_python_verifier_agrees_on_fresh_deeds_and_signed_pins() {
+    let bed = Testbed::start(&[]);
+    let mut python = unittest("owner_signatures.Live");
+    Run::of(python.env("TORRENS", env!("CARGO_BIN_EXE_torrens")).env("TORRENS_CLUSTER", bed.path("cluster.toml"))).ok();
+}

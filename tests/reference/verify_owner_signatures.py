@@ -192,13 +192,14 @@ def read_mark(sets: list[KeySet], is_bare: bool) -> Claim:
     require(any(second[1:7]), "the mark names nothing")
     kind, reader, sets, named = Kind(second[0]), Reader(second[1:7]), [(needed, owners), *others], []
     for threshold, keys in sets:
+        require(len(keys) <= MARK_BITS, "a set has too many keys")
         names_threshold, [bits] = reader.flag(), reader.take(1)
         require(bits >> len(keys) == 0 and (threshold or not names_threshold), "the mark names something absent")
         chosen = [key for at, key in enumerate(keys) if bits >> at & 1]
-        require(chosen == [key for key in keys[:MARK_BITS] if key in chosen], "repetitions of a key differ")
+        require(chosen == [key for key in keys if key in chosen], "repetitions of a key differ")
         named.append((threshold if names_threshold else 0, chosen))
     if kind != Kind.CHANGE:
-        require(is_bare and named == [(threshold, keys[:MARK_BITS]) for threshold, keys in sets], "not a declaration")
+        require(is_bare and named == [(threshold, keys) for threshold, keys in sets], "not a declaration")
     if kind == Kind.OFFER:
         require(needed == len(owners) == 1 and not any(keys for _, keys in others), "not an offer")
     return Claim(parties_of(sets), parties_of(named), kind)

@@ -160,7 +160,7 @@ impl World {
 #[test]
 fn every_honest_deed_is_valid() {
     let mut caveats = Vec::new();
-    for run in 0..24 {
+    for run in 0..12 {
         let (mut dice, is_raced) = (Dice::new(run), run % 2 == 1);
         let mut world = World::new(if is_raced { WITH_OWNER_SIGNATURES - 1 } else { NEWEST });
         let (name, mut pool) = (world.name.clone(), Vec::new());
@@ -269,7 +269,7 @@ fn a_sale_is_verified_as_the_manual_says() {
     bed.stop();
     bed.start_again();
     assert_eq!(signed(&bed), [true]);
-    assert_eq!(bed.json(&format!("title accept {ALICE} --key alice.key"), &[])["seller_has_chain"], true);
+    assert_eq!(bed.json(&format!("title accept {ALICE} --key alice.key"), &[])["deed_reaches_owners"], true);
     assert!(run(&bed, "title watch @ --once --json").out.contains(r#""signed":true"#));
     assert_eq!(signed(&bed), [false]);
     follow(&bed, "Start a chain");

@@ -24,17 +24,20 @@ pub fn report(deed: &Deed, clusters: &[Digest], from: Option<Quorum>) -> (Report
     if deed.omitted > 0 {
         text += &format!("{} earlier steps are not in this file.\n", deed.omitted);
     }
-    let mut empowered = Parties::default();
+    let (mut empowered, mut findings) = (Parties::default(), Vec::new());
     for (number, step) in (1..).zip(deed.steps()) {
-        let finding = match chain.follow(step) {
-            Ok(finding) => finding,
+        match chain.follow(step) {
+            Ok(finding) => findings.push((number, step, finding)),
             Err(why) => {
-                return (
-                    Report::refused("unproven", &format!("step {number} of the deed of {name} is invalid: {why}")),
-                    false,
-                );
+                let message = format!("step {number} of the deed of {name} is invalid: {why}");
+                return (Report::refused("unproven", &message), false);
             }
-        };
+        }
+    }
+    // Replicas can replay an anchor after a forged step, so the verdict covers only what follows the last one.
+    let anchor = findings.iter().rfind(|it| it.2.is_anchor).map(|it| it.0);
+    for (number, step, mut finding) in findings {
+        finding.is_anchor = anchor == Some(number);
         text += &describe(number, step, &finding);
         let Finding { kind, signers, requesters, is_anchor, caveats, .. } = &finding;
         steps.push(json!({
@@ -55,6 +58,7 @@ pub fn report(deed: &Deed, clusters: &[Digest], from: Option<Quorum>) -> (Report
         text += &format!("Only the cluster says that the keys are now: {}\n", in_words(current));
     }
     let (owners, reaches) = (current.owners(), chain.reaches(current.owners()));
+    let others = if empowered == *current { "" } else { " The lock and recovery keys are not proven." };
     let mut report = match (&from, reaches) {
         (Some(from), false) => Report::refused(
             "not-shown",
@@ -63,9 +67,10 @@ pub fn report(deed: &Deed, clusters: &[Digest], from: Option<Quorum>) -> (Report
              forgery: see docs/deeds.md#if-no-chain-is-found"
             ),
         ),
-        (Some(from), true) => {
-            Report::accepted(format!("Verified: signatures lead from {from} to the owners {owners}.\n"), json!({}))
-        }
+        (Some(from), true) => Report::accepted(
+            format!("Verified: signatures lead from {from} to the owners {owners}.{others}\n"),
+            json!({}),
+        ),
         (None, true) => Report::accepted(
             format!(
                 "The last chain leads to the owners {owners}. The cluster could have invented its start: to rule that out, verify with --from.\n"
@@ -87,6 +92,7 @@ pub fn report(deed: &Deed, clusters: &[Digest], from: Option<Quorum>) -> (Report
         ("omitted", json!(deed.omitted)),
         ("steps", json!(steps)),
         ("keys", to_json(current)),
+        ("reaches_all_keys", json!(reaches && empowered == *current)),
         ("reaches_owners", json!(reaches)),
     ] {
         report.json[field] = value;

@@ -22,7 +22,8 @@ their private keys can impersonate the name until they expire.
 ACME authorizations and challenge records are deleted. All other records stay, including the SSH,
 signing and TLS keys that the previous owner published. The command lists those keys.
 
-The command warns if no chain of signatures in the name's deed leads to the seller.
+The command warns if no chain of signatures in the name's deed leads to the current owners. Colluding
+replicas could invent a whole chain: `torrens verify --from` with the seller's key rules that out.
 
 Examples:
   torrens title accept alice.names.example. --key bob.key --clear-keys
@@ -100,7 +101,7 @@ impl Args {
                 report
             }
         };
-        report.json["seller_has_chain"] = has_chain.into();
+        report.json["deed_reaches_owners"] = has_chain.into();
         Ok(report)
     }
 

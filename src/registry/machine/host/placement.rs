@@ -25,6 +25,7 @@ use torrens_registry::directory::operation::{Action, Operation, RecordChange, Si
 use torrens_registry::directory::staged::Staged;
 use torrens_registry::internal::Role;
 use torrens_registry::internal::access::{AccessRequest, RecordKind};
+use torrens_registry::internal::signed::Endorsement;
 use torrens_registry::protocol::rank::turn_of;
 use torrens_zone::name::Name;
 
@@ -161,6 +162,7 @@ fn has_priority(machine: &Machine, verified: &VerifiedOperation) -> bool {
             && title.records.at(&name).iter().any(|(_, it)| it.rtype == rtype && it.rdatas().len() > remaining)
     };
     let controls_access = match action {
+        _ if Endorsement::from_action(action).is_some() => false,
         Action::Set { changes } => AccessRequest::from_action(action).is_some() || changes.iter().any(ends_grant),
         Action::IssueCertificate { .. }
         | Action::IssueCertificateFor { .. }

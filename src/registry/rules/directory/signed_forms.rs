@@ -155,6 +155,7 @@ impl Naming {
         let mut named = Parties::default();
         for ((set, named), fields) in sets(protection).into_iter().zip(&mut named.0).zip(mark[1..].chunks(2)) {
             let Some(set) = set else { continue };
+            (1..=8).contains(&set.keys().len()).then_some(())?;
             named.threshold = if fields[0] == 1 { set.needed() } else { 0 };
             named.keys.extend((0..8).zip(set.keys()).filter(|(bit, _)| fields[1] >> bit & 1 == 1).map(|(_, key)| *key));
         }

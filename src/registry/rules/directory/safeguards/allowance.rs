@@ -100,8 +100,8 @@ impl Directory {
         Ok(Some(allowances))
     }
 
-    /// Charges the owners for a step of the deed, after any restoration. It refuses nothing, because a thief could
-    /// otherwise prevent a rekey.
+    /// Charges the owners for a step of the deed, or counts it as restored with the rest. It neither refuses nor
+    /// overdraws, because a thief could otherwise prevent a rekey, or leave a debt to the next owners.
     pub(in crate::directory) fn charge_step(
         &self,
         title: &Title,
@@ -109,8 +109,11 @@ impl Directory {
         bytes: usize,
         context: Context,
     ) -> Option<Allowances> {
-        let mut allowances = restored.or_else(|| Some(self.allowances(title, context)?.0))?;
-        allowances.owners.used = allowances.owners.used.saturating_add(bytes as u128 * DAY_MS);
+        let (current, capacity) = self.allowances(title, context)?;
+        let mut allowances = restored.unwrap_or(current);
+        let owners = &mut allowances.owners;
+        let bucket = if restored.is_some() && owners.used == 0 { &mut owners.restored } else { &mut owners.used };
+        *bucket += (bytes as u128 * DAY_MS).min(capacity.saturating_sub(*bucket));
         Some(allowances)
     }
 

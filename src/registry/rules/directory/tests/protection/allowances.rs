@@ -149,6 +149,17 @@ fn a_thief_cannot_use_up_what_a_recovery_restores() {
 }
 
 #[test]
+fn steps_of_the_deed_are_charged_but_leave_no_debt() {
+    let mut case = limited();
+    for owner in [NEW_OWNER, OWNER].into_iter().cycle().take(40) {
+        case.act(owned_by(owner, &delegating()), &[LOCK, NEW_OWNER, OWNER]).unwrap();
+    }
+    assert_eq!(case.exhaust(OWNER), 0);
+    case.now.0 += DAY;
+    assert_eq!(case.exhaust(OWNER), 13);
+}
+
+#[test]
 fn free_removals_do_not_let_history_outgrow_the_limit() {
     let (mut case, mut bytes) = (limited(), 0);
     case.limit("8KiB");
