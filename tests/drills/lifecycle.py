@@ -188,6 +188,8 @@ def membership(reader: Reader) -> None:
     reader.follow(section("Change the failure structure"), {"n = 7": "n = 5"})
     await_epoch(reader, 2)
     reader.follow(section("Remove or replace a member").only("remove-member"), {"4 5 6": "4"})
+    await_epoch(reader, 3, "until no delegation leads to them")
+    reader.member.run("proposal", "new", "confirm-delegation", "names.example")
     await_epoch(reader, 3, "they can be stopped")
     members.pop().stop()
     reader.cluster.pass_proposal("refresh", "--replace-keys")
