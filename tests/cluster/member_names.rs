@@ -33,7 +33,7 @@ impl Members {
             .map(|(mut it, id)| Process::start(it.stdout(Stdio::null()), &self.0.folder(0).join(format!("{id}.log"))))
     }
 
-    fn found(&self, version: u16) -> [Process; 4] {
+    fn found(&self, version: u16, policy: &str) -> [Process; 4] {
         for id in 0..5 {
             let ports = format!("--dns-port 53{id}0 --http-port 53{id}4 --peers-port 53{id}5");
             self.run(&format!("torrens operator new --name M{id} --address ns{id}.names.example {ports} --dir m{id}"))
@@ -42,7 +42,7 @@ impl Members {
         let servers: String = (0..4).map(|id| format!("@ NS ns{id}\nns{id} A {ADDRESS}\n")).collect();
         let zone = format!("$ORIGIN names.example.\n$TTL 60\n@ SOA ns0 admin 1 3600 600 86400 60\n{servers}");
         fs::write(self.0.folder(0).join("zone"), zone).unwrap();
-        fs::write(self.0.folder(0).join("policy"), "[default]\n").unwrap();
+        fs::write(self.0.folder(0).join("policy"), format!("[default]\n{policy}")).unwrap();
         let members = "--member m0 --member m1 --member m2 --member m3";
         self.run(&format!("torrens network plan {members} --zone zone --policy policy --out plan.toml")).ok();
         self.run(&format!("sed -i 's/^rules = .*/rules = {version}/' plan.toml")).ok();
@@ -101,7 +101,7 @@ impl Members {
 fn one_proposal_replaces_a_member_in_dns_https_and_the_crl_urls() {
     let folder = tempfile::tempdir().unwrap();
     let Some(members) = Hosts::isolated(1, folder.path()).map(Members) else { return };
-    let _founders = members.found(NEWEST);
+    let _founders = members.found(NEWEST, "");
     let shown = members.pass("replace-member 0 m4/card");
     for effect in [
         "- names.example. 60 IN NS ns0.names.example.",
@@ -151,7 +151,7 @@ fn activation_triggers_a_backup(members: &Members) {
 fn an_upgraded_cluster_asks_for_the_hand_over_and_then_moves_the_member() {
     let folder = tempfile::tempdir().unwrap();
     let Some(members) = Hosts::isolated(1, folder.path()).map(Members) else { return };
-    let _founders = members.found(WITH_MEMBER_NAMES - 1);
+    let _founders = members.found(WITH_MEMBER_NAMES - 1, "");
     let hand_over = |id: u8| format!("torrens title hand-over ns{id}.names.example --key");
     members.run(&format!("{} plan.registry.key", hand_over(0))).wrong("needs protocol version");
     activation_triggers_a_backup(&members);
@@ -170,4 +170,18 @@ fn an_upgraded_cluster_asks_for_the_hand_over_and_then_moves_the_member() {
     members.await_output("torrens status", |out| out.contains(&hand_over(2)) && !out.contains(&hand_over(0)));
     members.pass("member 0 --dns 192.0.2.9:53");
     members.await_dns("ns0.names.example A", "192.0.2.9");
+}
+
+#[test]
+fn a_delayed_hand_over_is_waiting_and_not_a_problem() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(members) = Hosts::isolated(1, folder.path()).map(Members) else { return };
+    let _founders = members.found(WITH_MEMBER_NAMES - 1, "decision-delay = '5d'\nsetup-time = '0s'\n");
+    members.pass("upgrade");
+    members.await_output("torrens status", |out| out.contains("hand-over ns3") && out.contains("--follow-ns"));
+    members.run("torrens title hand-over ns3.names.example --key plan.registry.key").ok();
+    members.await_output("torrens status --json", |out| {
+        let status: serde_json::Value = serde_json::from_str(out).unwrap();
+        ["troubles", "waiting_for_others"].map(|list| status[list].to_string().contains("host ns3")) == [false, true]
+    });
 }
