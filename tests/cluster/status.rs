@@ -141,6 +141,7 @@ fn check_config_finds_mistakes_while_the_replica_runs() {
         ("transfers = []", "cookie_secrets = 'missing.key'", "missing.key"),
         ("transfers = []", "certificate = 'missing.pem'\nkey = 'tls.key'", "missing.pem"),
         ("dns = \"127.0.0.1", "dns = \"203.0.113.9", "cannot listen on 203.0.113.9"),
+        ("data = \"", "data = \"mistyped-", "no database in"),
         ("id = 0", "id = 0\nuser = 'no-such-user'", "no-such-user"),
     ] {
         std::fs::write(bed.path(file), valid.replace(old, new)).unwrap();

@@ -49,6 +49,8 @@ pub(super) struct Guide {
     pub step: Step,
     /// Whether resolvers query only servers of the cluster's zone, at their current addresses.
     pub is_settled: bool,
+    /// Whether the referral is unchanged for its TTL. It may have changed just before this user's first look.
+    pub is_referral_aged: bool,
 }
 
 impl Zone {
@@ -88,14 +90,28 @@ async fn guide(client: &Client, zone: Zone) -> Guide {
         Ok((caches, seen)) => {
             let situation = steps::Situation { zone: &zone, seen: &seen, caches: &caches, now: local_time() };
             let (step, is_settled) = (situation.next(), situation.is_settled());
-            Guide { zone, seen: Some(seen), step, is_settled }
+            Guide {
+                zone,
+                seen: Some(seen),
+                step,
+                is_settled,
+                is_referral_aged: caches.referral.settled <= local_time(),
+            }
         }
-        Err(obstacle) => Guide { zone, seen: None, step: Step::Unknown(obstacle), is_settled: false },
+        Err(obstacle) => {
+            Guide { zone, seen: None, step: Step::Unknown(obstacle), is_settled: false, is_referral_aged: false }
+        }
     }
 }
 
 /// Warnings for commands that print the DS records of these zones.
-pub(super) async fn ds_warnings(client: &Client, zones: &[KeysReport]) -> Result<Vec<String>, NotConfirmed> {
+pub(super) async fn ds_warnings(client: &Client, zones: &[KeysReport]) -> Vec<String> {
+    unsettled(client, zones)
+        .await
+        .unwrap_or_else(|error| vec![format!("cannot check whether these DS records are safe yet: {error}")])
+}
+
+async fn unsettled(client: &Client, zones: &[KeysReport]) -> Result<Vec<String>, NotConfirmed> {
     let Some(mut settings) = client.settings().await? else { return Ok(Vec::new()) };
     settings.zones.retain(|zone| zones.iter().any(|keys| keys.zone == zone.zone));
     let guides = guides(client, &settings).await?;

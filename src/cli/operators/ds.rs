@@ -101,8 +101,8 @@ impl Args {
         }
         zones.iter().try_for_each(|report| self.check_keys(report))?;
         let mut warnings = Vec::new();
-        if is_current && self.resolver.is_none() && !self.dnskey {
-            warnings = ds_warnings(&client, &zones).await?;
+        if is_current && self.resolver.is_none() {
+            warnings = ds_warnings(&client, &zones).await;
         }
         for report in &mut zones {
             if self.resolver.is_none() {

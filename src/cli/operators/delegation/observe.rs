@@ -8,11 +8,13 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 
 use super::{Zone, hosts};
+use crate::cli::local_time;
 use crate::limits::{HOST_LOOKUP_TIMEOUT, MAX_OBSERVED_ADDRESSES, MAX_OBSERVED_SERVERS};
 use torrens_client::Client;
 use torrens_client::internal::Delegation;
 use torrens_client::internal::dns::Response;
 use torrens_registry::signing::keyring::Algorithm;
+use torrens_registry::signing::rrsig::Validity;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
@@ -39,6 +41,8 @@ pub(super) struct Parent {
     pub ns_ttl: u32,
     pub ds: Vec<Vec<u8>>,
     pub ds_ttl: u32,
+    /// Whether the server answers from a copy of the zone that must be given up, instead of with the referral.
+    pub hides_referral: bool,
 }
 
 /// A host appears once for each address that answers, or else once without a copy.
@@ -68,12 +72,14 @@ pub(in crate::cli::operators) enum Obstacle {
     NoParent,
     ParentSilent,
     ParentDiffers,
+    SharedServer,
+    MembersSilent,
     NoAddress(Name),
     NoState,
 }
 
 pub(super) async fn observe(client: &Client, zone: &Zone) -> Result<Observation, Obstacle> {
-    let (parent, wanted) = tokio::try_join!(parent(&zone.name), wanted(client, zone))?;
+    let (parent, wanted) = tokio::try_join!(parent(zone), wanted(client, zone))?;
     let (delegated, targets) = tokio::join!(servers(client, zone, &parent.referral), async {
         if wanted == parent.referral { None } else { Some(servers(client, zone, &wanted).await) }
     });
@@ -126,18 +132,22 @@ async fn parent_hosts(zone: &Name) -> Option<BTreeSet<Name>> {
 }
 
 /// Most of the parent's servers must answer, and all that do must agree. One that is always down must not prevent a move.
-async fn parent(zone: &Name) -> Result<Parent, Obstacle> {
-    let hosts = parent_hosts(zone).await.ok_or(Obstacle::NoParent)?;
+async fn parent(zone: &Zone) -> Result<Parent, Obstacle> {
+    let hosts = parent_hosts(&zone.name).await.ok_or(Obstacle::NoParent)?;
     let ask_host = async |host: Name| join_all(sockets(resolve(&host).await).map(|it| ask_parent(it, zone))).await;
     let answers = join_all(hosts.into_iter().take(MAX_OBSERVED_SERVERS).map(ask_host)).await;
     let has_majority = 2 * answers.iter().filter(|host| host.iter().any(Option::is_some)).count() > answers.len();
+    if answers.iter().flatten().flatten().any(|it| it.hides_referral) {
+        return Err(Obstacle::SharedServer);
+    }
     let mut answers = answers.into_iter().flatten().flatten();
     let first = answers.next().filter(|_| has_majority).ok_or(Obstacle::ParentSilent)?;
     let agree = answers.all(|other| other.referral == first.referral && other.ds == first.ds);
     if agree { Ok(first) } else { Err(Obstacle::ParentDiffers) }
 }
 
-async fn ask_parent(server: SocketAddr, zone: &Name) -> Option<Parent> {
+async fn ask_parent(server: SocketAddr, child: &Zone) -> Option<Parent> {
+    let zone = &child.name;
     let ask = |rtype| Response::from_server(server, zone, rtype);
     let (response, ds) = tokio::join!(ask(Rtype::NS), ask(Rtype::DS));
     let (response, ds) = (response?, ds.filter(|it| it.is_authoritative)?.rrset(zone, Rtype::DS));
@@ -147,6 +157,8 @@ async fn ask_parent(server: SocketAddr, zone: &Name) -> Option<Parent> {
             |host: &Name| addresses(ADDRESS_TYPES.map(|it| response.rrset(host, it).filter(|_| host.is_within(zone))));
         parent.referral = hosts(&ns).iter().map(|host| (host.clone(), glue(host))).collect();
         parent.ns_ttl = ns.ttl;
+        let stays = child.goal == Delegation::Public && own_signature(&response, child).is_some_and(is_current);
+        parent.hides_referral = response.is_authoritative && !stays;
     }
     // The TTL of DS records that may just have been removed is unknown.
     (parent.ds, parent.ds_ttl) = ds.map_or((Vec::new(), parent.ns_ttl), |ds| (ds.rdatas().to_vec(), ds.ttl));
@@ -174,7 +186,11 @@ async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<ZoneCopy> {
     let ask = async |rtype| Response::from_server(server, apex, rtype).await.filter(|it| it.is_authoritative);
     let (ns, txt, keys) = tokio::join!(ask(Rtype::NS), ask(Rtype::TXT), ask(Rtype::DNSKEY));
     let (ns, txt, keys) = (ns?, txt?, keys?);
-    let is_clusters = ns.signature(apex, Rtype::NS, apex, &zone.dnskeys(|key| !key.foreign)).is_some();
+    let is_clusters = match own_signature(&ns, zone) {
+        // A DS record would make this secondary's answers bogus.
+        Some(validity) if !is_current(validity) => return None,
+        signature => signature.is_some(),
+    };
     let ns = ns.rrset(apex, Rtype::NS)?;
     let (dnskeys, dnskey_ttl) =
         keys.rrset(apex, Rtype::DNSKEY).map(|it| (it.rdatas().to_vec(), it.ttl)).unwrap_or_default();
@@ -185,6 +201,15 @@ async fn ask_server(server: SocketAddr, zone: &Zone) -> Option<ZoneCopy> {
     let signers = dnskeys.iter().filter(signs).cloned().collect();
     let goal = Some(Delegation::in_rrset(txt.rrset(apex, Rtype::TXT).as_ref()));
     Some(ZoneCopy { is_clusters, goal, ns: hosts(&ns), ns_ttl: ns.ttl, dnskeys, dnskey_ttl, signers })
+}
+
+fn own_signature(response: &Response, zone: &Zone) -> Option<Validity> {
+    response.signature(&zone.name, Rtype::NS, &zone.name, &zone.dnskeys(|key| !key.foreign))
+}
+
+/// Signature times use serial number arithmetic (RFC 4034 §3.1.5).
+fn is_current(validity: Validity) -> bool {
+    validity.expiration.wrapping_sub((local_time().0 / 1000) as u32).cast_signed() > 0
 }
 
 /// The servers with another provider's copy of the zone.

@@ -31,6 +31,8 @@ pub(in crate::cli::operators) enum Step {
     Copy(Name),
     /// This server must sign with keys of its own, and with the cluster's algorithm.
     Sign(Name),
+    /// The parent delegates to this secondary, so it must not start signing with keys of its own.
+    Undelegate(Name),
     /// This server must publish these keys of the cluster.
     ShareKeys(Name, Keys),
     AddForeignKeys(Keys),
@@ -103,6 +105,9 @@ impl Situation<'_> {
             let answers =
                 parent.ds.is_empty() || delegated.iter().all(is_known) && delegated.iter().any(|it| it.copy.is_some());
             require(answers, Step::ProviderSilent)?;
+            if parent.ds.is_empty() && !delegated.iter().all(is_known) {
+                self.wait(Expiry::Ds, self.caches.ds.settled)?;
+            }
         }
         if !foreign(targets).is_empty() {
             let kept = targets.iter().filter(|it| it.copy.as_ref().is_some_and(|copy| copy.is_clusters));
@@ -110,7 +115,9 @@ impl Situation<'_> {
             require(servers.is_empty() || servers == hosts(&self.zone.ns), Step::SetNs(servers))?;
         }
         self.check_targets()?;
-        require(parent.referral == *wanted, Step::Delegate)?;
+        let answering = targets.iter().filter(|it| it.copy.as_ref().is_some_and(|copy| !copy.ns.is_empty())).count();
+        let step = if 2 * answering > targets.len() { Step::Delegate } else { Step::Unknown(Obstacle::MembersSilent) };
+        require(parent.referral == *wanted, step)?;
         if !self.lists_only_cluster() || keys.keys.iter().any(is_active_foreign) {
             self.await_arrival()?;
         }
@@ -157,6 +164,15 @@ impl Situation<'_> {
         let is_delegated = parent.referral == *wanted;
         require_of_all(targets, |copy| is_delegated || is_current(copy), Step::Copy)?;
         require(!is_unsigned || parent.ds.is_empty(), Step::SetDs(Vec::new()))?;
+        let is_secondary =
+            |it: &&Server| !parent.ds.is_empty() && it.copy.as_ref().is_some_and(|copy| copy.is_clusters);
+        for Server { host, .. } in targets.iter().filter(is_secondary) {
+            require(
+                !parent.referral.contains_key(host) && !hosts(&self.zone.ns).contains(host),
+                Step::Undelegate(host.clone()),
+            )?;
+            self.wait(Expiry::Referral, self.caches.referral.settled)?;
+        }
         require_of_all(
             targets,
             |copy| parent.ds.is_empty() || !copy.is_clusters && !copy.signers.is_empty(),
@@ -231,6 +247,10 @@ impl Situation<'_> {
             && records
                 .iter()
                 .all(|ds| keys.iter().any(|key| self.refers(ds, key)) && keys.iter().all(|key| covers(ds, key)));
+        for Server { host, copy } in self.seen.delegated.iter().filter(|_| !is_exact && !keys.is_empty()) {
+            let stays_valid = |it: &ZoneCopy| it.ns.is_empty() || it.signers.iter().any(|key| keys.contains(key));
+            require(copy.as_ref().is_none_or(stays_valid), Step::Serve(host.clone()))?;
+        }
         require(is_exact, Step::SetDs(keys.clone()))?;
         require(!needs_parent(&self.zone.keys), Step::ConfirmDs)
     }

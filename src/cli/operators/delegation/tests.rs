@@ -1,7 +1,7 @@
 //! The drill `adoption` follows whole moves. These are the situations in which it must not find itself.
 
 use super::caches::Cached;
-use super::observe::{Parent, Referral, Server, ZoneCopy};
+use super::observe::{Obstacle, Parent, Referral, Server, ZoneCopy};
 use super::steps::{Expiry, Situation};
 use super::*;
 use torrens_core::crypto::ed25519::SecretKey;
@@ -53,7 +53,7 @@ fn server(host: &str, keys: &[u8]) -> Server {
 fn seen(delegated: &[Server], ds: &[u8], targets: &[Server]) -> Observation {
     let referral = |servers: &[Server]| -> Referral { servers.iter().map(|it| (it.host.clone(), [].into())).collect() };
     let ds = ds.iter().map(|seed| ds_of(&name("zone"), &key(*seed))).collect();
-    let parent = Parent { referral: referral(delegated), ns_ttl: TTL, ds, ds_ttl: TTL };
+    let parent = Parent { referral: referral(delegated), ns_ttl: TTL, ds, ds_ttl: TTL, hides_referral: false };
     Observation { parent, wanted: referral(targets), delegated: delegated.into(), targets: targets.into() }
 }
 
@@ -67,8 +67,11 @@ fn a_first_look_advises_nothing_that_could_break_the_zone() {
     let (member, silent) = ([server("member", &[OWN])], [server("silent", &[])]);
     let both = [member[0].clone(), silent[0].clone()];
     let other = |keys| [server("other", keys)];
+    let down = [Server { host: name("member"), copy: Some(ZoneCopy { is_clusters: true, ..ZoneCopy::default() }) }];
     for (seen, expected) in [
         (seen(&[], &[], &member), Step::Delegate),
+        (seen(&[], &[], &down), Step::Unknown(Obstacle::MembersSilent)),
+        (seen(&silent, &[], &member), Step::Wait(Expiry::Ds, at(TTL))),
         (seen(&member, &[OWN], &member), Step::Done),
         (seen(&member, &[], &member), Step::Wait(Expiry::Referral, at(TTL + 7))),
         (seen(&other(&[]), &[], &member), Step::Wait(Expiry::Ds, at(TTL))),
@@ -109,6 +112,17 @@ fn only_the_operators_can_decide_to_leave_unsigned() {
         seen.targets[0].copy.as_mut().unwrap().goal = Delegation::parse(&zone.goal.rdata().unwrap());
         assert_eq!(next(&zone, &seen, &mut Caches::default(), 0), expected);
     }
+}
+
+#[test]
+fn no_step_invalidates_a_delegated_secondary() {
+    let (public, stale, caches) = (zone(Delegation::Public), [server("member", &[OTHER])], &mut Caches::default());
+    let steps = [0, 2 * TTL].map(|now| next(&public, &seen(&stale, &[OTHER], &stale), caches, now));
+    assert_eq!(steps[1], Step::Serve(name("member")));
+
+    let leaving = zone(Delegation::Leaving { to: [name("member")].into(), is_unsigned: false });
+    let secondary = [server("member", &[OWN])];
+    assert_eq!(next(&leaving, &seen(&secondary, &[OWN], &secondary), caches, 0), Step::Undelegate(name("member")));
 }
 
 #[test]

@@ -71,8 +71,10 @@ impl Guide {
         Some(match &self.step {
             Step::Done => return None,
             Step::Unknown(obstacle) => ("has a delegation that cannot be checked", remedy(obstacle)),
-Step::Bogus(_) if foreign(&self.seen.as_ref()?.delegated).is_empty() => ("fails validation",
-format!("the parent's operator undoes its last change, or adds the DS records from `torrens ds {zone}`")),
+            Step::Bogus(_) if foreign(&self.seen.as_ref()?.delegated).is_empty() => (
+                "fails validation",
+                format!("the parent's operator undoes its last change, or adds the DS records from `torrens ds {zone}`"),
+            ),
             Step::Bogus(host) => (
                 "fails validation",
                 format!("undo the last change of the parent's DS or NS records, or repair {}: no DS record matches that server's signatures", host.to_host()),
@@ -91,6 +93,10 @@ format!("the parent's operator undoes its last change, or adds the DS records fr
                 let action = format!("signs it with its own keys of {algorithm}. Otherwise, move it unsigned");
                 ("cannot stay signed while it moves", at(host, &action))
             }
+            Step::Undelegate(host) => (
+                "cannot stay signed while it moves to one of its secondaries",
+                format!("{}, and takes {} out of the NS records before leaving. Otherwise, move it unsigned {PAGE}", propose("delegation", "public"), host.to_host()),
+            ),
             Step::ShareKeys(host, _) => ("needs the cluster's key at the other provider", at(host, "adds these records, and suspends its key rollovers")),
             Step::AddForeignKeys(_) => ("needs the other provider's keys", format!("{}. {unverified} that provider", propose("add-foreign-key", "FILE"))),
             Step::RemoveForeignKeys(tags) => {
@@ -162,6 +168,12 @@ fn remedy(obstacle: &Obstacle) -> String {
         Obstacle::NoParent => "check the resolver in /etc/resolv.conf, which finds no parent zone".into(),
         Obstacle::ParentSilent => "check from another network: too few of the parent's servers answer".into(),
         Obstacle::ParentDiffers => "wait for the parent's servers to agree".into(),
+        Obstacle::SharedServer => {
+            format!("move the zone's copy off the parent's servers, on which it hides the delegation {PAGE}")
+        }
+        Obstacle::MembersSilent => {
+            "check that the members answer on port 53 before the parent delegates to them".into()
+        }
         Obstacle::NoAddress(host) => format!("check that the replicas serve an address for {}", host.to_host()),
         Obstacle::NoState => "pass --state with a writable directory, in which the waits are recorded".into(),
     }

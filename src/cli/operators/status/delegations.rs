@@ -20,7 +20,7 @@ pub(super) fn take_over(guides: &[Guide], checks: &mut Vec<Check>, procedures: O
 
 /// Whether a parent or a cache may still send resolvers to a former member.
 pub(super) fn may_lead_to_former(guides: &[Guide], checks: &[Check]) -> bool {
-    guides.iter().any(|guide| !guide.is_settled && guide.step != Step::Left)
+    guides.iter().any(|guide| !(guide.is_settled && guide.is_referral_aged || guide.step == Step::Left))
         || checks.iter().any(|check| check.subject.is_stale_delegation())
 }
 

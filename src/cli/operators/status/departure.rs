@@ -21,8 +21,8 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client, is_delegated
         let action = format!("keep it running until epoch {} has signed a state root", configuration.epoch);
         return Ok(vec![Task::new("this replica is leaving the cluster".into(), action)]);
     }
-    if has_just_left && is_delegated {
-        let action = "keep it running until no delegation leads to it".into();
+    if is_delegated {
+        let action = "keep it running until no delegation leads to it, also in caches".into();
         return Ok(vec![Task::new("this replica is leaving the cluster".into(), action)]);
     }
     Ok(vec![

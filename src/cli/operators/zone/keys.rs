@@ -51,7 +51,7 @@ impl Args {
         json["waiting"] = waiting.to_json(&self.zone);
         json["announced_policies"] = json!(announced);
         let mut text = describe(&report, &approved, waiting.has_foreign_keys(&self.zone));
-        text.extend(ds_warnings(&client, &[report]).await?.iter().map(|warning| format!("\nwarning: {warning}\n")));
+        text.extend(ds_warnings(&client, &[report]).await.iter().map(|warning| format!("\nwarning: {warning}\n")));
         Ok(Report::accepted(text, json))
     }
 }

@@ -115,7 +115,7 @@ impl Kind for AddZone {
         }
         preview.note(match directory.delegating_zone(apex) {
             Some(parent) => format!("The cluster publishes the zone's NS and DS records in {parent} itself."),
-            None => format!("The parent zone needs the zone's NS and DS records: `torrens ds {apex}` prints the DS."),
+            None => "The parent zone needs the zone's NS and DS records. For a public zone, `torrens status` prints each when it is safe.".into(),
         });
         if !snapshot.authorities().permits_zone(apex)
             && !summary(self, snapshot.zone_set()).is_ok_and(|it| it.has_prefixes())

@@ -54,6 +54,8 @@ fn results(home: &Path, keys: &Path, settings: &ReplicaFile, secrets: &SecretBun
         results
             .push(loaded(CertificateFiles { chain: tls.certificate.clone(), key: tls.key.clone() }.load(&provider())));
     }
+    results
+        .push(loaded(fs::metadata(&config.data).with_context(|| format!("no database in {}", config.data.display()))));
     results.extend([writable(home), all_writable(&config.data), all_writable(&home.join("shares"))]);
     let (plain, encrypted) = (&settings.listen, &settings.encrypted);
     let optional = [&encrypted.tls, &encrypted.https, &encrypted.quic].into_iter().flatten();
