@@ -156,6 +156,13 @@ impl Input {
                 title.to_host()
             )));
         }
+        if prune
+            && read.warnings.with_kinds().iter().any(|(_, kind)| *kind == FindingKind::Provider("incomplete-transfer"))
+        {
+            return Err(bad_record(
+                "the zone transfer in this file failed, so --prune would delete the missing records: repeat it",
+            ));
+        }
         let mut edit = Self {
             is_from_file: true,
             prune: prune.then_some(Prune { skipped }),

@@ -179,6 +179,7 @@ fn mistakes_are_explained() {
         (refusal(file("a A 192.0.2.1\nb A 192.0.2", false)), "line 2: "),
         (refusal(file("a A 192.0.2.1\n$INCLUDE other", true)), "line 2: "),
         (refusal(file("a A 192.0.2.1\nb NSEC c A", true)), "line 2: "),
+        (refusal(file("a A 192.0.2.1\n; Transfer failed.", true)), "would delete the missing records"),
         (refusal(file("\n", true)), "would delete all records of a.example. To"),
         (refusal(world.plan(&file("w.a.example TXT x", false).unwrap())), "$ORIGIN ends with a dot"),
         (

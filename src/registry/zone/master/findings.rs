@@ -44,9 +44,14 @@ impl Notes {
         self.push_kind(file, line, message, FindingKind::Other);
     }
 
-    /// A skipped RRset and the one note on automatic TTLs are listed even if the limit has been reached.
+    /// A skipped RRset, a failed transfer and the one note on automatic TTLs are listed even if the limit has been reached.
     pub fn push_kind(&mut self, file: usize, line: usize, message: String, kind: FindingKind) {
-        if self.is_full() && !matches!(kind, FindingKind::Skipped | FindingKind::AutomaticTtl) {
+        if self.is_full()
+            && !matches!(
+                kind,
+                FindingKind::Skipped | FindingKind::AutomaticTtl | FindingKind::Provider("incomplete-transfer")
+            )
+        {
             self.omitted += 1;
         } else {
             self.notes.push((file, line, message, kind));
