@@ -140,10 +140,12 @@ class OperationReader(Reader):
         return None if deletes else Put(owner, rtype, self.below(2**32), self.list_of(self.string))
 
     def protection(self, tag: Tag) -> Claim:
-        sets = [self.key_set(), *(self.key_set() if self.flag() else (0, []) for _ in range(2))]
+        given = [self.key_set(), *(self.key_set() if self.flag() else None for _ in range(2))]
+        sets = [it or (0, []) for it in given]
         locks_records, delay = self.flag(), self.integer() if self.flag() else None
         delegates = self.list_of(lambda: (self.take(32), self.name(), self.list_of(lambda: self.below(2**16))))
         try:
+            require(len(sets[0][1]) > 2 and all(it[1] for it in given if it), "a set has no keys")
             return read_mark(sets, is_bare=tag == Tag.PROTECT and not locks_records and delay == 0 and not delegates)
         except (InvalidError, ValueError):
             return Claim(parties_of(sets))

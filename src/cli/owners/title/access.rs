@@ -75,7 +75,7 @@ impl Args {
         };
         let (mut warnings, (before, after)) = (sweep.warnings().to_vec(), sweep.owners());
         warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        warnings.extend(warn_of_pins(&owner, before, after).await);
+        warnings.extend(warn_of_pins(&owner.client, &owner.name, before, after).await);
         if after.needed() < before.needed() {
             let warning = "the deed will show the lower threshold as the cluster's word. To sign it, first set it with \
                            `torrens title protect --owner … --threshold N`";

@@ -5,28 +5,27 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::cli::owners::key::published::Inventory;
-use crate::cli::support::operation::Session;
 use crate::limits::ALERT_CHECK_MS;
 use torrens_client::shell::shell_word;
+use torrens_client::{Client, Name};
 use torrens_registry::directory::protection::KeySet;
 
 /// Prints warnings if the owner keys or their threshold differ. Returns what it printed, for the JSON output.
-pub async fn warn_of_pins(owner: &Session, before: &KeySet, after: &KeySet) -> Vec<String> {
+pub async fn warn_of_pins(client: &Client, name: &Name, before: &KeySet, after: &KeySet) -> Vec<String> {
     if before == after {
         return Vec::new();
     }
-    let name = &owner.name;
     let mut warnings = vec![format!(
         "when this change takes effect, pinned key lookups of {name} will refuse, and logins that use them will fail. \
          Each such machine then needs a new pin from `torrens key pin {}`, with --signed if its pin is a signed one",
         shell_word(&name.to_string())
     )];
-    warnings.extend(keys_to_sign_again(owner, before, after).await);
+    warnings.extend(keys_to_sign_again(client, name, before, after).await);
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     warnings
 }
 
-async fn keys_to_sign_again(Session { client, name, .. }: &Session, before: &KeySet, after: &KeySet) -> Option<String> {
+async fn keys_to_sign_again(client: &Client, name: &Name, before: &KeySet, after: &KeySet) -> Option<String> {
     // A thief must not delay a rekey by publishing many keys.
     let Ok(Ok(evidence)) = timeout(Duration::from_millis(ALERT_CHECK_MS), client.evidence(name)).await else {
         return Some("afterwards, `torrens key list` shows which published keys need signing again".into());

@@ -126,7 +126,7 @@ impl Args {
             Ok(protection) => protection,
             Err(what) => return Ok(Report::refused("bad-protection", &what)),
         };
-        let mut warnings = warn_of_pins(&owner, &before.owners, &protection.owners).await;
+        let mut warnings = warn_of_pins(&owner.client, &owner.name, &before.owners, &protection.owners).await;
         warnings.extend(warn_of_threshold("owner", "--threshold", &before.owners, &protection.owners));
         warnings.extend(warn_of_coowner(&before.owners, &protection));
         if let (Some(before), Some(after)) = (&before.recovery, &protection.recovery) {

@@ -76,7 +76,7 @@ impl Args {
             Ok(protection) => protection,
             Err(error) => return refusal(&owner.client, error).await,
         };
-        let warnings = warn_of_pins(&owner, &list.protection.owners, &protection.owners).await;
+        let warnings = warn_of_pins(&owner.client, &owner.name, &list.protection.owners, &protection.owners).await;
         // With --replace, the threshold is copied from the replicas.
         let api = owner.api().naming(Parties::owned_by(Quorum::new(self.replace.is_none().into(), &[public])));
         let outcome = if self.stolen {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::timeout;
 
+use super::pins::warn_of_pins;
 use super::set::warn_of_occlusion;
 use super::warnings;
 use crate::cli::owners::cert;
@@ -128,6 +129,11 @@ impl Args {
             let message =
                 "the draft is for a future version of the title, so it could not be voided: nothing was signed";
             return Ok(Report::refused("wrong-sequence", message));
+        }
+        if let Some(plan) = &plan
+            && let Action::Protect { protection } | Action::ProtectWithCertificates { protection } = &*unmarked(action)
+        {
+            warn_of_pins(&client, title, &plan.before.protection.owners, &protection.owners).await;
         }
         let effect = plan.as_ref().map(|plan| plan.change.text()).unwrap_or_default();
         if self.yes {

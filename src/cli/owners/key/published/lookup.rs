@@ -78,7 +78,7 @@ impl Args {
                 Report::refused("no-such-key", &format!("no valid {purpose} key is published at {}", slot.owner))
             }
             (true, false) => {
-                let advice = "the owners sign one with `torrens key publish`, from protocol version 19";
+                let advice = "the owners sign one with `torrens key publish`";
                 Report::refused("no-such-key", &format!("no key at {} is signed: {advice}", slot.owner))
             }
         };

@@ -63,7 +63,10 @@ pub(super) fn decide_with_deed(
         // The zone's registration policy prices the first step.
         if let Some(title) = title {
             let bytes = codec::encode(&step).len();
-            change.allowances = directory.charge_step(title, change.allowances, bytes, context);
+            change.allowances = match is_declaration {
+                true => directory.charge_declaration(title, bytes, context)?,
+                false => directory.charge_step(title, change.allowances, bytes, context),
+            };
         }
         change.access.step = Some(Box::new(step));
     }
@@ -77,7 +80,6 @@ impl Step<'_> {
         if *named != Parties::from(self.title) {
             return Err(Refusal::WrongPrevious { expected: self.title.head });
         }
-        self.directory.check_owners_allowance(self.title, self.context)?;
         let next = self.next();
         let access = AccessChange { facts: vec![Fact::KeysDeclared], ..self.note(&next, &[], false) };
         Ok(self.change(next, super::removal::access_changed(self.title), access))

@@ -117,11 +117,19 @@ impl Directory {
         Some(allowances)
     }
 
-    pub(in crate::directory) fn check_owners_allowance(&self, title: &Title, context: Context) -> Result<(), Refusal> {
-        match self.allowances(title, context) {
-            Some((allowances, capacity)) if allowances.owners.used >= capacity => Err(Rejection::HistoryLimit.into()),
-            _ => Ok(()),
+    /// A declaration ends no access, so it is refused and overdraws like a change of records.
+    pub(in crate::directory) fn charge_declaration(
+        &self,
+        title: &Title,
+        bytes: usize,
+        context: Context,
+    ) -> Result<Option<Allowances>, Refusal> {
+        let Some((mut allowances, capacity)) = self.allowances(title, context) else { return Ok(None) };
+        if allowances.owners.used >= capacity {
+            return Err(Rejection::HistoryLimit.into());
         }
+        allowances.owners.used += bytes as u128 * DAY_MS;
+        Ok(Some(allowances))
     }
 
     /// The allowances after the title has passed to other keys, or `None` if it has used none.

@@ -5,6 +5,7 @@ use proptest::prelude::{any, prop_assert, prop_assert_eq, proptest};
 use super::*;
 use crate::directory::rewind::Rewind;
 use crate::directory::safeguards::{HistoryLimit, Safeguards};
+use crate::directory::signed_forms::Naming;
 use torrens_core::rows::Table;
 
 const LIMIT: usize = 2048;
@@ -157,6 +158,17 @@ fn steps_of_the_deed_are_charged_but_leave_no_debt() {
     assert_eq!(case.exhaust(OWNER), 0);
     case.now.0 += DAY;
     assert_eq!(case.exhaust(OWNER), 13);
+}
+
+#[test]
+fn declarations_are_limited_while_time_passes() {
+    let (mut case, Protection { owners, lock, recovery, .. }) = (limited(), protected());
+    let declaration = Naming::Declaration { owners, lock, recovery }.to_action();
+    let refusal = (0..10).find_map(|_| {
+        case.now.0 += 1000;
+        case.act(declaration.clone(), &[OWNER]).err()
+    });
+    assert_eq!(refusal.unwrap().code(), "history-limit");
 }
 
 #[test]
