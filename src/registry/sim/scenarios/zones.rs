@@ -314,7 +314,9 @@ fn owners_block_a_removal_and_histories_continue_if_the_zone_returns() {
     assert!(!world.replica(1).view().zones.contains_key(&name(OTHER)));
     assert!(!world.replica(1).machine().configuration().zones.contains_key(&name(OTHER)));
     let tables: Vec<Table> = traces(&mut world, OTHER).into_iter().map(|(table, _)| table).collect();
-    assert_eq!(tables, [Table::Title, Table::History, Table::History]);
+    // The released title keeps two history entries, two steps of its deed, and their count.
+    let count = |table| tables.iter().filter(|it| **it == table).count();
+    assert_eq!(([Table::Title, Table::History, Table::Meta].map(count), tables.len()), ([1, 4, 1], 6));
     let exported = torrens_machine::storage::export::export(&world.copy_disk(0)).unwrap();
     assert_eq!(exported.len(), 1);
 

@@ -226,6 +226,7 @@ fn the_expiry_is_stored_in_its_own_row_and_reloaded() {
         }
         read.load_expiries(&of(Table::Term)).unwrap();
         read.access.details_since.clone_from(&expected.access.details_since);
+        read.access.deed_length.clone_from(&expected.access.deed_length);
         assert!(read == *expected);
         of(Table::Term).len()
     };

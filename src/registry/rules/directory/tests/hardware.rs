@@ -163,10 +163,13 @@ fn a_restricted_passkey_signs_only_from_the_reserved_origins() {
         let signed = operation.clone().signed_by(vec![(signer, signature)]).unwrap();
         let direct = admitted(&signed.with_hardware(vec![HardwareKey { key: token.key(), assertion }]));
         let staged = direct.standing_for(operation.clone(), direct.digest());
-        for verified in [direct, staged] {
+        // From version 19, a registration needs its own signed bytes. Only changes of records are really staged.
+        for (verified, otherwise) in [(direct, None), (staged, Some(Refusal::Malformed))] {
             let refusal = |rules| decide(&directory, &verified, Context { rules, ..context(1) }).err();
             assert_eq!(refusal(WITH_PASSKEY_ORIGINS - 1), None, "{origin}");
-            assert_eq!(refusal(NEWEST), (!is_allowed).then_some(Refusal::BadSignature { signer }), "{origin}");
+            let expected = (!is_allowed).then_some(Refusal::BadSignature { signer });
+            assert_eq!(refusal(WITH_PASSKEY_ORIGINS), expected, "{origin}");
+            assert_eq!(refusal(NEWEST), expected.or(otherwise), "{origin}");
         }
     }
 }

@@ -247,9 +247,10 @@ fn a_change_writes_as_much_in_a_title_of_ten_thousand_hosts_as_in_one_of_a_thous
         assert!(applied.iter().all(|applied| applied.dirty.len() <= 1));
         applied.iter().map(|applied| bytes(&applied.rows)).collect::<Vec<_>>()
     });
-    for (small, large) in written[0].iter().zip(&written[1]) {
+    // The offer and the acceptance also store their signed bytes for the deed.
+    for ((small, large), limit) in written[0].iter().zip(&written[1]).zip([500, 500, 500, 600, 900]) {
         // The title's totals are variable-length integers.
-        assert!(*large <= small + 3 && *large < 500, "{written:?}");
+        assert!(*large <= small + 3 && *large < limit, "{written:?}");
     }
 }
 

@@ -74,7 +74,11 @@ fn a_stored_directory_loads_unchanged() {
     let mut loaded = Directory::load(zones, &titles).unwrap();
     loaded.load_access(&of_table(Table::Meta).into_iter().collect()).unwrap();
     assert_eq!(loaded, directory);
-    assert_eq!(of_table(Table::History).len(), 4 + 2, "one entry for each genesis title and operation");
+    assert_eq!(
+        of_table(Table::History).len(),
+        4 + 2 + 1,
+        "one entry for each genesis title and operation, and one step of a deed"
+    );
 
     let mut misplaced = titles.clone();
     misplaced[0].0 = title_key(&name("other.example."));

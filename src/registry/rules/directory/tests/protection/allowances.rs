@@ -155,6 +155,9 @@ fn steps_of_the_deed_are_charged_but_leave_no_debt() {
     for owner in [NEW_OWNER, OWNER].into_iter().cycle().take(40) {
         case.act(owned_by(owner, &delegating()), &[LOCK, NEW_OWNER, OWNER]).unwrap();
     }
+    for recovery in [None, delegating().recovery].into_iter().cycle().take(40) {
+        case.act(protect(Protection { recovery, ..delegating() }), &[LOCK, OWNER]).unwrap();
+    }
     assert_eq!(case.exhaust(OWNER), 0);
     case.now.0 += DAY;
     assert_eq!(case.exhaust(OWNER), 13);
