@@ -73,7 +73,8 @@ def secondary(reader: Reader) -> None:
         f"zone:\n  - domain: names.example\n    storage: {directory}\n    master: replica\n    acl: notify\n"
     )
     reader.lab.spawn("secondary", "knotd", "-c", "knot.conf", on=machine)
-    reader.follow(steps, values)
+    reader.follow(steps.only("check-config"), on=reader.member.machine)
+    reader.follow(steps.without("check-config"), values)
 
 
 def hidden_signer(reader: Reader) -> None:
