@@ -185,6 +185,8 @@ TABLE: list[Row] = [
     lambda reader: reader.follow(Steps("proposals.md", "Apex records"), {"ns3": "ns9"}),
     Steps("proposals.md", "Reserved names"),
     Steps("proposals.md", "CRL URLs"),
+    # NS records stop following the member list if they omit a member.
+    lambda reader: reader.cluster.pass_proposal("apex", "names.example", "@ NS ns0", "@ NS ns1", "@ NS ns9"),
     Steps("member-names.md", "NS records and CRL URLs"),
     Steps("member-names.md", "After a change"),
     Steps("nsec3.md", "Switching a running zone"),
