@@ -95,6 +95,7 @@
 //! - The sequence of commits depends only on the DAG ([`order`]).
 //! - Every ordered operation is executed, deferred or ignored deterministically, and none causes a panic
 //!   ([`replica::machine`]). If a bug does, the replica halts and serves its last signed data; it never skips the operation.
+//! - Signed pins and deeds are verified from the owners' signatures alone (`docs/owner-signatures.md`).
 //! - A signing nonce or presignature is used at most once ([`signing`]).
 //! - A certificate is signed only after its encoded form has passed the linter ([`ca`]).
 //! - Transfers of a zone with the same serial contain identical data ([`replica::zones`]).

@@ -5,7 +5,7 @@
 //! a small file with two alternating slots. If the database ends below the marker when it is opened, durable batches
 //! were lost, and the database is rejected.
 //!
-//! The marker itself is not synced, so it costs one `pwrite` rather than a second wait for the disk. It may lag after a
+//! A commit does not sync the marker, so it costs one `pwrite` rather than a second wait for the disk. It may lag after a
 //! power failure, but it is never ahead of the durable data, so it never causes an intact database to be rejected.
 //!
 //! ```text
