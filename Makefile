@@ -126,7 +126,7 @@ release: setup
 
 deb: release
 	deploy/package.sh $(TARGET_DIR)/dist/torrens $(TARGET_DIR)/torrens.deb
-	@echo "$(TARGET_DIR)/torrens.deb: docs/deployment.md explains how to start it"
+	@echo "$(TARGET_DIR)/torrens.deb: docs/operators/deployment.md explains how to start it"
 
 dist: $(if $(BINARY),setup,release)
 	deploy/dist.sh $(or $(BINARY),$(TARGET_DIR)/dist/torrens)
@@ -201,7 +201,7 @@ simulate: debug-binary
 twins: debug-binary
 	$(TARGET_DIR)/debug/torrens simulate --twins --seed $(SEED) --count $(SCENARIOS)
 
-# With BINARY, nothing is compiled. ROUNDS and FAULTS narrow a run down; see docs/chaos.md.
+# With BINARY, nothing is compiled. ROUNDS and FAULTS narrow a run down; see docs/auditors/chaos.md.
 CHAOS = PYTHONPATH=tests python3 -B -m chaos --binary $(or $(BINARY),$(TARGET_DIR)/debug/torrens) --out $(TARGET_DIR)/tmp/chaos
 chaos: SEEDS = 10
 chaos: $(if $(BINARY),setup,debug-binary)

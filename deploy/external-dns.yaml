@@ -1,4 +1,4 @@
-# external-dns with the Torrens agent as a sidecar, for Kubernetes 1.29 or later; see docs/agent.md.
+# external-dns with the Torrens agent as a sidecar, for Kubernetes 1.29 or later; see docs/owners/agent.md.
 # Replace alice.names.example with your title, and the agent's image with one built from deploy/Containerfile.
 apiVersion: v1
 kind: ServiceAccount

@@ -37,7 +37,9 @@ doc=$root/usr/share/doc/torrens
 install -D -m 644 ../LICENSE "$doc/copyright"
 ln -s copyright "$doc/LICENSE"
 install -m 644 -t "$doc" ../README.md ../CHANGELOG.md ../CONTRIBUTING.md ../SECURITY.md
-install -D -m 644 -t "$doc/docs" ../docs/*.md ../docs/*.json ../docs/*.png ../docs/*.svg
+(cd .. && find docs -name '*.md' -o -name '*.json' -o -name '*.png' -o -name '*.svg') | while read -r file; do
+  install -D -m 644 "../$file" "$doc/$file"
+done
 install -D -m 644 -t "$doc/config" ../config/*.toml
 install -D -m 644 -t "$doc/deploy" Containerfile ./*.conf ./*.yaml torrens-*.service
 install -D -m 644 -t "$doc/deploy/prometheus" prometheus/*

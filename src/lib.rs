@@ -66,8 +66,8 @@
 //! | `src/compat` | Wrappers that keep the paths and signatures of earlier releases working |
 //! | `src/cli` | This crate's command-line interface |
 //!
-//! `docs/architecture.md` maps each crate's folder to its package. The next table gives the folders that this crate's
-//! modules come from. Those marked † need the default feature `server`. [`limits`] re-exports the limits.
+//! `docs/developers/architecture.md` maps each crate's folder to its package. The next table gives the folders that
+//! this crate's modules come from. Those marked † need the default feature `server`. [`limits`] re-exports the limits.
 //!
 //! | Module | From | Contents |
 //! |---|---|---|
@@ -95,7 +95,7 @@
 //! - The sequence of commits depends only on the DAG ([`order`]).
 //! - Every ordered operation is executed, deferred or ignored deterministically, and none causes a panic
 //!   ([`replica::machine`]). If a bug does, the replica halts and serves its last signed data; it never skips the operation.
-//! - Signed pins and deeds are verified from the owners' signatures alone (`docs/owner-signatures.md`).
+//! - Signed pins and deeds are verified from the owners' signatures alone (`docs/reference/owner-signatures.md`).
 //! - A signing nonce or presignature is used at most once ([`signing`]).
 //! - A certificate is signed only after its encoded form has passed the linter ([`ca`]).
 //! - Transfers of a zone with the same serial contain identical data ([`replica::zones`]).

@@ -1,4 +1,4 @@
-//! The limits of all crates. `docs/limits.md` lists those that users meet.
+//! The limits of all crates. `docs/reference/limits.md` lists those that users meet.
 
 #[cfg(feature = "server")]
 #[path = "compat/limits.rs"]

@@ -96,7 +96,9 @@ def main() -> None:
     parser.add_argument("--build", required=True, help="the Cargo profile of the measured binary, such as release")
     parser.add_argument("--baseline", metavar="NAME", help="the release or commit of the baseline, if there was one")
     parser.add_argument("--shared", action="store_true", help="state that other work ran at a lower priority")
-    parser.add_argument("--out", type=Path, default=HERE.parents[1] / "docs", help="the directory (default: docs)")
+    parser.add_argument(
+        "--out", type=Path, default=HERE.parents[1] / "docs/reference", help="the directory (default: docs/reference)"
+    )
     options = parser.parse_args()
     data, page = results.read(options.results), options.out / "benchmarks.md"
     if "baseline" in data["identity"] and not options.baseline:

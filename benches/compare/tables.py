@@ -1,4 +1,4 @@
-"""Compact Markdown tables, as docs/benchmarks.md has them. Each function takes all results."""
+"""Compact Markdown tables, as docs/reference/benchmarks.md has them. Each function takes all results."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-# Alerts for one Torrens cluster. docs/runbook.md has an entry for each.
+# Alerts for one Torrens cluster. docs/on-call/runbook.md has an entry for each.
 # Expiry is compared with the clock of Prometheus, because a replica's own clock may be wrong.
 groups:
   - name: torrens

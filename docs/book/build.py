@@ -1,6 +1,7 @@
 """Builds the manual with mdBook and checks the site's links. Usage: build.py OUTPUT_DIRECTORY
 
 The table of contents follows docs/README.md. Source files that the pages link to are published as plain text.
+Forwarding pages, which keep the paths of earlier releases working, become redirects.
 """
 
 import re
@@ -18,6 +19,7 @@ ROOT = HERE.parents[1]
 INDEX = ROOT / "docs/README.md"
 # The first two alternatives skip code.
 LINK = re.compile(r"```.*?```|`[^`]*`|\]\((?!\w+:)([^)#\s]+)", re.DOTALL)
+FORWARDING = re.compile(r"(?:\AThis page has moved to|^## (.*)\n\nSee) \[.*?\]\((.*?)\)", re.MULTILINE)
 SHOWN_BY_BROWSERS = (".png", ".svg", ".json", ".txt")
 
 
@@ -68,6 +70,16 @@ class Sources:
             yield f"- [{page.read_text().splitlines()[0].lstrip('# ')}]({page.relative_to(ROOT)})"
 
 
+def redirects() -> Iterator[str]:
+    """A table for book.toml, with a redirect for each forwarding page and for each of its headings."""
+    yield "\n[output.html.redirect]\n"
+    for page in sorted(INDEX.parent.glob("*.md")):
+        if FORWARDING.match(text := page.read_text()):
+            for heading, target in FORWARDING.findall(text):
+                fragment = heading and "#" + heading.lower().replace(" ", "-")
+                yield f'"/docs/{page.stem}.html{fragment}" = "{target.replace(".md", ".html")}"\n'
+
+
 @cache
 def attributes(page: Path, name: str) -> set[str]:
     return set(map(unescape, re.findall(rf'<\w[^<>]*? {name}="([^"]*)"', page.read_text())))
@@ -87,8 +99,8 @@ def broken_links(site: Path) -> Iterator[str]:
 def main(output: Path) -> None:
     shutil.rmtree(output / "src", ignore_errors=True)
     Sources(output / "src").write()
-    for name in ("book.toml", "manual.css"):
-        shutil.copy(HERE / name, output)
+    (output / "book.toml").write_text((HERE / "book.toml").read_text() + "".join(redirects()))
+    shutil.copy(HERE / "manual.css", output)
     subprocess.run(["mdbook", "build", output], check=True)
     if broken := list(broken_links(output / "html")):
         sys.exit("\n".join(broken))

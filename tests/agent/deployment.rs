@@ -88,7 +88,7 @@ fn the_agent_runs_as_a_system_service_and_restarts_in_a_pod() {
     assert!(host.read(&format!(".lego/certificates/{NAME}.crt")).contains("BEGIN CERTIFICATE"));
     assert!(agent.stop().success());
 
-    host.run(&Page::read("docs/agent.md").section("In a Kubernetes pod").command("(umask"));
+    host.run(&Page::read("docs/owners/agent.md").section("In a Kubernetes pod").command("(umask"));
     host.run("cp agent.key cluster.toml tsig tsig-secret secret");
     let arguments = POD.lines().find_map(|line| line.trim().strip_prefix("args: [")?.strip_suffix(']')).unwrap();
     let arguments = format!("{} {options} --acme-host acme.{NAME}", arguments.replace(',', "").replace("=/", "=./"));

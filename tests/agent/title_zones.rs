@@ -17,7 +17,7 @@ fn is_zone(owner: &Owner, name: &str) -> bool {
 
 /// The first block in this language of a section of the manual, for this agent.
 fn recipe(owner: &Owner, heading: &str, language: &str) -> String {
-    let section = Page::read("docs/dynamic-dns.md").section(heading);
+    let section = Page::read("docs/owners/dynamic-dns.md").section(heading);
     let (_, text) = section.blocks().find(|(it, _)| *it == language).unwrap();
     text.replace("AGENT/", &owner.file("")).replace("5310", &owner.port.to_string())
 }
@@ -92,7 +92,7 @@ fn the_home_recipe_writes_only_a_changed_address() {
     let bed = Testbed::start(&[]);
     bed.key("alice");
     bed.run(&format!("title register {NAME} --key alice.key")).ok();
-    let section = Page::read("docs/dynamic-dns.md").section("A home connection");
+    let section = Page::read("docs/owners/dynamic-dns.md").section("A home connection");
     let arguments = |prefix: &str| section.command(prefix).replacen("torrens ", "", 1);
     crate::cluster::input_files::run(bed.folder.path(), &arguments("torrens key generate")).ok();
     bed.run(&arguments("torrens title protect")).ok();

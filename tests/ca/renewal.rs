@@ -292,7 +292,7 @@ fn the_issuer_is_rolled_and_revoked_with_a_replica_down_while_caddy_renews() {
     steps.next("a rollover with one replica down");
     site.bed.kill_replica(3);
     site.bed.pass("roll-issuer", &[]);
-    let guide = Page::read("docs/status.md").section("Next steps");
+    let guide = Page::read("docs/on-call/status.md").section("Next steps");
     eventually("the documented next step", || {
         compare_output(guide.sample(), &site.bed.run("status --dir bed/replica-0").out)
     });

@@ -1,1 +1,1 @@
-"""Seeded faults against real replica processes. docs/chaos.md describes the test."""
+"""Seeded faults against real replica processes. docs/auditors/chaos.md describes the test."""

@@ -75,7 +75,7 @@ class Authority:
                 self._install_chain(moment, is_default=change == "default-chain")
 
     def _install_chain(self, moment: threading.Event, is_default: bool) -> None:
-        """Follows "Install a chain" in docs/outside-root.md."""
+        """Follows "Install a chain" in docs/operators/outside-root.md."""
         self._operators.pass_concurrently("issuer-csr")
         self._clients.insist("outside", "cert", "issuer-csr", "--out=issuer.csr")
         root = "-CA outside.pem -CAkey outside.key"

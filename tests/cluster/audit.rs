@@ -87,7 +87,7 @@ fn proven(bed: &Testbed, violation: &Value, kind: &str, statement: &str) -> Evid
     assert_eq!((&verified["kind"], &verified["statement"]), (&Value::from(kind), &violation["statement"]));
     assert!(verified["statement"].as_str().unwrap().contains(statement), "{verified}");
     let printed = bed.run(&format!("verify {file}")).ok();
-    Page::read("docs/audit.md").section("Evidence").assert_output("torrens verify", &printed);
+    Page::read("docs/operators/audit.md").section("Evidence").assert_output("torrens verify", &printed);
     let mut bytes = fs::read(bed.file(file)).unwrap();
     let (evidence, middle) = (Evidence::from_bytes(&bytes).unwrap(), bytes.len() / 2);
     bytes[middle] ^= 1;

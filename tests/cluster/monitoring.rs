@@ -114,14 +114,14 @@ fn names_after<'a>(text: &'a str, marker: &str) -> BTreeSet<&'a str> {
 }
 
 fn manual_dashboard_and_rules_match(metrics: &str) {
-    let manual = fs::read_to_string("docs/metrics.md").unwrap();
+    let manual = fs::read_to_string("docs/reference/metrics.md").unwrap();
     let mut exported = BTreeSet::new();
     for (family, kind) in metrics.lines().filter_map(|line| line.strip_prefix("# TYPE torrens_")?.split_once(' ')) {
         let name = if kind == "counter" { format!("{family}_total") } else { family.to_owned() };
         assert!(manual.contains(&format!("| `torrens_{name}` | {kind} |")), "{name} is not documented as a {kind}");
         exported.insert(name);
     }
-    for file in ["docs/metrics.md", "docs/runbook.md", "deploy/prometheus/grafana.json", RULES] {
+    for file in ["docs/reference/metrics.md", "docs/on-call/runbook.md", "deploy/prometheus/grafana.json", RULES] {
         for name in names_after(&fs::read_to_string(file).unwrap(), "torrens_") {
             assert!(exported.contains(name.trim_end_matches("_bucket")), "{file}: there is no metric {name}");
         }

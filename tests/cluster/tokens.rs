@@ -144,6 +144,6 @@ fn the_table_and_the_manual_list_every_kind() {
     let source = Run::of(&mut grep).ok().replace('"', "");
     let source = BTreeSet::from_iter(source.lines().chain(["ed25519:"]));
     assert_eq!(source, KINDS.iter().map(|row| row.0).chain(FILES).collect());
-    let manual = Vec::from_iter(Page::read("docs/tokens.md").spans().filter(|span| span.ends_with(':')));
+    let manual = Vec::from_iter(Page::read("docs/reference/tokens.md").spans().filter(|span| span.ends_with(':')));
     assert_eq!(source, manual.iter().map(String::as_str).collect());
 }

@@ -131,8 +131,15 @@ def write_samples(cli: Cli, release: str) -> None:
     surface.write(release, "json-output.txt", surface.list_outputs(cli, "current"))
 
 
+def read_page(release: str, page: str) -> str:
+    """A page of a release's manual, which had no folders up to 680fe25b."""
+    if not git("ls-tree", release, page):
+        page = page.replace("docs/reference/", "docs/")
+    return git("show", f"{release}:{page}")
+
+
 def write_names(cli: Cli, release: str) -> None:
-    documents = surface.list_documents(lambda page: git("show", f"{release}:{page}"))
+    documents = surface.list_documents(lambda page: read_page(release, page))
     surface.write_additions(release, "documents.txt", documents)
     surface.write_additions(release, "config-keys.txt", surface.list_config_keys(cli))
     surface.write_additions(release, "commands.txt", surface.list_commands(cli, list_hidden_names(release)))

@@ -156,10 +156,11 @@ def schema_names(value: Any, path: str) -> Iterator[str]:
 def list_documents(read_page: Callable[[str], str]) -> Iterator[str]:
     """Names from the reference pages, which other tests compare with the code. They include what no sample shows."""
     yield from (
-        f"error {code}" for code in re.findall(r"^\| `([a-z0-9-]+)` \|", read_page("docs/errors.md"), re.MULTILINE)
+        f"error {code}"
+        for code in re.findall(r"^\| `([a-z0-9-]+)` \|", read_page("docs/reference/errors.md"), re.MULTILINE)
     )
     for name, labels in re.findall(
-        r"^\| `(torrens_\w+)` \|[^|]*\|([^|]*)\|", read_page("docs/metrics.md"), re.MULTILINE
+        r"^\| `(torrens_\w+)` \|[^|]*\|([^|]*)\|", read_page("docs/reference/metrics.md"), re.MULTILINE
     ):
         yield f"metric {name}"
         yield from (f"metric {name}{{{label}}}" for label in re.findall(r"`(\w+)`", labels))

@@ -4,7 +4,7 @@ from drills import alerts
 from drills.drill import DRILLS, UNRAISED
 from drills.manual import RUNBOOK, ManualError, sections
 
-PAGES = ("backup.md", "successor.md", RUNBOOK)
+PAGES = ("operators/backup.md", "on-call/successor.md", RUNBOOK)
 
 
 def gaps() -> list[str]:

@@ -15,7 +15,7 @@ FOUND = Steps("older-releases.md", "Found with a plan file")
 CREATE_CARD = FOUND.only("operator new")
 GENERATE_KEYS = FOUND.only("network join")
 START_REPLICA = Steps("older-releases.md", "Start the service manually")
-TRUST = Steps("deployment.md", "4. Publish the trust anchors").only("trust add")
+TRUST = Steps("operators/deployment.md", "4. Publish the trust anchors").only("trust add")
 
 # Short TTLs, so that no drill waits for a cache.
 POLICY = f'[default]\nmax-ttl = 2\n\n[zone."{ECDSA_ZONE}."]\nalgorithm = "{ZONES[ECDSA_ZONE]}"\n'

@@ -37,19 +37,21 @@ def zone_file(zone: str, serial: int = 1, hosts: int = 0) -> str:
 def tsig_update(reader: Reader) -> None:
     agent = reader.lab.spawn("agent", "torrens", "agent", "--key", "alice.key")
     eventually(lambda: contains(reader.lab.log("agent"), "Listening on"))
-    reader.follow(Steps("dynamic-dns.md", "nsupdate"))
+    reader.follow(Steps("owners/dynamic-dns.md", "nsupdate"))
     stop(agent)
 
 
 def sig0_update(reader: Reader) -> None:
-    steps = Steps("dynamic-dns.md", "SIG(0) without the agent")
+    steps = Steps("owners/dynamic-dns.md", "SIG(0) without the agent")
     names = {f"{it}alice.names.example": f"{it}bob.names.example" for it in ("", "K", "www.")}
     printed = reader.follow(steps.only("dnssec-keygen"), names | {"32448": "…"})
     reader.follow(steps.without("dnssec-keygen"), names | {"32448": re.findall(r"\+015\+(\d+)", printed)[0]})
 
 
 def encrypted_dns(reader: Reader) -> None:
-    names, listeners = (Steps("encrypted-dns.md", it) for it in ("Other and shared names", "Enable encrypted DNS"))
+    names, listeners = (
+        Steps("operators/encrypted-dns.md", it) for it in ("Other and shared names", "Enable encrypted DNS")
+    )
     reader.run("torrens key generate --out ca.key; torrens title register ca.names.example --key ca.key")
     reader.run(f"echo {reader.member.address} dns0.ca.names.example >> hosts")
     reader.follow(names.without("curl"))
@@ -60,7 +62,7 @@ def encrypted_dns(reader: Reader) -> None:
 
 
 def secondary(reader: Reader) -> None:
-    steps, machine = Steps("secondaries.md", "Add a secondary"), reader.lab.network.add_machine()
+    steps, machine = Steps("operators/secondaries.md", "Add a secondary"), reader.lab.network.add_machine()
     values, directory = {"203.0.113.5": machine.address}, reader.lab.directory
     reader.run(f"umask 077; echo hmac-sha256:transfer.example.:{SECRET} >> {reader.member.directory}/tsig.keys")
     reader.configure(steps, values)
@@ -78,7 +80,7 @@ def secondary(reader: Reader) -> None:
 
 
 def hidden_signer(reader: Reader) -> None:
-    page, primary = "hidden-signer.md", NameServer(reader.lab, HIDDEN, {"replica0.example.": SECRET})
+    page, primary = "operators/hidden-signer.md", NameServer(reader.lab, HIDDEN, {"replica0.example.": SECRET})
     values = {"example": HIDDEN, "192.0.2.5": primary.address}
 
     def publish(serial: int) -> None:
@@ -120,11 +122,11 @@ def proxy(reader: Reader) -> None:
     machine = reader.lab.network.add_machine()
     reader.lab.network.drop(machine, (member.machine for member in reader.cluster.members))
     threading.Thread(target=ThreadingHTTPServer(("", 3128), Tunnel).serve_forever, daemon=True).start()
-    reader.follow(Steps("proxies.md", "Proxies"), {"proxy.example.org": CLIENT.address}, on=machine)
+    reader.follow(Steps("relying/proxies.md", "Proxies"), {"proxy.example.org": CLIENT.address}, on=machine)
 
 
 def add_root(reader: Reader) -> None:
-    add, sign = (Steps("ca-renewal.md", it) for it in ("Add a root", "Sign as the root"))
+    add, sign = (Steps("operators/ca-renewal.md", it) for it in ("Add a root", "Sign as the root"))
     example = FINGERPRINT.findall(add.only("root generate").commands()[0].text)[0]
 
     def as_holder(steps: Steps, seat: int, fingerprint: str) -> str:
@@ -145,16 +147,16 @@ def add_root(reader: Reader) -> None:
 
 
 def emergency_rollover(reader: Reader) -> None:
-    steps = Steps("dnssec.md", "If a key is compromised")
+    steps = Steps("operators/dnssec.md", "If a key is compromised")
     old = reader.follow(steps.only("dig"))
     (reader.lab.directory / "parent.ds").write_text(reader.follow(steps.without("dig")))
-    reader.follow(Steps("dnssec.md", "The parent's DS records").only("confirm-ds"))
+    reader.follow(Steps("operators/dnssec.md", "The parent's DS records").only("confirm-ds"))
     eventually(lambda: equal(len(reader.follow(steps.only("dig")).splitlines()), 1, "published keys"))
     assert reader.follow(steps.only("dig")) != old, "the compromised key is still published"
 
 
 def foreign_key(reader: Reader) -> None:
-    steps = Steps("dnssec.md", "Move a signed zone")
+    steps = Steps("operators/dnssec.md", "Move a signed zone")
     key = reader.run(f"dnssec-keygen -q -f KSK -L 5 -a ED25519 {HIDDEN}").strip()
     values = {"names.example": HIDDEN, "other.keys": f"{key}.key"}
     reader.follow(steps.only("add-foreign-key"), values)
@@ -165,59 +167,61 @@ Row = Steps | str | Callable[[Reader], object]
 TABLE: list[Row] = [
     "cp cluster/{cluster.toml,plan.registry.key,ns0/trust/ca.pem} .; echo will > will.pdf",
     Steps("installation.md", "Debian package").only("--version"),
-    Steps("names.md", "Register a name"),
-    Steps("audit.md", "Auditing a cluster"),
-    Steps("web-page.md", "Manage your names"),
-    Steps("timestamping.md", "Timestamping"),
-    Steps("timestamping.md", "With OpenSSL"),
+    Steps("owners/names.md", "Register a name"),
+    Steps("operators/audit.md", "Auditing a cluster"),
+    Steps("owners/web-page.md", "Manage your names"),
+    Steps("owners/timestamping.md", "Timestamping"),
+    Steps("owners/timestamping.md", "With OpenSSL"),
     tsig_update,
     sig0_update,
     "cp plan.registry.key registry.key",
-    Steps("dynamic-dns.md", "New names and DHCP"),
+    Steps("owners/dynamic-dns.md", "New names and DHCP"),
     hidden_signer,
     proxy,
     secondary,
-    Steps("encrypted-dns.md", "Authorize the replicas"),
+    Steps("operators/encrypted-dns.md", "Authorize the replicas"),
     encrypted_dns,
     "torrens title set ns1.names.example --key registry.key --delete extra TXT",
-    Steps("member-names.md", "Hand over a title"),
-    Steps("member-names.md", "Revoke a member's certificate"),
-    lambda reader: reader.follow(Steps("proposals.md", "Apex records"), {"ns3": "ns9"}),
-    Steps("proposals.md", "Reserved names"),
-    Steps("proposals.md", "CRL URLs"),
+    Steps("operators/member-names.md", "Hand over a title"),
+    Steps("operators/member-names.md", "Revoke a member's certificate"),
+    lambda reader: reader.follow(Steps("operators/proposals.md", "Apex records"), {"ns3": "ns9"}),
+    Steps("operators/proposals.md", "Reserved names"),
+    Steps("operators/proposals.md", "CRL URLs"),
     # NS records stop following the member list if they omit a member.
     lambda reader: reader.cluster.pass_proposal("apex", "names.example", "@ NS ns0", "@ NS ns1", "@ NS ns9"),
-    Steps("member-names.md", "NS records and CRL URLs"),
-    Steps("member-names.md", "After a change"),
-    Steps("nsec3.md", "Switching a running zone"),
-    Steps("prefixes.md", "Switch a zone"),
-    Steps("prefixes.md", "Register a prefix"),
-    Steps("prefixes.md", "Delegate a prefix").without("--delete"),
-    Steps("prefixes.md", "Enable a range"),
+    Steps("operators/member-names.md", "NS records and CRL URLs"),
+    Steps("operators/member-names.md", "After a change"),
+    Steps("operators/nsec3.md", "Switching a running zone"),
+    Steps("owners/prefixes.md", "Switch a zone"),
+    Steps("owners/prefixes.md", "Register a prefix"),
+    Steps("owners/prefixes.md", "Delegate a prefix").without("--delete"),
+    Steps("owners/prefixes.md", "Enable a range"),
     add_root,
     "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj / -keyout tls.key -out tls.csr",
-    Steps("prefixes.md", "Certificates for addresses"),
-    Steps("ca-renewal.md", "Planned retirement"),
-    Steps("ca-renewal.md", "Compromised root"),
+    Steps("owners/prefixes.md", "Certificates for addresses"),
+    Steps("operators/ca-renewal.md", "Planned retirement"),
+    Steps("operators/ca-renewal.md", "Compromised root"),
     f"echo '{zone_file('other.example')}' > other.example.zone",
-    Steps("zones.md", "Add a zone"),
-    lambda reader: reader.follow(Steps("dnssec.md", "Change the algorithm"), {"names.example": "other.example"}),
-    Steps("zones.md", "Remove a zone"),
-    Steps("zone-policy.md", "Quotas"),
-    Steps("zone-policy.md", "Safeguards"),
-    Steps("zone-policy.md", "Changing a zone's policy"),
-    Steps("zone-policy.md", "Invitations"),
-    Steps("dnssec.md", "Key policy"),
-    lambda reader: reader.follow(Steps("dnssec.md", "Roll a key"), {"names.example": "2.0.192.in-addr.arpa"}),
+    Steps("operators/zones.md", "Add a zone"),
+    lambda reader: reader.follow(
+        Steps("operators/dnssec.md", "Change the algorithm"), {"names.example": "other.example"}
+    ),
+    Steps("operators/zones.md", "Remove a zone"),
+    Steps("operators/zone-policy.md", "Quotas"),
+    Steps("operators/zone-policy.md", "Safeguards"),
+    Steps("operators/zone-policy.md", "Changing a zone's policy"),
+    Steps("operators/zone-policy.md", "Invitations"),
+    Steps("operators/dnssec.md", "Key policy"),
+    lambda reader: reader.follow(Steps("operators/dnssec.md", "Roll a key"), {"names.example": "2.0.192.in-addr.arpa"}),
     emergency_rollover,
     foreign_key,
     "torrens key generate --out new-registry.key",
-    Steps("proposals.md", "Registry key"),
-    Steps("deployment.md", "Replace a link key"),
-    lambda reader: reader.follow(Steps("dnssec.md", "Zones without a parent"), {"names.example": IPV6}),
-    Steps("proposals.md", "Propose and approve").only("proposal new"),
-    Steps("ca-renewal.md", "Roll the issuer"),
-    Steps("ca-renewal.md", "Revoke an issuer"),
+    Steps("operators/proposals.md", "Registry key"),
+    Steps("operators/deployment.md", "Replace a link key"),
+    lambda reader: reader.follow(Steps("operators/dnssec.md", "Zones without a parent"), {"names.example": IPV6}),
+    Steps("operators/proposals.md", "Propose and approve").only("proposal new"),
+    Steps("operators/ca-renewal.md", "Roll the issuer"),
+    Steps("operators/ca-renewal.md", "Revoke an issuer"),
 ]
 
 

@@ -29,14 +29,16 @@ def await_no(reader: Reader, text: str) -> None:
 
 def first_use(reader: Reader) -> None:
     reader.run(f"cp cluster/ns0/trust/ca.pem .; echo {CLIENT.address} {ALICE} acme.{ALICE} >> hosts")
-    reader.follow(Steps("deployment.md", "4. Publish the trust anchors"), {FINGERPRINT: reader.cluster.fingerprint()})
+    reader.follow(
+        Steps("operators/deployment.md", "4. Publish the trust anchors"), {FINGERPRINT: reader.cluster.fingerprint()}
+    )
     await_no(reader, "Problem")
-    reader.follow(Steps("names.md", "Register a name"))
-    reader.follow(Steps("certificates.md", "Issue a certificate").only("--new-key"))
+    reader.follow(Steps("owners/names.md", "Register a name"))
+    reader.follow(Steps("owners/certificates.md", "Issue a certificate").only("--new-key"))
 
 
 def acme_account(reader: Reader) -> None:
-    steps = Steps("acme.md", "Authorize an account")
+    steps = Steps("owners/acme.md", "Authorize an account")
     values = {
         "certbot": "REQUESTS_CA_BUNDLE=ca.pem certbot -n --config-dir certbot --work-dir certbot --logs-dir certbot",
         "ca.names.example": reader.member.host,
@@ -49,11 +51,11 @@ def acme_account(reader: Reader) -> None:
 
 def remote_agent(reader: Reader) -> None:
     values = {"192.0.2.10": CLIENT.address, "/etc/torrens/acme-ca.pem": f"{reader.lab.directory}/ca.pem"}
-    reader.follow(Steps("agent.md", "Serve other hosts and users"), values)
+    reader.follow(Steps("owners/agent.md", "Serve other hosts and users"), values)
 
 
 def mutual_tls(reader: Reader) -> None:
-    steps, directory = Steps("certificates.md", "Mutual TLS"), reader.lab.directory
+    steps, directory = Steps("owners/certificates.md", "Mutual TLS"), reader.lab.directory
     section = (REPOSITORY / "docs" / steps.page).read_text().split(f"# {steps.heading}\n")[1]
     directives = re.findall(r"(?s)```nginx\n(.*?)```", section)[0]
     paths = "".join(f"{it}_temp_path nginx;" for it in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -71,7 +73,7 @@ def mutual_tls(reader: Reader) -> None:
 
 
 def public_cas(reader: Reader) -> None:
-    reader.follow(Steps("certificates.md", "Restrict public CAs"), {"alice.example": ALICE})
+    reader.follow(Steps("owners/certificates.md", "Restrict public CAs"), {"alice.example": ALICE})
     await_output(reader, f"dig @{reader.member.address} {ALICE} CAA", "accounturi=", "/acct/1234")
 
 
@@ -80,7 +82,7 @@ def cookie_secrets(reader: Reader) -> None:
     append = f"umask 077; openssl rand -hex 16 >> {file}"
     reader.run(f"{append}; sed -i '/^.dns.$/a cookie_secrets = \"{file}\"' {reader.member.directory}/replica.toml")
     reader.restart()
-    page = (REPOSITORY / "docs/configuration.md").read_text()
+    page = (REPOSITORY / "docs/reference/configuration.md").read_text()
     loaded, refused = re.findall(r"`([a-z ]+ DNS cookie secrets)`", page)
     for edit, message in ((append, loaded), (f"echo typo >> {file}", refused)):
         reader.run(edit)
@@ -89,7 +91,7 @@ def cookie_secrets(reader: Reader) -> None:
 
 
 def published_keys(reader: Reader) -> None:
-    section = partial(Steps, "relying.md")
+    section = partial(Steps, "relying/relying.md")
     reader.run("for key in id_ed25519 ssh_host_ed25519_key signer; do ssh-keygen -t ed25519 -N '' -f $key; done")
     reader.follow(section("Publish a key"))
     for arguments in ("signing signer.pub", "tls chain.pem"):
@@ -114,7 +116,7 @@ def published_keys(reader: Reader) -> None:
 
 
 def review(reader: Reader) -> None:
-    (command,) = Steps("proposals.md", "Propose and approve").only("proposal review").commands()
+    (command,) = Steps("operators/proposals.md", "Propose and approve").only("proposal review").commands()
     reader.member.run("proposal", "new", "apex", "names.example", "@ TXT reviewed")
     for member in reader.cluster.quorum()[1:]:
         environment = [f"{name}={value}" for name, value in reader.lab.environment.items()]
@@ -124,7 +126,7 @@ def review(reader: Reader) -> None:
 
 
 def remove_foreign_key(reader: Reader) -> None:
-    steps = Steps("dnssec.md", "Move a signed zone")
+    steps = Steps("operators/dnssec.md", "Move a signed zone")
     keys = [reader.run(f"dnssec-keygen -q {it} -L 5 -a ED25519 names.example").strip() for it in ("-f KSK", "")]
     reader.run("cat Knames.example.*.key > other.keys")
     reader.cluster.pass_proposal("key-policy", "names.example", "--propagation-delay", "2s", "--replay-window", "0")
@@ -147,15 +149,15 @@ def outside_root(reader: Reader) -> None:
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=Outside -days 3650 "
         "-addext keyUsage=critical,keyCertSign,cRLSign -keyout root.key -out root.pem"
     )
-    reader.follow(Steps("outside-root.md", "Install a chain"))
+    reader.follow(Steps("operators/outside-root.md", "Install a chain"))
     await_output(reader, "torrens status", "CN=Outside", "root 1 is the default")
-    reader.follow(Steps("outside-root.md", "Do without the cluster's root"))
+    reader.follow(Steps("operators/outside-root.md", "Do without the cluster's root"))
 
 
 def move_replica(reader: Reader) -> None:
     member, machine = reader.cluster.members[2], reader.lab.network.add_machine()
     values = {"192.0.2.7": machine.address, "new.example.org": machine.address}
-    reader.follow(Steps("deployment.md", "Move a replica"), values)
+    reader.follow(Steps("operators/deployment.md", "Move a replica"), values)
     file = member.directory / "replica.toml"
     file.write_text(file.read_text().replace(f"{member.address}:", f"{machine.address}:"))
     member.machine = machine
@@ -182,7 +184,7 @@ def admit(reader: Reader, proposal: Steps) -> Member:
 
 
 def membership(reader: Reader) -> None:
-    section, members = partial(Steps, "membership.md"), reader.cluster.members
+    section, members = partial(Steps, "operators/membership.md"), reader.cluster.members
     members.append(admit(reader, section("Add a member").only("add-member")))
     await_epoch(reader, 1, members[4].name)
     reader.follow(section("Change the failure structure"), {"n = 7": "n = 5"})

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-RUNBOOK = "runbook.md"
+RUNBOOK = "on-call/runbook.md"
 
 # Prose often only names a command, as in "with `torrens title set`". With an option or a placeholder it is one to run.
 _INLINE = re.compile(r"`((?:torrens|systemctl|journalctl) (?:[^`]* )?(?:-|[A-Z]{2})[^`]*)`")

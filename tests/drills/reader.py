@@ -58,7 +58,7 @@ class Reader:
             self.restart()
             return ""
         if line.startswith(SERVERS):
-            log = f"{command.page}-{command.line}"
+            log = f"{command.page.replace('/', '-')}-{command.line}"
             server = self.lab.spawn(log, "bash", "-c", f"exec {line}")
             printed = eventually(lambda: compare(self.lab.log(log)))
             stop(server)

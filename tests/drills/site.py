@@ -15,8 +15,8 @@ from drills.terminal import Output
 from lab.lab import Lab
 from lab.resolver import Resolver
 
-APPROVE = Steps("proposals.md", "Propose and approve").only("proposal approve")
-RECOVER = Steps("backup.md", "Recover a member")
+APPROVE = Steps("operators/proposals.md", "Propose and approve").only("proposal approve")
+RECOVER = Steps("operators/backup.md", "Recover a member")
 
 
 class Site:

@@ -14,14 +14,14 @@ from hosts.dialogue import Dialogue
 from lab.lab import Lab
 
 ZONE = "names.example"
-FOUND = Steps("deployment.md", "1. Invite the others").commands()[0].text
-JOIN = Steps("deployment.md", "2. Join").commands()[0].text
-JOIN_LATER = Steps("membership.md", "Add a member").only("network join").commands()[0].text
-PROPOSE, REVIEW = (it.text for it in Steps("proposals.md", "Propose and approve").commands()[:2])
-PROVE_SECRETS, PROVE_BACKUP, CHECK = (it.text for it in Steps("backup.md", "Check your secrets").commands())
-RECOVER = Steps("backup.md", "Recover a member").commands()[0].text
-RECOVER_HOST = Steps("backup.md", "Recover on a new host").commands()[0].text
-ERASE_SHARES = Steps("backup.md", "Backups and epochs").commands()[0].text
+FOUND = Steps("operators/deployment.md", "1. Invite the others").commands()[0].text
+JOIN = Steps("operators/deployment.md", "2. Join").commands()[0].text
+JOIN_LATER = Steps("operators/membership.md", "Add a member").only("network join").commands()[0].text
+PROPOSE, REVIEW = (it.text for it in Steps("operators/proposals.md", "Propose and approve").commands()[:2])
+PROVE_SECRETS, PROVE_BACKUP, CHECK = (it.text for it in Steps("operators/backup.md", "Check your secrets").commands())
+RECOVER = Steps("operators/backup.md", "Recover a member").commands()[0].text
+RECOVER_HOST = Steps("operators/backup.md", "Recover on a new host").commands()[0].text
+ERASE_SHARES = Steps("operators/backup.md", "Backups and epochs").commands()[0].text
 KEY_COPY = "/media/usb/keys"
 BACKUPS = "/mnt/backup/torrens"
 
@@ -189,8 +189,8 @@ class Scenario:
 
         results = {tuple(re.findall(r"(?m)^(?:.* IN DS |torrens trust add ).*", it.finish())) for it in dialogues}
         ((self.ds, self.trust),) = results
-        Steps("deployment.md", "1. Invite the others").assert_output(first.output())
-        Steps("deployment.md", "3. Confirm the plan").assert_output(first.output(), {})
+        Steps("operators/deployment.md", "1. Invite the others").assert_output(first.output())
+        Steps("operators/deployment.md", "3. Confirm the plan").assert_output(first.output(), {})
         for host in hosts:
             host.check_installation("/var/backups/torrens" if host is hosts[0] else BACKUPS)
             host.run(f"grep LOCKED /media/usb/root-share.key; grep LOCKED {KEY_COPY}/secrets.key")
@@ -293,7 +293,9 @@ class Scenario:
         for member in self.founders:
             member.await_output("ls /var/lib/torrens", "unerased-shares.json")
             dialogue = Dialogue(member, ERASE_SHARES)
-            Steps("backup.md", "Backups and epochs").assert_output(type_passphrase(dialogue, prompts=1).finish())
+            Steps("operators/backup.md", "Backups and epochs").assert_output(
+                type_passphrase(dialogue, prompts=1).finish()
+            )
             member.run("cmp /etc/torrens/secrets.key /run/credentials/torrens-replica.service/secrets.key")
             member.await_output(f"curl -s http://{member.address}:5304/readyz", "ok\n")
         host.await_checks()
@@ -311,7 +313,7 @@ class Scenario:
         dialogue.answer("Public IP address", host.address)
         dialogue.answer("[y/N] ", "y")
         contains(dialogue.finish(), "Procedure: restore", f"automatic backups in {BACKUPS}")
-        Steps("backup.md", "Recover on a new host").assert_output(
+        Steps("operators/backup.md", "Recover on a new host").assert_output(
             dialogue.output(), {"192.0.2.7": host.address, "3": "…"}
         )
         self.complete_move(host, dialogue.output())

@@ -25,8 +25,18 @@ enum Context {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let files = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap().map(|entry| entry.unwrap().path());
-    files.filter(|path| path.extension().is_some_and(|it| it == "md")).chain(["README.md".into()]).collect()
+    let mut pages = vec![PathBuf::from("README.md")];
+    let mut folders = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/docs"))];
+    while let Some(folder) = folders.pop() {
+        for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            if path.is_dir() {
+                folders.push(path);
+            } else if path.extension().is_some_and(|it| it == "md") {
+                pages.push(path);
+            }
+        }
+    }
+    pages
 }
 
 /// The argument lists of all `torrens` invocations in a shell line, with placeholders filled in.

@@ -1,4 +1,4 @@
-//! Runs `docs/migration.md` on a generated registry, changing only the ports.
+//! Runs `docs/operators/migration.md` on a generated registry, changing only the ports.
 
 mod registry;
 
@@ -57,7 +57,8 @@ fn a_registry_of_2850_titles_is_migrated() {
 }
 
 fn migrate(is_included: fn(usize) -> bool) {
-    let (folder, ports, page) = (tempfile::tempdir().unwrap(), Ports::take(), Page::read("docs/migration.md"));
+    let (folder, ports, page) =
+        (tempfile::tempdir().unwrap(), Ports::take(), Page::read("docs/operators/migration.md"));
     let mut terminal = Terminal { folder: folder.path(), preamble: String::new() };
     let [log, out] = ["log", "out"].map(|name| folder.path().join(name));
     terminal.run("torrens key generate --out alice.key").ok();

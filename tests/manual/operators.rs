@@ -204,7 +204,7 @@ impl Network {
 
 /// Founds a cluster with a plan file, as every release can, from `operator new` to a client that trusts the running cluster.
 fn deploy(network: &mut Network, edit_plan: impl Fn(String) -> String) {
-    let (deployment, older) = (guide("deployment"), guide("older-releases"));
+    let (deployment, older) = (guide("operators/deployment"), guide("older-releases"));
     let guide = older.section("Found with a plan file");
     let can_lock = network.run(0, "torrens operator new --help").ok().contains("--lock");
     // There is no terminal to type the passphrase at, and earlier releases lack these options.
@@ -264,7 +264,7 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     let changed = network.run(CLIENT, &policy.command("torrens network change")).ok();
     policy.assert_output("torrens network change", &changed);
     fs::copy(network.file(0, "plan.registry.key"), network.file(CLIENT, "plan.registry.key")).unwrap();
-    network.run(CLIENT, &guide("zone-policy").command("torrens registry invite")).ok();
+    network.run(CLIENT, &guide("operators/zone-policy").command("torrens registry invite")).ok();
     let codes = fs::read_to_string(network.file(CLIENT, "codes")).unwrap();
     let code = codes.split_whitespace().find(|word| word.starts_with("torrens-invitation:")).unwrap();
 
@@ -283,7 +283,7 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     network.follow(0, &commands("Enable the listeners"));
 
     // The restored replica must still find its certificate, and so must the renewal unit.
-    let backup = guide("backup");
+    let backup = guide("operators/backup");
     // The default paths are outside the host's folder. `tests/hosts` covers them.
     let (make, dir) = (backup.section("Make a backup"), " --dir /var/lib/torrens");
     network.follow(0, &[make.command("torrens backup --out") + dir, make.command("torrens backup --verify")]);
@@ -299,7 +299,7 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     let recovered = network.run(1, &format!("{recover}{dir} --keys /etc/torrens --yes --json")).ok();
     assert!(recovered.contains("\"lost-disk\""), "{recovered}");
     network.systemctl(1, &["start", "torrens-replica"]);
-    network.follow(1, &guide("successor").section("Start from zone files").commands());
+    network.follow(1, &guide("on-call/successor").section("Start from zone files").commands());
     let exported = fs::read_to_string(network.file(1, "zones/names.example.zone")).unwrap();
     assert!(exported.contains("dns0.names.example"), "{exported}");
 }

@@ -25,7 +25,7 @@ impl Reader {
         reader.run(
             "for k in bob carol recovery; do torrens key generate --out $k.key; torrens key show $k.key > $k.pub; done",
         );
-        reader.follow("names", &["Register a name"]);
+        reader.follow("owners/names", &["Register a name"]);
         reader
     }
 
@@ -102,36 +102,36 @@ fn the_owners_guides_work_as_written() {
 
 fn names(reader: &Reader) {
     reader.run("echo terms > contract.pdf");
-    reader.follow("names", &["List your names", "Edit records", "Undo a change", "Keep records in a file"]);
+    reader.follow("owners/names", &["List your names", "Edit records", "Undo a change", "Keep records in a file"]);
     let records = reader.records();
     assert!(["v=spf1", "192.0.2.7", "CNAME", "192.0.2.25"].iter().all(|it| records.contains(it)), "{records}");
     assert_eq!(records.lines().count(), 4, "{records}");
-    reader.follow("names", &["Prove ownership", "Renewal and expiry", "Transfer or release a name"]);
+    reader.follow("owners/names", &["Prove ownership", "Renewal and expiry", "Transfer or release a name"]);
     assert!(reader.is_listed_for("bob.key") && !reader.is_listed_for("alice.key"));
 }
 
 fn theft(reader: &Reader) {
-    reader.follow("protection", &["Lock and recovery keys", "Delegated keys", "Watch your names"]);
+    reader.follow("owners/protection", &["Lock and recovery keys", "Delegated keys", "Watch your names"]);
     reader.run("torrens title rekey alice.names.example --key recovery.key --new-key carol.key");
-    let watch = section("protection", "Watch your names").command("torrens title watch");
+    let watch = section("owners/protection", "Watch your names").command("torrens title watch");
     assert_eq!(Run::of(&mut reader.shell(&watch)).code, 1);
     reader.run("grep pending-recovery events.jsonl");
-    reader.follow("protection", &["Cancel a request", "Watch your names"]);
+    reader.follow("owners/protection", &["Cancel a request", "Watch your names"]);
 
-    reader.follow("names", &["Edit records"]);
+    reader.follow("owners/names", &["Edit records"]);
     let records = reader.records();
     reader.run("torrens title set alice.names.example --key alice.key --state thief '@ A 192.0.2.66' 'x TXT y'");
     // `titles::keys::theft` runs the procedure for a stolen key.
-    reader.follow("protection", &["If a key is lost or stolen"]);
+    reader.follow("owners/protection", &["If a key is lost or stolen"]);
     reader.run("torrens title undo alice.names.example --key new.key --force");
     assert_eq!(reader.records(), records);
     assert!(reader.is_listed_for("new.key") && !reader.is_listed_for("alice.key"));
 }
 
 fn several_owners(reader: &Reader) {
-    reader.follow("protection", &["Several owners", "Sign on separate machines"]);
+    reader.follow("owners/protection", &["Several owners", "Sign on separate machines"]);
     assert!(reader.records().contains("192.0.2.8"));
-    reader.follow("protection", &["Void a draft", "Replace one owner"]);
+    reader.follow("owners/protection", &["Void a draft", "Replace one owner"]);
     assert_eq!(
         ["alice", "bob", "carol", "new"].map(|it| reader.is_listed_for(&format!("{it}.key"))),
         [true, true, false, true]
@@ -139,29 +139,29 @@ fn several_owners(reader: &Reader) {
 }
 
 fn certificates(reader: &Reader) {
-    reader.follow("protection", &["Names with one key"]);
+    reader.follow("owners/protection", &["Names with one key"]);
     assert!(reader.is_listed_for("next.key"));
     reader.run("openssl req -new -newkey rsa:2048 -nodes -subj / -keyout printer.key -out printer.csr");
-    reader.follow("certificates", &["Issue a certificate"]);
+    reader.follow("owners/certificates", &["Issue a certificate"]);
     let files = || ["tls.key", "chain.pem"].map(|file| reader.run(&format!("sha256sum {file}")));
     let first = files();
-    reader.follow("certificates", &["Renew a certificate"]);
+    reader.follow("owners/certificates", &["Renew a certificate"]);
     assert_eq!(files(), first);
-    reader.follow("certificates", &["Revoke a certificate", "Renew a certificate"]);
+    reader.follow("owners/certificates", &["Revoke a certificate", "Renew a certificate"]);
     assert!(files().iter().all(|digest| !first.contains(digest)));
 }
 
 fn agent(reader: &Reader) {
     for (heading, client) in [("Start the agent", "default"), ("Confine an ACME client", "web")] {
-        let (_agent, directory) = reader.start_agent(&section("agent", heading).command("torrens agent"));
+        let (_agent, directory) = reader.start_agent(&section("owners/agent", heading).command("torrens agent"));
         reader.run(&format!("cd {directory}; ls tsig.key acme/ca.pem acme/clients/{client}/eab.json"));
     }
-    let guide = section("agent", "Choose its key");
+    let guide = section("owners/agent", "Choose its key");
     let [generate, delegate, start, retire]: [String; 4] = guide.commands().try_into().unwrap();
     reader.run(&generate);
     guide.assert_output("torrens title protect", &reader.run(&delegate));
     let (_agent, directory) = reader.start_agent(&start);
-    let order = section("acme", "lego").commands().pop().unwrap();
+    let order = section("owners/acme", "lego").commands().pop().unwrap();
     reader.run(&order.replace("CLIENT", &format!("{directory}/acme/clients/default")));
     assert!(reader.records().contains("_validation-persist"));
     reader.run(&retire.replace("AGENT", &directory));

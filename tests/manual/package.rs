@@ -71,6 +71,10 @@ fn the_package_installs_the_command_manual_completions_units_and_directories() {
         ("/usr/share/doc/torrens/copyright", "-rw-r--r--"),
         ("/usr/share/doc/torrens/README.md", "-rw-r--r--"),
         ("/usr/share/doc/torrens/CHANGELOG.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/docs/operators/deployment.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/docs/on-call/runbook.md", "-rw-r--r--"),
+        ("/usr/share/doc/torrens/docs/images/parties.svg", "-rw-r--r--"),
+        // Released units and alert rules name these paths.
         ("/usr/share/doc/torrens/docs/deployment.md", "-rw-r--r--"),
         ("/usr/share/doc/torrens/docs/runbook.md", "-rw-r--r--"),
         ("/usr/share/doc/torrens/config/policy.toml", "-rw-r--r--"),

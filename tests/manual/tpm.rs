@@ -1,4 +1,5 @@
-//! docs/tpm.md, with the real `systemd-creds` and a software TPM. [`Host::restart`] stands in for the service manager.
+//! docs/operators/tpm.md, with the real `systemd-creds` and a software TPM. [`Host::restart`] stands in for the
+//! service manager.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -125,10 +126,10 @@ fn sealed_keys_survive_a_refresh_and_the_loss_of_the_tpm() {
     let mut host = Host { bed: &bed, tpm: Tpm::start(), replica: None };
     host.run("mkdir -p /etc/torrens /media/usb && mv /var/lib/torrens/secrets.key /etc/torrens/").ok();
     let unencrypted = fs::File::open(bed.path("etc/torrens/secrets.key")).unwrap();
-    host.follow("docs/tpm.md", "Seal the keys");
+    host.follow("docs/operators/tpm.md", "Seal the keys");
     assert!(host.is_locked());
     assert!(std::io::read_to_string(unencrypted).unwrap().bytes().all(|byte| byte == 0));
-    let generate = Page::read("docs/tpm.md").commands().remove(0);
+    let generate = Page::read("docs/operators/tpm.md").commands().remove(0);
     assert_ne!(host.run(&generate).code, 0, "repeating the first step must not replace the recovery passphrase");
     let approve = Page::read("docs/older-releases.md")
         .section("Activate a version with files")
@@ -139,14 +140,14 @@ fn sealed_keys_survive_a_refresh_and_the_loss_of_the_tpm() {
     eventually("superseded shares", || {
         fs::metadata(bed.path("replica-3/unerased-shares.json")).map_err(|_| bed.text("sealed.log"))
     });
-    host.follow("docs/backup.md", "Backups and epochs");
+    host.follow("docs/operators/backup.md", "Backups and epochs");
     assert!(host.is_locked());
     host.run("torrens backup --dir /var/lib/torrens --into backups").ok();
 
     host.tpm = Tpm::start();
     host.run(&approve).wrong("cannot unseal");
     host.run(&format!("{approve} --passphrase-file /media/usb/recovery-passphrase")).ok();
-    host.follow("docs/tpm.md", "Recover from a TPM failure");
+    host.follow("docs/operators/tpm.md", "Recover from a TPM failure");
     host.run("torrens operator rejoin --dir /var/lib/torrens --keys /etc/torrens").ok();
 
     let has_warned = || bed.text("sealed.log").contains("secrets.key is not encrypted");
@@ -157,6 +158,6 @@ fn sealed_keys_survive_a_refresh_and_the_loss_of_the_tpm() {
     host.run("torrens operator lock --dir /etc/torrens").ok();
 
     host.tpm = Tpm::start();
-    host.follow("docs/tpm.md", "Run without the TPM");
+    host.follow("docs/operators/tpm.md", "Run without the TPM");
     assert!(SecretBundle::read(&bed.path("etc/torrens/secrets.key")).unwrap().head_share.is_empty());
 }

@@ -1,4 +1,4 @@
-"""A minimal Torrens client that follows docs/api.md and shares no code with the Rust client.
+"""A minimal Torrens client that follows docs/reference/api.md and shares no code with the Rust client.
 
 It authenticates each replica by HTTPS. It queries them one at a time, and does not follow changes of members or roots.
 """

@@ -99,7 +99,7 @@ def write_limits(page: Page) -> None:
 
 def write_errors(page: Page) -> None:
     explained = [row["Code"] for row in page.rows("Code") if row["Meaning"]]
-    require_entries("errors.md", explained, sources.error_codes() | sources.exit_codes())
+    require_entries("reference/errors.md", explained, sources.error_codes() | sources.exit_codes())
     # A code that a mapping does not name keeps its cell.
     mappings = {"Status": sources.http_statuses(), "ACME type": sources.acme_types(), "RCODE": sources.rcodes()}
     for column, mapping in mappings.items():
@@ -123,19 +123,24 @@ def write_metrics(page: Page) -> None:
         # The page may add links and code spans to the help text.
         if plain(row["Meaning"]) != metric.help:
             row["Meaning"] = metric.help
-    require_entries("metrics.md", [row["Limit"] for row in page.rows("Counted when")], sources.limit_labels())
+    require_entries("reference/metrics.md", [row["Limit"] for row in page.rows("Counted when")], sources.limit_labels())
+
+
+def from_runbook(text: str) -> str:
+    """Adapts the links of a runbook passage to a page in another folder."""
+    return re.sub(r"\]\((?!\.\./|\w+:)", "](../on-call/", text.replace("](#", "](runbook.md#"))
 
 
 def write_alerts(page: Page, runbook: str) -> None:
     """An alert's condition is the first sentence of its symptom in the runbook."""
     conditions = dict(re.findall(r"(?s)## (Torrens\w+)\s+\*\*Symptom\.\*\*\s(.*?\.)\s", runbook))
     alerts = sources.alerts()
-    require_entries("runbook.md", conditions, alerts)
+    require_entries("on-call/runbook.md", conditions, alerts)
     [table] = page.tables("Alert")
     table.rows = [
         {
-            "Alert": f"[{name}](runbook.md#{name.lower()})",
-            "Condition": " ".join(conditions[name].split()).replace("](#", "](runbook.md#"),
+            "Alert": f"[{name}](../on-call/runbook.md#{name.lower()})",
+            "Condition": from_runbook(" ".join(conditions[name].split())),
             "For": alert.duration,
             "Severity": alert.severity,
         }
@@ -144,7 +149,8 @@ def write_alerts(page: Page, runbook: str) -> None:
 
 
 def read_manual() -> dict[str, str]:
-    return {path.name: sources.read(path) for path in sorted(ROOT.glob("docs/*.md"))}
+    docs = ROOT / "docs"
+    return {str(path.relative_to(docs)): sources.read(path) for path in sorted(docs.rglob("*.md"))}
 
 
 def updates(manual: Mapping[str, str]) -> dict[str, str]:
@@ -152,9 +158,9 @@ def updates(manual: Mapping[str, str]) -> dict[str, str]:
     pages = {name: Page(text) for name, text in manual.items()}
     for page in pages.values():
         write_limits(page)
-    write_errors(pages["errors.md"])
-    write_metrics(pages["metrics.md"])
-    write_alerts(pages["metrics.md"], manual["runbook.md"])
+    write_errors(pages["reference/errors.md"])
+    write_metrics(pages["reference/metrics.md"])
+    write_alerts(pages["reference/metrics.md"], manual["on-call/runbook.md"])
     return {name: str(page) for name, page in pages.items() if str(page) != manual[name]}
 
 

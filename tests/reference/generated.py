@@ -27,13 +27,16 @@ class Generator(unittest.TestCase):
 
     def test_generated_cells_are_restored(self) -> None:
         for page, pattern, replacement in (
-            *((it, r"\| [\d,]+(?=[ \w]+\| `[A-Z])", "| 0") for it in ("limits.md", "architecture.md", "engine.md")),
-            ("limits.md", r"1,232 bytes", "MiB"),
-            ("errors.md", r"\| (\d{3}|[A-Z]{7,}|rateLimited|badCSR[ ,\w]*) \|", "| |"),
-            ("metrics.md", r"\| (gauge|counter|histogram) \|[^|]*", "| summary | `old` "),
-            ("metrics.md", r"Commits executed", "Height"),
-            ("metrics.md", r"\| `torrens_zone_transfers`.*\n", "| `torrens_removed` | gauge | | Removed |\n"),
-            ("metrics.md", r"\| \[Torrens.*\n", ""),
+            *(
+                (it, r"\| [\d,]+(?=[ \w]+\| `[A-Z])", "| 0")
+                for it in ("reference/limits.md", "developers/architecture.md", "developers/engine.md")
+            ),
+            ("reference/limits.md", r"1,232 bytes", "MiB"),
+            ("reference/errors.md", r"\| (\d{3}|[A-Z]{7,}|rateLimited|badCSR[ ,\w]*) \|", "| |"),
+            ("reference/metrics.md", r"\| (gauge|counter|histogram) \|[^|]*", "| summary | `old` "),
+            ("reference/metrics.md", r"Commits executed", "Height"),
+            ("reference/metrics.md", r"\| `torrens_zone_transfers`.*\n", "| `torrens_removed` | gauge | | Removed |\n"),
+            ("reference/metrics.md", r"\| \[Torrens.*\n", ""),
         ):
             with self.subTest(page=page, pattern=pattern):
                 restored = updates(self.edited(page, pattern, replacement))[page]
@@ -41,13 +44,13 @@ class Generator(unittest.TestCase):
 
     def test_required_edits_are_named(self) -> None:
         for page, pattern, replacement, message in (
-            ("limits.md", "`MAX_TTL`", "`OLD`", "OLD has 0 values"),
-            ("limits.md", "KiB", "kB", "unit 'kB'"),
-            ("errors.md", "`busy`", "`old`", "explain busy, remove old"),
-            ("errors.md", r"\| 8 \|.*", "| 8 | |", "explain 8"),
-            ("errors.md", "`busy`", "`busy` |", "expected 3 cells"),
-            ("metrics.md", "`log_rate`", "`old`", "explain log_rate, remove old"),
-            ("runbook.md", "## TorrensHalted", "## TorrensOld", "explain TorrensHalted, remove TorrensOld"),
+            ("reference/limits.md", "`MAX_TTL`", "`OLD`", "OLD has 0 values"),
+            ("reference/limits.md", "KiB", "kB", "unit 'kB'"),
+            ("reference/errors.md", "`busy`", "`old`", "explain busy, remove old"),
+            ("reference/errors.md", r"\| 8 \|.*", "| 8 | |", "explain 8"),
+            ("reference/errors.md", "`busy`", "`busy` |", "expected 3 cells"),
+            ("reference/metrics.md", "`log_rate`", "`old`", "explain log_rate, remove old"),
+            ("on-call/runbook.md", "## TorrensHalted", "## TorrensOld", "explain TorrensHalted, remove TorrensOld"),
         ):
             with self.subTest(message), self.assertRaisesRegex(SourceError, message):
                 updates(self.edited(page, pattern, replacement))

@@ -47,11 +47,11 @@ class Api(unittest.TestCase):
 
     def test_action_tags(self):
         variants = re.findall(r"^    (\w+)", enum_body("Action", "src/registry/rules/directory"), re.M)
-        rows = re.findall(r"^\| (\d+) \| `(\w+)`", read("docs/api.md"), re.M)
+        rows = re.findall(r"^\| (\d+) \| `(\w+)`", read("docs/reference/api.md"), re.M)
         self.assertEqual([(int(tag), action) for tag, action in rows], list(enumerate(variants)))
 
     def test_vectors(self):
-        listed = re.findall(r"^([\w-]+):\n((?:  [0-9a-f]+\n)+)", read("docs/api.md"), re.M)
+        listed = re.findall(r"^([\w-]+):\n((?:  [0-9a-f]+\n)+)", read("docs/reference/api.md"), re.M)
         listed = {label: bytes.fromhex(digits) for label, digits in listed}
         self.assertEqual(listed, vectors())
         for label in ("register", "register-digest", "set"):
@@ -59,7 +59,7 @@ class Api(unittest.TestCase):
 
 
 class Configuration(unittest.TestCase):
-    PAGE = read("docs/configuration.md")
+    PAGE = read("docs/reference/configuration.md")
 
     def documented(self, heading):
         """The first two columns of the key tables under a heading, including its subsections."""
@@ -128,6 +128,14 @@ def anchors(page):
     return {f"{slug}-{repeat}" if repeat else slug for slug in slugs for repeat in range(slugs.count(slug))}
 
 
+# The pages that the messages, units, alert rules, sample files and OpenAPI documents of releases up to 680fe25b name.
+RELEASED_LINKS = """
+    agent.md api.md backup.md ca-renewal.md configuration.md deployment.md encrypted-dns.md errors.md membership.md
+    names.md older-releases.md outside-root.md protection.md proxies.md relying.md#what-validation-covers runbook.md
+    successor.md tpm.md upgrades.md#erase-the-founding-secrets
+""".split()
+
+
 class Links(unittest.TestCase):
     def test_relative_links(self):
         link = r"(?:\]\(|^\[[^\]]+\]: +)(?!\w+:)([^)\s]+)"
@@ -143,12 +151,37 @@ class Links(unittest.TestCase):
             self.fail("broken links:\n" + "\n".join(broken))
 
     def test_index_lists_every_page(self):
-        listed = set(re.findall(r"^\| \[[^\]]+\]\(([\w-]+\.md)\)", read("docs/README.md"), re.M))
-        self.assertEqual(listed, {page.name for page in (ROOT / "docs").glob("*.md")} - {"README.md"})
+        listed = set(re.findall(r"^\| \[[^\]]+\]\(([\w/-]+\.md)\)", read("docs/README.md"), re.M))
+        present = {str(page.relative_to(ROOT / "docs")) for page in (ROOT / "docs").rglob("*.md")}
+        self.assertEqual(listed, present - {"README.md"} - self.forwarding_pages())
+
+    def forwarding_pages(self) -> set[str]:
+        return {page.name for page in (ROOT / "docs").glob("*.md") if read(page).startswith("This page has moved to [")}
+
+    def test_released_links(self) -> None:
+        """Each link still leads to its page, and no other forwarding page exists."""
+        for link in RELEASED_LINKS:
+            with self.subTest(link):
+                page, _, anchor = link.partition("#")
+                self.assertTrue((ROOT / "docs" / page).is_file())
+                self.assertTrue(not anchor or anchor in anchors(f"docs/{page}"))
+        self.assertLessEqual(self.forwarding_pages(), {link.partition("#")[0] for link in RELEASED_LINKS})
+
+    def test_links_in_code_and_units(self) -> None:
+        files = [it for name in ("deploy", "config") for it in (ROOT / name).rglob("*") if it.is_file()]
+        text = "\n".join([source("src"), read("docs/openapi.json"), *map(read, files)])
+        links = set(re.findall(r"\bdocs/([\w/-]+\.md)(?:#([\w-]+))?", text))
+        self.assertTrue(links)
+        # A page of another project.
+        for page, anchor in sorted(links - {("mahi-mahi.md", "")}):
+            with self.subTest(page):
+                self.assertTrue((ROOT / "docs" / page).is_file())
+                self.assertNotIn(page, self.forwarding_pages())
+                self.assertTrue(not anchor or anchor in anchors(f"docs/{page}"))
 
 
 class Cryptography(unittest.TestCase):
-    PAGE = "docs/cryptography.md"
+    PAGE = "docs/auditors/cryptography.md"
     DOMAIN = re.compile(r'"(torrens (?:v\d+ [^"]+|\w+ memory)|[\w-]+_XMD:[\w-]+)"')
     # Directories, or modules with their submodules.
     MODULES = (

@@ -49,13 +49,13 @@ class Wording(unittest.TestCase):
     def test_quoted_output_occurs_in_the_source(self) -> None:
         # Removes comments, and joins continued string literals.
         code = re.sub(r"(?m)^ *//.*|\\\n\s*", "", source("src"))
-        for page in [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]:
-            with self.subTest(page.name):
+        for page in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]:
+            with self.subTest(str(page.relative_to(ROOT))):
                 self.assertEqual(unknown_phrases(read(page), code), [], "write `…` for words that vary")
 
     def test_the_engine_example_shows_its_own_messages(self) -> None:
         """The doctest runs the example and asserts the total, but cannot read its output."""
-        section = read("docs/engine.md").split("## Write and run the service\n")[1]
+        section = read("docs/developers/engine.md").split("## Write and run the service\n")[1]
         code, shown = re.findall(r"(?s)```\w+\n(.*?)```", section)[:2]
         (total,) = re.findall(r"assert_eq!\(number.*, (\d+)\);", code)
         messages = [it.format(total) for it in re.findall(r'println!\("(.*?)"', code)]

@@ -112,7 +112,7 @@ class Vectors(Case):
 
     def test_the_specification_has_their_intermediate_values(self) -> None:
         listed = re.findall(
-            r"(?m)^([\w-]+):\n((?:  [0-9a-f]+\n)+)", (VECTORS / "../../../docs/receipts.md").read_text()
+            r"(?m)^([\w-]+):\n((?:  [0-9a-f]+\n)+)", (VECTORS / "../../../docs/reference/receipts.md").read_text()
         )
         self.assertEqual({label: bytes.fromhex(digits) for label, digits in listed}, intermediate_values())
 

@@ -1,4 +1,4 @@
-"""Verifies a deed, or the published keys for a signed pin, as docs/owner-signatures.md specifies.
+"""Verifies a deed, or the published keys for a signed pin, as docs/reference/owner-signatures.md specifies.
 
 Usage: verify_owner_signatures.py CLUSTER_FILE deed DEED_FILE [THRESHOLD ed25519:KEY...]
        verify_owner_signatures.py CLUSTER_FILE keys PIN RECEIPT_FILE ENDORSEMENTS_FILE

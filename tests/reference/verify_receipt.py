@@ -1,4 +1,4 @@
-"""Verifies a receipt for a title and its records, as docs/receipts.md specifies.
+"""Verifies a receipt for a title and its records, as docs/reference/receipts.md specifies.
 
 Usage: verify_receipt.py CLUSTER_FILE RECEIPT_FILE
 """

@@ -248,7 +248,7 @@ fn a_sale_is_verified_as_the_manual_says() {
         )
     };
     let follow = |bed: &Testbed, section: &str| {
-        let page = Page::read("docs/deeds.md").section(section);
+        let page = Page::read("docs/owners/deeds.md").section(section);
         page.commands()
             .iter()
             .for_each(|it| page.assert_output(it, &bed.run(it.strip_prefix("torrens ").unwrap()).ok()));

@@ -64,7 +64,7 @@ pub fn report(deed: &Deed, clusters: &[Digest], from: Option<Quorum>) -> (Report
             "not-shown",
             &format!(
                 "no unbroken chain of signatures leads from {from} to the current owners of {name} This does not prove a \
-             forgery: see docs/deeds.md#if-no-chain-is-found"
+             forgery: see docs/owners/deeds.md#if-no-chain-is-found"
             ),
         ),
         (Some(from), true) => Report::accepted(

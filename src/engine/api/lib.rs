@@ -2,7 +2,8 @@
 //!
 //! Implement [`Service`], and the engine runs it on `n ≥ 3f + 1` replicas, of which any `f` may be Byzantine. It supplies
 //! asynchronous consensus, storage, state sync, sealed requests, receipts, threshold keys and membership changes. The Torrens
-//! registry runs on the same code. `docs/engine.md` is the manual, and `cargo run --example mint` is a complete service.
+//! registry runs on the same code. `docs/developers/engine.md` is the manual, and `cargo run --example mint` is a
+//! complete service.
 //!
 //! ```
 //! use torrens_engine::{Context, Refusal, Sandbox, Service, View};
@@ -109,5 +110,5 @@ pub mod membership {
 
 /// Compiles and runs the code of the manual page.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/engine.md")]
+#[doc = include_str!("../../../docs/developers/engine.md")]
 struct Manual;

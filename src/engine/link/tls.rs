@@ -247,7 +247,7 @@ pub fn server_name() -> ServerName<'static> {
 
 /// Unstable: the cryptography of every TLS connection.
 #[doc(hidden)]
-#[expect(deprecated, reason = "it lacks post-quantum key exchange, a limit that docs/threat-model.md states")]
+#[expect(deprecated, reason = "it lacks post-quantum key exchange, a limit that docs/auditors/threat-model.md states")]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

@@ -1,7 +1,7 @@
 //! Blind signing tasks as replicated state. Every member includes its share of each open task in its next block, as a
 //! [`BlindVote`].
 //!
-//! Specification: `docs/cryptography.md#blind-signatures`.
+//! Specification: `docs/auditors/cryptography.md#blind-signatures`.
 
 mod signer;
 #[cfg(test)]

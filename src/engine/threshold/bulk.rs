@@ -2,7 +2,8 @@
 //!
 //! For large numbers of messages, scheduling and storing a task for each costs more than the signatures. A *bulk* is
 //! one task with many messages ([`torrens_core::crypto::frost::bulk`]). The coin draws a kernel for it as for any task,
-//! and each signer uses one commitment per message. The nonce rules (`docs/cryptography.md#frost-nonces`) apply unchanged.
+//! and each signer uses one commitment per message. The nonce rules (`docs/auditors/cryptography.md#frost-nonces`)
+//! apply unchanged.
 //!
 //! Differences from other tasks:
 //!

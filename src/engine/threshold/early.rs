@@ -3,7 +3,7 @@
 //! This is safe only if an attempt has exactly one signature. Shares that were received but not ordered are local, and
 //! must affect no replicated state.
 //!
-//! Specification: `docs/cryptography.md#speculative-signatures`.
+//! Specification: `docs/auditors/cryptography.md#speculative-signatures`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

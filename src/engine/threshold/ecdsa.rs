@@ -3,7 +3,7 @@
 //!
 //! A [`Participant`] must never be used with an earlier state than it has seen.
 //!
-//! Specification: `docs/cryptography.md#ecdsa-through-the-log`.
+//! Specification: `docs/auditors/cryptography.md#ecdsa-through-the-log`.
 
 mod active;
 mod arrivals;

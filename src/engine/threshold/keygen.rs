@@ -2,7 +2,7 @@
 //!
 //! All messages are statements ([`KeyGeneration`]). The same steps reshare the keys when the epoch changes.
 //!
-//! Specification: `docs/cryptography.md#key-generation`.
+//! Specification: `docs/auditors/cryptography.md#key-generation`.
 
 mod handover;
 mod key;

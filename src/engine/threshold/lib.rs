@@ -17,7 +17,7 @@
 //! The scheduler assigns FROST and RSA tasks to signers. Tasks for P-256 keys ([`ecdsa`]) and blind signatures
 //! ([`blind`]) have their own protocols.
 //!
-//! Specification: `docs/cryptography.md#frost-scheduling`.
+//! Specification: `docs/auditors/cryptography.md#frost-scheduling`.
 
 mod aborts;
 pub mod assign;

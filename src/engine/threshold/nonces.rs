@@ -1,6 +1,6 @@
 //! Pools of FROST nonce commitments, one per replica. Ordered batches fill a pool, and attempts consume it in order.
 //!
-//! Specification: `docs/cryptography.md#frost-nonces`.
+//! Specification: `docs/auditors/cryptography.md#frost-nonces`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -3,7 +3,7 @@
 //! Every share of a task from [`Scheduler::open`] has a proof. With [`Scheduler::open_unproven`], those of the first
 //! attempt have none.
 //!
-//! Specification: `docs/cryptography.md#rsa-shares-without-proofs`.
+//! Specification: `docs/auditors/cryptography.md#rsa-shares-without-proofs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

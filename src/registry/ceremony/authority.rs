@@ -1,6 +1,6 @@
 //! The keys of an RSA CA, which one member deals and all verify.
 //!
-//! Specification: `docs/cryptography.md#rsa-dealer`.
+//! Specification: `docs/auditors/cryptography.md#rsa-dealer`.
 
 use rand_core::CryptoRngCore;
 use serde::{Deserialize, Serialize};

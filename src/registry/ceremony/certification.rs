@@ -3,7 +3,7 @@
 //! The caller must store each round's transcript before it replies, because a session's seed must serve one transcript
 //! only.
 //!
-//! Specification: `docs/cryptography.md#founding-ceremony`.
+//! Specification: `docs/auditors/cryptography.md#founding-ceremony`.
 
 use std::collections::BTreeMap;
 

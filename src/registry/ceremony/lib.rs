@@ -3,7 +3,7 @@
 //! Each member publishes a [`Card`] with its public keys. The cards, zones and failure structure form a [`Plan`]. All
 //! members run that plan, and each obtains the same [`Genesis`] and its own shares.
 //!
-//! Specification: `docs/cryptography.md#founding-ceremony`.
+//! Specification: `docs/auditors/cryptography.md#founding-ceremony`.
 
 #[doc(hidden)]
 pub mod addresses;

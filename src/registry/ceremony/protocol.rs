@@ -1,6 +1,6 @@
 //! One member's state machine for the ceremony: messages in, effects out.
 //!
-//! Specification: `docs/cryptography.md#founding-ceremony`.
+//! Specification: `docs/auditors/cryptography.md#founding-ceremony`.
 
 use std::collections::BTreeMap;
 use std::fmt;

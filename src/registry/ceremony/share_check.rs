@@ -1,6 +1,6 @@
 //! Checks that the dealt RSA shares of the CA keys can sign.
 //!
-//! Specification: `docs/cryptography.md#rsa-dealer`.
+//! Specification: `docs/auditors/cryptography.md#rsa-dealer`.
 
 use std::collections::BTreeMap;
 

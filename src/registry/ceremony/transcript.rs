@@ -1,6 +1,6 @@
 //! The messages of the signing rounds ([`super::certification`]), and the check that all members receive the same ones.
 //!
-//! Specification: `docs/cryptography.md#founding-ceremony`.
+//! Specification: `docs/auditors/cryptography.md#founding-ceremony`.
 
 use std::collections::BTreeMap;
 

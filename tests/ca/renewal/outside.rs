@@ -38,7 +38,7 @@ impl Site {
 
     /// Runs the manual's command that starts with `prefix`.
     fn follow(&self, prefix: &str) -> Option<Value> {
-        let command = Page::read("docs/outside-root.md").command(prefix);
+        let command = Page::read("docs/operators/outside-root.md").command(prefix);
         match (command.strip_prefix("torrens proposal new "), command.strip_prefix("torrens ")) {
             (Some(change), _) => return Some(self.bed.pass(change.split(" --dir").next().unwrap(), &[])),
             (_, Some(words)) => self.bed.run(words).ok(),

@@ -12,7 +12,8 @@ use crate::support::{Steps, eventually};
 
 /// The arguments of `torrens proposal new` in a section of the manual.
 fn documented(section: &str) -> String {
-    let command = Page::read("docs/ca-renewal.md").section(section).command("torrens proposal new retire-root");
+    let command =
+        Page::read("docs/operators/ca-renewal.md").section(section).command("torrens proposal new retire-root");
     command.trim_start_matches("torrens proposal new ").to_owned()
 }
 
@@ -97,7 +98,7 @@ fn a_planned_retirement_switches_every_chain_and_breaks_no_server() {
         bed.run(&format!("verify {chain}")).ok();
     }
     let expiry = site.field("old.pem -dateopt iso_8601", "enddate");
-    let guide = Page::read("docs/ca-renewal.md").section("Planned retirement");
+    let guide = Page::read("docs/operators/ca-renewal.md").section("Planned retirement");
     eventually("the date in the status", || {
         let status = succeeded(bed.run("status"))?;
         containing(status.clone(), "retiring")?;

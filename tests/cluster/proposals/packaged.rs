@@ -25,7 +25,7 @@ fn no_command_on_a_packaged_replica_needs_a_path() {
     shell(INSTALL);
     shell("echo 'several unrelated words' > passphrase && rm bed/replica-1/secrets.key");
     std::fs::write(bed.file("proposal"), bed.run(&format!("proposal show {id} --export")).ok()).unwrap();
-    let documented = Page::read("docs/ca-renewal.md").command("torrens proposal new roll-issuer");
+    let documented = Page::read("docs/operators/ca-renewal.md").command("torrens proposal new roll-issuer");
     for command in [
         "status",
         "ds names.example",

@@ -48,7 +48,7 @@ fn an_upgrade_checks_the_replicas_and_newer_kinds_name_their_version() {
         })
     };
 
-    let guide = Page::read("docs/upgrades.md");
+    let guide = Page::read("docs/operators/upgrades.md");
     let (upgrade, refusal) = (guide.command("torrens proposal new"), ": replica-3. Upgrade them first");
     until(0, &upgrade, 2, refusal);
     run(0, &format!("{upgrade} --draft")).ok();

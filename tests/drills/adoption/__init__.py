@@ -1,1 +1,1 @@
-"""docs/adoption.md: a live domain moves in and out, and its operators only follow `torrens status`."""
+"""docs/operators/adoption.md: a live domain moves in and out, and its operators only follow `torrens status`."""

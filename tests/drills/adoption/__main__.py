@@ -21,9 +21,9 @@ from lab import sandbox
 from lab.clock import DAY
 from lab.lab import Lab
 
-ADD_SECONDARY = Steps("secondaries.md", "Add a secondary")
-ADOPT = Steps("adoption.md", "Move a domain in")
-LEAVE = Steps("adoption.md", "Move a domain out")
+ADD_SECONDARY = Steps("operators/secondaries.md", "Add a secondary")
+ADOPT = Steps("operators/adoption.md", "Move a domain in")
+LEAVE = Steps("operators/adoption.md", "Move a domain out")
 
 
 def found(world: World, zone: str, is_signed: bool) -> None:

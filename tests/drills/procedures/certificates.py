@@ -12,11 +12,11 @@ from drills.site import Site
 from drills.terminal import Output
 from lab.clock import DAY
 
-SIGN_AS_ROOT = Steps("ca-renewal.md", "Sign as the root")
-ROLL_ISSUER = Steps("ca-renewal.md", "Roll the issuer")
-ACTIVATE_ISSUER = Steps("ca-renewal.md", "When the new issuer takes over")
-REVOKE_ISSUER = Steps("ca-renewal.md", "Revoke an issuer")
-PASS_ROOT = Steps("ca-renewal.md", "Pass a root to new members")
+SIGN_AS_ROOT = Steps("operators/ca-renewal.md", "Sign as the root")
+ROLL_ISSUER = Steps("operators/ca-renewal.md", "Roll the issuer")
+ACTIVATE_ISSUER = Steps("operators/ca-renewal.md", "When the new issuer takes over")
+REVOKE_ISSUER = Steps("operators/ca-renewal.md", "Revoke an issuer")
+PASS_ROOT = Steps("operators/ca-renewal.md", "Pass a root to new members")
 EXAMPLE_REQUEST = "8c0d-f0ac-2375-21c9-5ce3-77b1-09de-4a62-c813-5f2e"
 
 

@@ -1,4 +1,4 @@
-"""docs/backup.md and the runbook: losses after an epoch change, and the loss of a member's keys."""
+"""docs/operators/backup.md and the runbook: losses after an epoch change, and the loss of a member's keys."""
 
 from collections.abc import Iterable
 
@@ -11,9 +11,9 @@ from drills.procedures.certificates import pass_root
 from drills.procedures.restore import MAKE_BACKUP, RESTORE, lose
 from drills.site import RECOVER, Site
 
-ERASE_SHARES = Steps("backup.md", "Backups and epochs")
-REPLACE_MEMBER = Steps("membership.md", "Remove or replace a member").only("replace-member")
-ERASE_SECRETS = Steps("membership.md", "Erase a former member's secrets")
+ERASE_SHARES = Steps("operators/backup.md", "Backups and epochs")
+REPLACE_MEMBER = Steps("operators/membership.md", "Remove or replace a member").only("replace-member")
+ERASE_SECRETS = Steps("operators/membership.md", "Erase a former member's secrets")
 JOIN = Steps("older-releases.md", "Join with a cluster file")
 
 

@@ -1,4 +1,4 @@
-"""docs/backup.md: automatic backups, and members that rejoin with secrets.key."""
+"""docs/operators/backup.md: automatic backups, and members that rejoin with secrets.key."""
 
 import re
 
@@ -11,10 +11,10 @@ from drills.procedures.epochs import erase_shares, refresh
 from drills.procedures.restore import BACKUP, MAKE_BACKUP, RESTORE, lose
 from drills.site import Site
 
-REJOIN = Steps("backup.md", "Rejoin with secrets.key")
+REJOIN = Steps("operators/backup.md", "Rejoin with secrets.key")
 WITHOUT_DIRECTORY = REJOIN.without("proposal new")
-NEW_HOST = Steps("backup.md", "Recover on a new host")
-AUTOMATIC = Steps("backup.md", "Automatic backups")
+NEW_HOST = Steps("operators/backup.md", "Recover on a new host")
+AUTOMATIC = Steps("operators/backup.md", "Automatic backups")
 BACKUPS = "/var/backups/torrens"
 
 

@@ -1,4 +1,4 @@
-"""docs/backup.md: backups, and the loss of databases."""
+"""docs/operators/backup.md: backups, and the loss of databases."""
 
 from collections.abc import Sequence
 
@@ -8,14 +8,14 @@ from drills.host import DIRECTORY, REPLICA, ZONE, Host
 from drills.manual import Steps, entry
 from drills.site import RECOVER, Site
 
-KEY_COPY = Steps("backup.md", "Automatic backups").inline("operator lock", "operator unlock")
-MAKE_BACKUP = Steps("backup.md", "Make a backup")
-RESTORE = Steps("backup.md", "Restore a backup")
-CHECK_SECRETS = Steps("backup.md", "Check your secrets")
-FORCE = Steps("backup.md", "Recover from more than f lost databases")
+KEY_COPY = Steps("operators/backup.md", "Automatic backups").inline("operator lock", "operator unlock")
+MAKE_BACKUP = Steps("operators/backup.md", "Make a backup")
+RESTORE = Steps("operators/backup.md", "Restore a backup")
+CHECK_SECRETS = Steps("operators/backup.md", "Check your secrets")
+FORCE = Steps("operators/backup.md", "Recover from more than f lost databases")
 CHECK_EPOCH = FORCE.inline("--verify")
 SAVE_CRL = CHECK_EPOCH.inline("cert crl")
-RESTORE_REVOCATIONS = Steps("backup.md", "Restore revocations")
+RESTORE_REVOCATIONS = Steps("operators/backup.md", "Restore revocations")
 BACKUP = "/var/backups/torrens-1"
 
 

@@ -1,4 +1,4 @@
-"""docs/secondaries.md: Knot DNS as a secondary across forced recoveries."""
+"""docs/operators/secondaries.md: Knot DNS as a secondary across forced recoveries."""
 
 from drills.checks import concurrently, contains, equal, eventually
 from drills.drill import drill
@@ -8,7 +8,7 @@ from drills.procedures.restore import BACKUP, MAKE_BACKUP, RESTORE, decide
 from drills.site import Site
 from lab.lab import Process, stop
 
-AFTER_RECOVERY = Steps("secondaries.md", "After a forced recovery")
+AFTER_RECOVERY = Steps("operators/secondaries.md", "After a forced recovery")
 # Two of the intervals that number the decisions.
 _LATER_SECONDS = 600
 

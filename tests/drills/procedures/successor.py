@@ -1,4 +1,4 @@
-"""docs/successor.md: moving to a new cluster."""
+"""docs/on-call/successor.md: moving to a new cluster."""
 
 import itertools
 import json
@@ -15,7 +15,7 @@ from drills.manual import Steps, entry
 from drills.procedures.restore import BACKUP, MAKE_BACKUP
 from drills.site import Site
 
-PAGE = "successor.md"
+PAGE = "on-call/successor.md"
 FOUND = Steps(PAGE, "Found the successor")
 EARLIER_ROOT = Steps(PAGE, "Start from an earlier root")
 INTRODUCE = Steps(PAGE, "Keep resolvers validating")
@@ -24,7 +24,7 @@ PUBLISH = Steps(PAGE, "Publish the introduction")
 SWITCH = Steps(PAGE, "Switch to the successor")
 OWNERS = Steps(PAGE, "For owners")
 ZONE_FILES = Steps(PAGE, "Start from zone files")
-CONFIRM_DS = Steps("dnssec.md", "The parent's DS records")
+CONFIRM_DS = Steps("operators/dnssec.md", "The parent's DS records")
 
 # Introductions that lapse in less than 14 days. Each is withdrawn when it has only the zone's `validity` left.
 SHORT_DAYS = {ZONE: 15, ECDSA_ZONE: 30}

@@ -30,7 +30,8 @@ fn ipv6() -> impl Iterator<Item = Prefix> {
     })
 }
 
-/// Writes the files of `docs/migration.md`, except the root. Every third domain goes to `owner`, and other titles get codes.
+/// Writes the files of `docs/operators/migration.md`, except the root. Every third domain goes to `owner`, and other
+/// titles get codes.
 /// `is_included` selects titles by their index in each zone. Returns the number of titles.
 pub fn write(folder: &Path, owner: &str, is_included: fn(usize) -> bool) -> usize {
     let (mut domains, mut owners) = (apex("net.example"), String::from("title,owner\n"));

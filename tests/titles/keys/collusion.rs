@@ -1,6 +1,7 @@
 //! All four replicas lie to an owner who keeps working honestly, and then misuse whatever she signed.
 //!
-//! The attacks are those of docs/owner-signatures.md. `TORRENS_SEED` selects another order of commands and forgeries.
+//! The attacks are those of docs/reference/owner-signatures.md. `TORRENS_SEED` selects another order of commands and
+//! forgeries.
 
 use std::collections::BTreeSet;
 use std::fs;

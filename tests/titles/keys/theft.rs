@@ -1,4 +1,4 @@
-//! The theft procedure of docs/protection.md, with sshd and certbot.
+//! The theft procedure of docs/owners/protection.md, with sshd and certbot.
 
 use std::fs;
 
@@ -64,7 +64,7 @@ fn pin_server(bed: &Testbed) {
 
 fn follow(bed: &Testbed, section: &str) -> String {
     let mut printed = String::new();
-    for step in Page::read("docs/protection.md").section(section).steps() {
+    for step in Page::read("docs/owners/protection.md").section(section).steps() {
         let out = run(bed, &step.command.replace("$EDITOR", "sed -i -e /192.0.2.66/d -e /thief.example/d")).ok();
         let mut parts = step.output.iter().flat_map(|line| line.split('…'));
         assert!(parts.all(|part| out.contains(part)), "{}: {out}", step.command);

@@ -17,7 +17,7 @@ use torrens_zone::name::Name;
 use torrens_zone::rdata::rdata_to_text;
 use torrens_zone::rrset::Rtype;
 
-const PAGE: &str = "(docs/adoption.md)";
+const PAGE: &str = "(docs/operators/adoption.md)";
 
 impl Guide {
     pub fn name(&self) -> &Name {

@@ -97,7 +97,8 @@ pub(super) async fn secondaries_warning(client: &Client, change: &Change) -> Res
     };
     let Some(settings) = client.settings().await? else { return Ok(None) };
     let hosts: BTreeSet<_> = further_servers(client, &settings).into_iter().flat_map(|(_, hosts)| hosts).collect();
-    let newcomer = if has_newcomer { " Each newcomer must allow their transfers (docs/secondaries.md)." } else { "" };
+    let newcomer =
+        if has_newcomer { " Each newcomer must allow their transfers (docs/operators/secondaries.md)." } else { "" };
     Ok((!hosts.is_empty())
         .then(|| format!("Update the members' addresses on these secondaries: {}.{newcomer}", listed(&hosts))))
 }

@@ -30,7 +30,7 @@ pub(super) async fn tasks(dir: &Path, keys: &Path, client: &Client, is_delegated
             what: "this replica has left the cluster, but old key shares can still sign".into(),
             action: format!(
                 "stop it, and erase {}, every copy of that file, all backups, and everything in {} except a root share \
-                 (docs/membership.md)",
+                 (docs/operators/membership.md)",
                 keys.join("secrets.key").display(),
                 dir.display()
             ),

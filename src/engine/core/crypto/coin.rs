@@ -1,6 +1,6 @@
 //! The common coin: threshold Diffie–Hellman on ristretto255.
 //!
-//! Specification: `docs/cryptography.md#common-coin`.
+//! Specification: `docs/auditors/cryptography.md#common-coin`.
 
 mod memory;
 #[cfg(test)]

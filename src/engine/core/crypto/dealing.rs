@@ -3,7 +3,7 @@
 //! The caller must have all members commit to their dealings before any is revealed. A running cluster cannot wait for
 //! every member, and uses `bivariate`.
 //!
-//! Specification: `docs/cryptography.md#pedersen-dkg`.
+//! Specification: `docs/auditors/cryptography.md#pedersen-dkg`.
 
 #[doc(hidden)]
 pub mod bivariate;

@@ -3,7 +3,7 @@
 //!
 //! **The caller must open a presignature for one message and one δ only.** Two openings reveal the key.
 //!
-//! Specification: `docs/cryptography.md#threshold-ecdsa`.
+//! Specification: `docs/auditors/cryptography.md#threshold-ecdsa`.
 
 mod affine;
 mod batch;

@@ -1,6 +1,6 @@
 //! Ed25519 signatures (RFC 8032) of owners and replicas, with a validity rule that must never change.
 //!
-//! Specification: `docs/cryptography.md#single-key-signatures`.
+//! Specification: `docs/auditors/cryptography.md#single-key-signatures`.
 
 #[cfg(test)]
 mod differential;

@@ -3,7 +3,7 @@
 //! A nonce pair must sign only one package. [`Nonce`] is therefore neither `Clone` nor serializable, and [`sign`]
 //! consumes it even when it returns an error.
 //!
-//! Specification: `docs/cryptography.md#frost`.
+//! Specification: `docs/auditors/cryptography.md#frost`.
 
 mod aggregation;
 pub mod bulk;
@@ -260,7 +260,7 @@ pub struct NonceCommitment {
 
 impl NonceCommitment {
     /// Decodes the points. An error is the author's fault, because a correct replica commits to canonical points of
-    /// prime order. Mixed-order points pass this check; see `docs/cryptography.md#frost`.
+    /// prime order. Mixed-order points pass this check; see `docs/auditors/cryptography.md#frost`.
     pub fn check(self) -> Result<CheckedCommitment, FrostError> {
         let (hiding, binding) = self.points().ok_or(FrostError::BadPoint)?;
         Ok(CheckedCommitment { bytes: self, hiding, binding })

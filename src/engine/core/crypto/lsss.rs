@@ -2,7 +2,7 @@
 //!
 //! A *row* is the sub-share at one leaf of the formula. A replica has one row for each of its occurrences.
 //!
-//! Specification: `docs/cryptography.md#linear-secret-sharing`.
+//! Specification: `docs/auditors/cryptography.md#linear-secret-sharing`.
 
 use curve25519_dalek::scalar::Scalar;
 use rand_core::CryptoRngCore;

@@ -2,7 +2,7 @@
 //!
 //! A row's *place* is the hash of its table and key, and selects its bucket.
 //!
-//! Specification: `docs/cryptography.md#state-tree`.
+//! Specification: `docs/auditors/cryptography.md#state-tree`.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Cryptographic schemes, without protocol logic or I/O. Callers supply all randomness.
 //!
-//! Specification: `docs/cryptography.md#notation`.
+//! Specification: `docs/auditors/cryptography.md#notation`.
 
 pub mod bls;
 pub mod coin;

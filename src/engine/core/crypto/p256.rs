@@ -1,7 +1,7 @@
 //! Signatures by hardware keys: ECDSA over P-256 with SHA-256 (FIPS 186-5 §6). Security keys, smart cards, TPMs and
 //! passkeys support it, while few support Ed25519.
 //!
-//! Specification: `docs/cryptography.md#single-key-signatures`.
+//! Specification: `docs/auditors/cryptography.md#single-key-signatures`.
 
 #[cfg(test)]
 mod known_answers;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 macro_rules! limits {
     ($($variant:ident $label:literal,)+) => {
-        /// A local limit. `docs/metrics.md` describes each one.
+        /// A local limit. `docs/reference/metrics.md` describes each one.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub enum Limit { $($variant,)+ }
 

@@ -1,7 +1,7 @@
 //! Uses dealings, coin shares and answers on arrival, before they are ordered. Everything here is local, and affects
 //! no replicated state.
 //!
-//! Specification: `docs/cryptography.md#speculative-ecdsa`.
+//! Specification: `docs/auditors/cryptography.md#speculative-ecdsa`.
 
 use std::collections::BTreeMap;
 

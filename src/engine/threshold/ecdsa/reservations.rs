@@ -3,7 +3,7 @@
 //! A *reservation* is a binding without a message. Holders derive the message from the first bindings of the other
 //! tasks, and release their shares at once. The log keeps those shares until the message is fixed.
 //!
-//! Specification: `docs/cryptography.md#speculative-ecdsa`.
+//! Specification: `docs/auditors/cryptography.md#speculative-ecdsa`.
 
 use std::ops::Range;
 

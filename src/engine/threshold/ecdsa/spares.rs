@@ -1,6 +1,6 @@
 //! Decides whether a member's dealing is needed. This is local: the log takes the first valid dealings from any holders.
 //!
-//! Specification: `docs/cryptography.md#spare-dealers`.
+//! Specification: `docs/auditors/cryptography.md#spare-dealers`.
 
 use super::Ecdsa;
 use crate::limits::{DEALING_ARRIVAL_ROUNDS, DEALING_MS, DEALING_ORDER_ROUNDS, MAX_STANDBY_ROUNDS};

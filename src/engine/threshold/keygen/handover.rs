@@ -1,6 +1,6 @@
 //! Hands every key to the members of the next epoch.
 //!
-//! Specification: `docs/cryptography.md#resharing`.
+//! Specification: `docs/auditors/cryptography.md#resharing`.
 
 #[cfg(test)]
 mod tests;

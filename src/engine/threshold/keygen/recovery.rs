@@ -1,6 +1,6 @@
 //! Recovers a share over peer links, without the log. The caller must authenticate the requester's transport key.
 //!
-//! Specification: `docs/cryptography.md#share-recovery`.
+//! Specification: `docs/auditors/cryptography.md#share-recovery`.
 
 use super::{Key, Secrets};
 use torrens_core::codec;

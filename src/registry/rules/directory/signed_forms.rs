@@ -1,6 +1,7 @@
 //! The forms in which owners state what they chose themselves, as opposed to what replicas showed them.
 //!
-//! Specification: `docs/owner-signatures.md`. Verifiers use this module, so it must not depend on the directory's state.
+//! Specification: `docs/reference/owner-signatures.md`. Verifiers use this module, so it must not depend on the
+//! directory's state.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

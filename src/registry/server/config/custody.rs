@@ -80,7 +80,10 @@ pub fn leftovers(home: &Path) -> Vec<String> {
         } else {
             return None;
         };
-        Some(format!("{} {advice} and in backups (docs/upgrades.md, \"Erase the founding secrets\")", path.display()))
+        Some(format!(
+            "{} {advice} and in backups (docs/operators/upgrades.md, \"Erase the founding secrets\")",
+            path.display()
+        ))
     };
     paths.iter().filter_map(warning).collect()
 }

@@ -1,6 +1,6 @@
 //! Generates a P-256 root among all members, without a dealer.
 //!
-//! Specification: `docs/cryptography.md#root-generation`.
+//! Specification: `docs/auditors/cryptography.md#root-generation`.
 
 use super::ecdsa::Rounds;
 use super::exchange::{Speaker, Stop, Transcript};

@@ -1,7 +1,7 @@
 //! A holder's private record of one session. It stores each round's transcript durably before the reply is written, and
 //! rejects any other transcript afterwards.
 //!
-//! Specification: `docs/cryptography.md#root-signing`.
+//! Specification: `docs/auditors/cryptography.md#root-signing`.
 
 use std::fs::{self, File};
 use std::io;

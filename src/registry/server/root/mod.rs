@@ -3,7 +3,7 @@
 //! An [`Exchange`] directory holds a [`Request`] and the holders' messages. Each call of [`sign`], [`generate`],
 //! [`reshare`] or [`receive`] goes as far as the files allow, and can be repeated after an interruption.
 //!
-//! Specification: `docs/cryptography.md#offline-root`.
+//! Specification: `docs/auditors/cryptography.md#offline-root`.
 
 pub(crate) mod ecdsa;
 pub(crate) mod exchange;

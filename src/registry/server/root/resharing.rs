@@ -1,6 +1,6 @@
 //! Passes a P-256 root to the cluster's current members, without changing its key or certificate.
 //!
-//! Specification: `docs/cryptography.md#root-resharing`.
+//! Specification: `docs/auditors/cryptography.md#root-resharing`.
 
 use std::collections::BTreeMap;
 

@@ -42,7 +42,7 @@ pub(super) fn warning(types: &BTreeSet<Rtype>) -> String {
     let mut text =
         format!("{} records are not imported: the cluster signs the zone with its own key", names.join(", "));
     if types.iter().any(|rtype| *rtype != Rtype::ZONEMD) {
-        text += ". Change the parent's DS records only when `torrens status` asks (docs/adoption.md)";
+        text += ". Change the parent's DS records only when `torrens status` asks (docs/operators/adoption.md)";
     }
     if types.contains(&Rtype::NSEC3) || types.contains(&Rtype::NSEC3PARAM) {
         text += ". Unless the zone's policy sets `denial = \"nsec3\"`, NSEC replaces NSEC3, so anyone can list the \

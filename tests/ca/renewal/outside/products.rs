@@ -45,7 +45,7 @@ fn easy_rsa_certifies_the_issuer() {
     let easy_rsa = |script: &str| {
         site.shell(&format!("export PATH=$PATH:/usr/share/easy-rsa EASYRSA_BATCH=1 EASYRSA_ALGO=ec\n{script}"))
     };
-    let page = Page::read("docs/outside-root.md");
+    let page = Page::read("docs/operators/outside-root.md");
     let (import, sign) = (page.command("easyrsa import-req"), page.command("easyrsa --copy-ext"));
     easy_rsa(&format!("easyrsa init-pki; easyrsa build-ca nopass; {import}; {sign}"));
     let files = "pki/issued/torrens.crt pki/ca.crt";
@@ -78,7 +78,7 @@ fn vault_certifies_the_issuer() {
         vault secrets enable -max-lease-ttl=87600h pki
         vault write -field=certificate pki/root/generate/internal common_name=Vault ttl=87600h > {ROOT}
         {}",
-        Page::read("docs/outside-root.md").command("vault write")
+        Page::read("docs/operators/outside-root.md").command("vault write")
     ));
     containing(site.serve_both_chains("issuer.pem root.pem"), "string type").unwrap();
     site.serve_as_default("issuer.pem");

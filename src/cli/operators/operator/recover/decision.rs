@@ -128,7 +128,7 @@ impl ForcedRecovery<'_> {
             Ok(_) | Err(Refusal::LaterEpoch(_)) => {
                 return Err(
                     "a recovery must not undo an epoch change. Start a replica or restore a backup of the latest \
-                            epoch, or found a successor (docs/successor.md)"
+                            epoch, or found a successor (docs/on-call/successor.md)"
                         .into(),
                 );
             }

@@ -170,7 +170,10 @@ impl Explanation {
                      run `torrens operator recover --backup DIR`. Stop here if that restores a quorum"
                 ));
                 self.step("keep the surviving replicas running: they answer until their signatures expire");
-                self.step("found a successor from their state, with `torrens network plan --from` (docs/successor.md)");
+                self.step(
+                    "found a successor from their state, with `torrens network plan --from` \
+                     (docs/on-call/successor.md)",
+                );
                 self.step("introduce its DNSSEC keys with `torrens zone introduce`, and switch one machine at a time");
                 self.loss("the cluster's keys and CAs: it needs new DS records, trust anchors and certificates");
                 self.loss("the latest changes, if the survivors cannot prove them. The plan lists those");
@@ -199,7 +202,7 @@ impl Explanation {
                 if found.facts.conditions.contains(&Condition::RolledBack) {
                     self.step("if a quorum runs and a member will not return, force a recovery with --without ID");
                 }
-                self.step("if their keys are lost for good, found a successor (docs/successor.md)");
+                self.step("if their keys are lost for good, found a successor (docs/on-call/successor.md)");
                 "wait"
             }
         }

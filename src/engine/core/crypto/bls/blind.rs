@@ -1,6 +1,6 @@
 //! Blind threshold BLS signatures. A signer multiplies any point by its share, so the key must have no other use.
 //!
-//! Specification: `docs/cryptography.md#blind-signatures`.
+//! Specification: `docs/auditors/cryptography.md#blind-signatures`.
 
 mod rfc9380;
 

@@ -1,6 +1,6 @@
 //! Threshold BLS signatures on state roots (*heads*), made by a quorum.
 //!
-//! Specification: `docs/cryptography.md#state-roots`.
+//! Specification: `docs/auditors/cryptography.md#state-roots`.
 
 use std::cell::Cell;
 use std::fmt;

@@ -2,7 +2,7 @@
 //!
 //! Each purpose has its own key and types, so a key that signs state roots cannot decrypt.
 //!
-//! Specification: `docs/cryptography.md#bls12-381`.
+//! Specification: `docs/auditors/cryptography.md#bls12-381`.
 
 pub mod blind;
 pub mod dealing;

@@ -1,6 +1,6 @@
 //! Threshold encryption: anyone can encrypt to the cluster's key, and decryption needs shares from a kernel.
 //!
-//! Specification: `docs/cryptography.md#sealed-operations`.
+//! Specification: `docs/auditors/cryptography.md#sealed-operations`.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,6 +1,6 @@
 //! Verifiable secret sharing in two dimensions, so that members can rebuild each other's shares without learning them.
 //!
-//! Specification: `docs/cryptography.md#bivariate-sharing`.
+//! Specification: `docs/auditors/cryptography.md#bivariate-sharing`.
 
 #[cfg(test)]
 mod tests;

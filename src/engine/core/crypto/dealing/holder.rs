@@ -1,6 +1,6 @@
 //! The keys with which the holders of an offline key's shares authenticate and encrypt their messages to each other.
 //!
-//! Specification: `docs/cryptography.md#offline-root`.
+//! Specification: `docs/auditors/cryptography.md#offline-root`.
 
 use std::fmt;
 

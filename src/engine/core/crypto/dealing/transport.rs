@@ -1,6 +1,6 @@
 //! Encryption of dealt shares, with publicly verifiable complaints. The caller must authenticate the dealer.
 //!
-//! Specification: `docs/cryptography.md#share-encryption`.
+//! Specification: `docs/auditors/cryptography.md#share-encryption`.
 
 mod suite;
 

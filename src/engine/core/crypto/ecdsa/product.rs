@@ -1,6 +1,6 @@
 //! The proof that commitments hold products.
 //!
-//! Specification: `docs/cryptography.md#product-proof`.
+//! Specification: `docs/auditors/cryptography.md#product-proof`.
 
 use zeroize::Zeroizing;
 

@@ -4,7 +4,7 @@
 //! The caller must authenticate the signers' messages and draw a fresh seed for each session. Each signer must multiply
 //! for **one** first round only, and durably record which before it releases the result.
 //!
-//! Specification: `docs/cryptography.md#ecdsa-sessions`.
+//! Specification: `docs/auditors/cryptography.md#ecdsa-sessions`.
 
 mod randomness;
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Batch signing: one set of signers signs many messages at once. Each message has its own package and nonces.
 //!
-//! Specification: `docs/cryptography.md#frost`.
+//! Specification: `docs/auditors/cryptography.md#frost`.
 
 use std::collections::BTreeMap;
 

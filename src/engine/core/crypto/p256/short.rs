@@ -1,6 +1,6 @@
 //! A 32-byte form for some P-256 public keys, for files that have room only for an Ed25519 key.
 //!
-//! Specification: `docs/cryptography.md#short-p-256-keys`.
+//! Specification: `docs/auditors/cryptography.md#short-p-256-keys`.
 
 use p256::elliptic_curve::sec1::{FromSec1Point, ToSec1Point};
 use p256::{AffinePoint, ProjectivePoint, Sec1Point};

@@ -2,7 +2,7 @@
 //!
 //! They do not detect a corrupted modulus, so the caller compares it with the loaded value before it releases a share.
 //!
-//! Specification: `docs/cryptography.md#rsa-fault-checks`.
+//! Specification: `docs/auditors/cryptography.md#rsa-fault-checks`.
 
 use crypto_bigint::modular::{FixedMontyForm, FixedMontyParams};
 use crypto_bigint::{Limb, NonZero, Odd, Uint};

@@ -1,6 +1,6 @@
 //! Threshold RSA signatures (Shoup, *Practical Threshold Signatures*, protocol 1), as PKCS#1 v1.5 with SHA-256.
 //!
-//! Specification: `docs/cryptography.md#threshold-rsa`.
+//! Specification: `docs/auditors/cryptography.md#threshold-rsa`.
 
 mod combine;
 mod deal;

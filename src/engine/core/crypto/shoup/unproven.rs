@@ -1,6 +1,6 @@
 //! Optimistic signing with shares that have no proof, and identification of Byzantine signers when it fails.
 //!
-//! Specification: `docs/cryptography.md#rsa-shares-without-proofs`.
+//! Specification: `docs/auditors/cryptography.md#rsa-shares-without-proofs`.
 
 use std::collections::BTreeMap;
 

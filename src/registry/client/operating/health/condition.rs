@@ -98,7 +98,7 @@ impl Condition {
             }
             Self::Outranked => {
                 "check the clocks, and have each operator run `torrens operator recover`, which keeps the current \
-                 history under a higher epoch. If the approvals lapse, see \"Decide again\" in docs/backup.md"
+                 history under a higher epoch. If the approvals lapse, see \"Decide again\" in docs/operators/backup.md"
             }
             Self::HistoryConflict => "start all members, and then see TorrensHistoryConflict in the runbook",
             Self::Halted => {
@@ -151,14 +151,14 @@ impl Outage {
     pub fn problem(self, committee: &Committee) -> Problem {
         const REPAIR: &str = "repair each of them, starting with `torrens operator recover` on its machine. If they have \
                               moved, run `torrens trust refresh --from HOST:PORT`. If their keys are lost, found a \
-                              successor before the signatures expire (docs/successor.md)";
+                              successor before the signatures expire (docs/on-call/successor.md)";
         let (replicas, what, remedy) = match self {
             Self::KeysLost(set) => (
                 set,
                 format!("{} are locked out", listed(set)),
                 "nobody can approve a rejoin. Each of them needs a backup of the current epoch, which `torrens operator \
                  recover` restores. Without those, keep the other replicas running, and found a successor before the \
-                 signatures expire (docs/successor.md)",
+                 signatures expire (docs/on-call/successor.md)",
             ),
             Self::DatabasesLost(set) => (
                 set,

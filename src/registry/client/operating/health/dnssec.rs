@@ -56,7 +56,7 @@ fn silent() -> Subject {
 }
 
 fn forbidden(refusal: &str) -> Check {
-    let remedy = "allow CONNECT to the DNS port in the proxy (docs/proxies.md), or check from another network";
+    let remedy = "allow CONNECT to the DNS port in the proxy (docs/relying/proxies.md), or check from another network";
     let subject = Subject::new("DNS service", remedy).ranked(Rank::Symptom);
     subject.result(Level::Failed, format!("is unreachable from this host, both directly and {refusal}"))
 }
@@ -89,7 +89,8 @@ pub fn no_dns_answer() -> Check {
 
 /// The answers at the published address are the predecessor's, and say nothing about this replica.
 pub(super) fn standby(port: u16) -> Check {
-    let remedy = "introduce the new DNSSEC keys with `torrens zone introduce`, and then switch (docs/successor.md)";
+    let remedy =
+        "introduce the new DNSSEC keys with `torrens zone introduce`, and then switch (docs/on-call/successor.md)";
     let subject = Subject::new("DNS service", remedy).ranked(Rank::Replica);
     subject.result(Level::Warning, format!("is in standby on port {port}"))
 }

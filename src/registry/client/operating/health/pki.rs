@@ -34,7 +34,8 @@ const CRL_REMEDY: &str = "restore a quorum, correct the clocks, and resolve any 
 
 /// Something that the operators renew with a procedure.
 fn renewable(name: impl Into<String>, goal: CaGoal) -> Subject {
-    let remedy = "check the local clock, and take the next step from `torrens status`; see docs/ca-renewal.md";
+    let remedy =
+        "check the local clock, and take the next step from `torrens status`; see docs/operators/ca-renewal.md";
     Subject { goal: Some(Goal::Ca(goal)), ..Subject::new(name, remedy) }
 }
 

@@ -210,9 +210,9 @@ impl Survey {
     #[doc(hidden)]
     pub fn isolation(&self) -> Option<Problem> {
         const LOCAL: &str = "check the local network first: the connection, the firewall, and HTTPS_PROXY if this host \
-                             needs a proxy (docs/proxies.md)";
+                             needs a proxy (docs/relying/proxies.md)";
         const PROXY: &str = "check the proxy first: it must accept the user name and password in that variable, and \
-                             allow CONNECT to the API port (docs/proxies.md)";
+                             allow CONNECT to the API port (docs/relying/proxies.md)";
         if self.committee.ids().any(|id| self.condition(id) != Condition::Unreachable) {
             return None;
         }

@@ -60,7 +60,7 @@ impl Links {
         for (owner, rdata) in response.of_type(rtype).filter(|(owner, _)| owner.is_within(zone)) {
             let Some(validity) = response.signature(owner, rtype, zone, keys) else {
                 let is_opt_out = is_hashed && rdata.get(1) == Some(&1);
-                let hint = if is_opt_out { "; PowerDNS does this with opt-out (docs/nsec3.md)" } else { "" };
+                let hint = if is_opt_out { "; PowerDNS does this with opt-out (docs/operators/nsec3.md)" } else { "" };
                 return Err((
                     Verdict::Forging,
                     format!("denies names with an invalid {rtype} record at {owner}{hint}"),

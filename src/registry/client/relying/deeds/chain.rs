@@ -1,4 +1,4 @@
-//! Verifies a deed from the owners' signatures alone. Specification: `docs/owner-signatures.md`.
+//! Verifies a deed from the owners' signatures alone. Specification: `docs/reference/owner-signatures.md`.
 //!
 //! The verifier does not repeat the replicas' rules. It asks only whether keys that an earlier step empowered have
 //! signed the next one. A step that fails this is not invalid, because an honest cluster has such steps too.

@@ -1,4 +1,4 @@
-//! Verifies which published keys the owners have signed. Specification: `docs/owner-signatures.md`.
+//! Verifies which published keys the owners have signed. Specification: `docs/reference/owner-signatures.md`.
 
 use std::collections::BTreeMap;
 

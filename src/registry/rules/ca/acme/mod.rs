@@ -35,7 +35,7 @@
 //! result. Each has a different view of the network, an on-path attacker could obtain certificates, and n connections
 //! per unauthenticated request would amplify denial-of-service attacks.
 //!
-//! `docs/rfcs.md` lists the deviations from RFC 8555.
+//! `docs/reference/rfcs.md` lists the deviations from RFC 8555.
 //!
 //! The order's URL also contains the certificate's profile (draft-ietf-acme-profiles). The order's names are checked
 //! against the CSR, but the CSR has no profile. An attacker who impersonates a replica can therefore make a client

@@ -36,7 +36,7 @@ fn the_target_rate_keeps_the_difficulty_and_ten_times_that_rate_costs_years() {
     assert_eq!(cost_of_a_day(usual), usual * BASE);
     assert!(cost_of_a_day(2 * usual) < 10 * usual * BASE, "a busy day costs everybody some minutes");
     let core_days = cost_of_a_day(10_000) / TRIES_PER_SECOND / 86_400;
-    assert!((900..1500).contains(&core_days), "`docs/names.md` says what 10,000 names cost: {core_days} days");
+    assert!((900..1500).contains(&core_days), "`docs/owners/names.md` says what 10,000 names cost: {core_days} days");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //!
 //! It only transports public data. The operators authenticate the plan by comparing its fingerprint.
 //!
-//! Specification: `docs/cryptography.md#invitations`.
+//! Specification: `docs/auditors/cryptography.md#invitations`.
 
 mod connection;
 #[cfg(any(test, debug_assertions))]

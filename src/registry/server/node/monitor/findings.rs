@@ -91,7 +91,7 @@ fn full_crl(unlisted: &BTreeMap<Name, Vec<Serial>>) -> Option<Finding> {
     let (title, _) = unlisted.iter().max_by_key(|(_, serials)| serials.len())?;
     let count: usize = unlisted.values().map(Vec::len).sum();
     let detail = format!("is full: clients still accept {count} of the revoked certificates, such as those of {title}");
-    let remedy = "wait until they expire, or revoke the issuing CA; see docs/ca-renewal.md";
+    let remedy = "wait until they expire, or revoke the issuing CA; see docs/operators/ca-renewal.md";
     let mut finding = Finding::new("crl-full", "CRL", detail, remedy);
     finding.failed = true;
     Some(finding)

@@ -1,4 +1,4 @@
-//! The replica's Prometheus metrics. `docs/metrics.md` lists them, and a test keeps that list complete.
+//! The replica's Prometheus metrics. `docs/reference/metrics.md` lists them, and a test keeps that list complete.
 //!
 //! Gauges are read from the published state at scrape time, so they cost nothing between scrapes.
 

@@ -18,7 +18,8 @@ pub(crate) fn is_allowed(home: &Path, genesis: &Genesis, machine: &Machine) -> b
         tracing::error!(
             "ignoring --skip-startup-check until this replica has synced: its database is from epoch {}, but the cluster \
              reached epoch {current}. Start a replica that has a database from epoch {current}, or restore a backup from \
-             that epoch, and then restart with the option if /readyz asks for it. If none exists, found a successor (docs/successor.md)",
+             that epoch, and then restart with the option if /readyz asks for it. If none exists, found a successor \
+             (docs/on-call/successor.md)",
             stored.epoch,
             current = saved.epoch,
         );
@@ -27,7 +28,7 @@ pub(crate) fn is_allowed(home: &Path, genesis: &Genesis, machine: &Machine) -> b
     if torrens_state::Machine::recovers_by_decision(machine) {
         tracing::warn!(
             "ignoring --skip-startup-check: from protocol version 18, only a signed decision gives up history. A quorum of \
-             the operators runs `torrens operator recover` (docs/backup.md)"
+             the operators runs `torrens operator recover` (docs/operators/backup.md)"
         );
         return false;
     }

@@ -40,7 +40,7 @@ pub fn of_keys(named: Option<&Path>, directory: &Path) -> Result<Zeroizing<Strin
         Some(path) if named.is_none() => unseal(&path).map_err(|cause| {
             format!(
                 "cannot unseal {} ({cause}). Run this as root. If the TPM or the Secure Boot state has changed, pass the \
-                 recovery passphrase with --passphrase-file, and seal it again (docs/tpm.md)",
+                 recovery passphrase with --passphrase-file, and seal it again (docs/operators/tpm.md)",
                 path.display()
             )
         }),

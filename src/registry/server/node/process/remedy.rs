@@ -52,7 +52,7 @@ fn remedy(error: &anyhow::Error) -> Option<&'static str> {
             "replica.toml" if is(Errno::NOENT) => Some(
                 "Pass the replica's directory as --dir. `torrens network join` or `torrens operator join` creates it",
             ),
-            "replica.toml" => Some("Correct the file: docs/configuration.md describes its settings"),
+            "replica.toml" => Some("Correct the file: docs/reference/configuration.md describes its settings"),
             "secrets.key" if is(Errno::NOENT) || line.is_some() => Some(
                 "Restore it from your copy, or pass it as a systemd credential. Without a copy, create a new card and \
                  use `torrens proposal new replace-member`",

@@ -103,7 +103,7 @@ pub(super) fn conflicts(resolver: Resolver) -> Vec<String> {
         format!(
             "another program or user has changed {path}, so lookups can bypass validation. If a program did, configure \
              it to leave the file alone. Then run `sudo torrens trust install` \
-             (docs/relying.md#other-programs-and-dns-settings)"
+             (docs/relying/relying.md#other-programs-and-dns-settings)"
         )
     };
     files.into_iter().filter(|(_, is_intact)| !is_intact).map(message).collect()

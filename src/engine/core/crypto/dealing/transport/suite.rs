@@ -1,6 +1,6 @@
 //! The two forms of share encryption. The protocol selects one; a sender never does.
 //!
-//! Specification: `docs/cryptography.md#share-encryption`.
+//! Specification: `docs/auditors/cryptography.md#share-encryption`.
 
 #[cfg(test)]
 mod tests;

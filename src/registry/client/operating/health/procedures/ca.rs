@@ -1,4 +1,4 @@
-//! Chooses the next step in the procedures of `docs/ca-renewal.md`.
+//! Chooses the next step in the procedures of `docs/operators/ca-renewal.md`.
 
 use super::Goal;
 use crate::operating::health::pki::lead;

@@ -62,12 +62,12 @@ impl Ca {
             Step::RetireRoot { old, new } => {
                 propose(&format!("retire-root {old} --planned")) + &format!(", once all clients trust root {new}")
             }
-            Step::RequestCsr => propose("issuer-csr") + "; see docs/outside-root.md",
+            Step::RequestCsr => propose("issuer-csr") + "; see docs/operators/outside-root.md",
             Step::InstallChain => format!(
                 "the outside CA signs the request from `torrens cert issuer-csr`, and {}",
                 propose("issuer-chain FILE")
             ),
-            Step::Upgrade => propose("upgrade") + ", once every replica has this release (docs/upgrades.md)",
+            Step::Upgrade => propose("upgrade") + ", once every replica has this release (docs/operators/upgrades.md)",
             Step::AwaitKeys(issuer) => format!("wait until the replicas have generated the keys of issuer {issuer}"),
             Step::AwaitTakeover(issuer) => {
                 let hours = CRL_PREPUBLICATION_S / 3600;
@@ -75,7 +75,7 @@ impl Ca {
             }
             Step::AwaitExpiry(issuer) => format!(
                 "wait until the certificates of issuer {issuer} have expired, within {MAX_CERTIFICATE_DAYS} days. If you \
-                 suspect misuse, revoke it now, which revokes them too (docs/ca-renewal.md)"
+                 suspect misuse, revoke it now, which revokes them too (docs/operators/ca-renewal.md)"
             ),
             Step::AwaitRetirement(root) => format!("wait: root {root} retires when its certificates have expired"),
             Step::AwaitEpoch => AWAIT_EPOCH.into(),
@@ -116,7 +116,7 @@ pub(super) fn for_zone(keys: &KeysReport) -> String {
         return format!(
             "the parent's operator publishes exactly the records from `torrens ds {zone}`. Unless a quorum of replicas \
              observes the parent, any operator then runs `torrens proposal new confirm-ds {zone} FILE`. If another \
-             provider still serves the zone, follow docs/adoption.md instead"
+             provider still serves the zone, follow docs/operators/adoption.md instead"
         );
     }
     let Some(step) = keys.next.first() else { return "wait until the replicas have replaced the key".into() };
