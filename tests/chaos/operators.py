@@ -192,7 +192,7 @@ class Operators:
         return "starting"
 
     def _rejoin(self, hosts: Sequence[Host], voters: Sequence[Host]) -> None:
-        """Follows "Rejoin with secrets.key" in docs/operators/backup.md, with the replicas running."""
+        """Follows "Rejoin with secrets.key" in docs/on-call/recovery.md, with the replicas running."""
         epoch = self.progress().epoch
         files, fingerprints = [], []
         for host in hosts:

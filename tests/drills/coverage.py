@@ -4,7 +4,14 @@ from drills import alerts
 from drills.drill import DRILLS, UNRAISED
 from drills.manual import RUNBOOK, ManualError, sections
 
-PAGES = ("operators/backup.md", "on-call/successor.md", RUNBOOK)
+PAGES = (
+    "operators/backup.md",
+    "on-call/recovery.md",
+    "on-call/forced-recovery.md",
+    "on-call/successor.md",
+    "reference/recovery-rules.md",
+    RUNBOOK,
+)
 
 
 def gaps() -> list[str]:

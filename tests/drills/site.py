@@ -16,7 +16,7 @@ from lab.lab import Lab
 from lab.resolver import Resolver
 
 APPROVE = Steps("operators/proposals.md", "Propose and approve").only("proposal approve")
-RECOVER = Steps("operators/backup.md", "Recover a member")
+RECOVER = Steps("on-call/recovery.md", "Recover a member")
 
 
 class Site:

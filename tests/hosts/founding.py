@@ -19,8 +19,8 @@ JOIN = Steps("operators/deployment.md", "2. Join").commands()[0].text
 JOIN_LATER = Steps("operators/membership.md", "Add a member").only("network join").commands()[0].text
 PROPOSE, REVIEW = (it.text for it in Steps("operators/proposals.md", "Propose and approve").commands()[:2])
 PROVE_SECRETS, PROVE_BACKUP, CHECK = (it.text for it in Steps("operators/backup.md", "Check your secrets").commands())
-RECOVER = Steps("operators/backup.md", "Recover a member").commands()[0].text
-RECOVER_HOST = Steps("operators/backup.md", "Recover on a new host").commands()[0].text
+RECOVER = Steps("on-call/recovery.md", "Recover a member").commands()[0].text
+RECOVER_HOST = Steps("on-call/recovery.md", "Recover on a new host").commands()[0].text
 ERASE_SHARES = Steps("operators/backup.md", "Backups and epochs").commands()[0].text
 KEY_COPY = "/media/usb/keys"
 BACKUPS = "/mnt/backup/torrens"
@@ -313,7 +313,7 @@ class Scenario:
         dialogue.answer("Public IP address", host.address)
         dialogue.answer("[y/N] ", "y")
         contains(dialogue.finish(), "Procedure: restore", f"automatic backups in {BACKUPS}")
-        Steps("operators/backup.md", "Recover on a new host").assert_output(
+        Steps("on-call/recovery.md", "Recover on a new host").assert_output(
             dialogue.output(), {"192.0.2.7": host.address, "3": "…"}
         )
         self.complete_move(host, dialogue.output())

@@ -283,11 +283,11 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
     network.follow(0, &commands("Enable the listeners"));
 
     // The restored replica must still find its certificate, and so must the renewal unit.
-    let backup = guide("operators/backup");
+    let (backup, recovery) = (guide("operators/backup"), guide("on-call/recovery"));
     // The default paths are outside the host's folder. `tests/hosts` covers them.
     let (make, dir) = (backup.section("Make a backup"), " --dir /var/lib/torrens");
     network.follow(0, &[make.command("torrens backup --out") + dir, make.command("torrens backup --verify")]);
-    network.follow(0, &backup.section("Restore a backup").commands());
+    network.follow(0, &recovery.section("Restore a backup").commands());
     network.follow(
         0,
         &[older.command("systemctl start"), fill_in(&older.command("dig @192.0.2.1 dns0.names.example +tls"))],
@@ -295,7 +295,7 @@ fn operators_follow_the_guides_for_policy_encrypted_dns_and_backups() {
 
     network.systemctl(1, &["stop", "torrens-replica"]);
     fs::remove_dir_all(network.file(1, "var/lib/torrens/data")).unwrap();
-    let recover = backup.section("Recover a member").command("torrens operator recover");
+    let recover = recovery.section("Recover a member").command("torrens operator recover");
     let recovered = network.run(1, &format!("{recover}{dir} --keys /etc/torrens --yes --json")).ok();
     assert!(recovered.contains("\"lost-disk\""), "{recovered}");
     network.systemctl(1, &["start", "torrens-replica"]);

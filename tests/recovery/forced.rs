@@ -113,7 +113,7 @@ fn operators_must_name_a_member_that_would_make_the_recovery_unnecessary() {
     let arguments = "operator recover --yes --without 0 --dir".split(' ');
     let run = Run::of(torrens().envs(clock).args(arguments).arg(bed.path("replica-3")));
     assert!(run.err.contains("Signing at") && run.out.contains("A quorum has approved"), "{run:?}");
-    let guide = Page::read("docs/operators/backup.md").section("Recover from more than f lost databases");
+    let guide = Page::read("docs/on-call/forced-recovery.md").section("Recover from more than f lost databases");
     compare_output(guide.with("105120", &epoch.to_string()).sample(), &run.out).unwrap();
     register(&bed, "new");
     assert!(has_title(&bed, 3, "kept"));

@@ -72,7 +72,7 @@ fn a_confirmed_name_keeps_its_owner(restores: &[(&[&str], Method)]) {
     drop(running);
 
     restored.clone().zip(restores).for_each(|(replica, (omitted, method))| restore(&bed, replica, omitted, *method));
-    let guide = Page::read("docs/operators/backup.md").section("Restore a backup");
+    let guide = Page::read("docs/on-call/recovery.md").section("Restore a backup");
     // A restart must not make a restored database look intact.
     for _ in 0..2 {
         let _running = [1, 2, 3].map(|replica| bed.start_replica(replica));

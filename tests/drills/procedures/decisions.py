@@ -1,4 +1,4 @@
-"""docs/operators/backup.md: each row of "If the decision does not complete", and "Decide again"."""
+"""docs/on-call/forced-recovery.md: each row of "If the decision does not complete", and "Decide again"."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,7 @@ from drills.procedures.restore import BACKUP, FORCE, MAKE_BACKUP, RESTORE, await
 from drills.site import RECOVER, Site
 from lab.clock import DAY
 
-AGAIN = Steps("operators/backup.md", "Decide again")
+AGAIN = Steps("on-call/forced-recovery.md", "Decide again")
 SIGN_AGAIN = AGAIN.only("operator recover")
 PEER_PORT = 5305
 

@@ -1,4 +1,4 @@
-"""docs/operators/backup.md and the runbook: losses after an epoch change, and the loss of a member's keys."""
+"""The recovery pages and the runbook: losses after an epoch change, and the loss of a member's keys."""
 
 from collections.abc import Iterable
 

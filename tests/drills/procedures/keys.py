@@ -1,4 +1,4 @@
-"""The runbook and docs/operators/backup.md: zone keys, and the share store in epoch 0."""
+"""The runbook and the recovery pages: zone keys, and the share store in epoch 0."""
 
 from collections.abc import Collection, Iterable
 

@@ -1,4 +1,4 @@
-"""docs/operators/backup.md: automatic backups, and members that rejoin with secrets.key."""
+"""The recovery pages: automatic backups, and members that rejoin with secrets.key."""
 
 import re
 
@@ -11,9 +11,9 @@ from drills.procedures.epochs import erase_shares, refresh
 from drills.procedures.restore import BACKUP, MAKE_BACKUP, RESTORE, lose
 from drills.site import Site
 
-REJOIN = Steps("operators/backup.md", "Rejoin with secrets.key")
+REJOIN = Steps("on-call/recovery.md", "Rejoin with secrets.key")
 WITHOUT_DIRECTORY = REJOIN.without("proposal new")
-NEW_HOST = Steps("operators/backup.md", "Recover on a new host")
+NEW_HOST = Steps("on-call/recovery.md", "Recover on a new host")
 AUTOMATIC = Steps("operators/backup.md", "Automatic backups")
 BACKUPS = "/var/backups/torrens"
 

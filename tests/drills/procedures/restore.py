@@ -1,4 +1,4 @@
-"""docs/operators/backup.md: backups, and the loss of databases."""
+"""The recovery pages: backups, and the loss of databases."""
 
 from collections.abc import Sequence
 
@@ -10,12 +10,12 @@ from drills.site import RECOVER, Site
 
 KEY_COPY = Steps("operators/backup.md", "Automatic backups").inline("operator lock", "operator unlock")
 MAKE_BACKUP = Steps("operators/backup.md", "Make a backup")
-RESTORE = Steps("operators/backup.md", "Restore a backup")
+RESTORE = Steps("on-call/recovery.md", "Restore a backup")
 CHECK_SECRETS = Steps("operators/backup.md", "Check your secrets")
-FORCE = Steps("operators/backup.md", "Recover from more than f lost databases")
+FORCE = Steps("on-call/forced-recovery.md", "Recover from more than f lost databases")
 CHECK_EPOCH = FORCE.inline("--verify")
 SAVE_CRL = CHECK_EPOCH.inline("cert crl")
-RESTORE_REVOCATIONS = Steps("operators/backup.md", "Restore revocations")
+RESTORE_REVOCATIONS = Steps("on-call/forced-recovery.md", "Restore revocations")
 BACKUP = "/var/backups/torrens-1"
 
 

@@ -98,7 +98,8 @@ impl Condition {
             }
             Self::Outranked => {
                 "check the clocks, and have each operator run `torrens operator recover`, which keeps the current \
-                 history under a higher epoch. If the approvals lapse, see \"Decide again\" in docs/operators/backup.md"
+                 history under a higher epoch. If the approvals lapse, see \"Decide again\" in \
+                 docs/on-call/forced-recovery.md"
             }
             Self::HistoryConflict => "start all members, and then see TorrensHistoryConflict in the runbook",
             Self::Halted => {

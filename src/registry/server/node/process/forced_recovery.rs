@@ -28,7 +28,7 @@ pub(crate) fn is_allowed(home: &Path, genesis: &Genesis, machine: &Machine) -> b
     if torrens_state::Machine::recovers_by_decision(machine) {
         tracing::warn!(
             "ignoring --skip-startup-check: from protocol version 18, only a signed decision gives up history. A quorum of \
-             the operators runs `torrens operator recover` (docs/operators/backup.md)"
+             the operators runs `torrens operator recover` (docs/on-call/forced-recovery.md)"
         );
         return false;
     }
