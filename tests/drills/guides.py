@@ -217,7 +217,7 @@ TABLE: list[Row] = [
     foreign_key,
     "torrens key generate --out new-registry.key",
     Steps("operators/proposals.md", "Registry key"),
-    Steps("operators/deployment.md", "Replace a link key"),
+    Steps("operators/change-member.md", "Replace a link key"),
     lambda reader: reader.follow(Steps("operators/dnssec.md", "Zones without a parent"), {"names.example": IPV6}),
     Steps("operators/proposals.md", "Propose and approve").only("proposal new"),
     Steps("operators/ca-renewal.md", "Roll the issuer"),

@@ -157,7 +157,7 @@ def outside_root(reader: Reader) -> None:
 def move_replica(reader: Reader) -> None:
     member, machine = reader.cluster.members[2], reader.lab.network.add_machine()
     values = {"192.0.2.7": machine.address, "new.example.org": machine.address}
-    reader.follow(Steps("operators/deployment.md", "Move a replica"), values)
+    reader.follow(Steps("operators/change-member.md", "Move a replica"), values)
     file = member.directory / "replica.toml"
     file.write_text(file.read_text().replace(f"{member.address}:", f"{machine.address}:"))
     member.machine = machine
