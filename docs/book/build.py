@@ -80,6 +80,12 @@ def redirects() -> Iterator[str]:
                 yield f'"/docs/{page.stem}.html{fragment}" = "{target.replace(".md", ".html")}"\n'
 
 
+def mark_prose(cell: re.Match[str]) -> str:
+    """Gives a class to a table cell with more than a few words, because CSS cannot select by length."""
+    words = re.sub(r"<.*?>", "", cell[1]).split()
+    return f'<td class="prose">{cell[1]}</td>' if len(words) > 5 else cell[0]
+
+
 @cache
 def attributes(page: Path, name: str) -> set[str]:
     return set(map(unescape, re.findall(rf'<\w[^<>]*? {name}="([^"]*)"', page.read_text())))
@@ -102,6 +108,8 @@ def main(output: Path) -> None:
     (output / "book.toml").write_text((HERE / "book.toml").read_text() + "".join(redirects()))
     shutil.copy(HERE / "manual.css", output)
     subprocess.run(["mdbook", "build", output], check=True)
+    for page in (output / "html").rglob("*.html"):
+        page.write_text(re.sub(r"<td>(.*?)</td>", mark_prose, page.read_text()))
     if broken := list(broken_links(output / "html")):
         sys.exit("\n".join(broken))
     print(f"Open {output / 'html/index.html'}")
