@@ -1,9 +1,9 @@
 //! Torrens is a Byzantine-fault-tolerant DNS registry and certificate authority.
 //!
 //! This crate contains the command-line interface ([`cli`]), and re-exports the registry's public modules and the parts
-//! of the engine that they use. To manage names from a program, start at [`client`]. To audit the protocol, read
-//! [`order`], `torrens_state`, `torrens_driver` and [`directory`]. To replicate a service of your own, depend on the
-//! crate `torrens-engine`, which this one does not include.
+//! of the engine that they use. To manage names from a program, start at [`client`]. To audit it, start at
+//! `docs/auditors/audit-scope.md`. To replicate a service of your own, depend on the crate `torrens-engine`, which this
+//! one does not include.
 //!
 //! # Protocol
 //!
@@ -96,14 +96,21 @@
 //! - Every ordered operation is executed, deferred or ignored deterministically, and none causes a panic
 //!   ([`replica::machine`]). If a bug does, the replica halts and serves its last signed data; it never skips the operation.
 //! - Signed pins and deeds are verified from the owners' signatures alone (`docs/reference/owner-signatures.md`).
+//! - Only `torrens_machine::signing` hands messages to the signing scheduler.
 //! - A signing nonce or presignature is used at most once ([`signing`]).
 //! - A certificate is signed only after its encoded form has passed the linter ([`ca`]).
 //! - Transfers of a zone with the same serial contain identical data ([`replica::zones`]).
 //! - A replica signs a state root only after that state is on disk ([`replica::heads`]).
 //! - State sync accepts only data that verifies against a signed state root ([`replica::sync`]).
+#![deny(unsafe_code)]
 
+#[cfg(all(feature = "server", debug_assertions))]
+mod byzantine;
 pub mod cli;
 pub mod limits;
+#[cfg(feature = "server")]
+#[path = "compat/facade/node.rs"]
+pub mod node;
 #[cfg(feature = "server")]
 #[path = "compat/facade/replica.rs"]
 pub mod replica;
@@ -122,7 +129,7 @@ pub use torrens_order as order;
 pub use torrens_registry::governance;
 pub use torrens_registry::{ca, directory, signing};
 #[cfg(feature = "server")]
-pub use torrens_server::{config, http, node, peer};
+pub use torrens_server::{config, http, peer};
 #[cfg(feature = "server")]
 pub use torrens_sim as sim;
 pub use torrens_zone as zone;

@@ -17,12 +17,15 @@ pub fn version() -> &'static str {
 pub fn initialize() {
     #[cfg(feature = "server")]
     torrens_server::internal::set_commit(COMMIT);
+    #[cfg(all(feature = "server", debug_assertions))]
+    torrens_server::internal::INTERCEPTOR.get_or_init(|| crate::byzantine::interceptor);
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     use_builtin_name_services();
 }
 
 /// A static glibc would load the modules in the host's `nsswitch.conf`, and crash if they need another glibc.
 #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+#[allow(unsafe_code)]
 fn use_builtin_name_services() {
     unsafe extern "C" {
         fn __nss_configure_lookup(database: *const libc::c_char, services: *const libc::c_char) -> libc::c_int;

@@ -1,4 +1,5 @@
 //! Signals for commands that keep running.
+#![allow(unsafe_code)]
 
 use std::io::Read;
 

@@ -15,5 +15,7 @@ pub use crate::node::monitor::health::report_standby;
 pub use crate::node::process::preflight::{check_named_files, check_replica};
 pub use crate::node::process::release::set_commit;
 pub use crate::node::process::run::serve_only;
+#[cfg(debug_assertions)]
+pub use crate::node::process::{interception::INTERCEPTOR, startup::founding_shares};
 pub use crate::successor::survivors::{Exported, export_to};
 pub use crate::successor::unproven::Unproven;

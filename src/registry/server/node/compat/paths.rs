@@ -3,8 +3,6 @@
 pub use super::takeover;
 pub use crate::node::founding::{ceremony, join, local_founding as together};
 pub use crate::node::maintenance::backup;
-#[cfg(debug_assertions)]
-pub use crate::node::process::byzantine as liar;
 pub use crate::node::process::passphrase;
 pub use torrens_runtime::pace;
 

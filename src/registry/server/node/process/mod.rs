@@ -1,12 +1,12 @@
 //! The replica process: start-up, the core thread, and the interface to the operating system.
 
-#[cfg(debug_assertions)]
-pub mod byzantine;
 pub mod clock;
 pub(crate) mod core;
 pub(crate) mod descriptors;
 pub(crate) mod forced_recovery;
 pub(crate) mod halted;
+#[cfg(debug_assertions)]
+pub(crate) mod interception;
 pub(crate) mod listeners;
 pub(crate) mod options;
 pub mod passphrase;

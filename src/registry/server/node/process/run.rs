@@ -213,7 +213,7 @@ async fn serve(
     jobs.divergence.load(&config.data);
     let secrets = Arc::new(Mutex::new(secrets));
     #[cfg(debug_assertions)]
-    let interceptor = Some(super::byzantine::interceptor(home, &secrets, &genesis));
+    let interceptor = super::interception::INTERCEPTOR.get().map(|new| new(home, &secrets, &genesis));
     #[cfg(not(debug_assertions))]
     let interceptor = None;
     #[cfg(debug_assertions)]

@@ -289,7 +289,7 @@ fn launch(
 }
 
 /// The shares for ordering in epoch 0, unless `secrets.key` has none.
-pub(crate) fn founding_shares(secrets: &SecretBundle, genesis: &Genesis) -> anyhow::Result<Option<FoundingShares>> {
+pub fn founding_shares(secrets: &SecretBundle, genesis: &Genesis) -> anyhow::Result<Option<FoundingShares>> {
     if !secrets.has_founding_shares() {
         return Ok(None);
     }

@@ -230,7 +230,7 @@ use torrens_server::limits::{ACCEPT_WINDOW as _, ACCOUNT_SCAN_REST as _, ACME_BU
     UPDATE_REST as _, UPDATE_WAIT_MS as _, UPLOAD_KEPT_S as _, VAIN_OPERATION_MS as _, VERSION_SIGNATURES as _,
     WORK_MEMORY as _, WRITE_BATCH as _, WRITE_TIMEOUT_MS as _, ZONEMD_NAMES as _, ZONEMD_NAMES_PER_SECOND as _,
     ZONE_PART as _};
-use torrens_server::node::{backup as _, ceremony as _, clock as _, join as _, liar as _, membership as _,
+use torrens_server::node::{backup as _, ceremony as _, clock as _, join as _, membership as _,
     migration as _, newcomer as _, origin as _, pace as _, passphrase as _, run as _, superseded as _, takeover as _,
     tls as _, together as _};
 use torrens_server::node::backup::{Backup as _, Keys as _, Verified as _, create as _, run as _, verify as _};
@@ -239,7 +239,6 @@ use torrens_server::node::ceremony::{Deal as _, GENESIS_FILE as _, Primes as _, 
 use torrens_server::node::clock::{ConfirmedDate as _, Off as _, Unconfirmed as _, check_start as _, confirm as _,
     confirmed as _, is_off as _, now as _, rejected_jump as _, start as _, system as _};
 use torrens_server::node::join::{Join as _, clean_up as _, has_joined as _};
-use torrens_server::node::liar::{LIAR_FILE as _, Liar as _};
 use torrens_server::node::membership::{CONFIGURATION_FILE as _, block_key as _, new_link_key as _, seat as _};
 use torrens_server::node::migration::{Migrated as _, Migration as _, check_current as _};
 use torrens_server::node::newcomer::{Newcomer as _};
@@ -345,7 +344,6 @@ use torrens_server::node::backup::{Backup, Keys, Verified};
 use torrens_server::node::ceremony::{Deal, Primes};
 use torrens_server::node::clock::{ConfirmedDate, Off, Unconfirmed};
 use torrens_server::node::join::{Join};
-use torrens_server::node::liar::{Liar};
 use torrens_server::node::migration::{Migrated, Migration};
 use torrens_server::node::newcomer::{Newcomer};
 use torrens_server::node::origin::{Origin};
@@ -964,12 +962,6 @@ fn check_32() {
     let _: fn(Join, &'static [IpAddr], &'static _) -> _ = <Join>::run_at;
     let _: fn(&'static Path) -> _ = torrens_server::node::join::clean_up;
     let _: fn(&'static Path) -> bool = torrens_server::node::join::has_joined;
-    let _: &'static str = torrens_server::node::liar::LIAR_FILE;
-    let _: fn(&'static Path, ReplicaId, Arc<OrderPublic>, &'static Genesis, Secrets) -> Liar = <Liar>::new;
-    let _: fn(&'static mut Liar, &'static MeshHandle) = <Liar>::tick;
-    let _: fn(&'static mut Liar, &'static MeshHandle, &'static PeerMessage) -> bool = <Liar>::broadcast;
-    let _: fn(&'static mut Liar, &'static MeshHandle, ReplicaId, &'static PeerMessage) -> bool = <Liar>::send;
-    let _: fn(&'static mut Liar, ReplicaId, &'static PeerMessage) -> bool = <Liar>::hears;
     let _: &'static str = torrens_server::node::membership::CONFIGURATION_FILE;
     let _: fn(&'static Path, &'static SecretBundle) -> _ = torrens_server::node::membership::block_key;
     let _: fn(&'static Path, &'static SecretBundle) -> _ = torrens_server::node::membership::new_link_key;

@@ -9,10 +9,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rand_core::{OsRng, RngCore};
 
-use super::startup::founding_shares;
-use crate::config::SecretBundle;
-use crate::config::shares::ShareDirectory;
-use crate::peer::MeshHandle;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::ed25519::SecretKey;
 use torrens_driver::FoundingShares;
@@ -22,9 +18,13 @@ use torrens_machine::host::RegistryHost;
 use torrens_machine::keygen::{Purpose, Share, Stage};
 use torrens_machine::machine::Machine;
 use torrens_order::{OrderPublic, VerifyEach};
+use torrens_replica::message::PeerMessage;
 use torrens_runtime::core_thread::Interceptor;
+use torrens_server::config::SecretBundle;
+use torrens_server::config::shares::ShareDirectory;
+use torrens_server::internal::founding_shares;
+use torrens_server::peer::MeshHandle;
 use torrens_sim::adversary::{self, Conduct, Mind, Secrets};
-use torrens_state::message::PeerMessage;
 
 /// The file in a replica's directory.
 pub const LIAR_FILE: &str = "liar";
@@ -58,7 +58,7 @@ struct Keys {
 }
 
 /// An interceptor that follows the replica through all epochs.
-pub(super) fn interceptor(
+pub(crate) fn interceptor(
     home: &Path,
     bundle: &Arc<Mutex<SecretBundle>>,
     genesis: &Arc<Genesis>,
