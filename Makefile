@@ -11,7 +11,7 @@
 #   make test-all        also run the simulated clusters, the other integration tests and the doctests (options: FILTER=REGEX)
 #   make lint            run rustfmt and clippy
 #   make lint-api        check that each new stable Rust item is listed (options: WRITE=1 replaces the list)
-#   make lint-release    run clippy on the release build
+#   make lint-release    run clippy on the release build, and check the uses of key shares
 #   make lint-builds     run clippy on the release and owner-only builds, and rustdoc
 #   make lint-scripts    run ruff, mypy, shellcheck, ESLint and tsc
 #   make deny            check the licences, sources and advisories of the dependencies
@@ -299,9 +299,9 @@ lint-api: setup
 deny:
 	.ci/deny
 
-# The code without debug assertions, as `make demo` and packages compile it.
+# The code without debug assertions, as `make demo` and packages compile it. Tests may use shares freely; this code may not.
 lint-release: setup
-	cargo clippy --locked -- -C debug-assertions=off -D warnings
+	CLIPPY_CONF_DIR=$(CURDIR)/.ci/boundary cargo clippy --locked -- -C debug-assertions=off -D warnings
 
 lint-builds: lint-release
 	cargo clippy -p torrens --no-default-features -- -D warnings

@@ -3,8 +3,6 @@
 //!
 //! Allocations are counted as well where strangers choose how much there is to do: they are the same on every machine.
 
-#![allow(unsafe_code)]
-
 #[path = "support/example_zone.rs"]
 mod example_zone;
 

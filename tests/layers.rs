@@ -65,6 +65,74 @@ const ENGINE: &[&str] = &[
     "engine",
 ];
 
+/// The crates in the audit scope, with their direct dependencies. Each addition is more code to trust.
+const TRUSTED: &[(&str, &str)] = &[
+    ("engine/powers", "crypto-bigint crypto-primes"),
+    (
+        "engine/core",
+        "base16ct base64ct blake3 blst blstrs crypto-bigint crypto-primes curve25519-dalek data-encoding \
+         ed25519-dalek fiat-crypto frost-core frost-ed25519 group p256 pairing pem-rfc7468 postcard primefield \
+         prometheus-client rand_chacha rand_core ring serde sha2 thiserror threshold_crypto tiny-keccak \
+         torrens-powers zeroize",
+    ),
+    ("engine/order", "data-encoding postcard rand_chacha rand_core serde thiserror torrens-core"),
+    ("engine/threshold", "blake3 imbl rand_chacha rand_core serde thiserror torrens-core zeroize"),
+    (
+        "engine/state",
+        "data-encoding imbl postcard rand_core serde thiserror torrens-core torrens-order torrens-threshold \
+         zeroize",
+    ),
+    (
+        "engine/driver",
+        "rand_chacha rand_core serde thiserror torrens-core torrens-order torrens-state torrens-store \
+         torrens-threshold zeroize",
+    ),
+    ("engine/store", "crc32c data-encoding imbl rocksdb rustix serde thiserror torrens-core"),
+    (
+        "engine/runtime",
+        "arc-swap data-encoding prometheus-client rand_core ring rustix sha2 tempfile thiserror torrens-core \
+         torrens-driver torrens-link torrens-order torrens-state torrens-store torrens-threshold tracing zeroize",
+    ),
+    (
+        "engine/link",
+        "rand_core rustix rustls serde socket2 thiserror tokio tokio-rustls torrens-core torrens-state tracing",
+    ),
+    ("registry/zone", "arrayvec data-encoding idna imbl ipnet serde sha1 thiserror torrens-core zeroize"),
+    (
+        "registry/rules",
+        "argon2 crypto-bigint data-encoding idna imbl p256 p384 pkcs8 rand_chacha rand_core ring serde serde_json \
+         sha2 thiserror torrens-core torrens-state torrens-threshold torrens-zone x509-cert zeroize",
+    ),
+    (
+        "registry/machine",
+        "data-encoding imbl rand_chacha rand_core serde thiserror torrens-core torrens-driver torrens-order \
+         torrens-registry torrens-state torrens-store torrens-threshold torrens-zone zeroize",
+    ),
+    (
+        "registry/ceremony",
+        "data-encoding rand_chacha rand_core serde serde_json thiserror torrens-core torrens-machine \
+         torrens-registry torrens-zone zeroize",
+    ),
+    (
+        "registry/server",
+        "anyhow arc-swap argon2 axum blake3 data-encoding http-body-util hyper hyper-util icu_normalizer idna \
+         indicatif p256 prometheus-client rand_chacha rand_core ring rustix rustls serde serde_json sha2 socket2 \
+         tempfile thiserror tokio tokio-rustls toml torrens-ceremony torrens-client torrens-core torrens-dns \
+         torrens-driver torrens-link torrens-machine torrens-order torrens-registry torrens-replica \
+         torrens-runtime torrens-state torrens-store torrens-zone tower-service tracing x509-cert zeroize",
+    ),
+    (
+        "registry/client",
+        "axum data-encoding hickory-proto http-body-util hyper hyper-util indicatif ipnet p256 percent-encoding \
+         pkcs8 prometheus-client rand_chacha rand_core ring rustls rustls-webpki serde serde_json sha2 tempfile \
+         thiserror tokio tokio-rustls toml torrens-core torrens-link torrens-order torrens-registry torrens-state \
+         torrens-zone tower-service tracing x509-cert zeroize",
+    ),
+];
+
+/// The only crates with `unsafe` code, apart from the command line.
+const WITH_UNSAFE: &[&str] = &["engine/store", "registry/dns"];
+
 fn source_root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))
 }
@@ -158,12 +226,34 @@ fn deterministic_crates_have_no_io_dependencies() {
     }
 }
 
-/// Follows the lock file, which includes optional and development dependencies.
 #[test]
-fn the_engine_depends_on_nothing_about_dns_or_x509() {
+fn trusted_crates_have_only_the_listed_dependencies() {
+    for (name, listed) in TRUSTED {
+        let manifest: toml::Table =
+            fs::read_to_string(source_root().join(name).join("Cargo.toml")).unwrap().parse().unwrap();
+        let found: BTreeSet<_> = manifest["dependencies"].as_table().unwrap().keys().map(String::as_str).collect();
+        assert_eq!(found, listed.split(' ').collect(), "src/{name}");
+        assert!(!manifest.contains_key("target") && !manifest.contains_key("build-dependencies"), "src/{name}");
+    }
+}
+
+#[test]
+fn every_crate_forbids_unsafe_code_unless_it_is_listed() {
+    for folder in ["engine", "registry", "compat"] {
+        for entry in fs::read_dir(source_root().join(folder)).unwrap() {
+            let name = format!("{folder}/{}", entry.unwrap().file_name().display());
+            let Ok(text) = fs::read_to_string(source_root().join(&name).join("lib.rs")) else { continue };
+            let level = if WITH_UNSAFE.contains(&name.as_str()) { "deny" } else { "forbid" };
+            assert!(text.contains(&format!("\n#![{level}(unsafe_code)]")), "src/{name} must {level} unsafe code");
+        }
+    }
+}
+
+/// A package and all its dependencies. The lock file includes optional and development dependencies.
+fn closure_of(package: &str) -> BTreeSet<String> {
     let lock: toml::Table = fs::read_to_string(source_root().join("../Cargo.lock")).unwrap().parse().unwrap();
     let packages = lock["package"].as_array().unwrap();
-    let (mut found, mut pending) = (BTreeSet::new(), vec!["torrens-engine"]);
+    let (mut found, mut pending) = (BTreeSet::new(), vec![package]);
     while let Some(name) = pending.pop() {
         if found.insert(name) {
             let named = packages.iter().filter(|package| package["name"].as_str() == Some(name));
@@ -171,6 +261,18 @@ fn the_engine_depends_on_nothing_about_dns_or_x509() {
             pending.extend(dependencies.map(|entry| entry.as_str().unwrap().split(' ').next().unwrap()));
         }
     }
+    found.into_iter().map(String::from).collect()
+}
+
+#[test]
+fn the_server_depends_on_no_simulator() {
+    let found = closure_of("torrens-server");
+    assert!(found.contains("torrens-core") && !found.contains("torrens-sim") && !found.contains("torrens-harness"));
+}
+
+#[test]
+fn the_engine_depends_on_nothing_about_dns_or_x509() {
+    let found = closure_of("torrens-engine");
     let own: BTreeSet<_> = found.iter().filter_map(|name| name.strip_prefix("torrens-")).collect();
     assert_eq!(own, ENGINE.iter().copied().collect());
     let foreign: Vec<_> =

@@ -4,6 +4,7 @@
 //!
 //! The caller passes in messages, operations and ticks, calls [`Replica::advance`] after each batch, and has
 //! [`shell::Shell`] carry out the effects.
+#![forbid(unsafe_code)]
 
 pub use torrens_machine::account_keys;
 pub use torrens_machine::admission;

@@ -51,6 +51,7 @@
 //! 4. Every replica calls `admit` again and then [`Service::execute`], and stores the changed rows and the outcome atomically.
 //! 5. The shares of any signatures that the service asked for travel in later blocks.
 //! 6. The client accepts an outcome once `f + 1` replicas report it, and remembers those that contradict it.
+#![forbid(unsafe_code)]
 
 pub mod client;
 #[doc(hidden)]

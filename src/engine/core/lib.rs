@@ -9,6 +9,7 @@
 //! | [`text`] | Decoding of user-supplied text: encodings, line endings, wrapping and PEM |
 //! | [`throttle`], [`metrics`] | Token bucket, fair queue, rejection counters and OpenMetrics encoding |
 //! | [`mutants`] | Planted bugs that the simulators must detect, in test builds only |
+#![forbid(unsafe_code)]
 
 mod backoff;
 pub mod codec;

@@ -25,6 +25,7 @@
 //! The first block after an idle period has no payload, so that consensus time catches up before anything executes. A
 //! Byzantine replica can ignore this rule: if its block leads that round, the block executes at a time from before the
 //! idle period. A request that expired in the meantime can thus be accepted late.
+#![forbid(unsafe_code)]
 
 mod admitting;
 mod deciding;
@@ -51,6 +52,7 @@ mod receiving;
 pub mod recovery;
 mod replica;
 mod retrying;
+mod share_use;
 pub mod shares;
 pub mod shell;
 mod starting;

@@ -181,8 +181,7 @@ impl<H: Host> Replica<H> {
             .filter(|(ticket, _)| given.get(ticket).is_none_or(|given| round >= given + REPROPOSE_ROUNDS));
         let owed: Vec<_> = due.take(MAX_OPENINGS_PER_BLOCK).collect();
         given.extend(owed.iter().map(|(ticket, _)| (*ticket, round)));
-        let opening = |(ticket, ciphertext)| Opening { ticket, share: credentials.sealing.share(ciphertext) };
-        owed.into_iter().map(opening).collect()
+        owed.into_iter().map(|owed| crate::share_use::decryption(&credentials.sealing, owed)).collect()
     }
 
     /// Signs a bounded number of assignments. A replica that is behind signs none, because most old assignments are

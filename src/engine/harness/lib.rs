@@ -50,6 +50,8 @@
 //! All replicas share one process. The simulator cannot detect a dependency on something that stays constant while it
 //! runs, such as the platform, the environment or today's date. A [`Simulation`] keeps its members, and signs state roots
 //! with a cheap substitute for threshold signatures.
+#![forbid(unsafe_code)]
+#![cfg_attr(not(debug_assertions), allow(clippy::disallowed_methods, reason = "simulated shares"))]
 
 // The hidden modules are shared with `torrens-sim`.
 #[doc(hidden)]

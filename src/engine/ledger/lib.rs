@@ -31,6 +31,7 @@
 //! give them sequence numbers: an attacker can replay an observed body in a new [`Request`].
 //!
 //! This crate has no clock, I/O or threads.
+#![forbid(unsafe_code)]
 
 mod card;
 mod founding;

@@ -114,6 +114,7 @@ impl Signing {
 
     /// Starts the signature at `index` of a request. `key` must be ready, and [`Self::pending`] must be below the
     /// limit of blind tasks.
+    #[allow(clippy::disallowed_methods, reason = "the boundary of a service on the engine")]
     pub fn open(
         &mut self,
         (request, index): (Digest, usize),

@@ -7,6 +7,7 @@
 //! | [`tls`] | TLS 1.3 with pinned Ed25519 keys |
 //! | [`net`], [`listen`] | Listening sockets and their addresses |
 //! | [`mod@file`] | Atomic replacement of files |
+#![forbid(unsafe_code)]
 
 pub mod connect;
 pub mod file;

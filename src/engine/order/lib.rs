@@ -140,6 +140,7 @@
 //!   leader at round r orders nothing from round r − depth or below, regardless of which blocks a replica has.
 //! - Two certified twins, which imply more Byzantine replicas than the committee tolerates, halt consensus with
 //!   evidence instead of a panic.
+#![forbid(unsafe_code)]
 
 mod block;
 mod coins;

@@ -305,6 +305,7 @@ impl Order {
         let most = self.public.max_parents();
         let (parents, linked) = self.own.parents(&self.dag, &self.coins, round, oldest, most);
         let coin = self.public.share_name(round).map(|name| self.coins.base(&name));
+        #[allow(clippy::disallowed_methods, reason = "the coin share of this block's round")]
         let header = Header {
             epoch: self.public.epoch,
             round,

@@ -4,6 +4,7 @@
 //! generic, so they are compiled in the crate that instantiates them, at that crate's level. This crate instantiates
 //! them for the sizes in use. The workspace builds it at `opt-level = 3` in every profile, whereas the `dev` profile
 //! builds its caller, `torrens-core`, at level 2.
+#![forbid(unsafe_code)]
 
 use crypto_bigint::modular::FixedMontyForm;
 use crypto_bigint::{Odd, Uint};

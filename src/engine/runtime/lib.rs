@@ -17,6 +17,7 @@
 //! | [`pace`] | The minimum interval between rounds under load |
 //!
 //! Services use the modules without a link through `torrens-engine`.
+#![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod backup;

@@ -6,6 +6,7 @@
 //! [`message`]s, signed state roots ([`head`]) and the [`membership`].
 //!
 //! It has no clock, I/O or threads, and does not know about peers or storage. `torrens_driver` drives it.
+#![forbid(unsafe_code)]
 
 pub mod decision;
 pub mod envelope;

@@ -23,6 +23,7 @@
 //! After any error from [`Store::commit`], the state on disk is unknown. The store then rejects further batches, and
 //! the replica must restart from what it reads back. On a full disk it can keep reading until then
 //! ([`rocks::RocksStore::pause`]).
+#![deny(unsafe_code)]
 
 #[doc(hidden)]
 pub mod internal;

@@ -182,6 +182,7 @@ impl<L: Label> Scheduler<L> {
     /// Like [`Self::ask_early`], also for a task of a P-256 key, which needs no assignment. `message` must be derived from
     /// the signatures that [`Self::early_signature`] returns.
     #[doc(hidden)]
+    #[allow(clippy::disallowed_methods, reason = "the lint guards this method too")]
     pub fn sign_early(&mut self, id: TaskId, message: Vec<u8>) -> Option<Assignment<L>> {
         self.ecdsa.as_mut().and_then(|ecdsa| ecdsa.predict(id, &message));
         self.ask_early(id, message)

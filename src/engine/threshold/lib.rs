@@ -18,6 +18,7 @@
 //! ([`blind`]) have their own protocols.
 //!
 //! Specification: `docs/auditors/cryptography.md#frost-scheduling`.
+#![forbid(unsafe_code)]
 
 mod aborts;
 pub mod assign;

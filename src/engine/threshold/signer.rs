@@ -258,6 +258,7 @@ impl<L: Label> Signer<L> {
         let nonce = self.take(*nonce)?;
         let commitments: Commitments = signers.iter().map(|(&id, (_, checked))| (id, *checked)).collect();
         let secret = self.frost.get(label)?;
+        #[allow(clippy::disallowed_methods, reason = "the share of an assignment")]
         let share = Share::Frost(assignment.aggregation.sign(secret, nonce, &commitments, &message).ok()?);
         #[cfg(any(test, debug_assertions))]
         if let Some(answered) = &mut self.answered {
@@ -273,6 +274,7 @@ impl<L: Label> Signer<L> {
             let positions = (first.offset..).take(commitments.len()).map(|offset| NonceRef { offset, ..*first });
             nonces.extend(positions.filter_map(|position| self.take(position)));
         }
+        #[allow(clippy::disallowed_methods, reason = "the shares of an assignment")]
         let share = frost::bulk::sign(self.frost.get(label)?, nonces, &lists(signers), messages)?;
         #[cfg(debug_assertions)]
         let share = if self.misbehaves { share.spoilt() } else { share };
@@ -320,6 +322,7 @@ impl RsaJob {
     /// Computes the share. Returns `None` if it fails its self-check.
     pub fn compute(self) -> Option<ShareEntry> {
         let Self { task, attempt, message, proven, signer, seed } = self;
+        #[allow(clippy::disallowed_methods, reason = "the share of an assignment")]
         let share = signer.sign_share(&message, proven, &mut ChaCha20Rng::from_seed(*seed))?;
         Some(ShareEntry { task, attempt, share: Share::Rsa(share) })
     }

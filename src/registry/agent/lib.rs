@@ -27,6 +27,7 @@
 //! - An update may change only one title, because an operation covers one title and updates are atomic (RFC 2136 §3.7).
 //! - The agent does not recurse, and its answers have no DNSSEC signatures.
 //! - A client with the TSIG secret may change everything that the agent's keys may change (RFC 2136 §3.3).
+#![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod acme;

@@ -116,6 +116,7 @@ impl Certification {
     }
 
     /// This member's message in `round`. All earlier rounds are complete.
+    #[allow(clippy::disallowed_methods, reason = "the founding certificates")]
     pub fn contribute(
         &self,
         round: usize,

@@ -4,6 +4,7 @@
 //! members run that plan, and each obtains the same [`Genesis`] and its own shares.
 //!
 //! Specification: `docs/auditors/cryptography.md#founding-ceremony`.
+#![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod addresses;

@@ -30,6 +30,7 @@ pub fn shares(keys: &[(&RsaPublic, &[u8])], network: &Digest) -> Option<Vec<RsaS
     make(keys, network)
 }
 
+#[allow(clippy::disallowed_methods, reason = "two test messages, which are not DER")]
 fn make(keys: &[(&RsaPublic, &[u8])], network: &Digest) -> Option<Vec<RsaShare>> {
     let mut shares = Vec::new();
     for &(key, secret) in keys {

@@ -55,6 +55,7 @@
 //! Everything that this documentation shows is stable, and so are the codes in [`Refused`]. Types marked
 //! `#[non_exhaustive]` can gain fields and variants. The wording of messages can change, as can the hidden `internal`
 //! module and every hidden item whose comment starts with "Unstable". Warnings go to the `tracing` crate.
+#![forbid(unsafe_code)]
 
 mod connecting;
 #[doc(hidden)]

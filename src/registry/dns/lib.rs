@@ -20,6 +20,7 @@
 //! `tests/dns/differential` compares the answers with those of NSD and Knot.
 //!
 //! Each module lists its deviations from the RFCs. In addition, a SIG(0) record on a query is ignored.
+#![deny(unsafe_code)]
 
 pub mod answer;
 #[cfg(test)]

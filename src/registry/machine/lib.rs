@@ -15,6 +15,7 @@
 //! | [`primary`] | Voting on zones that are transferred from a hidden primary |
 //! | `ca` | [Certificates](certificates), ACME, [revocations], [time-stamps](time_stamps) and issuers |
 //! | `governance` | Proposals, replicas' statements, key generation, epochs, and recovery of consensus time |
+//! | `signing` | The only caller of the signing scheduler |
 //! | `metering` | Each proposer's budget of processor time, and its quotas of refusals and growth |
 //! | [`genesis`], `inheritance` | The initial state, and what a cluster takes over from its predecessor |
 //! | `host` | Not replicated: what this replica admits, proposes and signs first |
@@ -22,6 +23,7 @@
 //! | `compat` | Old protocol versions, and the public paths of the modules in private folders |
 //!
 //! [`payload`] defines the content of a block, and [`limits`] has the constants.
+#![forbid(unsafe_code)]
 
 mod ca;
 mod compat;
@@ -45,6 +47,7 @@ pub mod payload;
 mod planted_panic;
 pub mod primary;
 mod requests;
+mod signing;
 #[doc(hidden)]
 pub mod storage;
 mod titles;

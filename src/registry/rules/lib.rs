@@ -7,6 +7,7 @@
 //! | [`signing`] | Scheduling of threshold signatures and zone versions |
 //! | `governance` | Proposals, replicas' statements and the cluster's configuration |
 //! | [`protocol`] | Outcomes, signed state roots and sealed operations, which clients use too |
+#![forbid(unsafe_code)]
 
 pub mod ca;
 pub mod directory;

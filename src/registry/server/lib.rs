@@ -9,6 +9,7 @@
 //! | `root` | Offline signing with the root CA's shares |
 //! | `successor` | Offline export of the state, and signing with old DNSSEC shares |
 //! | [`config`] | Configuration, plan and key files |
+#![forbid(unsafe_code)]
 
 #[doc(hidden)]
 pub mod audit;

@@ -66,6 +66,8 @@
 //! With `--real`, and in one seed of [`plan::REAL_EVERY`], the replicas take none of these shortcuts. Keys are generated once
 //! per committee. All randomness comes from named ChaCha streams, so an extra draw in one component does not shift the others.
 //! A seed gives the same run, event for event, which [`run::Report::trace`] demonstrates.
+#![forbid(unsafe_code)]
+#![cfg_attr(not(debug_assertions), allow(clippy::disallowed_methods, reason = "simulated shares"))]
 
 pub mod adversary;
 pub mod check;

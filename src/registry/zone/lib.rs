@@ -16,6 +16,7 @@
 //! | [`differences`] | the changes from one version to the next |
 //! | [`wire`] | the DNS message parser |
 //! | [`update`], [`sig0`] | DNS UPDATE messages and their SIG(0) signatures |
+#![forbid(unsafe_code)]
 
 pub mod access;
 #[doc(hidden)]

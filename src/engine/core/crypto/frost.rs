@@ -350,6 +350,7 @@ fn nonce_randomness(position: &[u8], fresh: &[u8; 32]) -> ChaCha20Rng {
 }
 
 /// [`Aggregation::sign`] in the form that both rules accept: only the first signer states R.
+#[allow(clippy::disallowed_methods, reason = "the lint guards this function too")]
 pub fn sign(
     secret: &FrostSecret,
     nonce: Nonce,

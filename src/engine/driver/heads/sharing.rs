@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Head, Heads, Pending, SignedHead, Signers};
-use crate::Effect;
 use crate::limits::{HEADS_PER_PEER, MAX_HEAD_MESSAGE};
+use crate::{Effect, share_use};
 use torrens_core::codec;
 use torrens_core::committee::{ReplicaId, ReplicaSet};
 use torrens_core::crypto::bls::HeadShare;
@@ -31,7 +31,7 @@ impl Heads {
         let mut effects = Vec::new();
         for pending in self.pending.iter_mut().filter(|pending| pending.is_durable && pending.share.is_none()) {
             let own = self.keyring.signers(pending.head.epoch).and_then(|signers| signers.own.as_ref());
-            pending.share = own.map(|own| own.sign(&pending.digest));
+            pending.share = own.map(|own| share_use::state_root(own.as_ref(), &pending.head));
             effects.extend(pending.share.map(|share| Effect::Broadcast(share_message(&pending.head, share))));
         }
         effects

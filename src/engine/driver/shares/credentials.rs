@@ -2,7 +2,7 @@
 
 use super::{Access, Keeper};
 use crate::host::LabelOf;
-use crate::{Host, Replica};
+use crate::{Host, Replica, share_use};
 use torrens_core::crypto::bls::HeadShare;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::crypto::ed25519::PublicKey;
@@ -149,7 +149,8 @@ impl<H: Host> Replica<H> {
             return true;
         }
         if prepared.endorsement.is_none_or(|(signed, _)| signed != message) {
-            prepared.endorsement = self.head_secret().map(|secret| (message, secret.sign(&message)));
+            let share = self.head_secret().and_then(|secret| share_use::next_state_root_key(secret, &self.machine));
+            prepared.endorsement = share.map(|share| (message, share));
         }
         let (entry, share) = (transition.key_entry, prepared.endorsement.filter(|_| self.can_make_statements()));
         share.into_iter().for_each(|(_, share)| self.say(entry, EpochStep::Endorse(share)));

@@ -1,4 +1,5 @@
 //! Returns free memory to the system at each checkpoint, and before large buffers are needed.
+#![allow(unsafe_code)]
 
 /// glibc keeps the free pages inside its heap, and maps large buffers on top of them. After a million titles have been
 /// imported, those pages are hundreds of megabytes.

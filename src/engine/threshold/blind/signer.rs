@@ -41,6 +41,7 @@ impl<L: Label> BlindSigner<L> {
         self.sent.retain(|_, lost| round < *lost);
         let due = self.due(tasks, round).take(MAX_BLIND_VOTES);
         let vote = |(id, task, secret): (TaskId, &Task<L>, &BlindSecret)| {
+            #[allow(clippy::disallowed_methods, reason = "the share of an ordered task")]
             let share = secret.sign(&task.message, &[]);
             BlindVote { task: id, attempt: task.attempt, share }
         };

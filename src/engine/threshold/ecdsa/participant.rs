@@ -259,12 +259,14 @@ impl<L: Label> Participant<L> {
             bound.extend(positions.clone().map(|position| (position, (digest, false))));
         }
         if topic == Topic::Toss(id) {
+            #[allow(clippy::disallowed_methods, reason = "the coin share of a verified binding")]
             return Some(Message::Toss { binding: id, shares: coin.shares(&CoinName::of_binding(&digest)) });
         }
         let Holding { shares: Shares::Presignatures(shares), bound } = holding? else { return None };
         binding.is_coin_proven(&state.coin).then_some(())?;
         bound.extend(positions.clone().map(|position| (position, (digest, true))));
         let shares = shares.get_mut(positions)?.iter_mut();
+        #[allow(clippy::disallowed_methods, reason = "the answers for a bound presignature")]
         let answers = binding.instances.iter().zip(shares).map(|(instance, share)| instance.answer(share)).collect();
         #[cfg(any(test, debug_assertions))]
         if let (Some(uses), Some(ready), Some(coin)) = (&mut self.uses, &batch.ready, record.coin) {

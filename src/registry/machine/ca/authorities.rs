@@ -105,6 +105,7 @@ pub fn certify(
 }
 
 /// Like [`certify`], for a dealer that has all shares. Also returns the signatures that it made.
+#[allow(clippy::disallowed_methods, reason = "a dealer signs the founding certificates")]
 pub fn certify_dealt(
     (key, shares): &DealtRsa,
     root: Option<&DealtRsa>,

@@ -27,6 +27,7 @@ use crate::limits::{
     MAX_CERTIFICATES_FORGOTTEN, MAX_ECDSA_CERTIFICATES_AT_ONCE, MAX_ECDSA_SIGNING_PER_TITLE, MAX_SIGNING_PER_TITLE,
     MAX_UNPROVEN_CERTIFICATES_AT_ONCE,
 };
+use crate::signing::LintedCertificate;
 use torrens_core::codec;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::rows::{Row, Table, TableRows};
@@ -50,11 +51,11 @@ pub struct Certificate {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum State {
     /// To-be-signed bytes and the task that signs them.
-    Waiting { task: TaskId, to_be_signed: Vec<u8> },
+    Waiting { task: TaskId, to_be_signed: LintedCertificate },
     /// The signed certificate, in DER.
     Issued(Vec<u8>),
     /// To-be-signed bytes that have no signing task yet.
-    Queued { round: u64, to_be_signed: Vec<u8> },
+    Queued { round: u64, to_be_signed: LintedCertificate },
 }
 
 impl Certificate {
@@ -250,8 +251,14 @@ impl Certificates {
     }
 
     /// Adds a certificate to the signing queue.
-    pub(crate) fn enqueue(&mut self, position: u64, title: Name, expires: Timestamp, to_be_signed: Vec<u8>) -> Row {
-        let state = State::Queued { round: self.queue.next_round(&title), to_be_signed };
+    pub(crate) fn enqueue(
+        &mut self,
+        position: u64,
+        title: Name,
+        expires: Timestamp,
+        to_be_signed: impl Into<LintedCertificate>,
+    ) -> Row {
+        let state = State::Queued { round: self.queue.next_round(&title), to_be_signed: to_be_signed.into() };
         self.put(position, Certificate { title, expires, state })
     }
 
@@ -264,7 +271,7 @@ impl Certificates {
     pub(super) fn start_signing(
         &mut self,
         algorithm: impl Fn(u64) -> Algorithm,
-        mut open: impl FnMut(u64, Vec<u8>) -> TaskId,
+        mut open: impl FnMut(u64, &LintedCertificate) -> TaskId,
     ) -> Vec<Row> {
         let mut rows = Vec::new();
         while let Some(position) = self.queue.first()
@@ -278,7 +285,7 @@ impl Certificates {
             if self.waiting.len() >= at_once || self.signing.count(title) >= per_title {
                 break;
             }
-            let task = open(position, to_be_signed.clone());
+            let task = open(position, to_be_signed);
             rows.push(self.wait(position, title.clone(), *expires, task, to_be_signed.clone()));
         }
         rows
@@ -305,8 +312,9 @@ impl Certificates {
         title: Name,
         expires: Timestamp,
         task: TaskId,
-        to_be_signed: Vec<u8>,
+        to_be_signed: impl Into<LintedCertificate>,
     ) -> Row {
+        let to_be_signed = to_be_signed.into();
         self.put(position, Certificate { title, expires, state: State::Waiting { task, to_be_signed } })
     }
 

@@ -16,18 +16,19 @@ use self::retirements::Retirements;
 use self::schedule::Schedule;
 pub(crate) use self::time_stamp_root::TimeStampRoot;
 use crate::genesis::Genesis;
+use crate::signing;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::constraints::Subjects;
 use torrens_registry::ca::root::AuthorityError;
-use torrens_registry::ca::{Authority, certificate, renewal};
+use torrens_registry::ca::{Authority, certificate};
 use torrens_registry::governance::authorities::{
     AUTHORITIES_ROW, AuthoritySet, Certificate, EXTENDED_AUTHORITIES_ROW, Issuer, IssuerCertificate, IssuerKey,
     IssuerStatus, issuer_crl_url,
 };
 use torrens_registry::signing::keys::{founding_issuer, founding_tsa};
-use torrens_registry::signing::{KeyId, Scheduler, TaskId};
+use torrens_registry::signing::{Scheduler, TaskId};
 use torrens_zone::name::Name;
 
 const CERTIFYING_ROW: &[u8] = b"tsa-certificates-in-signing";
@@ -70,15 +71,6 @@ pub(crate) fn label(key: IssuerKey) -> Option<Name> {
         IssuerKey::FoundingTsa => Some(founding_tsa()),
         IssuerKey::Generated(number) => Some(number.label()),
     }
-}
-
-/// Opens a signing task for a key of an issuer that has a certificate and is not retired.
-pub(crate) fn open(scheduler: &mut Scheduler, key: IssuerKey, message: Vec<u8>) -> TaskId {
-    let task = match label(key) {
-        Some(label) => scheduler.open(KeyId::Zone(label), message),
-        None => scheduler.open_unproven(message),
-    };
-    task.expect("the scheduler has an issuer's keys until it is retired")
 }
 
 /// A certificate or CRL with the signature that the scheduler returned for it.
@@ -184,8 +176,8 @@ impl Issuers {
         self.parsed.get(&0)?.first()
     }
 
-    /// The TBSCertificate for the issuer's TSA key, unless it has one that lasts as long as the issuer's own.
-    fn missing_tsa_certificate(&self, issuer: &Issuer, now: Timestamp) -> Option<Vec<u8>> {
+    /// The issuer as the signer of a TSA certificate, unless it has one that lasts as long as its own.
+    fn tsa_certifier(&self, issuer: &Issuer, now: Timestamp) -> Option<&Authority> {
         let authority =
             self.authority(issuer, Subjects::Names(&[]), now).filter(|_| self.set.is_usable(issuer, now))?;
         let lasts = |it: &Certificate| {
@@ -193,10 +185,7 @@ impl Issuers {
         };
         // The first timestamp of an RSA cluster causes its first TSA certificate.
         let is_made_on_demand = issuer.key == IssuerKey::Rsa && issuer.number == 0 && issuer.certificates.len() == 1;
-        if is_made_on_demand || issuer.tsa_certificates.iter().any(lasts) {
-            return None;
-        }
-        renewal::tsa_tbs(authority, issuer.tsa_public_key.as_ref()?).ok()
+        (!is_made_on_demand && !issuer.tsa_certificates.iter().any(lasts)).then_some(authority)
     }
 
     /// Starts signing a TSA certificate if the issuer needs one.
@@ -204,9 +193,7 @@ impl Issuers {
         if self.is_certifying(issuer.number) {
             return None;
         }
-        let to_be_signed = self.missing_tsa_certificate(issuer, now)?;
-        let task = open(scheduler, issuer.key, to_be_signed.clone());
-        scheduler.prioritize(task);
+        let (task, to_be_signed) = signing::tsa_certificate(scheduler, issuer, self.tsa_certifier(issuer, now)?)?;
         self.certifying.insert(issuer.number, Certifying { task, to_be_signed });
         Some(self.certifying_row())
     }

@@ -23,10 +23,11 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use self::list::List;
+use crate::signing::Started;
 use torrens_core::rows::{Row, TableRows};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Authority;
-use torrens_registry::ca::crl::{Reason, Serial};
+use torrens_registry::ca::crl::{Edition, Entry, Reason, Serial};
 use torrens_registry::signing::TaskId;
 use torrens_zone::name::Name;
 
@@ -153,7 +154,7 @@ impl Revocations {
         now: Timestamp,
         min_number: u64,
         retain_from: Option<Timestamp>,
-        open: impl FnOnce(Vec<u8>) -> TaskId,
+        open: impl FnOnce(Edition, Vec<Entry>) -> Started,
         rows: &mut Vec<Row>,
     ) -> Vec<Serial> {
         let others = siblings.iter().filter(|it| **it != issuer).filter_map(|it| self.by_issuer.get(it));

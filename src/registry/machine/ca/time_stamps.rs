@@ -44,10 +44,10 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use super::issuers::open;
 use crate::limits::{
     MAX_ECDSA_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_AT_ONCE, MAX_TIME_STAMPS_PER_CARRIER, TIME_STAMP_KEPT_MS,
 };
+use crate::signing;
 use torrens_core::codec;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
@@ -55,8 +55,8 @@ use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
 use torrens_order::WaveLength;
 use torrens_registry::ca::Authority;
-use torrens_registry::ca::time_stamp::certificate::{Certificate, to_be_signed};
-use torrens_registry::ca::time_stamp::{Content, Facts, Request, Signable};
+use torrens_registry::ca::time_stamp::certificate::Certificate;
+use torrens_registry::ca::time_stamp::{Content, Facts, Request};
 use torrens_registry::governance::SeatMap;
 use torrens_registry::governance::authorities::IssuerKey;
 use torrens_registry::protocol::progress::Progress;
@@ -233,15 +233,13 @@ impl TimeStamps {
         if self.state.certificate.is_some() || self.state.certifying.is_some() || !self.are_due() {
             return None;
         }
-        let signable = to_be_signed(founding).ok();
-        self.state.certifying = signable.map(|signable| open(scheduler, IssuerKey::Rsa, signable.into_bytes()));
+        self.state.certifying = signing::founding_tsa_certificate(scheduler, founding);
         Some(self.state_row())
     }
 
     /// Starts signing as many tokens as possible. `key` belongs to the current certificate.
     pub(crate) fn sign(&mut self, progress: Progress, key: IssuerKey, scheduler: &mut Scheduler) -> Vec<Row> {
         let mut rows = Vec::new();
-        let mut open = |signable: Signable| open(scheduler, key, signable.into_bytes());
         let Some(certificate) = self.state.certificate.clone() else { return rows };
         while self.signing.len() < most_at_once(key)
             && let Some(&position) = self.ordered.get_min()
@@ -258,7 +256,7 @@ impl TimeStamps {
                 continue;
             };
             self.state.last = time;
-            let stage = Stage::Signing { task: open(signable), time };
+            let stage = Stage::Signing { task: signing::time_stamp(scheduler, key, signable), time };
             rows.push(self.put(position, TimeStamp { stage, ..TimeStamp::clone(&found) }));
         }
         if !rows.is_empty() {

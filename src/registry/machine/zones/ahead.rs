@@ -20,13 +20,13 @@ use super::window::{Stage, Window};
 use super::{AHEAD, ZoneMachine};
 use crate::compat::background_signing;
 use crate::limits::{BULK_SIGNATURES, ECDSA_BULK_SIGNATURES, MAX_FORCED_SIGNATURES, MAX_PASSES_AHEAD};
+use crate::signing;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table, TableRows};
 use torrens_core::time::Timestamp;
 use torrens_registry::directory::Directory;
 use torrens_registry::protocol::progress::Progress;
-use torrens_registry::signing::bulk::Joined;
 use torrens_registry::signing::keyring::SigningKey;
 use torrens_registry::signing::{Scheduler, TaskId, rrsig};
 use torrens_zone::name::Name;
@@ -171,13 +171,12 @@ impl ZoneMachine {
             && let Some(next) = ahead.next()
         {
             for first in (next..ahead.total() as u32).take(keys.len()) {
-                let message = |index| {
+                let rrsig = |index| {
                     let (key, (name, rrset)) = ahead.at(index, keys);
-                    self.unsigned(key, name, rrset, ahead.work.started).message
+                    self.unsigned(key, name, rrset, ahead.work.started)
                 };
-                let messages = Joined::new(ahead.indexes(BULK | first).map(message));
                 let (key, _) = ahead.at(first, keys);
-                let task = scheduler.open_bulk(&key.label, messages).expect("the scheduler has every key of a ring");
+                let task = signing::rrsigs(scheduler, key, ahead.indexes(BULK | first).map(rrsig));
                 scheduler.deprioritize(task);
                 ahead.waiting.insert(task, BULK | first);
             }

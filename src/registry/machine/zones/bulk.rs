@@ -16,11 +16,11 @@ use super::ZoneMachine;
 use super::signing::{Due, Plan, Put, Version, unsigned};
 use super::stored::{plan_key, signed_key, version_key};
 use crate::limits::{BULK_FROM, BULK_SIGNATURES, MAX_BULKS_AT_ONCE, MAX_ECDSA_TASKS};
+use crate::signing;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table};
 use torrens_registry::directory::Directory;
-use torrens_registry::signing::bulk::Joined;
 use torrens_registry::signing::renewal::Renewals;
 use torrens_registry::signing::version::VersionPlan;
 use torrens_registry::signing::{Scheduler, TaskId};
@@ -120,11 +120,9 @@ impl ZoneMachine {
         {
             let puts = bulk.puts();
             let due = puts.iter().filter(|put| put.is_in_bulk());
-            let message = |put: &Put| {
-                unsigned(&self.apex, self.keys.zone_signer(), self.policy, &put.name, &put.rrset, plan.started).message
-            };
-            let task = scheduler.open_bulk(&self.keys.zone_signer().label, Joined::new(due.map(message)));
-            let task = task.expect("the scheduler was made with the keys of all zones");
+            let key = self.keys.zone_signer();
+            let rrsig = |put: &Put| unsigned(&self.apex, key, self.policy, &put.name, &put.rrset, plan.started);
+            let task = signing::rrsigs(scheduler, key, due.map(rrsig));
             let index = BULK | bulk.number;
             waiting.insert(task, index);
             rows.push(Row::put(Table::Version, version_key(&self.apex, index), codec::encode(&task)));

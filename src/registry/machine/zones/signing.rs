@@ -11,6 +11,7 @@ use super::ZoneMachine;
 use super::bulk::Growing;
 use super::stored::{digest_key, plan_key, version_key};
 use crate::limits::MAX_ECDSA_TASKS;
+use crate::signing;
 use torrens_core::codec;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::rows::{Row, Table};
@@ -20,7 +21,7 @@ use torrens_registry::signing::keyring::SigningKey;
 use torrens_registry::signing::policy::Policy;
 use torrens_registry::signing::rrsig::{ToBeSigned, to_be_signed_by};
 use torrens_registry::signing::version::{self, VersionPlan};
-use torrens_registry::signing::{Event, KeyId, Scheduler, TaskId, zonemd};
+use torrens_registry::signing::{Event, Scheduler, TaskId, zonemd};
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, RrsetId, Rtype};
 use torrens_zone::signed::{SignedRrset, SignedZone, pack_rrsigs};
@@ -202,10 +203,8 @@ impl ZoneMachine {
         let VersionPlan { serial, puts, deletes } = plan;
         let puts: Vec<Put> = puts.into_iter().map(|put| open(put, scheduler)).collect();
         let first = puts.iter().find_map(|put| put.signature.tasks().first().copied());
-        let digest = first.filter(|_| zonemd).map(|first| {
-            let task = scheduler.open_after(KeyId::Zone(self.keys.zone_signer().label.clone()), first);
-            task.expect("the scheduler has every key of a ring")
-        });
+        let digest =
+            first.filter(|_| zonemd).map(|first| signing::reserve_zonemd(scheduler, self.keys.zone_signer(), first));
         let mut plan = Plan { serial, started: now, digest, puts, deletes, titles };
         let whole = (self.rules < WITH_SPLIT_PLANS).then(|| codec::encode(&plan));
         let growing = Growing::new(&mut plan, &self.published, whole.is_none());
@@ -230,8 +229,7 @@ impl ZoneMachine {
         started: Timestamp,
         scheduler: &mut Scheduler,
     ) -> TaskId {
-        let message = self.unsigned(key, name, rrset, started).message;
-        scheduler.open(KeyId::Zone(key.label.clone()), message).expect("the scheduler has every key of a ring")
+        signing::rrsig(scheduler, key, self.unsigned(key, name, rrset, started))
     }
 
     /// The RRSIG RDATA that `signature` completes for this slot.
@@ -262,7 +260,7 @@ impl ZoneMachine {
         let (zone, digest) =
             self.confirmed_speculation(&version).unwrap_or_else(|| (version.make(&self.published), None));
         let (rrset, started) = (digest.unwrap_or_else(|| zonemd::rrset(&zone)), version.plan.started);
-        let message = self.unsigned(self.keys.zone_signer(), &self.apex, &rrset, started).message;
+        let rrsig = self.unsigned(self.keys.zone_signer(), &self.apex, &rrset, started);
         let mut tasks = vec![task];
         let other_keys = &self.signers(&self.apex, Rtype::ZONEMD)[1..];
         tasks.extend(other_keys.iter().map(|key| self.ask(key, &self.apex, &rrset, started, scheduler)));
@@ -274,7 +272,7 @@ impl ZoneMachine {
         version.plan.puts.push(put);
         version.digested = Some(zone);
         self.version = Some(version);
-        Some((row, scheduler.fix(task, message)))
+        Some((row, signing::zonemd(scheduler, task, rrsig)))
     }
 }
 

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use super::ZoneMachine;
 use super::signing::Version;
+use crate::signing;
 use torrens_core::crypto::ed25519::Signature;
 use torrens_core::mutants::{Mutant, planted};
 use torrens_registry::signing::{Assignment, Scheduler, TaskId, zonemd};
@@ -61,7 +62,8 @@ impl ZoneMachine {
         let zone = plan.make(&self.published, &signed);
         let digest = plan.digest.map(|task| (task, zonemd::rrset(&zone)));
         let ask = |(task, rrset): &(TaskId, Rrset)| {
-            scheduler.sign_early(*task, self.unsigned(self.keys.zone_signer(), &self.apex, rrset, plan.started).message)
+            let rrsig = self.unsigned(self.keys.zone_signer(), &self.apex, rrset, plan.started);
+            signing::speculative_zonemd(scheduler, *task, rrsig)
         };
         let assignments = digest.iter().filter_map(ask).collect();
         let shown = self.with_published_soa(&zone, digest.is_some()).map(Arc::new);

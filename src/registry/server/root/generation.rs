@@ -107,6 +107,7 @@ impl Generation<'_> {
         let tbs = [root_tbs_with_ranges(&key.spki_der(), &zones, &ranges, self.exchange.request().created)?];
         let context = hash("torrens v1 root generation", &[&codec::encode(&transcript.digests(DEALINGS))]);
         let rounds = Rounds::new(format, context, SIGNING, &key, &holders, &tbs)?;
+        #[allow(clippy::disallowed_methods, reason = "the new root's own certificate")]
         rounds.contribute(transcript, speaker, &share, &holder)?;
         let certificate =
             rounds.signatures(transcript)?.first().and_then(|signature| assemble_signed(&tbs[0], signature));

@@ -27,6 +27,7 @@ pub(super) fn sign(job: &Job, share: &RootShare) -> Result<Outcome, RootError> {
     check_signers(job, share.key.threshold(), share.key.replicas())?;
     let mut written = Vec::new();
     if read(job, member, &share.key)?.is_none() {
+        #[allow(clippy::disallowed_methods, reason = "the documents of a reviewed request")]
         let shares = job.documents.iter().map(|tbs| secret.share(&share.key, tbs, &mut OsRng));
         let shares = shares.collect::<Result<Vec<_>, _>>().map_err(|error| failed(&error))?;
         written.push(job.exchange.write(&Message {

@@ -415,6 +415,7 @@ impl Session<'_> {
         let commitments: Commitments = parse(self.transcript.round(1)?, |it: NonceCommitment| it.check().ok())?;
         if !self.is_done {
             self.transcript.send(2, &mut self.speaker, || {
+                #[allow(clippy::disallowed_methods, reason = "the successor's DNSKEY RRset")]
                 let answer = frost::sign(share, nonce, &commitments, self.message);
                 answer.map(|answer| codec::encode(&answer)).map_err(|error| RootError::Failed(error.to_string()))
             })?;
@@ -435,6 +436,7 @@ impl Session<'_> {
         let context = hash("torrens v1 introduction session", &[&self.context.0, &codec::encode(&holders)]);
         let rounds = Rounds::new(format, context, 2, public, &holders, &[self.message.to_vec()])?;
         if !self.is_done {
+            #[allow(clippy::disallowed_methods, reason = "the successor's DNSKEY RRset")]
             rounds.contribute(&mut self.transcript, &mut self.speaker, share, &self.holder)?;
             self.speaker.journal.erase()?;
         }

@@ -149,6 +149,7 @@ impl Session {
     }
 
     /// The third round.
+    #[allow(clippy::disallowed_methods, reason = "the lint guards this method too")]
     pub fn answer(&self, signer: &Signer<'_>, dealt: &Round, multiplied: &Round) -> Result<Vec<u8>, SessionError> {
         self.check_own(signer, dealt)?;
         let (me, (dealings, presignatures)) = (signer.share.owner(), self.presignatures(dealt, multiplied)?);

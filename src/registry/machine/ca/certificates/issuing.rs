@@ -1,8 +1,8 @@
 //! Builds certificates and queues them for threshold signing.
 
-use crate::ca::issuers::open;
 use crate::limits::{CERTIFICATE_DAYS, CERTIFICATE_VALIDITY_S};
 use crate::machine::{Executed, Machine};
+use crate::signing::{self, LintedCertificate};
 use torrens_core::crypto::coin::CoinValue;
 use torrens_core::internal::FixedBug;
 use torrens_core::rows::Row;
@@ -15,9 +15,9 @@ use torrens_registry::directory::rules::{
     WITH_CERTIFICATE_QUEUE, WITH_CONTENT_SERIALS, WITH_LONG_LIVES, WITH_QUOTAS, WITH_UNPROVEN_SHARES, WITH_WHOLE_WEEKS,
 };
 use torrens_registry::governance::addresses;
+use torrens_registry::governance::authorities::IssuerKey;
 use torrens_registry::internal::serial_seed;
 use torrens_registry::protocol::uses_of;
-use torrens_registry::signing::KeyId;
 use torrens_zone::name::Name;
 
 /// These refusals are consensus state: do not reword them.
@@ -89,24 +89,25 @@ impl Machine {
             Timestamp(now.0.saturating_add(1000 * CERTIFICATE_VALIDITY_S))
         };
         self.change_retirements(executed, |retirements| retirements.cover(position, expires, now));
-        let to_be_signed = issuable.into_tbs();
+        let to_be_signed = LintedCertificate::from(issuable);
         if self.rules.in_force() >= WITH_CERTIFICATE_QUEUE {
             executed.rows.push(self.certificates.enqueue(position, title, expires, to_be_signed));
             return;
         }
         let task = if self.rules.in_force() >= WITH_UNPROVEN_SHARES {
-            self.core.scheduler.open_unproven(to_be_signed.clone())
+            signing::certificate(&mut self.core.scheduler, IssuerKey::Rsa, &to_be_signed)
         } else {
-            self.core.scheduler.open(KeyId::Authority, to_be_signed.clone())
+            signing::proven_certificate(&mut self.core.scheduler, &to_be_signed)
         };
-        let task = task.expect("the scheduler was made with the authority's key");
         executed.rows.push(self.certificates.wait(position, title, expires, task, to_be_signed));
     }
 
     /// Opens signing tasks for the certificates at the head of the queue.
     pub(crate) fn sign_queued(&mut self) -> Vec<Row> {
         let key = |position| self.issuers.set().issuer_at(position).key;
-        let open = |position, to_be_signed| open(&mut self.core.scheduler, key(position), to_be_signed);
+        let open = |position, linted: &LintedCertificate| {
+            signing::certificate(&mut self.core.scheduler, key(position), linted)
+        };
         self.certificates.start_signing(|position| key(position).algorithm(), open)
     }
 }

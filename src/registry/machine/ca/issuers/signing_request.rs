@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Issuers, open};
+use super::Issuers;
 use crate::machine::{Executed, Machine};
+use crate::signing;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_registry::ca::outside::assemble_request;
@@ -61,11 +62,10 @@ impl Machine {
         if is_current && (request.csr.is_some() || self.issuers.signing_request.is_some()) {
             return;
         }
-        match set.request_info_in(self.rules.in_force(), issuer, &Coverage::of(&self.directory)) {
-            None if is_current => {}
-            Some(Ok(info)) if is_current => {
-                let task = open(&mut self.core.scheduler, issuer.key, info.clone());
-                self.core.scheduler.prioritize(task);
+        let (version, coverage) = (self.rules.in_force(), Coverage::of(&self.directory));
+        match is_current.then(|| signing::csr(&mut self.core.scheduler, (&set, issuer), version, &coverage)) {
+            Some(None) => {}
+            Some(Some(Ok((task, info)))) => {
                 let signing = self.issuers.signing_request.insert(Signing { issuer: issuer.number, task, info });
                 executed.rows.push(Row::put(Table::Meta, ROW, codec::encode(signing)));
             }

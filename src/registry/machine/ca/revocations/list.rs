@@ -11,6 +11,7 @@ use crate::ca::issuers::assemble;
 use crate::limits::{
     CERTIFICATE_BACKDATE_S, CRL_ENTRIES_PER_MS, CRL_INTERVAL_MS, CRL_RENEWAL_S, CRL_VALIDITY_S, MAX_CRL_ENTRIES,
 };
+use crate::signing::Started;
 use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
@@ -133,7 +134,7 @@ impl List {
         min_number: u64,
         authority: &Authority,
         others: Vec<Entry>,
-        open: impl FnOnce(Vec<u8>) -> TaskId,
+        open: impl FnOnce(Edition, Vec<Entry>) -> Started,
     ) -> Vec<Row> {
         let mut rows = Vec::new();
         (self.state.begun, self.state.is_stale) = (now, false);
@@ -144,9 +145,9 @@ impl List {
         if let Ok(period) = Period::new(first, last) {
             self.state.number = min_number.max(self.state.number + 1);
             let edition = Edition { number: self.state.number, period };
-            let to_be_signed =
-                crl::build(authority, edition, self.listed().into_iter().chain(others).take(MAX_CRL_ENTRIES));
-            self.state.waiting = Some(open(to_be_signed.clone()));
+            let (task, to_be_signed) =
+                open(edition, self.listed().into_iter().chain(others).take(MAX_CRL_ENTRIES).collect());
+            self.state.waiting = Some(task);
             rows.push(Row::put(Table::Revoked, TO_BE_SIGNED_ROW, to_be_signed.clone()));
             self.to_be_signed = to_be_signed.into();
         }

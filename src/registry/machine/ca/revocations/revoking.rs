@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use super::{Revocable, Revoked};
-use crate::ca::issuers::open;
 use crate::limits::MAX_CERTIFICATE_DAYS;
 use crate::machine::{Executed, Machine};
+use crate::signing;
 use torrens_core::committee::ReplicaId;
 use torrens_core::crypto::digest::Digest;
 use torrens_core::internal::FixedBug;
@@ -86,11 +86,8 @@ impl Machine {
                 continue;
             }
             let Some(authority) = self.issuers.authority(issuer, Subjects::Names(&[]), now) else { continue };
-            let open = |to_be_signed| {
-                let task = open(&mut self.core.scheduler, issuer.key, to_be_signed);
-                self.core.scheduler.prioritize(task);
-                task
-            };
+            let open =
+                |edition, entries| signing::crl(&mut self.core.scheduler, (issuer.key, authority), edition, entries);
             let siblings: Vec<u32> = set.siblings(issuer.number).map(|sibling| sibling.number).collect();
             let signer = (issuer.number, authority, &siblings[..]);
             for serial in self.revocations.begin_list(signer, now, min_number, retain_from, open, &mut rows) {
