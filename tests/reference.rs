@@ -45,6 +45,11 @@ fn every_guarantee_names_checks_that_exist() {
 }
 
 #[test]
+fn the_audit_scope_matches_the_code() {
+    Run::of(&mut unittest("audit_scope.Lists")).ok();
+}
+
+#[test]
 fn quoted_output_occurs_in_the_source() {
     Run::of(&mut unittest("outputs.Wording")).ok();
 }

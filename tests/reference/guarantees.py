@@ -1,16 +1,16 @@
-"""Checks that each promise in docs/guarantees.md links to a proof, model or test that is defined in the linked file."""
+"""Checks that each promise in docs/auditors/evidence.md links to the file that defines its proof, model or test."""
 
 import re
 import unittest
 from pathlib import Path
 
-DOCS = Path(__file__).parents[2] / "docs"
+DOCS = Path(__file__).parents[2] / "docs/auditors"
 DEFINITIONS = {".rs": "fn|struct", ".py": "def|class", ".v": "Theorem"}
 
 
 class Checks(unittest.TestCase):
     def test_each_promise_names_existing_checks(self) -> None:
-        page = (DOCS / "guarantees.md").read_text()
+        page = (DOCS / "evidence.md").read_text()
         tables = re.findall(r"^\| Promise .*\n.*\n((?:\|.*\n)+)", page, re.MULTILINE)
         self.assertTrue(tables)
         for row in "".join(tables).splitlines():
