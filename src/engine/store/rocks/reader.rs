@@ -1,4 +1,5 @@
 //! Opens and reads RocksDB, and encodes the batches that are written to it.
+#![allow(unsafe_code, reason = "only for the weak symbol before `database_options`")]
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
