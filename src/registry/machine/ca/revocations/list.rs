@@ -16,7 +16,7 @@ use torrens_core::codec;
 use torrens_core::rows::{Row, Table};
 use torrens_core::time::Timestamp;
 use torrens_registry::ca::Authority;
-use torrens_registry::ca::crl::{self, Edition, Entry, Reason, Serial};
+use torrens_registry::ca::crl::{Edition, Entry, Reason, Serial};
 use torrens_registry::ca::profile::Period;
 use torrens_registry::signing::TaskId;
 use torrens_zone::name::Name;
