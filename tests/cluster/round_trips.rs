@@ -1,4 +1,17 @@
 //! The round trips and connections that common commands cost a distant client, handshakes included.
+//!
+//! A relay holds back all replies until the client has nothing more to send. The TCP and TLS handshakes take two round
+//! trips. The others are:
+//!
+//! | Command | Round trips after the handshakes |
+//! |---|---|
+//! | `title set`, `title add` | Zone policy and quota; records; operation and outcome; alerts |
+//! | `cert issue` | Title and blocked keys; operation and outcome; certificate and CAs; alerts |
+//! | `cert issue --if-due` | The same, but revocations are read before the blocked keys |
+//! | `title show` | Records, quota and certificates; alerts |
+//! | `key lookup` | Keys; with `--pin`, the ownership that the pin covers |
+//!
+//! A signed state root travels with the alerts. The client uses it to save the height that it has observed.
 
 use std::fs;
 

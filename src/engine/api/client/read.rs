@@ -200,7 +200,8 @@ impl Client {
         }
     }
 
-    /// Asks one replica, and gradually more, until a receipt is recent and valid.
+    /// Asks one replica, and another after each quarter of [`WIDEN`], until a receipt is recent and valid. Late answers
+    /// still count.
     async fn prove(
         &self,
         subject: Subject,

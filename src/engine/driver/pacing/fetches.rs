@@ -8,6 +8,10 @@
 //! A request on a [slow](super::backlog) link therefore also waits for what the other links are delivering. It covers one
 //! gap in one author's chain, so that the links fetch different blocks, and slow links take turns with ranges.
 //! Each wait is bounded by the delay of the link to the peer that is asked, however slowly a Byzantine peer sends.
+//!
+//! A second peer is asked when these waits end, even if the first is still answering, because a slow peer looks like
+//! one that trickles data on purpose. Until a link has been measured, only the fixed waits apply, so a catch-up begins
+//! with about one redundant answer from each peer.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -282,7 +286,8 @@ impl Pacer {
         let Some(request) = fetches.unanswered.pop_front() else { return false };
         backlog.answered(tick);
         let is_slow = backlog.patience(tick) > 0 && request.tick + SLOW_ANSWER_TICKS <= tick;
-        // Named requests are more precise, so a range waits while they keep a slow link busy.
+        // Named requests are more precise, so a range waits while they keep a slow link busy, for at most
+        // `MAX_ANSWER_TICKS`.
         let is_busy = is_slow && has_new_block && request.wanted != [Wanted::Range];
         let range = fetches.deferred.get_mut(&Wanted::Range);
         if let Some(range) = range.filter(|range| is_busy && tick < range.not_before + MAX_ANSWER_TICKS) {
