@@ -61,7 +61,7 @@ pub(in crate::directory) fn only_in<'a>(one: &'a Rrsets, other: &Rrsets, names: 
 }
 
 impl Directory {
-    /// Unstable: oldest first.
+    /// Unstable: in the order in which they are forgotten.
     #[doc(hidden)]
     pub fn withdrawn_grants(&self, title: &Name) -> &[GrantTag] {
         self.access.withdrawn.get(title).map_or(&[], Vec::as_slice)
@@ -73,6 +73,7 @@ impl Directory {
         title: &Name,
         published: &[RecordRef<'_>],
         mut ended: Vec<RecordRef<'_>>,
+        is_by_delegate: bool,
     ) -> Option<Vec<GrantTag>> {
         let listed = self.withdrawn_grants(title);
         if ended.is_empty() && (listed.is_empty() || published.is_empty()) {
@@ -83,7 +84,10 @@ impl Directory {
         let tag = |&(name, rtype, rdata): &RecordRef<'_>| GrantTag::of(name, rtype, rdata);
         let ended = Vec::from_iter(ended[ended.len().saturating_sub(MAX_WITHDRAWN_GRANTS)..].iter().map(tag));
         let outdated: BTreeSet<GrantTag> = published.iter().map(tag).chain(ended.iter().copied()).collect();
-        let mut list = Vec::from_iter(listed.iter().copied().filter(|tag| !outdated.contains(tag)).chain(ended));
+        let mut list = Vec::from_iter(listed.iter().copied().filter(|tag| !outdated.contains(tag)));
+        // A delegate's withdrawals count as the oldest, or it could make the title forget those outside its delegation.
+        let at = if is_by_delegate { 0 } else { list.len() };
+        list.splice(at..at, ended);
         list.drain(..list.len().saturating_sub(MAX_WITHDRAWN_GRANTS));
         Some(list)
     }

@@ -616,6 +616,24 @@ fn whoever_holds_every_signing_key_of_a_request_can_void_it() {
 }
 
 #[test]
+fn a_delegate_cannot_displace_the_owners_withdrawals() {
+    let delegates = vec![Delegate { types: vec![Rtype::CNAME], ..delegate(SERVER, "www") }];
+    let mut case = Case::new(Protection { delegates, ..protected() });
+    let withdraw = |records| AccessRequest::Remove(Removal::withdrawal(records)).to_action();
+    let (login, later) = (text("_ssh-user", b'a'), text("_ssh-user", b'b'));
+    case.act(withdraw(vec![login.clone()]), &[OWNER]).unwrap();
+    for host in 0..=MAX_WITHDRAWN_GRANTS / 16 {
+        let at = format!("h{host}.www");
+        let alias = |letter| Record { rtype: Rtype::CNAME, rdata: vec![1, letter, 0], ..text(&at, letter) };
+        case.act(withdraw((b'a'..=b'p').map(alias).collect()), &[SERVER]).unwrap();
+    }
+    case.act(withdraw(vec![later.clone()]), &[OWNER]).unwrap();
+    let listed = case.directory.withdrawn_grants(&name(ALICE));
+    assert_eq!(listed.len(), MAX_WITHDRAWN_GRANTS);
+    assert!([login, later].iter().all(|it| listed.contains(&GrantTag::of(&it.name, it.rtype, &it.rdata))));
+}
+
+#[test]
 fn the_list_of_withdrawn_grants_forgets_the_oldest_and_refuses_nothing() {
     let mut case = Case::new(protected());
     let login = text("_ssh-user", b'a');
