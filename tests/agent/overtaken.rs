@@ -80,7 +80,7 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_removal() {
     let _entered = runtime.enter();
     let client = Client::new(Cluster::load(&owner.bed.path("cluster.toml")).unwrap(), Seen::in_memory()).long_running();
     // 300 of these records exceed one operation.
-    for (case, hosts) in [("small", 1), ("sealed", 1), ("staged", 300)] {
+    for (case, hosts, attempts) in [("small", 1, 1), ("sealed", 1, 1), ("staged", 300, 2)] {
         let names: Vec<Name> = (0..hosts).map(|host| name(&format!("h{host}.{case}."))).collect();
         let add = names.iter().fold(Edit::default(), |edit, name| edit.add(name.clone(), txt(b'o', 255)));
         runtime.block_on(client.edit(&name(""), &add, &[&keys[0]])).unwrap();
@@ -96,14 +96,14 @@ fn a_delegate_that_overtakes_every_attempt_delays_no_removal() {
             is_guarded: None,
         };
         runtime.block_on(client.run_edit(&name(""), &mut editor)).unwrap();
-        assert_eq!((editor.is_guarded, editor.attempts.get()), (Some(true), 2), "{case}");
+        assert_eq!((editor.is_guarded, editor.attempts.get()), (Some(true), attempts), "{case}");
 
         owner.bed.await_execution(0..4);
         let records = owner.records();
         let count = |text: &str| {
             records.iter().filter(|line| line.contains(&format!(".{case}.")) && line.contains(text)).count()
         };
-        assert_eq!([count("\"o"), count("\"d")], [0, 2], "{case}");
+        assert_eq!([count("\"o"), count("\"d")], [0, attempts.into()], "{case}");
     }
 }
 

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use super::batches::{ONE_OPERATION, fits_one_operation};
+use super::batches::ONE_OPERATION;
 use super::records::removed;
 use crate::came_too_late;
 use crate::limits::{CONFLICT_BACKOFF, MAX_STRICT_TRIES, MAX_UPDATE_TRIES};
@@ -19,7 +19,7 @@ use torrens_registry::directory::operation::{Action, Operation, RecordChange};
 use torrens_registry::directory::rules::{WITH_ACCESS_CONTROL, WITH_ACCESS_HISTORY, WITH_STRICT_SUCCESSION};
 use torrens_registry::directory::staged;
 use torrens_registry::directory::update::Records;
-use torrens_registry::internal::access::{AccessRequest, Condition, RecordKind, Removal};
+use torrens_registry::internal::access::{AccessRequest, Condition, Removal};
 use torrens_registry::internal::strictly_after;
 use torrens_zone::rrset::Rtype;
 
@@ -83,15 +83,9 @@ impl Attempts {
             }
             return is_strict;
         }
-        // The first attempt remains a `Set`: its refusal reveals an outdated read, and every release can display it.
-        // But a `Set` repeats the remaining records, which a delegated key can inflate.
-        // And a full pool refuses an outdated `Set` as busy, so one that ends access would never be restated.
-        let ends_access =
-            |it: &RecordChange| RecordKind::of(it.name(), it.place().1).is_some_and(RecordKind::is_lasting_grant);
-        let is_contested =
-            changes.iter().any(ends_access) || self.is_draft || self.conflicts > 0 || !fits_one_operation(changes);
+        // A delegated key can outdate a `Set`, inflate the records that it repeats, or fill the pool, which then refuses
+        // it as busy. A removal is immune to the first two, and has a reserve in the pool.
         if is_removal
-            && (is_contested || withdraws)
             && let records = records()
             && !records.is_empty()
         {
@@ -148,7 +142,7 @@ mod tests {
     use torrens_zone::rrset::Rrset;
 
     #[test]
-    fn only_a_contested_removal_of_named_records_is_restated() {
+    fn only_a_removal_of_named_records_is_restated() {
         let before = records(&["alice TXT a", "alice TXT b"]);
         let text = |letter| Rrset::new(Rtype::TXT, 1, vec![vec![1, letter]]);
         let add = Edit::default().add(name("alice"), text(b'c'));
@@ -164,7 +158,7 @@ mod tests {
             (17, "", MAX_STRICT_TRIES, &add, "strict"),
             (17, "", MAX_STRICT_TRIES, &replace, "unguarded"),
             (17, "draft", 0, &remove, "unguarded"),
-            (18, "", 0, &remove, "set"),
+            (18, "", 0, &remove, "remove 1"),
             (18, "", 1, &remove, "remove 1"),
             (18, "", last, &delete, "set"),
             (18, "", last, &subset, "set"),
@@ -174,8 +168,8 @@ mod tests {
             (18, "draft", 0, &delete, "set"),
             (18, "draft", 0, &subset, "set"),
             (18, "draft", 0, &replace, "set"),
-            (18, "", 0, &remove.clone().withdrawing(), "set"),
-            (19, "", 0, &remove, "set"),
+            (18, "", 0, &remove.clone().withdrawing(), "remove 1"),
+            (19, "", 0, &remove, "remove 1"),
             (19, "", 0, &delete.clone().withdrawing(), "remove if unchanged"),
             (19, "", 0, &remove.clone().withdrawing(), "remove 1"),
             (18, "draft", 0, &delete.clone().withdrawing(), "set"),
