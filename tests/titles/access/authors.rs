@@ -57,6 +57,16 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
         "certificate certificate delegate:d owner:c signing:id2 ssh-user:id1"
     );
     assert_eq!(removed(""), "certificate owner:c signing:id2");
+
+    // The large edit leaves a gap in the history, and the delegate is not one of the owners.
+    let title = scene.title("gap", &[TWO_OF_THREE]);
+    title.all(&[
+        "title protect NAME --key a.key --key b.key --delegate d.key=@",
+        &LARGE.replace("--key d.key", "--key a.key --key c.key"),
+        "key publish NAME --key a.key --key b.key --for ssh-user id1.pub",
+        "key publish NAME --key d.key --for signing id2.pub",
+    ]);
+    assert_eq!(scene.summary(&title.json(remove)["access"]["removed"]), "owner:c");
 }
 
 #[test]

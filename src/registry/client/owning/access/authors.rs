@@ -1,7 +1,7 @@
 //! Finds out from a title's history who made each grant, and who wrote each RRset.
 //!
 //! The history can be silent: an entry lists only its first RRsets, entries before protocol version 19 have only their
-//! first signer, and the client reads only the latest ones. Silence never counts in a key's favour.
+//! first signer, and the client reads only the latest ones. [`Proof`] says what silence means.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +39,15 @@ pub struct Written {
     pub data: Vec<String>,
     /// When the key last changed it. `None` if the history cannot tell whether it did.
     pub time: Option<Timestamp>,
+}
+
+/// What the history must show for a grant to count as the remaining owners' own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proof {
+    /// Only they have signed for it. Silence counts against the grant.
+    OnlyTheirs,
+    /// No removed owner is known to have signed for it. This suits owners who could not sign by themselves.
+    NotTheRemoved,
 }
 
 #[derive(Default)]
@@ -141,11 +150,12 @@ impl AccessList {
         is_direct.then(|| Origin { by: entry.known_signers(), time: entry.line.time })
     }
 
-    /// The grants that only the owners of `remaining` have made, perhaps with its lock or recovery keys.
+    /// The grants that the owners of `remaining` have made, perhaps with its lock or recovery keys.
     pub(super) async fn grants_of(
         &mut self,
         client: &Client,
         remaining: &Protection,
+        proof: Proof,
     ) -> Result<BTreeSet<Grant>, Error> {
         // The records can be newer than the history that was read with them.
         let title = client.title_at(&self.title.name, &[]).await?.body.filter(|it| it.since == self.title.since);
@@ -158,13 +168,24 @@ impl AccessList {
         };
         self.history = Some(Arc::clone(&history));
         let keys = party_keys(remaining);
-        let are_own =
-            |signers: &[PublicKey]| remaining.owners.count(signers) > 0 && signers.iter().all(|key| keys.contains(key));
+        let are_own = |signers: &[PublicKey]| match proof {
+            Proof::OnlyTheirs => remaining.owners.count(signers) > 0 && signers.iter().all(|key| keys.contains(key)),
+            Proof::NotTheRemoved => self.protection.owners.count(signers) <= remaining.owners.count(signers),
+        };
         let traces = history.traces(self.title.sequence, |signers| !are_own(signers));
-        let is_own = |it: &Record| !traces.of(&(it.name.clone(), it.rtype)).may_have_written;
-        let records = self.records.iter().map(|(_, record)| record).filter(|record| is_own(record));
-        let consents = Consents::read(records.filter_map(|it| Some((it.name.clone(), consent_text(it)?))));
-        let has_own_consent = |serial| {
+        let is_lenient = proof == Proof::NotTheRemoved;
+        if is_lenient && traces.has_gaps {
+            tracing::warn!("the history is incomplete, so grants that the removed keys co-signed may remain");
+        }
+        let is_own = |it: &Record| {
+            let trace = traces.of(&(it.name.clone(), it.rtype));
+            if is_lenient { trace.wrote.is_none() } else { !trace.may_have_written }
+        };
+        let [own, foreign] = [true, false].map(|wanted| {
+            let records = self.records.iter().map(|(_, record)| record).filter(|record| is_own(record) == wanted);
+            Consents::read(records.filter_map(|it| Some((it.name.clone(), consent_text(it)?))))
+        });
+        let has_consent = |consents: &Consents, serial| {
             let certificate = &self.certificates[&serial];
             let places = consents.of_thumbprint(certificate.line.thumbprint()?, (&title.zone, &title.name), self.now);
             Some(
@@ -174,8 +195,9 @@ impl AccessList {
         let mut grants = self.reach_of_owners();
         grants.retain(|grant| match grant {
             Grant::Record(_, record) => is_own(record),
-            Grant::Certificate(serial) if has_own_consent(*serial) == Some(true) => true,
-            _ => self.origin(grant).is_some_and(|origin| are_own(&origin.by)),
+            Grant::Certificate(serial) if has_consent(&own, *serial) == Some(true) => true,
+            Grant::Certificate(serial) if has_consent(&foreign, *serial) == Some(true) => false,
+            _ => self.origin(grant).map_or(is_lenient, |origin| are_own(&origin.by)),
         });
         Ok(grants)
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::authors::Proof;
 use super::target::{Target, kept_ids, target_of, without_signer};
 use super::{AccessList, Entry, Holder, Selection, Selector};
 use crate::owner::{Error, Owner, Request};
@@ -55,7 +56,7 @@ impl<'a> Owner<'a> {
         if (1..before.needed().into()).contains(&(before.keys().len() - before.count(after.keys()))) {
             sweep.undecided = async {
                 read?;
-                sweep.keep_own().await
+                sweep.keep_by(Proof::NotTheRemoved).await
             }
             .await
             .err()
@@ -150,12 +151,16 @@ impl<'a> Sweep<'a> {
         if self.is_theft {
             return Err(Error::Invalid("after a theft, name each grant to keep".into()));
         }
+        self.keep_by(Proof::OnlyTheirs).await
+    }
+
+    async fn keep_by(&mut self, proof: Proof) -> Result<Vec<Entry>, Error> {
         let (reach, remaining) = (self.index().await?.1.clone(), self.remaining().clone());
         if reach.is_empty() {
             self.undecided = None;
             return Ok(Vec::new());
         }
-        let mut own = &self.list.grants_of(self.owner.client, &remaining).await? & &reach;
+        let mut own = &self.list.grants_of(self.owner.client, &remaining, proof).await? & &reach;
         // The owners' own consent authorized the account that they now remove.
         let named = self.target.named();
         // They can also have published the removed key itself, as a login key.
