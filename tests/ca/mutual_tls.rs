@@ -1,4 +1,4 @@
-//! Mutual TLS between nginx and curl with the cluster's certificates, as `docs/owners/certificates.md` describes it.
+//! Mutual TLS between nginx and curl with the cluster's certificates, as `docs/owners/mutual-tls.md` describes it.
 
 use std::fs;
 use std::process::{Command, Stdio};

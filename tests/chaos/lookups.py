@@ -44,7 +44,7 @@ class Lookups:
         new.result()
 
     def finish(self) -> None:
-        """Follows "After a forced recovery" in docs/relying/relying.md if a lookup asks for it."""
+        """Follows "After a forced recovery" in docs/relying/repair.md if a lookup asks for it."""
         if self._await("found", "no-such-key", "recovery-not-accepted") == "recovery-not-accepted":
             if self._await("found", "no-such-key", state="new-machine") == "found":
                 self.withdraw()

@@ -55,7 +55,7 @@ def remote_agent(reader: Reader) -> None:
 
 
 def mutual_tls(reader: Reader) -> None:
-    steps, directory = Steps("owners/certificates.md", "Mutual TLS"), reader.lab.directory
+    steps, directory = Steps("owners/mutual-tls.md", "Mutual TLS"), reader.lab.directory
     section = (REPOSITORY / "docs" / steps.page).read_text().split(f"# {steps.heading}\n")[1]
     directives = re.findall(r"(?s)```nginx\n(.*?)```", section)[0]
     paths = "".join(f"{it}_temp_path nginx;" for it in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
@@ -91,22 +91,22 @@ def cookie_secrets(reader: Reader) -> None:
 
 
 def published_keys(reader: Reader) -> None:
-    section = partial(Steps, "relying/relying.md")
+    section = partial(Steps, "owners/published-keys.md")
     reader.run("for key in id_ed25519 ssh_host_ed25519_key signer; do ssh-keygen -t ed25519 -N '' -f $key; done")
     reader.follow(section("Publish a key"))
     for arguments in ("signing signer.pub", "tls chain.pem"):
         reader.run(f"torrens key publish {ALICE} --key alice.key --for {arguments}")
     (reader.cluster.directory / "state").mkdir()
-    pin = re.findall(r"torrens-signed-pin:\S+", reader.follow(section("Pin the owner")))[0]
+    pin = re.findall(r"torrens-signed-pin:\S+", reader.follow(Steps("relying/pins.md", "Pinning an owner")))[0]
     values = {"torrens-signed-pin:…": pin, "/var/lib/torrens-trust": str(reader.cluster.directory)}
-    reader.follow(section("SSH host keys"), values)
+    reader.follow(Steps("relying/ssh.md", "SSH host keys"), values)
     reader.run(
         "echo release > release.tar; ssh-keygen -Y sign -f signer -n file release.tar; git init source; git -C source "
         "-c user.name=Alice -c user.email=alice@example.org -c gpg.format=ssh commit -S$PWD/signer --allow-empty -m 1"
     )
-    reader.follow(section("Signatures"), values | {"git": "git -C source"})
+    reader.follow(Steps("relying/signatures.md", "Verify a signature"), values | {"git": "git -C source"})
     server = reader.lab.spawn("tls", "bash", "-c", "exec openssl s_server -www -port 443 -cert chain.pem -key tls.key")
-    eventually(lambda: reader.follow(section("TLS"), values))
+    eventually(lambda: reader.follow(Steps("relying/tls.md", "DANE"), values))
     stop(server)
     withdraw, fingerprint = section("Withdraw a key"), reader.run("ssh-keygen -l -f id_ed25519.pub").split()[1]
     for selector in ("id_ed25519.pub", "--fingerprint", "--all"):

@@ -215,7 +215,7 @@ class Scenario(Site):
         self.reboot()
         host.fails("RES_OPTIONS='timeout:1 attempts:1' getent ahostsv4 elsewhere.example.")
         host.run("ip link set eth0 down")
-        for command in Steps("relying/relying.md", "Restore DNS by hand").commands():
+        for command in Steps("relying/repair.md", "Restore DNS by hand").commands():
             host.run(command.text)
         host.run(f"ip link set eth0 up; resolvectl dns eth0 {CLIENT.address}")
         for _ in range(2):

@@ -343,7 +343,7 @@ class Scenario(Site):
             dialogue.answer("[y/N] ", "y")
             examples = ("105120", "5f0c", "2026-12-30T09:14:02Z", "412")
             values = dict.fromkeys(examples, "…") | {f"replica-{it}": "replica-…" for it in (1, 2, 3)}
-            Steps("relying/relying.md", "After a forced recovery").assert_output(dialogue.finish(), values)
+            Steps("relying/repair.md", "After a forced recovery").assert_output(dialogue.finish(), values)
             contains(host.output(lookup), "ssh-ed25519")
             equal(host.update(), "0", "the service's exit status")
 

@@ -102,16 +102,21 @@ fn the_owners_guides_work_as_written() {
 
 fn names(reader: &Reader) {
     reader.run("echo terms > contract.pdf");
-    reader.follow("owners/names", &["List your names", "Edit records", "Undo a change", "Keep records in a file"]);
+    reader.follow("owners/names", &["List your names", "Edit records", "Undo a change"]);
+    reader.follow("owners/zone-files", &["Keep records in a file"]);
     let records = reader.records();
     assert!(["v=spf1", "192.0.2.7", "CNAME", "192.0.2.25"].iter().all(|it| records.contains(it)), "{records}");
     assert_eq!(records.lines().count(), 4, "{records}");
-    reader.follow("owners/names", &["Prove ownership", "Renewal and expiry", "Transfer or release a name"]);
+    reader.follow("owners/transfers", &["Prove ownership"]);
+    reader.follow("owners/names", &["Renewal and expiry"]);
+    reader.follow("owners/transfers", &["Transfer or release a name"]);
     assert!(reader.is_listed_for("bob.key") && !reader.is_listed_for("alice.key"));
 }
 
 fn theft(reader: &Reader) {
-    reader.follow("owners/protection", &["Lock and recovery keys", "Delegated keys", "Watch your names"]);
+    reader.follow("owners/protection", &["Lock and recovery keys"]);
+    reader.follow("owners/access", &["Delegated keys"]);
+    reader.follow("owners/protection", &["Watch your names"]);
     reader.run("torrens title rekey alice.names.example --key recovery.key --new-key carol.key");
     let watch = section("owners/protection", "Watch your names").command("torrens title watch");
     assert_eq!(Run::of(&mut reader.shell(&watch)).code, 1);
@@ -122,16 +127,16 @@ fn theft(reader: &Reader) {
     let records = reader.records();
     reader.run("torrens title set alice.names.example --key alice.key --state thief '@ A 192.0.2.66' 'x TXT y'");
     // `titles::keys::theft` runs the procedure for a stolen key.
-    reader.follow("owners/protection", &["If a key is lost or stolen"]);
+    reader.follow("owners/stolen-key", &["If a key is lost or stolen"]);
     reader.run("torrens title undo alice.names.example --key new.key --force");
     assert_eq!(reader.records(), records);
     assert!(reader.is_listed_for("new.key") && !reader.is_listed_for("alice.key"));
 }
 
 fn several_owners(reader: &Reader) {
-    reader.follow("owners/protection", &["Several owners", "Sign on separate machines"]);
+    reader.follow("owners/co-owners", &["Several owners", "Sign on separate machines"]);
     assert!(reader.records().contains("192.0.2.8"));
-    reader.follow("owners/protection", &["Void a draft", "Replace one owner"]);
+    reader.follow("owners/co-owners", &["Void a draft", "Replace one owner"]);
     assert_eq!(
         ["alice", "bob", "carol", "new"].map(|it| reader.is_listed_for(&format!("{it}.key"))),
         [true, true, false, true]

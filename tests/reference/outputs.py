@@ -61,6 +61,13 @@ class Wording(unittest.TestCase):
         messages = [it.format(total) for it in re.findall(r'println!\("(.*?)"', code)]
         self.assertEqual(shown.splitlines()[1:], messages)
 
+    def test_the_client_page_quotes_its_example(self) -> None:
+        """`cluster::trust` compiles and runs the example."""
+        blocks = re.findall(r"(?s)```rust\n(.*?)```", read("docs/developers/client.md"))
+        self.assertTrue(blocks)
+        for block in blocks:
+            self.assertIn(block, read("src/registry/client/examples/register.rs"))
+
     def test_reworded_output_is_found(self) -> None:
         page = (
             "```console\n$ torrens x \\\n  y z\nWrote the key to a.key.\n$ dig\nno servers\n```\nIt prints `All done`."

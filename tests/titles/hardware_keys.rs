@@ -49,7 +49,7 @@ fn security_keys_and_smart_cards_own_names() {
     eventually("the agent's socket", || fs::metadata(bed.file(AGENT_SOCKET)).map_err(|error| error.to_string()));
 
     run("ssh-keygen", &format!("-q -t ecdsa-sk -w {provider} -f token"));
-    let guide = Page::read("docs/owners/protection.md").section("Use a hardware key");
+    let guide = Page::read("docs/owners/hardware-keys.md").section("Use a hardware key");
     let mut add = Command::new("ssh-add");
     with_devices(&mut add, &format!("-S {provider} token"));
     let added = Run::of(&mut add);

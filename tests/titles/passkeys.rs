@@ -102,7 +102,7 @@ impl User {
 #[test]
 fn a_passkey_owns_a_name() {
     let mut user = User { bed: Testbed::start(&[]), browser: Browser::start() };
-    let guide = Page::read("docs/owners/protection.md").section("Use a passkey");
+    let guide = Page::read("docs/owners/hardware-keys.md").section("Use a passkey");
     user.bed.key("bob");
     user.browser.call("WebAuthn.enable", json!({}));
     let device = json!({ "protocol": "ctap2", "transport": "internal", "hasResidentKey": true, "hasUserVerification": true,

@@ -1,4 +1,4 @@
-//! The recipes of docs/relying/relying.md, with OpenSSH, Git and OpenSSL.
+//! The recipes in docs/relying, with OpenSSH, Git and OpenSSL.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -41,7 +41,7 @@ fn stock_programs_use_published_keys() {
 
 /// A section's configuration. sshd accepts the program only in directories that belong to root, such as `/run`.
 pub(super) fn recipe(section: &str, pin: &str) -> String {
-    let page = Page::read("docs/relying/relying.md").section(section);
+    let page = Page::read("docs/relying/ssh.md").section(section);
     let (_, text) = page.blocks().find(|(language, _)| *language == "text").unwrap();
     text.replace("/usr/bin/torrens key lookup", &format!("/run/torrens {LOOKUP}"))
         .replace("/var/lib/", "/run/")
@@ -169,7 +169,7 @@ fn signatures(bed: &Testbed, [pin, wrong_pin]: &[String; 2]) {
                 -c user.signingKey=signer commit -q -S --allow-empty -m first
                 echo data > release.tar; ssh-keygen -Y sign -f signer -n file release.tar";
     shell(folder, sign).ok();
-    let recipe = Page::read("docs/relying/relying.md").section("Signatures");
+    let recipe = Page::read("docs/relying/signatures.md").section("Verify a signature");
     plant(bed, "signing", "signer");
     for (verb, keys, pinned, is_valid) in [
         ("publish", "signing other.pub", pin, false),
@@ -219,7 +219,7 @@ fn dane(bed: &Testbed, unbound: &Unbound, [pin, wrong_pin]: &[String; 2]) {
     let mut server = Command::new("openssl");
     server.args("s_server -www -accept 127.0.0.1:443 -cert served.pem -key served.key".split(' '));
     let _server = Process::start(server.current_dir(folder).stdout(Stdio::null()), &folder.join("openssl.log"));
-    let recipe = Page::read("docs/relying/relying.md").section("TLS");
+    let recipe = Page::read("docs/relying/tls.md").section("DANE");
     let command = recipe.command("sed").replace(&format!("{ALICE}:443"), "127.0.0.1:443");
     // The certificate is also trusted as a root, so only the TLSA records can reject it.
     let command = format!("export SSL_CERT_FILE=served.pem; {command}");

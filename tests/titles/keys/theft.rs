@@ -1,4 +1,4 @@
-//! The theft procedure of docs/owners/protection.md, with sshd and certbot.
+//! The theft procedure of docs/owners/stolen-key.md, with sshd and certbot.
 
 use std::fs;
 
@@ -62,9 +62,9 @@ fn pin_server(bed: &Testbed) {
     .unwrap();
 }
 
-fn follow(bed: &Testbed, section: &str) -> String {
+fn follow(bed: &Testbed, page: &str, section: &str) -> String {
     let mut printed = String::new();
-    for step in Page::read("docs/owners/protection.md").section(section).steps() {
+    for step in Page::read(format!("docs/owners/{page}.md")).section(section).steps() {
         let out = run(bed, &step.command.replace("$EDITOR", "sed -i -e /192.0.2.66/d -e /thief.example/d")).ok();
         let mut parts = step.output.iter().flat_map(|line| line.split('…'));
         assert!(parts.all(|part| out.contains(part)), "{}: {out}", step.command);
@@ -152,14 +152,14 @@ fn the_theft_procedure_ends_logins_and_certificates() {
     }
     let bed = prepare();
     grant(&bed, "server", "contractor");
-    follow(&bed, "See who has access");
-    follow(&bed, "Remove one key");
+    follow(&bed, "access", "See who has access");
+    follow(&bed, "access", "Remove one key");
     assert_eq!(login(&bed, "ed25519").ok(), "alice\n");
     is_locked_out(&bed, "contractor");
     challenges_end_too(&bed);
 
     grant(&bed, "thief", "thief");
-    follow(&bed, "Lock and recovery keys");
+    follow(&bed, "protection", "Lock and recovery keys");
     let script = "torrens title add $N --key alice.key '@ A 192.0.2.66' 'lab NS ns.thief.example.' \
             '_acme-challenge.www CNAME acme.thief.example.'
         torrens title transfer $N --key alice.key --to thief.pub
@@ -167,7 +167,7 @@ fn the_theft_procedure_ends_logins_and_certificates() {
         torrens title transfer $N --key alice.key --cosigner recovery.pub --to thief.pub > draft";
     run(&bed, script).ok();
 
-    let printed = follow(&bed, "If the owner key is stolen");
+    let printed = follow(&bed, "stolen-key", "If the owner key is stolen");
     assert!(printed.contains("- challenge-alias acme.thief.example."), "{printed}");
     is_denied(login(&bed, "ed25519"), "Permission denied");
     pin_server(&bed);
