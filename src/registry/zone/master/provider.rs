@@ -11,6 +11,8 @@ pub const AUTOMATIC_TTL: u32 = 1;
 pub const AUTOMATIC_TTL_SECONDS: u32 = 300;
 
 const NOT_IMPORTED: FindingKind = FindingKind::Provider("record-not-imported");
+const INCOMPLETE_TRANSFER: &str = "incomplete-transfer";
+const TRANSFER_FAILED: &str = "Transfer failed.";
 
 /// Types that DNS hosts implement in their own servers.
 pub(super) const FEATURES: [&str; 9] = ["ALIAS", "ANAME", "AWS", "URL", "URL301", "FRAME", "REDIRECT", "POOL", "LUA"];
@@ -35,7 +37,7 @@ const MARKERS: [(&str, &str, &str); 4] = [
         "routing-not-imported",
         "Route 53's routing policy is not imported: every visitor will get all records of this name and type",
     ),
-    ("Transfer failed.", "incomplete-transfer", "the zone transfer failed, so records may be missing: repeat it"),
+    (TRANSFER_FAILED, INCOMPLETE_TRANSFER, "the zone transfer failed, so records may be missing: repeat it"),
 ];
 
 pub(super) fn unsupported(feature: &str) -> String {
@@ -62,6 +64,38 @@ pub(super) fn check_comments(text: &str, file: usize, warnings: &mut Notes) {
         let message = format!("the record in this comment is not imported. {}", unsupported(feature));
         warnings.push_kind(file, line, message, NOT_IMPORTED);
     }
+    if !text.contains(TRANSFER_FAILED) && is_cut_transfer(text) {
+        let message = "the zone transfer has no closing SOA record, so records may be missing: repeat it";
+        warnings.push_kind(file, text.lines().count(), message.to_string(), FindingKind::Provider(INCOMPLETE_TRANSFER));
+    }
+}
+
+/// Whether the text is the output of `dig` or `kdig` for an AXFR that stopped before the closing SOA record.
+///
+/// Records after that SOA record are TSIG records or the user's additions.
+fn is_cut_transfer(text: &str) -> bool {
+    let (mut is_transcript, mut soa_records, mut has_succeeded) = (false, 0_usize, false);
+    for line in text.lines() {
+        let starts_attempt = line.starts_with(";; AXFR for ")
+            || (line.starts_with("; <<>> DiG ") && line.to_ascii_uppercase().contains("AXFR"))
+            // After this error, dig may start again from the first record.
+            || line.starts_with(";; communications error");
+        if starts_attempt {
+            (is_transcript, soa_records, has_succeeded) = (true, 0, false);
+        } else if line.starts_with(";; XFR size:") {
+            // The only sign of success with `+onesoa`. kdig's footer is none, because it also follows a failure.
+            has_succeeded = true;
+        } else if is_transcript && is_soa_record(line) {
+            soa_records += 1;
+        }
+    }
+    is_transcript && soa_records < 2 && !has_succeeded
+}
+
+/// Both tools print the owner of every record, so an indented line continues a record.
+fn is_soa_record(line: &str) -> bool {
+    let rtype = line.split_whitespace().skip(1).find(|word| *word != "IN" && parse_seconds(word).is_none());
+    rtype == Some("SOA") && !line.starts_with([';', ' ', '\t'])
 }
 
 /// DNSimple exports its own types as comments. A TTL or a class distinguishes such a line from prose.
@@ -86,5 +120,40 @@ pub(super) fn check_records(Reader { rrsets, warnings, .. }: &mut Reader<'_, '_>
         if let Some((_, feature)) = TRANSFERRED_FEATURES.iter().find(|(private, _)| private == rtype) {
             warnings.push_kind(it.file, it.line, format!("{rtype}: {}", unsupported(feature)), NOT_IMPORTED);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Notes, check_comments};
+
+    const DIG: &str = "\n; <<>> DiG 9.18.28 <<>> @192.0.2.53 example axfr\n;; global options: +cmd\n";
+    const KDIG: &str = ";; AXFR for example.\n";
+    const SOA: &str = "example. 60 IN SOA ns.example. hostmaster.example. 1 2 3 4 5\n";
+    const RECORDS: &str = "example. 60 IN RRSIG SOA 13 1 60\nwww.example. 60 IN A 192.0.2.1\n";
+    const ERROR: &str = ";; communications error to 192.0.2.53#53: end of file\n";
+
+    fn warnings(parts: &[&str]) -> usize {
+        let mut notes = Notes::default();
+        check_comments(&parts.concat(), 0, &mut notes);
+        notes.finish(&[]).to_string().matches("records may be missing").count()
+    }
+
+    #[test]
+    fn a_transfer_without_the_closing_soa_record_is_incomplete() {
+        assert_eq!(warnings(&[DIG, SOA]), 1);
+        assert_eq!(warnings(&[DIG, SOA, RECORDS, ERROR, SOA, RECORDS, ERROR]), 1);
+        assert_eq!(warnings(&[SOA, RECORDS, ERROR]), 1);
+        assert_eq!(warnings(&[DIG, SOA, RECORDS, "; Transfer failed.\n"]), 1);
+        assert_eq!(warnings(&[KDIG, SOA, RECORDS]), 1);
+        assert_eq!(warnings(&[KDIG, SOA, RECORDS, ";; Received 99 B (1 messages, 3 records)\n"]), 1);
+    }
+
+    #[test]
+    fn zone_files_and_complete_transfers_have_no_warning() {
+        assert_eq!(warnings(&[SOA, RECORDS]), 0);
+        assert_eq!(warnings(&[KDIG, SOA, RECORDS, SOA, "key. 0 ANY TSIG hmac-sha256. 1 300 0 1 NOERROR 0\n"]), 0);
+        assert_eq!(warnings(&[DIG, SOA, ERROR, SOA, RECORDS, SOA]), 0);
+        assert_eq!(warnings(&[DIG, SOA, RECORDS, ";; XFR size: 3 records (messages 1, bytes 99)\n"]), 0);
     }
 }
