@@ -298,8 +298,9 @@ def endorsed_ids(stored: bytes, owners: Quorum, networks: Sequence[bytes]) -> fr
     reader.end()
     require(owners.is_met_by(operation.signers) and operation.network in networks, "not signed by the owners")
     puts = [change for change in operation.changes if change]
-    require(len(puts) == len(operation.changes) and len(puts) in (2, 3) and puts[0] == MARKER, "not an endorsement")
-    _, keys, *others = puts
+    is_marked = len(puts) in (3, 4) and puts[:2] == [MARKER, MARKER]
+    require(len(puts) == len(operation.changes) and is_marked, "not an endorsement")
+    keys, *others = puts[2:]
     require(holds_keys(keys.owner, keys.type) and all(it.type == SSHFP for it in others), "not an endorsement")
     return current.intersection(record_id(keys.owner, keys.type, rdata) for rdata in keys.rdata)
 

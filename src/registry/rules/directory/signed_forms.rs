@@ -200,7 +200,8 @@ pub fn unmarked(action: &Action) -> Cow<'_, Action> {
 
 /// Publishes keys and vouches for them.
 ///
-/// It is encoded as a `Set` that starts with a record which no release's zone file reader accepts.
+/// It is encoded as a `Set` that starts with the same marker record twice. Replicas can make an edit copy any record
+/// that they have shown, but no release's edit changes one RRset twice.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Endorsement {
     /// The name of the TXT or TLSA records, which determines the host and the purpose.
@@ -231,13 +232,14 @@ impl Endorsement {
 
     pub fn from_action(action: &Action) -> Option<Self> {
         let Action::Set { changes } = action else { return None };
-        Self::new(changes.split_first().filter(|(first, _)| first.name().is_root() && **first == Self::marker())?.1)
+        let [first, second, additions @ ..] = changes.as_slice() else { return None };
+        (first.name().is_root() && first == second && *first == Self::marker()).then(|| Self::new(additions))?
     }
 
     pub fn to_action(&self) -> Action {
         let additions =
             self.additions().map(|(name, rrset)| RecordChange::Put { name: name.clone(), rrset: rrset.clone() });
-        Action::Set { changes: [Self::marker()].into_iter().chain(additions).collect() }
+        Action::Set { changes: [Self::marker(), Self::marker()].into_iter().chain(additions).collect() }
     }
 
     /// These records join the existing RRsets.
@@ -247,5 +249,20 @@ impl Endorsement {
 
     pub fn ids(&self) -> BTreeSet<GrantId> {
         self.keys.rdatas().iter().map(|rdata| GrantId::of_record(&self.owner, self.keys.rtype, rdata)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `title undo` signs such a `Set` if the replicas have shown the marker as a record of the title.
+    #[test]
+    fn an_edit_that_copies_the_marker_endorses_nothing() {
+        let name = Name::parse("_ssh-user.alice.example.", None).unwrap();
+        let keys = RecordChange::Put { name, rrset: Rrset::new(Rtype::TXT, 300, vec![vec![1, b'k']]) };
+        assert_eq!(Endorsement::from_action(&Action::Set { changes: vec![Endorsement::marker(), keys.clone()] }), None);
+        let endorsement = Endorsement::new(&[keys]).unwrap();
+        assert_eq!(Endorsement::from_action(&endorsement.to_action()), Some(endorsement));
     }
 }
