@@ -7,6 +7,7 @@ use crate::cli::support::edit::{self, EditError};
 use crate::cli::support::operation::{Done, OwnerArgs, Session};
 use crate::cli::support::output::{Exit, Failure, Report};
 use crate::cli::support::pasted::find;
+use torrens_client::internal::deeds::{Caveat, Chain};
 use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
 use torrens_registry::directory::claim::ClaimCode;
@@ -56,7 +57,7 @@ impl Args {
         };
         let claim = self.code.as_ref().map(|code| find(code, "claim code", ClaimCode::parse)).transpose()?;
         let api = owner.api();
-        let (request, has_chain) = tokio::join!(api.accept(claim, self.keep_certificates), has_chain(&owner));
+        let (request, mut has_chain) = tokio::join!(api.accept(claim, self.keep_certificates), has_chain(&owner));
         if request.is_ok() && !has_chain {
             let name = &owner.name;
             tracing::warn!(
@@ -85,6 +86,14 @@ impl Args {
                     "{name} belongs to {new_owner}. Any ACME authorizations and challenge records were deleted. To review its other \
                      records:\n  torrens title show {name}{cluster}\n"
                 ));
+                // Replicas show an offer's signatures only once it is accepted.
+                if has_chain && self.code.is_none() && !is_offer_signed(&owner).await {
+                    has_chain = false;
+                    tracing::warn!(
+                        "the deed of {name} does not show an offer to your key, so it cannot prove this transfer. That \
+                         happens if the seller did not use --to PUBKEY, or used an older release"
+                    );
+                }
                 // The receipt is for the acceptance.
                 owner.receipt = None;
                 super::owned::remember(&owner.client, &owner.key.public(), name);
@@ -152,4 +161,12 @@ impl Args {
 /// Whether the deed is valid, and its last chain leads to the owners before the transfer.
 async fn has_chain(Session { client, name, .. }: &Session) -> bool {
     matches!(client.deed(name, 0).await, Ok(Some(deed)) if deeds::report(&deed, &[client.anchor().network], None).1)
+}
+
+/// Whether the deed's last step continues the chain before it.
+async fn is_offer_signed(Session { client, name, .. }: &Session) -> bool {
+    let (Ok(Some(deed)), clusters) = (client.deed(name, 0).await, [client.anchor().network]) else { return false };
+    let mut chain = Chain::new(name, &clusters, None);
+    let findings: Result<Vec<_>, _> = deed.steps().map(|step| chain.follow(step)).collect();
+    findings.is_ok_and(|all| all.last().is_some_and(|last| !last.caveats.contains(&Caveat::NewChain)))
 }

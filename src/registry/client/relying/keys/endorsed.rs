@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{KeyRecord, Slot};
 use crate::connecting::read::quorum::Route;
+use crate::limits::MAX_EVIDENCE_PAGES;
 use crate::relying::deeds::Encoded;
 use crate::{Client, NotConfirmed, escaped};
 use torrens_core::crypto::digest::Digest;
@@ -63,7 +64,9 @@ impl Client {
     #[doc(hidden)]
     pub async fn evidence(&self, title: &Name) -> Result<Evidence, NotConfirmed> {
         let (mut all, mut next) = (Evidence::default(), Some(Name::root()));
-        while let Some(from) = next {
+        // Colluding replicas could otherwise page for ever.
+        for _ in 0..MAX_EVIDENCE_PAGES {
+            let Some(from) = next else { break };
             let path = format!("/v1/titles/{}/endorsements?from={}", escaped(title), escaped(&from));
             let page = self
                 .read_if_supported(path, Some::<Option<Evidence>>)
