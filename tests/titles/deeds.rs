@@ -2,14 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::process::Command;
 
 use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
 use super::keys::ssh_key;
 use crate::support::manual::Page;
-use crate::support::testbed::Testbed;
-use crate::support::{corpus, owner_signature_input};
+use crate::support::process::Run;
+use crate::support::testbed::{Testbed, copy_folder, torrens};
+use crate::support::{corpus, eventually, owner_signature_input};
 use torrens_client::internal::deeds::{Caveat, Chain, is_signed_change};
 use torrens_client::{Name, Rrset, Rtype, Timestamp};
 use torrens_core::codec;
@@ -285,6 +287,71 @@ fn a_sale_is_verified_as_the_manual_says() {
             .err
             .contains(&format!("git.{ALICE}. ssh-host SHA256:"))
     );
+}
+
+#[test]
+fn a_buyer_is_warned_if_the_cluster_named_her() {
+    let bed = Testbed::start(&[]);
+    for (title, key) in [(ALICE, "seller"), ("buyer.names.example", "buyer")] {
+        bed.key(key);
+        bed.run(&format!("title register {title} --key {key}.key")).ok();
+    }
+    bed.run(&format!("title transfer {ALICE} --key seller.key --to buyer.names.example. --yes")).ok();
+    let accepted = bed.run(&format!("title accept {ALICE} --key buyer.key --json"));
+    assert!(accepted.err.contains("cannot prove this transfer"), "{}", accepted.err);
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&accepted.ok()).unwrap()["deed_reaches_owners"], false);
+}
+
+#[test]
+fn signatures_survive_a_refresh_a_restore_and_a_lost_disk() {
+    let bed = Testbed::start(&[]);
+    ssh_key(bed.folder.path(), "laptop", "ed25519");
+    bed.key("old");
+    bed.key("alice");
+    for command in [
+        "title register @ --key old.key",
+        "title rekey @ --key old.key --new-key alice.key",
+        "key publish @ --key alice.key --for ssh-user laptop.pub",
+    ] {
+        bed.run(&command.replace('@', ALICE)).ok();
+    }
+    let read = |replica: u16| {
+        let get = |route: &str| {
+            let url = format!("http://127.0.0.1:{}/v1/titles/{ALICE}/{route}", bed.http(replica));
+            let run = Run::of(Command::new("curl").args(["-sSf", "--noproxy", "*", "--max-time", "30", &url]));
+            serde_json::from_str::<serde_json::Value>(&run.out).map(|it| it["body"].clone()).map_err(|_| run.err)
+        };
+        Ok::<_, String>((get("deeds")?, get(&format!("endorsements?at=_ssh-user.{ALICE}"))?))
+    };
+    bed.await_execution(0..4);
+    let signed = eventually("two steps and an endorsement", || match read(0)? {
+        it if it.0["steps"][1].is_string() && it.1["endorsements"][0].is_string() => Ok(it),
+        other => Err(format!("{other:?}")),
+    });
+    let assert_kept = |replica| {
+        eventually("the same signatures", || {
+            read(replica).and_then(|it| (it == signed).then_some(()).ok_or(format!("{it:?}")))
+        })
+    };
+    bed.pass("refresh", &[]);
+    eventually("the next epoch", || {
+        let status = bed.json("status", &[]);
+        let is_done =
+            status["replicas"].as_array().unwrap().iter().all(|it| it["answered"] == true) && status["epoch"] == 1;
+        is_done.then_some(()).ok_or(status.to_string())
+    });
+    assert_kept(0);
+
+    Run::of(torrens().args(["backup", "--dir"]).arg(bed.path("replica-1")).args(["--out", &bed.file("backup")])).ok();
+    bed.kill_replica(1);
+    fs::remove_dir_all(bed.path("replica-1")).unwrap();
+    copy_folder(&bed.folder.path().join("backup"), &bed.path("replica-1"));
+    let _restored = bed.start_replica(1);
+    assert_kept(1);
+
+    bed.kill_replica(3);
+    let _empty = bed.start_replica_with(3, &["--lost-disk"]);
+    assert_kept(3);
 }
 
 #[test]
