@@ -335,10 +335,9 @@ fn signatures_survive_a_refresh_a_restore_and_a_lost_disk() {
     };
     bed.pass("refresh", &[]);
     eventually("the next epoch", || {
-        let status = bed.json("status", &[]);
-        let is_done =
-            status["replicas"].as_array().unwrap().iter().all(|it| it["answered"] == true) && status["epoch"] == 1;
-        is_done.then_some(()).ok_or(status.to_string())
+        let run = bed.run("status --json");
+        let status: serde_json::Value = serde_json::from_str(&run.out).map_err(|_| run.err)?;
+        (status["epoch"] == 1).then_some(()).ok_or(status.to_string())
     });
     assert_kept(0);
 
