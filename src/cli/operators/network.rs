@@ -16,7 +16,9 @@ use serde_json::{Value, json};
 
 use self::setup::SetupArgs;
 use super::carry_over::SettingsArgs;
-use crate::cli::operators::delegation::new_zone::{algorithm_warning, is_declared, signing_algorithm};
+use crate::cli::operators::delegation::new_zone::{
+    Questions, Reach, algorithm_warning, is_declared, signing_algorithm,
+};
 use crate::cli::support::ca_algorithm::{self, CaAlgorithm, RSA_FALLBACK};
 use crate::cli::support::cluster::ClusterArgs;
 use crate::cli::support::output::{Failure, Report, table};
@@ -94,6 +96,9 @@ pub struct PlanArgs {
     /// Zone file to serve; give NAME if the file does not set its origin. May be repeated
     #[arg(long = "zone", value_name = "[NAME=]FILE", required_unless_present = "from")]
     zones: Vec<Source>,
+    /// Whether a parent zone delegates, or will delegate, these domains [default: ask; without a terminal, private]
+    #[arg(long, value_name = "KIND", conflicts_with = "from")]
+    delegation: Option<Reach>,
     /// Succeed another cluster: take its zones, titles and policies from this replica directory or backup. The
     /// replica may be running. Repeat it for every survivor, because each may prove further changes
     #[arg(long, value_name = "DIR", conflicts_with_all = ["zones", "policy"])]
@@ -248,7 +253,7 @@ impl PlanArgs {
             self.members.iter().map(|card| config::member::read_card(card)).collect::<Result<_, _>>().map_err(wrong)?;
         let (mut zones, mut warnings) = (Vec::new(), Vec::new());
         for source in &self.zones {
-            zones.push(plan::Zone::from(&read_zone(source, &mut warnings)?));
+            zones.push(read_zone(source, &mut warnings)?);
         }
         let mut notes: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
         let read = |path: &Option<PathBuf>| path.as_deref().map(read_embedded).transpose();
@@ -257,6 +262,8 @@ impl PlanArgs {
         if !self.from.is_empty() {
             return successor::plan(&self, &cards, structure, dealer);
         }
+        let questions = Questions { answers: None, is_quiet: false };
+        questions.declare(&mut zones, self.delegation)?;
         let (registry, new_key) = match &self.registry {
             Some(public) => (public.to_string(), None),
             None => {
@@ -272,7 +279,7 @@ impl PlanArgs {
             structure,
             policy: read(&self.policy)?.unwrap_or_else(|| SAFE_POLICY.into()),
             member: cards.iter().map(|card| plan::Member { card: card.to_string() }).collect(),
-            zone: zones,
+            zone: zones.iter().map(plan::Zone::from).collect(),
         };
         for warning in config::policy::duration_warnings(&written.policy) {
             let _ = writeln!(notes, "warning: {warning}");
