@@ -32,6 +32,9 @@ use torrens_zone::master::parse_records;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
+const UNDECLARED: &str = "a DS record breaks a domain that is not delegated to this cluster yet. To move a domain in, \
+    pass `torrens proposal new delegation ZONE public`, and follow `torrens status`.";
+
 /// What the replicas agree on.
 struct Zone {
     name: Name,
@@ -60,6 +63,19 @@ impl Zone {
             self.keys.keys.iter().filter(|it| filter(it)).map(|it| format!("@ DNSKEY {}", it.record)).collect();
         let rrsets = parse_records(&lines, &self.name, 0).unwrap_or_default();
         rrsets.into_iter().flat_map(|(_, rrset)| rrset.rdatas().to_vec()).collect()
+    }
+}
+
+impl Guide {
+    /// Whether a rollover's own DS step is safe, and needed because the parent cannot be observed from here.
+    pub fn defers_to_rollover(&self) -> bool {
+        let keys = &self.zone.keys;
+        // If the parent already trusts only the cluster, no other provider depends on its DS records.
+        let is_own = |ds: &String| keys.keys.iter().any(|key| ds.starts_with(&format!("{} ", key.tag)));
+        matches!(self.step, Step::Unknown(_))
+            && self.zone.goal == Delegation::Public
+            && keys.keys.iter().all(|key| !key.foreign)
+            && keys.parent_ds.as_ref().is_some_and(|seen| !seen.is_empty() && seen.iter().all(is_own))
     }
 }
 
@@ -104,7 +120,7 @@ async fn guide(client: &Client, zone: Zone) -> Guide {
     }
 }
 
-/// Warnings for commands that print the DS records of these zones.
+/// Warnings for commands that print the DS records of these zones. Also prints [`UNDECLARED`] where it applies.
 pub(super) async fn ds_warnings(client: &Client, zones: &[KeysReport]) -> Vec<String> {
     unsettled(client, zones)
         .await
@@ -112,7 +128,15 @@ pub(super) async fn ds_warnings(client: &Client, zones: &[KeysReport]) -> Vec<St
 }
 
 async fn unsettled(client: &Client, zones: &[KeysReport]) -> Result<Vec<String>, NotConfirmed> {
-    let Some(mut settings) = client.settings().await? else { return Ok(Vec::new()) };
+    let settings = client.settings().await?;
+    let is_declared = |name: &Name| {
+        settings.iter().flat_map(|it| &it.zones).any(|it| it.zone == *name && Delegation::of(it) != Delegation::Private)
+    };
+    if zones.iter().any(|keys| may_be_first_ds(keys) && !is_declared(&keys.zone)) {
+        // Not among the warnings, which scripts read: a private zone has no problem.
+        eprintln!("note: {UNDECLARED}");
+    }
+    let Some(mut settings) = settings else { return Ok(Vec::new()) };
     settings.zones.retain(|zone| zones.iter().any(|keys| keys.zone == zone.zone));
     let guides = guides(client, &settings).await?;
     let warning = |guide: &Guide| {
@@ -123,6 +147,11 @@ async fn unsettled(client: &Client, zones: &[KeysReport]) -> Result<Vec<String>,
         )
     };
     Ok(guides.iter().filter(|guide| !guide.is_settled).map(warning).collect())
+}
+
+/// Whether the zone asks for a DS record, and its parent is not known to have any.
+fn may_be_first_ds(keys: &KeysReport) -> bool {
+    !keys.zone.is_root() && !keys.ds.is_empty() && keys.parent_ds.as_ref().is_none_or(Vec::is_empty)
 }
 
 fn member_hosts(client: &Client) -> BTreeSet<Name> {

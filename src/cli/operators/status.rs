@@ -143,7 +143,7 @@ impl Args {
         found.extend(checks.iter().filter(|check| !check.repeats_readiness(&survey)).filter_map(Check::problem));
         agenda.add_expiries(&checks, &survey, &found);
         if let Some(settings) = &settings {
-            sections.push(delegations::section(client, settings, &guides, &mut agenda));
+            sections.push(delegations::section(client, settings, version, &guides, &mut agenda));
             sections.push(approval_keys::section(settings, &names));
             #[cfg(feature = "server")]
             sections.extend(self.replica.section(client, settings, &mut agenda).await);

@@ -62,7 +62,11 @@ fn the_records_for_the_parent_follow_the_cds_policy_and_approved_changes() {
         bed.as_operator(replica, &format!("withdraw {id} --yes"), &[]).ok();
     }
     let cancelled = bed.run("ds");
-    assert_eq!((cancelled.out, cancelled.err), (own, String::new()));
+    assert!(
+        cancelled.err.starts_with("note: a DS record breaks") && !cancelled.err.contains("warning"),
+        "{cancelled:?}"
+    );
+    assert_eq!(cancelled.out, own);
 }
 
 #[test]

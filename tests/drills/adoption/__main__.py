@@ -38,6 +38,8 @@ def found(world: World, zone: str, is_signed: bool) -> None:
     approve(world)
     if not is_signed:
         equal(first.status()["delegations"], [], "the observed delegations")
+        for command in ("ds", "zone keys"):
+            contains(first.host.run(f"torrens {command} {ZONE}").stderr, "a DS record breaks a domain")
         first.host.follow(ADOPT.only("proposal new"))
         approve(world)
     first.run(f"torrens proposal new apex {ZONE} '@ TXT \"v=spf1 -all\"'")

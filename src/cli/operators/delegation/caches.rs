@@ -52,6 +52,11 @@ impl Cached {
         }
         (self.digest, self.ttl) = (digest, ttl);
     }
+
+    /// When a copy that was fetched until `fetched` has expired. `None` if the records were never observed.
+    pub fn expiry(&self, fetched: Timestamp) -> Option<Timestamp> {
+        self.digest.is_some().then(|| self.horizon.max(fetched.later_by(u64::from(self.ttl.min(MAX_TTL)))))
+    }
 }
 
 impl Caches {

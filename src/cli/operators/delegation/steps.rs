@@ -23,6 +23,8 @@ pub(in crate::cli::operators) enum Step {
     Unknown(Obstacle),
     /// The parent delegates to this server, but has no DS record for its keys.
     Bogus(Name),
+    /// This delegated server's NS records name a server of the cluster, for whose keys the parent has no DS record.
+    EarlyNs(Name),
     /// No delegated server answers, so the previous provider's keys are unknown.
     ProviderSilent,
     /// This server must serve the zone.
@@ -141,8 +143,17 @@ impl Situation<'_> {
         if self.caches.is_new || is_routine && !referral.has_changed {
             return Ok(());
         }
-        // A validator behind a cache would reject the previous provider's unsigned answers.
-        self.wait(Expiry::Referral, referral.settled.later_by(if adds_ds { self.zone.max_ttl.into() } else { 0 }))
+        let records_expire = referral.settled.later_by(self.zone.max_ttl.into());
+        let until = if adds_ds {
+            // A validator behind a cache would reject the previous provider's unsigned answers.
+            records_expire
+        } else if is_routine {
+            referral.settled
+        } else {
+            // Resolvers fetch the previous provider's DNSKEY RRset until the referral expires. It needs that provider's DS.
+            self.caches.dnskeys.expiry(referral.settled).unwrap_or(records_expire)
+        };
+        self.wait(Expiry::Referral, until)
     }
 
     /// Makes the parent list the cluster's keys alone.
@@ -162,6 +173,11 @@ impl Situation<'_> {
         let Observation { parent, wanted, targets, .. } = self.seen;
         let is_current = |copy: &ZoneCopy| copy.goal.as_ref() == Some(&self.zone.goal);
         let is_delegated = parent.referral == *wanted;
+        if !is_delegated && targets.iter().any(|it| parent.referral.contains_key(&it.host)) {
+            // That server would publish the zone's NS records as soon as it copies them.
+            let is_safe = !self.leads_to_unlisted_cluster(&hosts(&self.zone.ns));
+            require(is_safe, Step::SetNs(parent.referral.keys().cloned().collect()))?;
+        }
         require_of_all(targets, |copy| is_delegated || is_current(copy), Step::Copy)?;
         require(!is_unsigned || parent.ds.is_empty(), Step::SetDs(Vec::new()))?;
         let is_secondary =
@@ -233,8 +249,25 @@ impl Situation<'_> {
             let Some(copy) = copy.as_ref().filter(|copy| !copy.ns.is_empty()) else { continue };
             let is_valid = copy.signers.iter().any(|key| self.lists(key) && (copy.is_clusters || !own.contains(key)));
             require(is_valid, Step::Bogus(host.clone()))?;
+            require(copy.is_clusters || !self.leads_to_unlisted_cluster(&copy.ns), Step::EarlyNs(host.clone()))?;
         }
         Ok(())
+    }
+
+    /// Whether a resolver that prefers these NS records to the parent's (RFC 2181 §5.4.1) reaches the cluster's zone,
+    /// although the parent has DS records only for other keys.
+    fn leads_to_unlisted_cluster(&self, ns: &BTreeSet<Name>) -> bool {
+        let Observation { parent, targets, .. } = self.seen;
+        let is_secondary = |host: &Name| {
+            targets.iter().any(|it| it.host == *host && it.copy.as_ref().is_some_and(|it| it.is_clusters))
+        };
+        // A delegated host is checked itself. It may still be the provider's server, at another address.
+        let is_clusters = |host: &Name| {
+            !parent.referral.contains_key(host) && (self.zone.member_hosts.contains(host) || is_secondary(host))
+        };
+        !parent.ds.is_empty()
+            && ns.iter().any(is_clusters)
+            && !self.zone.dnskeys(|key| !key.foreign).iter().any(|key| self.lists(key))
     }
 
     /// A validator may use only the strongest digest type (RFC 4509 §3), so each type must cover all `keys`.

@@ -104,6 +104,54 @@ fn only_a_new_domain_gets_its_ds_record_at_once() {
 }
 
 #[test]
+fn the_providers_ds_record_stays_while_caches_have_its_keys() {
+    let (zone, member, caches) = (zone(Delegation::Public), [server("member", &[OWN])], &mut Caches::default());
+    let mut other = [server("other", &[OTHER, OWN])];
+    other[0].copy.as_mut().unwrap().dnskey_ttl = 500;
+    next(&zone, &seen(&other, &[OTHER, OWN], &member), caches, 0);
+    let moved = seen(&member, &[OTHER, OWN], &member);
+    for now in [TTL, 2 * TTL + 499] {
+        assert_eq!(next(&zone, &moved, caches, now), Step::Wait(Expiry::Referral, at(2 * TTL + 500)));
+    }
+    assert_eq!(next(&zone, &moved, caches, 2 * TTL + 500), Step::SetDs(vec![key(OWN)]));
+}
+
+#[test]
+fn a_provider_must_not_name_members_before_the_parent_lists_the_cluster() {
+    let (public, member) = (zone(Delegation::Public), [server("member", &[OWN])]);
+    let mut early = [server("other", &[OTHER])];
+    early[0].copy.as_mut().unwrap().ns.insert(name("member"));
+    for (ds, is_fault) in [(vec![OTHER], true), (vec![OTHER, OWN], false), (vec![], false)] {
+        let step = next(&public, &seen(&early, &ds, &member), &mut Caches::default(), 0);
+        assert_eq!(step == Step::EarlyNs(name("other")), is_fault, "{step:?}");
+    }
+
+    let leaving = zone(Delegation::Leaving { to: [name("other"), name("next")].into(), is_unsigned: false });
+    let targets = [server("other", &[OTHER]), server("next", &[OTHER])];
+    let step = next(&leaving, &seen(&targets[..1], &[OTHER], &targets), &mut Caches::default(), 0);
+    assert_eq!(step, Step::SetNs([name("other")].into()));
+}
+
+#[test]
+fn without_an_observation_only_the_reported_ds_records_count() {
+    let own = zone(Delegation::Public).keys.ds;
+    assert_eq!(own.len(), 1);
+    for (parent_ds, is_first, defers) in [
+        (None, true, false),
+        (Some(Vec::new()), true, false),
+        (Some(vec![own[0].clone(), "0 13 2 00".to_owned()]), false, false),
+        (Some(own.clone()), false, true),
+    ] {
+        let mut public = zone(Delegation::Public);
+        public.keys.parent_ds = parent_ds;
+        assert_eq!(may_be_first_ds(&public.keys), is_first);
+        let step = Step::Unknown(Obstacle::ParentSilent);
+        let unknown = Guide { zone: public, seen: None, step, is_settled: false, is_referral_aged: false };
+        assert_eq!(unknown.defers_to_rollover(), defers);
+    }
+}
+
+#[test]
 fn only_the_operators_can_decide_to_leave_unsigned() {
     for (is_unsigned, expected) in [(false, Step::Sign(name("other"))), (true, Step::SetDs(Vec::new()))] {
         let zone = zone(Delegation::Leaving { to: [name("other")].into(), is_unsigned });

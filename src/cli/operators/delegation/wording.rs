@@ -79,6 +79,10 @@ impl Guide {
                 "fails validation",
                 format!("undo the last change of the parent's DS or NS records, or repair {}: no DS record matches that server's signatures", host.to_host()),
             ),
+            Step::EarlyNs(host) => (
+                "fails validation at resolvers that follow its provider's NS records to the cluster, which has no DS record yet",
+                at(host, "restores its own NS records, and copies the zone only after an `apex` proposal has set the same ones"),
+            ),
             Step::ProviderSilent => (
                 "is signed by a provider that does not answer",
                 "check from another network. If that provider is gone for good, the parent's operator removes the DS records".into(),
@@ -90,7 +94,7 @@ impl Guide {
             Step::Copy(host) => ("is not current at its next provider", at(host, "copies the zone from the replicas, and keeps it in step")),
             Step::Sign(host) => {
                 let algorithm = self.zone.keys.algorithm()?;
-                let action = format!("signs it with its own keys of {algorithm}. Otherwise, move it unsigned");
+                let action = format!("signs it with its own keys of {algorithm}, if necessary by an algorithm rollover. Otherwise, move it unsigned");
                 ("cannot stay signed while it moves", at(host, &action))
             }
             Step::Undelegate(host) => (

@@ -8,13 +8,16 @@ use torrens_client::health::Check;
 use torrens_client::internal::{Intent, Problem, Procedures, Rank};
 use torrens_client::report::proposals::ConfigurationReport;
 use torrens_registry::directory::primary::ZoneSource;
+use torrens_registry::directory::rules::WITH_FURTHER_SERVERS;
 
 /// Removes other advice on the same DS records, which assumes that only the cluster serves the zone.
 pub(super) fn take_over(guides: &[Guide], checks: &mut Vec<Check>, procedures: Option<&mut Procedures>) {
     let observed = || guides.iter().filter(|guide| !matches!(guide.step, Step::Unknown(_))).map(Guide::name);
     checks.retain(|check| observed().all(|zone| check.subject.ds_of() != Some(zone)));
     if let Some(procedures) = procedures {
-        guides.iter().for_each(|guide| procedures.leave_parent_to_caller(guide.name()));
+        for guide in guides.iter().filter(|guide| !guide.defers_to_rollover()) {
+            procedures.leave_parent_to_caller(guide.name());
+        }
     }
 }
 
@@ -27,6 +30,7 @@ pub(super) fn may_lead_to_former(guides: &[Guide], checks: &[Check]) -> bool {
 pub(super) fn section(
     client: &Client,
     settings: &ConfigurationReport,
+    version: u16,
     guides: &[Guide],
     agenda: &mut Agenda,
 ) -> Section {
@@ -35,15 +39,16 @@ pub(super) fn section(
     for guide in guides {
         text += &format!("  {}: {}\n", guide.name(), guide.summary());
         match guide.task(have_all_left) {
-            Some(Task { what, action, .. }) if matches!(guide.step, Step::Bogus(_)) => {
+            Some(Task { what, action, .. }) if matches!(guide.step, Step::Bogus(_) | Step::EarlyNs(_)) => {
                 troubles.push(Problem::new(Rank::Fault, None, what, action));
             }
             Some(task) if task.intent == Some(Intent::Wait) => agenda.others.push(task),
             task => agenda.tasks.extend(task),
         }
     }
-    for (zone, _) in further_servers(client, settings) {
-        if settings.member_names.as_ref().is_some_and(|names| !names.following_zones.contains(zone))
+    for (zone, further) in further_servers(client, settings) {
+        if keeps_servers(version, further.len())
+            && settings.member_names.as_ref().is_some_and(|names| !names.following_zones.contains(zone))
             && settings.zones.iter().any(|it| it.zone == *zone && it.source == ZoneSource::Titles)
         {
             text += &format!(
@@ -53,4 +58,19 @@ pub(super) fn section(
     }
     let text = if text.is_empty() { text } else { format!("\nDelegations:\n{text}") };
     Section { key: "delegations", json: guides.iter().map(Guide::to_json).collect(), text, troubles }
+}
+
+/// Whether `--follow-ns` keeps the NS records of this many further servers. Earlier protocol versions remove them.
+fn keeps_servers(version: u16, further: usize) -> bool {
+    version >= WITH_FURTHER_SERVERS || further == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::keeps_servers;
+
+    #[test]
+    fn following_is_not_advised_where_it_removes_a_secondary() {
+        assert_eq!([keeps_servers(18, 0), keeps_servers(18, 1), keeps_servers(19, 1)], [true, false, true]);
+    }
 }
