@@ -92,7 +92,7 @@ impl Directory {
             ended.extend(change.already_deleted.iter().map(|it| (&it.name, it.rtype, it.rdata.as_slice())));
             facts.extend(grants_added(&published));
             facts.extend((!ended.is_empty()).then_some(Fact::GrantsWithdrawn(ended.len() as u64)));
-            let withdrawn = self.withdrawn_after(name, &published, ended, change.is_by_delegate);
+            let withdrawn = self.withdrawn_after(name, &published, ended);
             rows.extend(withdrawn.and_then(|list| self.access.withdrawn.set(name, list)));
         }
         if cosigners.is_empty() && facts.is_empty() {

@@ -63,8 +63,6 @@ pub(in crate::directory) struct AccessChange {
     pub facts: Vec<Fact>,
     /// Whether the deleted grants count as [withdrawn](super::withdrawn).
     pub withdraws: bool,
-    /// Whether a delegated key made the withdrawal.
-    pub is_by_delegate: bool,
     /// The grants that a withdrawal names, and that an ordinary edit has deleted first.
     pub already_deleted: BTreeSet<Record>,
     pub step: Option<Box<Step>>,

@@ -17,7 +17,7 @@ use torrens_zone::case::canonical;
 use torrens_zone::name::Name;
 use torrens_zone::rrset::{Rrset, Rtype};
 
-/// A short digest of a record. It authorizes nothing: a collision causes a needless refusal, or a wrong date in a report.
+/// The kind of a record, and a short digest. It authorizes nothing: a collision causes a needless refusal, or a wrong date in a report.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct GrantTag(#[serde(with = "hex_in_json")] [u8; 8]);
 
@@ -26,7 +26,20 @@ impl GrantTag {
     pub fn of(name: &Name, rtype: Rtype, rdata: &[u8]) -> Self {
         let data = if rtype == Rtype::TXT { joined(rdata).into() } else { canonical(rtype, rdata) };
         let digest = hash("torrens v1 grant tag", &[name.as_wire(), &rtype.0.to_be_bytes(), &data]);
-        Self(std::array::from_fn(|index| digest.0[index]))
+        let kind = match RecordKind::of(name, rtype) {
+            Some(RecordKind::Login) => 1,
+            Some(RecordKind::HostKey) => 2,
+            Some(RecordKind::SigningKey) => 3,
+            Some(RecordKind::TlsKey) => 4,
+            Some(RecordKind::Consent) => 5,
+            Some(RecordKind::ChallengeAlias) => 6,
+            Some(RecordKind::Challenge | RecordKind::Referral) | None => 0,
+        };
+        Self(std::array::from_fn(|index| if index == 0 { kind } else { digest.0[index] }))
+    }
+
+    fn kind(self) -> usize {
+        self.0[0].into()
     }
 
     /// Whether the records of this RRset can be listed. Any CNAME record can be a link in a challenge alias.
@@ -61,7 +74,7 @@ pub(in crate::directory) fn only_in<'a>(one: &'a Rrsets, other: &Rrsets, names: 
 }
 
 impl Directory {
-    /// Unstable: in the order in which they are forgotten.
+    /// Unstable: oldest first.
     #[doc(hidden)]
     pub fn withdrawn_grants(&self, title: &Name) -> &[GrantTag] {
         self.access.withdrawn.get(title).map_or(&[], Vec::as_slice)
@@ -73,7 +86,6 @@ impl Directory {
         title: &Name,
         published: &[RecordRef<'_>],
         mut ended: Vec<RecordRef<'_>>,
-        is_by_delegate: bool,
     ) -> Option<Vec<GrantTag>> {
         let listed = self.withdrawn_grants(title);
         if ended.is_empty() && (listed.is_empty() || published.is_empty()) {
@@ -84,11 +96,25 @@ impl Directory {
         let tag = |&(name, rtype, rdata): &RecordRef<'_>| GrantTag::of(name, rtype, rdata);
         let ended = Vec::from_iter(ended[ended.len().saturating_sub(MAX_WITHDRAWN_GRANTS)..].iter().map(tag));
         let outdated: BTreeSet<GrantTag> = published.iter().map(tag).chain(ended.iter().copied()).collect();
-        let mut list = Vec::from_iter(listed.iter().copied().filter(|tag| !outdated.contains(tag)));
-        // A delegate's withdrawals count as the oldest, or it could make the title forget those outside its delegation.
-        let at = if is_by_delegate { 0 } else { list.len() };
-        list.splice(at..at, ended);
-        list.drain(..list.len().saturating_sub(MAX_WITHDRAWN_GRANTS));
+        let mut list = Vec::from_iter(listed.iter().copied().filter(|tag| !outdated.contains(tag)).chain(ended));
+        forget_oldest(&mut list);
         Some(list)
     }
+}
+
+/// Shortens the most numerous kinds first. A delegate for TLSA records could otherwise make a title forget its login keys.
+fn forget_oldest(list: &mut Vec<GrantTag>) {
+    let mut counts = [0usize; 256];
+    list.iter().for_each(|tag| counts[tag.kind()] += 1);
+    let mut excess = [0usize; 256];
+    let kinds = Vec::from_iter((0..counts.len()).filter(|&kind| counts[kind] > 0));
+    for _ in MAX_WITHDRAWN_GRANTS..list.len() {
+        let Some(&largest) = kinds.iter().max_by_key(|&&kind| counts[kind] - excess[kind]) else { break };
+        excess[largest] += 1;
+    }
+    list.retain(|tag| {
+        let is_kept = excess[tag.kind()] == 0;
+        excess[tag.kind()] -= usize::from(!is_kept);
+        is_kept
+    });
 }

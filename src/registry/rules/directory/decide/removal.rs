@@ -89,7 +89,7 @@ impl Step<'_> {
         };
         let mut access = self.note(&next, &places, false);
         access.removed_consents = directory.consents_removed_by((title, &next), &places, Cause::Edit);
-        (access.withdraws, access.is_by_delegate) = (removal.is_withdrawal(), !is_by_owners);
+        access.withdraws = removal.is_withdrawal();
         if access.withdraws && added.is_empty() {
             let is_absent = |it: &&Record| {
                 GrantTag::applies_to(&it.name, it.rtype)

@@ -616,7 +616,7 @@ fn whoever_holds_every_signing_key_of_a_request_can_void_it() {
 }
 
 #[test]
-fn a_delegate_cannot_displace_the_owners_withdrawals() {
+fn a_delegate_cannot_displace_withdrawals_of_another_kind() {
     let delegates = vec![Delegate { types: vec![Rtype::CNAME], ..delegate(SERVER, "www") }];
     let mut case = Case::new(Protection { delegates, ..protected() });
     let withdraw = |records| AccessRequest::Remove(Removal::withdrawal(records)).to_action();
@@ -651,7 +651,7 @@ fn the_list_of_withdrawn_grants_forgets_the_oldest_and_refuses_nothing() {
     }
     for host in 0..MAX_WITHDRAWN_GRANTS / 16 {
         assert_eq!(listed(&case)[0], tag);
-        let at = format!("_signing.h{host}");
+        let at = format!("_ssh-user.h{host}");
         let lines = Vec::from_iter(('a'..='p').map(|letter| format!("{at} TXT {letter}")));
         case.act(set(&Vec::from_iter(lines.iter().map(String::as_str))), &[OWNER]).unwrap();
         case.act(withdraw((b'a'..=b'p').map(|letter| text(&at, letter)).collect()), &[OWNER]).unwrap();
