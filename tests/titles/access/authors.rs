@@ -66,7 +66,9 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
         "key publish NAME --key a.key --key b.key --for ssh-user id1.pub",
         "key publish NAME --key d.key --for signing id2.pub",
     ]);
-    assert_eq!(scene.summary(&title.json(remove)["access"]["removed"]), "owner:c");
+    let removed = |options| scene.summary(&title.json(&format!("{remove} {options}"))["access"]["removed"]);
+    assert_eq!(removed("--remove d.key --dry-run"), "delegate:d owner:c signing:id2");
+    assert_eq!(removed(""), "owner:c");
 }
 
 #[test]

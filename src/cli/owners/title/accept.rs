@@ -86,8 +86,9 @@ impl Args {
                     "{name} belongs to {new_owner}. Any ACME authorizations and challenge records were deleted. To review its other \
                      records:\n  torrens title show {name}{cluster}\n"
                 ));
-                // Replicas show an offer's signatures only once it is accepted.
-                if has_chain && self.code.is_none() && !is_offer_signed(&owner).await {
+                // The registry names no key in its offer. Replicas show any other offer only once it is accepted.
+                has_chain &= self.code.is_none();
+                if has_chain && !is_offer_signed(&owner).await {
                     has_chain = false;
                     tracing::warn!(
                         "the deed of {name} does not show an offer to your key, so it cannot prove this transfer. That \

@@ -67,8 +67,10 @@ impl Args {
                 // The argument is not repeated, because it may be a secret.
                 let which =
                     if holders.len() > 1 { format!("--remove number {}", index + 1) } else { "this key".into() };
-                let message =
-                    format!("{which} has no access to {0}: see the ids in `torrens title access {0}`", owner.name);
+                let message = format!(
+                    "{which} has no access to {0}, or its file does not exist: see the ids in `torrens title access {0}`",
+                    owner.name
+                );
                 return Ok(Report::refused("no-such-key", &message));
             }
             Err(error) => return refusal(&owner.client, error).await,

@@ -10,7 +10,7 @@ use crate::owning::grants::key_record;
 use crate::relying::keys::file::Key;
 use crate::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_registry::directory::protection::{KeySet, Protection};
+use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
 use torrens_registry::internal::access::Grant;
 use torrens_registry::internal::signed::{Parties, Quorum};
 
@@ -163,6 +163,19 @@ impl<'a> Sweep<'a> {
         let mut own = &self.list.grants_of(self.owner.client, &remaining, proof).await? & &reach;
         // The owners' own consent authorized the account that they now remove.
         let named = self.target.named();
+        if proof == Proof::NotTheRemoved {
+            // A delegate that goes with these owners could write by itself.
+            let ends = |it: &&Delegate| {
+                let grant = Grant::Delegate((*it).clone());
+                named.contains(&grant) || !own.contains(&grant)
+            };
+            let ended = self.list.protection.delegates.iter().filter(ends);
+            let theirs = BTreeSet::from_iter(ended.flat_map(|it| self.list.reach_of_delegate(&it.key)));
+            if !theirs.is_empty() {
+                let proven = self.list.grants_of(self.owner.client, &remaining, Proof::OnlyTheirs).await?;
+                own.retain(|grant| !theirs.contains(grant) || proven.contains(grant));
+            }
+        }
         // They can also have published the removed key itself, as a login key.
         let is_removed = |key: PublicKey| {
             self.list.protection.owners.count(&[key]) > remaining.owners.count(&[key])
