@@ -37,6 +37,7 @@ class Service:
         self._manager_environment = manager_environment
         self._credentials = machine.runtime / f"{name}.credentials"
         self._notify = machine.runtime / f"{name}.notify"
+        self._starting = threading.Lock()
         self._stopping = threading.Event()
         self._settled = threading.Event()
         self._supervisor = threading.Thread()
@@ -49,12 +50,14 @@ class Service:
         """Returns whether the service became ready or, if it is a oneshot, succeeded."""
         if self.state == "failed":
             self.stop()  # Ends the wait for an automatic restart.
-        if not self._supervisor.is_alive():
-            self._stopping.clear()
-            self._settled.clear()
-            self.state = "activating"
-            self._supervisor = threading.Thread(target=self._supervise, args=(unit,), daemon=True)
-            self._supervisor.start()
+        # Like systemd, this merges a timer's start with a simultaneous one by hand.
+        with self._starting:
+            if not self._supervisor.is_alive():
+                self._stopping.clear()
+                self._settled.clear()
+                self.state = "activating"
+                self._supervisor = threading.Thread(target=self._supervise, args=(unit,), daemon=True)
+                self._supervisor.start()
         if block:
             self._settled.wait()
         return self.state != "failed"
