@@ -56,7 +56,8 @@ class Operators:
 
     def _obey(self, action: str, records: list[str], provider: Provider) -> None:
         first, commands = self.world.members[0], re.findall(r"`([^`]+)`", action)
-        if records:
+        # A wait can end before the second status.
+        if records and not action.startswith("wait"):
             contains(first.run("torrens status"), "\n".join(["", *records, ""]))
         if action.startswith("wait"):
             self._skip_long_wait(action)
