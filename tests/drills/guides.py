@@ -149,7 +149,8 @@ def add_root(reader: Reader) -> None:
 def emergency_rollover(reader: Reader) -> None:
     steps = Steps("operators/dnssec.md", "If a key is compromised")
     old = reader.follow(steps.only("dig"))
-    (reader.lab.directory / "parent.ds").write_text(reader.follow(steps.without("dig")))
+    records = re.findall(r"^.* IN DS .*\n", reader.follow(steps.without("dig")), re.MULTILINE)
+    (reader.lab.directory / "parent.ds").write_text("".join(records))
     reader.follow(Steps("operators/dnssec.md", "The parent's DS records").only("confirm-ds"))
     eventually(lambda: equal(len(reader.follow(steps.only("dig")).splitlines()), 1, "published keys"))
     assert reader.follow(steps.only("dig")) != old, "the compromised key is still published"
