@@ -67,7 +67,8 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
         "key publish NAME --key d.key --for signing id2.pub",
     ]);
     let removed = |options| scene.summary(&title.json(&format!("{remove} {options}"))["access"]["removed"]);
-    assert_eq!(removed("--remove d.key --dry-run"), "delegate:d owner:c signing:id2");
+    // The delegate could write both keys by itself.
+    assert_eq!(removed("--remove d.key --dry-run"), "delegate:d owner:c signing:id2 ssh-user:id1");
     assert_eq!(removed(""), "owner:c");
 }
 
