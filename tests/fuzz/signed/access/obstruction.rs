@@ -33,13 +33,13 @@ fn edit(world: &mut World, edit: &Edit) -> Vec<Result<(), &'static str>> {
 }
 
 #[test]
-fn a_ds_record_costs_a_removal_of_ns_records_one_more_attempt() {
+fn a_ds_record_obstructs_no_removal_of_named_ns_records() {
     let (sub, conflict) = (name("sub.alice"), Err("delegation-conflict"));
     let ns = Rrset::new(Rtype::NS, 300, vec![name("ns.bob").as_wire().to_vec()]);
     let ds = |digest| Rrset::new(Rtype::DS, 300, vec![[&[0, 1, 15, 2][..], &[digest; 32]].concat()]);
     let remove = || Edit::default().remove(sub.clone(), ns.clone());
     for (change, results, remaining) in [
-        (remove(), &[conflict, Ok(())][..], 0),
+        (remove(), &[Ok(())][..], 0),
         (remove().add(sub.clone(), rrset("a")), &[conflict], 2),
         (remove().add(sub.clone(), ds(2)), &[conflict], 2),
         (Edit::default().delete(sub.clone(), Rtype::NS), &[conflict], 2),
