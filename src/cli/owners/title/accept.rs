@@ -88,13 +88,7 @@ impl Args {
                 ));
                 // The registry names no key in its offer. Replicas show any other offer only once it is accepted.
                 has_chain &= self.code.is_none();
-                if has_chain && !is_offer_signed(&owner).await {
-                    has_chain = false;
-                    tracing::warn!(
-                        "the deed of {name} does not show an offer to your key, so it cannot prove this transfer. That \
-                         happens if the seller did not use --to PUBKEY, or used an older release"
-                    );
-                }
+                has_chain = has_chain && check_offer(&owner).await;
                 // The receipt is for the acceptance.
                 owner.receipt = None;
                 super::owned::remember(&owner.client, &owner.key.public(), name);
@@ -164,10 +158,23 @@ async fn has_chain(Session { client, name, .. }: &Session) -> bool {
     matches!(client.deed(name, 0).await, Ok(Some(deed)) if deeds::report(&deed, &[client.anchor().network], None).1)
 }
 
-/// Whether the deed's last step continues the chain before it.
-async fn is_offer_signed(Session { client, name, .. }: &Session) -> bool {
-    let (Ok(Some(deed)), clusters) = (client.deed(name, 0).await, [client.anchor().network]) else { return false };
+/// Whether the deed's last step continues the chain before it. Warns otherwise.
+async fn check_offer(Session { client, name, .. }: &Session) -> bool {
+    let (Ok(Some(deed)), clusters) = (client.deed(name, 0).await, [client.anchor().network]) else {
+        tracing::warn!(
+            "the deed of {name} could not be read after the transfer. To check it, run `torrens title prove {name} \
+             --deeds --out FILE`"
+        );
+        return false;
+    };
     let mut chain = Chain::new(name, &clusters, None);
     let findings: Result<Vec<_>, _> = deed.steps().map(|step| chain.follow(step)).collect();
-    findings.is_ok_and(|all| all.last().is_some_and(|last| !last.caveats.contains(&Caveat::NewChain)))
+    let continues = findings.is_ok_and(|all| all.last().is_some_and(|last| !last.caveats.contains(&Caveat::NewChain)));
+    if !continues {
+        tracing::warn!(
+            "the deed of {name} does not show an offer to your key, so it cannot prove this transfer. That happens if \
+             the seller did not use --to PUBKEY, or used an older release"
+        );
+    }
+    continues
 }
