@@ -70,6 +70,21 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
     // The delegate could write both keys by itself.
     assert_eq!(removed("--remove d.key --dry-run"), "delegate:d owner:c signing:id2 ssh-user:id1");
     assert_eq!(removed(""), "owner:c");
+
+    // A delegate's grants stay unless a delegation that allowed them ends.
+    let cases = [
+        ("--key b.key --delegate d.key=_ssh-user:TXT", "--key c.key --delegate d.key=www:A", "", "delegate:d owner:c"),
+        ("--key b.key --delegate new.key=www:A", "--key c.key --delegate d.key=@", "--keep d.key", "owner:c"),
+    ];
+    for (index, (first, second, option, removed)) in cases.into_iter().enumerate() {
+        let title = scene.title(&format!("staying{index}"), &[TWO_OF_THREE]);
+        title.all(&[
+            &format!("title protect NAME --key a.key {first}"),
+            &format!("title protect NAME --key a.key {second}"),
+            "key publish NAME --key d.key --for ssh-user id1.pub",
+        ]);
+        assert_eq!(scene.summary(&title.json(&format!("{remove} {option}"))["access"]["removed"]), removed);
+    }
 }
 
 #[test]

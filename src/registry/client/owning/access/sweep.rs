@@ -10,7 +10,7 @@ use crate::owning::grants::key_record;
 use crate::relying::keys::file::Key;
 use crate::signer::Signer;
 use torrens_core::crypto::ed25519::PublicKey;
-use torrens_registry::directory::protection::{Delegate, KeySet, Protection};
+use torrens_registry::directory::protection::{KeySet, Protection};
 use torrens_registry::internal::access::Grant;
 use torrens_registry::internal::signed::{Parties, Quorum};
 
@@ -24,6 +24,8 @@ pub struct Sweep<'a> {
     /// The list by id, and the grants that end unless they are kept. Set on first use.
     index: Option<(Selector, BTreeSet<Grant>)>,
     kept: BTreeSet<Grant>,
+    /// Grants that would stay by default, except that a delegation which ends allowed them.
+    delegated: BTreeSet<Grant>,
     warnings: Vec<String>,
     /// Why the grants that stay by default could not be kept.
     undecided: Option<String>,
@@ -126,6 +128,7 @@ impl<'a> Sweep<'a> {
             is_theft: false,
             index: None,
             kept: [].into(),
+            delegated: [].into(),
             warnings: Vec::new(),
             undecided: None,
         }
@@ -142,6 +145,9 @@ impl<'a> Sweep<'a> {
             tracing::warn!("one --keep matches several grants; check that you made each:\n{}", grants.trim_end());
         }
         self.kept.extend(found);
+        if !self.delegated.is_empty() {
+            self.kept.extend(&self.delegated - &self.reach_of_ended_delegations(&self.kept));
+        }
         Ok(entries)
     }
 
@@ -163,19 +169,6 @@ impl<'a> Sweep<'a> {
         let mut own = &self.list.grants_of(self.owner.client, &remaining, proof).await? & &reach;
         // The owners' own consent authorized the account that they now remove.
         let named = self.target.named();
-        if proof == Proof::NotTheRemoved {
-            // A delegate that goes with these owners could write by itself.
-            let ends = |it: &&Delegate| {
-                let grant = Grant::Delegate((*it).clone());
-                named.contains(&grant) || !own.contains(&grant)
-            };
-            let ended = self.list.protection.delegates.iter().filter(ends);
-            let theirs = BTreeSet::from_iter(ended.flat_map(|it| self.list.reach_of_delegate(&it.key)));
-            if !theirs.is_empty() {
-                let proven = self.list.grants_of(self.owner.client, &remaining, Proof::OnlyTheirs).await?;
-                own.retain(|grant| !theirs.contains(grant) || proven.contains(grant));
-            }
-        }
         // They can also have published the removed key itself, as a login key.
         let is_removed = |key: PublicKey| {
             self.list.protection.owners.count(&[key]) > remaining.owners.count(&[key])
@@ -185,6 +178,15 @@ impl<'a> Sweep<'a> {
         let removed = keys.filter(|key| key.as_owner().is_some_and(is_removed)).flat_map(|key| key.fingerprints());
         let removed = BTreeSet::from_iter(removed.map(|fingerprint| fingerprint.to_string()));
         own.retain(|grant| !named.contains(grant) && !removed.contains(&self.list.entry(grant).id));
+        if proof == Proof::NotTheRemoved {
+            // A delegate that goes with these owners could write by itself.
+            let theirs = &own & &self.reach_of_ended_delegations(&own);
+            if !theirs.is_empty() {
+                self.delegated =
+                    &theirs - &self.list.grants_of(self.owner.client, &remaining, Proof::OnlyTheirs).await?;
+                own = &own - &self.delegated;
+            }
+        }
         kept_ids(&(&own | &self.kept))?;
         let entries = self.list.entries(&own);
         self.kept.extend(own);
@@ -192,9 +194,16 @@ impl<'a> Sweep<'a> {
         Ok(entries)
     }
 
+    /// The grants that the delegations other than the `kept` ones allowed.
+    fn reach_of_ended_delegations(&self, kept: &BTreeSet<Grant>) -> BTreeSet<Grant> {
+        let mut ended = self.list.clone();
+        ended.protection.delegates.retain(|it| !kept.contains(&Grant::Delegate(it.clone())));
+        ended.protection.delegates.iter().flat_map(|it| ended.reach_of_delegate(&it.key)).collect()
+    }
+
     /// Keeps no grant. That is the default, unless the removed owners are too few to sign by themselves.
     pub fn keep_nothing(&mut self) {
-        (self.kept, self.undecided) = ([].into(), None);
+        (self.kept, self.delegated, self.undecided) = ([].into(), [].into(), None);
     }
 
     /// The holders' access that this request cannot end, for people.
