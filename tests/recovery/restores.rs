@@ -50,11 +50,9 @@ fn await_readiness(bed: &Testbed, replica: u16, start: &str, end: &str) {
     let url = format!("http://127.0.0.1:{}/readyz", bed.http(replica));
     eventually(end, || {
         let text = Run::of(std::process::Command::new("curl").args(["-s", "--noproxy", "*", "-m5", &url])).out;
-        if text.contains(start) && text.trim_end().trim_end_matches(['"', '}']).ends_with(end) {
-            Ok(())
-        } else {
-            Err(text)
-        }
+        let problem: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+        let detail = problem["detail"].as_str().unwrap_or(text.trim_end());
+        if detail.contains(start) && detail.ends_with(end) { Ok(()) } else { Err(text) }
     });
 }
 
