@@ -101,11 +101,11 @@ fn every_change_of_access_reports_its_difference() {
                 "immediate | owner:a | owner:new | owner:c ssh-user:id1 ssh-user:id2",
             ),
             (
-                "title access NAME --key new.key --key b.key --remove c.key --keep id1.pub",
+                "title access NAME --key new.key --key b.key --remove c.key --keep-own=no --keep id1.pub",
                 "immediate | owner:c ssh-user:id2 | | ssh-user:id1",
             ),
             (
-                "title access NAME --key new.key --key b.key --remove b.key",
+                "title access NAME --key new.key --key b.key --remove b.key --keep-own=no",
                 "immediate | owner:b owner:new ssh-user:id1 | owner:new |",
             ),
             ("title protect NAME --key new.key --owner new.key --owner c.key", "immediate | | owner:c |"),
