@@ -113,9 +113,8 @@ impl Agenda {
 
     /// Adds a recovery decision that some operators have signed.
     pub async fn add_decision(&mut self, client: &Client, survey: &Survey) {
-        if survey.outage().is_none()
-            || !client.cluster().committee.ids().any(|id| survey.condition(id) == Condition::RolledBack)
-        {
+        let needs_decision = |id| matches!(survey.condition(id), Condition::RolledBack | Condition::Outranked);
+        if survey.outage().is_none() || !client.cluster().committee.ids().any(needs_decision) {
             return;
         }
         let attempts = client.recovery_reports().await.into_values().flat_map(|report| report.attempts);
