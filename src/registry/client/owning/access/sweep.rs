@@ -144,8 +144,9 @@ impl<'a> Sweep<'a> {
             let grants = String::from_iter(entries.iter().map(|entry| entry.text("")));
             tracing::warn!("one --keep matches several grants; check that you made each:\n{}", grants.trim_end());
         }
+        let has_delegate = found.iter().any(|grant| matches!(grant, Grant::Delegate(_)));
         self.kept.extend(found);
-        if !self.delegated.is_empty() {
+        if has_delegate && !self.delegated.is_empty() {
             self.kept.extend(&self.delegated - &self.reach_of_ended_delegations(&self.kept));
         }
         Ok(entries)
