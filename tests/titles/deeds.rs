@@ -7,6 +7,7 @@ use std::process::Command;
 use rand_chacha::ChaCha20Rng;
 use rand_core::{RngCore, SeedableRng};
 
+use super::keys::fronts::Fronts;
 use super::keys::ssh_key;
 use crate::support::manual::Page;
 use crate::support::process::Run;
@@ -300,6 +301,28 @@ fn a_buyer_is_warned_if_the_cluster_named_her() {
     let accepted = bed.run(&format!("title accept {ALICE} --key buyer.key --json"));
     assert!(accepted.err.contains("cannot prove this transfer"), "{}", accepted.err);
     assert_eq!(serde_json::from_str::<serde_json::Value>(&accepted.ok()).unwrap()["deed_reaches_owners"], false);
+}
+
+#[test]
+fn a_buyer_is_told_if_the_deed_could_not_be_read() {
+    let bed = Testbed::start(&[]);
+    let fronts = Fronts::start(&bed);
+    bed.key("seller");
+    bed.key("buyer");
+    // The registration is the deed's first step, and the transfer its second.
+    for (steps, warning) in [(1, "no signatures were checked"), (2, "could not be read after the transfer")] {
+        let title = format!("sale{steps}.names.example");
+        bed.run(&format!("title register {title} --key seller.key")).ok();
+        bed.run(&format!("title transfer {title} --key seller.key --to buyer.pub")).ok();
+        fronts.collude(move |path, body| {
+            if path.ends_with("/deeds") && body["steps"].as_array().is_some_and(|it| it.len() >= steps) {
+                *body = "unreadable".into();
+            }
+        });
+        let accepted = bed.run(&format!("title accept {title} --key buyer.key --json"));
+        assert!(accepted.err.contains(warning) && !accepted.err.contains("no chain"), "{}", accepted.err);
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&accepted.ok()).unwrap()["deed_reaches_owners"], false);
+    }
 }
 
 #[test]

@@ -7,7 +7,8 @@ use crate::cli::support::edit::{self, EditError};
 use crate::cli::support::operation::{Done, OwnerArgs, Session};
 use crate::cli::support::output::{Exit, Failure, Report};
 use crate::cli::support::pasted::find;
-use torrens_client::internal::deeds::{Caveat, Chain};
+use torrens_client::NotConfirmed;
+use torrens_client::internal::deeds::{Caveat, Chain, Deed};
 use torrens_client::shell::shell_word;
 use torrens_client::signer::Signer;
 use torrens_registry::directory::claim::ClaimCode;
@@ -57,14 +58,9 @@ impl Args {
         };
         let claim = self.code.as_ref().map(|code| find(code, "claim code", ClaimCode::parse)).transpose()?;
         let api = owner.api();
-        let (request, mut has_chain) = tokio::join!(api.accept(claim, self.keep_certificates), has_chain(&owner));
-        if request.is_ok() && !has_chain {
-            let name = &owner.name;
-            tracing::warn!(
-                "no chain of signatures was found for the current owners of {name} Only the cluster says that they hold it. \
-                 For details, run `torrens title prove {name} --deeds --out FILE`"
-            );
-        }
+        let (request, deed) =
+            tokio::join!(api.accept(claim, self.keep_certificates), owner.client.deed(&owner.name, 0));
+        let mut has_chain = request.is_ok() && check_seller(&owner, deed);
         let (done, mut change) = self.preview.submit(&owner, request).await?;
         let mut report = match done {
             Done::Told(report) if self.clear_keys && self.preview.dry_run && report.exit == Exit::Accepted => {
@@ -153,9 +149,18 @@ impl Args {
     }
 }
 
-/// Whether the deed is valid, and its last chain leads to the owners before the transfer.
-async fn has_chain(Session { client, name, .. }: &Session) -> bool {
-    matches!(client.deed(name, 0).await, Ok(Some(deed)) if deeds::report(&deed, &[client.anchor().network], None).1)
+/// Whether the deed is valid, and its last chain leads to the owners before the transfer. Warns otherwise.
+fn check_seller(Session { client, name, .. }: &Session, deed: Result<Option<Deed>, NotConfirmed>) -> bool {
+    let finding = match deed {
+        Ok(Some(deed)) if deeds::report(&deed, &[client.anchor().network], None).1 => return true,
+        Ok(_) => "no chain of signatures was found",
+        Err(_) => "the deed could not be read, so no signatures were checked",
+    };
+    tracing::warn!(
+        "{finding} for the current owners of {name} Only the cluster says that they hold it. For details, run \
+         `torrens title prove {name} --deeds --out FILE`"
+    );
+    false
 }
 
 /// Whether the deed's last step continues the chain before it. Warns otherwise.
