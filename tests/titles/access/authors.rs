@@ -71,10 +71,17 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
     assert_eq!(removed("--remove d.key --dry-run"), "delegate:d owner:c signing:id2 ssh-user:id1");
     assert_eq!(removed(""), "owner:c");
 
-    // A delegate's grants stay unless a delegation that allowed them ends.
+    // A delegate's grants stay unless its delegation for them ends.
     let cases = [
         ("--key b.key --delegate d.key=_ssh-user:TXT", "--key c.key --delegate d.key=www:A", "", "delegate:d owner:c"),
         ("--key b.key --delegate new.key=www:A", "--key c.key --delegate d.key=@", "--keep d.key", "owner:c"),
+        ("--key b.key --delegate d.key=_ssh-user:TXT", "--key c.key --delegate new.key=@", "", "delegate:new owner:c"),
+        (
+            "--key b.key --delegate new.key=_ssh-user:TXT",
+            "--key c.key --delegate d.key=@",
+            "",
+            "delegate:d owner:c ssh-user:id1",
+        ),
     ];
     for (index, (first, second, option, removed)) in cases.into_iter().enumerate() {
         let title = scene.title(&format!("staying{index}"), &[TWO_OF_THREE]);
@@ -84,6 +91,16 @@ fn a_removal_keeps_only_what_remaining_owners_granted() {
             "key publish NAME --key d.key --for ssh-user id1.pub",
         ]);
         assert_eq!(scene.summary(&title.json(&format!("{remove} {option}"))["access"]["removed"]), removed);
+    }
+
+    // The default would keep more grants than a request can name.
+    let title = scene.title("many", &[TWO_OF_THREE]);
+    title.all(&[
+        "title protect NAME --key a.key --key b.key --delegate d.key=@",
+        "title add NAME --key d.key \"$(for n in $(seq 1025); do printf '_%d._tcp TLSA 3 1 1 %064x\\n' $n $n; done)\"",
+    ]);
+    for option in ["", "--keep-own"] {
+        title.run(&format!("{remove} {option} --dry-run")).wrong("can be kept");
     }
 }
 

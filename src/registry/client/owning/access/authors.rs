@@ -43,9 +43,9 @@ pub struct Written {
 
 /// What the history must show for a grant to count as the remaining owners' own.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Proof {
-    /// Only they have signed for it. Silence counts against the grant.
-    OnlyTheirs,
+pub(super) enum Proof<'a> {
+    /// Only they, or these delegates, have signed for it. Silence counts against the grant.
+    OnlyTheirs(&'a [PublicKey]),
     /// No removed owner is known to have signed for it. This suits owners who could not sign by themselves.
     NotTheRemoved,
 }
@@ -155,7 +155,7 @@ impl AccessList {
         &mut self,
         client: &Client,
         remaining: &Protection,
-        proof: Proof,
+        proof: Proof<'_>,
     ) -> Result<BTreeSet<Grant>, Error> {
         // The records can be newer than the history that was read with them.
         let title = client.title_at(&self.title.name, &[]).await?.body.filter(|it| it.since == self.title.since);
@@ -169,7 +169,10 @@ impl AccessList {
         self.history = Some(Arc::clone(&history));
         let keys = party_keys(remaining);
         let are_own = |signers: &[PublicKey]| match proof {
-            Proof::OnlyTheirs => remaining.owners.count(signers) > 0 && signers.iter().all(|key| keys.contains(key)),
+            Proof::OnlyTheirs(delegates) => {
+                signers.iter().any(|key| remaining.owners.keys().contains(key) || delegates.contains(key))
+                    && signers.iter().all(|key| keys.contains(key) || delegates.contains(key))
+            }
             Proof::NotTheRemoved => self.protection.owners.count(signers) <= remaining.owners.count(signers),
         };
         let traces = history.traces(self.title.sequence, |signers| !are_own(signers));

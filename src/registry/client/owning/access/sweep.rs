@@ -158,13 +158,17 @@ impl<'a> Sweep<'a> {
         if self.is_theft {
             return Err(Error::Invalid("after a theft, name each grant to keep".into()));
         }
-        self.keep_by(Proof::OnlyTheirs).await
+        // This keeps fewer grants than the default, so it cannot stand in for it.
+        if self.undecided.is_some() {
+            self.keep_by(Proof::NotTheRemoved).await?;
+            self.undecided = None;
+        }
+        self.keep_by(Proof::OnlyTheirs(&[])).await
     }
 
-    async fn keep_by(&mut self, proof: Proof) -> Result<Vec<Entry>, Error> {
+    async fn keep_by(&mut self, proof: Proof<'_>) -> Result<Vec<Entry>, Error> {
         let (reach, remaining) = (self.index().await?.1.clone(), self.remaining().clone());
         if reach.is_empty() {
-            self.undecided = None;
             return Ok(Vec::new());
         }
         let mut own = &self.list.grants_of(self.owner.client, &remaining, proof).await? & &reach;
@@ -183,15 +187,18 @@ impl<'a> Sweep<'a> {
             // A delegate that goes with these owners could write by itself.
             let theirs = &own & &self.reach_of_ended_delegations(&own);
             if !theirs.is_empty() {
-                self.delegated =
-                    &theirs - &self.list.grants_of(self.owner.client, &remaining, Proof::OnlyTheirs).await?;
+                let delegates = &self.list.protection.delegates;
+                let ends =
+                    |key| delegates.iter().any(|it| it.key == key && !own.contains(&Grant::Delegate(it.clone())));
+                let staying = Vec::from_iter(delegates.iter().map(|it| it.key).filter(|&key| !ends(key)));
+                let proven = self.list.grants_of(self.owner.client, &remaining, Proof::OnlyTheirs(&staying)).await?;
+                self.delegated = &theirs - &proven;
                 own = &own - &self.delegated;
             }
         }
         kept_ids(&(&own | &self.kept))?;
         let entries = self.list.entries(&own);
         self.kept.extend(own);
-        self.undecided = None;
         Ok(entries)
     }
 
